@@ -385,7 +385,7 @@ impl Builder {
         if self.policy.is_some() {
             config = config.admittance(Admittance::Ask);
         }
-        let mut sockets = self.sockets.opened(self.policy.is_some());
+        let mut sockets = self.sockets.unix_world_accessible(self.policy.is_some());
         if let Some(bytes) = self.max_message_bytes {
             sockets = sockets.options(|options| limited(options, bytes));
         }

@@ -1,19 +1,16 @@
 use std::fmt;
 use std::future::{Future, IntoFuture};
-use std::io::ErrorKind;
-use std::net::SocketAddr;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_link::DialError;
-use nacp_proto::{AppId, Body, Decoded, Inbound, Outcome, Payload, PeerInfo, Text};
-use nacp_transport_tcp::{Fault, Sender};
+use nacp_proto::{AppId, Payload};
+use nacp_transport_tcp::Fault;
 use thiserror::Error;
 
 use crate::driver::{Attempt, Backoff, Core};
-use crate::{Target, TargetError, TransportError};
+use crate::{ConnectStage, Stages, Target, TargetError, TransportError};
 
 /// Why an app did not come online.
 #[derive(Debug, Error)]
@@ -51,88 +48,6 @@ fn explained(error: &DialError) -> &'static str {
         "appId-in-use" => " (another app of this name is connected there)",
         "malformed" => " (is that its own name?)",
         _ => "",
-    }
-}
-
-/// What an attempt to connect has come to, in the order in which it happens. An attempt may need several connections;
-/// each begins anew.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub enum ConnectStage {
-    /// A connection is to be made.
-    Dialling,
-    /// The name of the other side is resolved. Only of transports that have names.
-    Resolved {
-        /// Its addresses, in the order in which they are tried.
-        addrs: Vec<SocketAddr>,
-    },
-    /// There is a connection.
-    Connected {
-        /// The other end, if the transport knows.
-        remote: Option<String>,
-        /// This end, if it has an address of the internet.
-        local: Option<SocketAddr>,
-        /// The way to cut the connection under the node, by [`Sender::close`], for whoever tests how links come back.
-        sender: Sender,
-    },
-    /// The register has been sent.
-    Registering,
-    /// The other side has acknowledged the register.
-    Acknowledged,
-    /// The other side has answered the register.
-    Answered {
-        /// Who answered.
-        app: AppId,
-        /// What it tells of itself; its `whyNotOk` if it refused.
-        answer: Result<PeerInfo, Text>,
-    },
-}
-
-/// Hears of the stages of an attempt: see [`Connect::on_stage`].
-#[derive(Clone, Default)]
-pub struct Stages(Option<Arc<dyn Fn(ConnectStage) + Send + Sync>>);
-
-impl Stages {
-    /// Tells a stage, if anybody wants to hear it. For transports.
-    pub fn tell(&self, stage: impl FnOnce() -> ConnectStage) {
-        if let Some(listener) = &self.0 {
-            // A panic is its own affair, not that of the connection.
-            let _ = catch_unwind(AssertUnwindSafe(|| listener(stage())));
-        }
-    }
-
-    /// Tells what the first messages of the other side mean. Behind the answer there is nothing more to hear.
-    pub(crate) fn hear(&mut self, messages: &[Inbound]) {
-        if self.0.is_none() {
-            return;
-        }
-        for inbound in messages {
-            let Decoded::Message(message) = &inbound.decoded else {
-                continue;
-            };
-            if matches!(message.body, Body::Ack { .. }) {
-                self.tell(|| ConnectStage::Acknowledged);
-            }
-            if let Body::Response(response) = &message.body {
-                self.tell(|| ConnectStage::Answered {
-                    app: message.from.clone(),
-                    answer: match &response.outcome {
-                        Outcome::Ok => {
-                            Ok(PeerInfo::from_payload(&response.payload).unwrap_or_default())
-                        }
-                        Outcome::NotOk { why } => Err(why.clone().unwrap_or_default()),
-                    },
-                });
-                self.0 = None;
-                return;
-            }
-        }
-    }
-}
-
-impl fmt::Debug for Stages {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Stages").finish_non_exhaustive()
     }
 }
 
@@ -213,7 +128,7 @@ impl Connect {
     /// Calls `listener` with each stage of this attempt at the moment when it is reached, on whatever thread that happens;
     /// it should be brief. An attempt that is joined tells nothing.
     pub fn on_stage(mut self, listener: impl Fn(ConnectStage) + Send + Sync + 'static) -> Self {
-        self.stages = Stages(Some(Arc::new(listener)));
+        self.stages = Stages::new(listener);
         self
     }
 
@@ -249,7 +164,7 @@ impl Connect {
                         told.push(why);
                     }
                     backoff.wait().await;
-                    target.turn(1);
+                    target.rotate(1);
                 }
                 ended => return ended,
             }
@@ -282,20 +197,7 @@ impl ConnectError {
 
     /// Whether no connection comes about before somebody changes something.
     fn is_settled(&self) -> bool {
-        let Self::Transport(error) = self else {
-            return false;
-        };
-        match error {
-            TransportError::Address { .. } => true,
-            TransportError::Connect(error) => {
-                matches!(error, nacp_transport_tcp::ConnectError::PortZero)
-            }
-            TransportError::Io(error) => error.kind() == ErrorKind::Unsupported,
-            #[cfg(feature = "tls")]
-            TransportError::Other(error) => error.is::<crate::TlsError>(),
-            #[cfg(not(feature = "tls"))]
-            TransportError::Other(_) => false,
-        }
+        matches!(self, Self::Transport(error) if error.is_permanent())
     }
 }
 

@@ -4,8 +4,6 @@ use hashbrown::HashMap;
 use nacp_link::{Rights, Wish};
 use nacp_proto::AppId;
 
-use crate::policy::of_app_or_kind;
-
 /// What each app may do here that has been let in: nothing but what is said. Clones are the same; what is changed counts from
 /// the next call on, and [`NApp::revise_rights`](crate::NApp::revise_rights) ends what is no longer allowed.
 ///
@@ -129,7 +127,7 @@ impl Grants {
 impl Rights for Grants {
     fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool {
         let granted = self.read();
-        let allowed = of_app_or_kind(app, |app| granted.apps.get(app));
+        let allowed = app.lookup(|app| granted.apps.get(app));
         allowed.unwrap_or(&granted.others).allows(wish)
     }
 }

@@ -3,12 +3,9 @@
 // docs.rs tells by it which feature an item needs.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-#[cfg(any(feature = "tls", feature = "ws"))]
-mod accepting;
 mod address;
 mod builder;
 mod call;
-mod channel;
 mod closures;
 mod connect;
 mod context;
@@ -24,7 +21,6 @@ mod job;
 mod links;
 mod machine;
 mod members;
-mod memory;
 #[cfg(feature = "metrics")]
 mod metrics;
 mod name;
@@ -37,16 +33,8 @@ mod run;
 #[cfg(feature = "schema")]
 mod schema;
 mod send;
-mod sockets;
 mod store;
 mod subscription;
-mod tcp;
-#[cfg(feature = "tls")]
-mod tls;
-#[cfg(unix)]
-mod unix;
-#[cfg(feature = "ws")]
-mod ws;
 
 pub use nacp_bus as bus;
 pub use nacp_link as link;
@@ -60,16 +48,24 @@ pub use nacp_link::{
     Cause, Config, ConfigError, DialError, LinkChange, LinkInfo, LinkState, NodeInfo,
     OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered, Verdict as Decision, Wish,
 };
+pub use nacp_net::{
+    Channel, ConnectStage, Listener, MemoryTransport, OnRefused, Proof, Sockets, Stages, Target,
+    TargetError, Transport, TransportError,
+};
+#[cfg(feature = "tls")]
+pub use nacp_net::{Tls, TlsError};
 pub use nacp_proto::{
     AppId, AppIdError, Decl, Entry, Headers, MessageId, Payload, PeerInfo, RequestKind, Signal,
 };
+pub use nacp_store::{Change, Entries, JobStorage, StorageError};
+#[cfg(feature = "store")]
+pub use nacp_store::{JobStore, OpenError};
 
-pub use address::{IntoAppId, Target, TargetError};
+pub use address::IntoAppId;
 pub use builder::{Builder, StartError};
 pub use call::{RawRequest, Rejection, Request, RequestError};
-pub use channel::{Channel, Listener, OnRefused, Proof, Transport, TransportError};
 pub use closures::{IntoAbility, IntoJob, With};
-pub use connect::{Connect, ConnectError, ConnectStage, Reconnect, Stages};
+pub use connect::{Connect, ConnectError, Reconnect};
 pub use context::{AbilityContext, Interrupted, JobContext};
 pub use emit::{EmitError, ListenError, NotifyError};
 pub use events::{Events, NodeEvent, Value};
@@ -81,7 +77,6 @@ pub use handlers::{DuplicateHandler, Handlers};
 pub use job::{Job, JobItem, JobItems, JobRequest, JobResponse, JobState, JobWatch};
 pub use links::LinkWatch;
 pub use members::{Member, MemberChange, MemberWatch};
-pub use memory::MemoryTransport;
 pub use napp::NApp;
 pub use operator::JobInfo;
 pub use policy::{Allowlist, Applicant, Certificates, RegisterPolicy, Secrets, Users};
@@ -90,13 +85,8 @@ pub use schema::{WithSchema, with_schema};
 #[cfg(feature = "schema")]
 pub use schemars;
 pub use send::SendError;
-pub use sockets::Sockets;
-pub use store::{Change, CheckpointError, Entries, JobStorage, StorageError};
-#[cfg(feature = "store")]
-pub use store::{JobStore, OpenError};
+pub use store::CheckpointError;
 pub use subscription::{Notification, SubscribeError, Subscription};
-#[cfg(feature = "tls")]
-pub use tls::{Tls, TlsError};
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/assistants.md")]

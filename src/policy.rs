@@ -69,11 +69,6 @@ where
     }
 }
 
-/// What is said of an app, or else of its [kind](AppId::kind).
-pub(crate) fn of_app_or_kind<T>(app: &AppId, find: impl Fn(&AppId) -> Option<T>) -> Option<T> {
-    find(app).or_else(|| find(&app.kind()?))
-}
-
 /// Admits each app that shows a certificate with its name, or with that of its [kind](AppId::kind): see `Tls` (of the feature
 /// `tls`).
 #[derive(Debug, Clone, Copy, Default)]
@@ -85,7 +80,7 @@ impl RegisterPolicy for Certificates {
     async fn decide(&self, applicant: &Applicant) -> Decision {
         let names = &applicant.proof.certificate;
         let has = |app: &AppId| names.contains(app).then_some(());
-        admit_if(of_app_or_kind(&applicant.app, has).is_some())
+        admit_if(applicant.app.lookup(has).is_some())
     }
 }
 
@@ -107,7 +102,7 @@ impl Users {
 #[async_trait]
 impl RegisterPolicy for Users {
     async fn decide(&self, applicant: &Applicant) -> Decision {
-        let user = of_app_or_kind(&applicant.app, |app| self.users.get(app));
+        let user = applicant.app.lookup(|app| self.users.get(app));
         admit_if(user.is_some() && user == applicant.proof.user.as_ref())
     }
 }
@@ -141,7 +136,7 @@ impl Allowlist {
 impl RegisterPolicy for Allowlist {
     async fn decide(&self, applicant: &Applicant) -> Decision {
         let has = |app: &AppId| self.apps.contains(app).then_some(());
-        admit_if(of_app_or_kind(&applicant.app, has).is_some())
+        admit_if(applicant.app.lookup(has).is_some())
     }
 }
 
@@ -168,7 +163,7 @@ impl Secrets {
     fn are_met_by(&self, app: &AppId, auth: &Payload) -> bool {
         let text = || auth.decode::<String>().ok().map(Bytes::from);
         let given = auth.as_byte_string().or_else(text);
-        let secret = of_app_or_kind(app, |app| self.secrets.get(app));
+        let secret = app.lookup(|app| self.secrets.get(app));
         let known = secret.zip(given);
         known.is_some_and(|(secret, given)| given.ct_eq(secret).into())
     }

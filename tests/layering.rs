@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-const ARROWS: [(&str, &[&str]); 11] = [
+const ARROWS: [(&str, &[&str]); 13] = [
     ("nacp-proto", &[]),
     ("nacp-queue", &[]),
     ("nacp-bus", &[]),
@@ -11,11 +11,18 @@ const ARROWS: [(&str, &[&str]); 11] = [
     ("nacp-transport-tcp", &["nacp-proto"]),
     ("nacp-transport-ws", &["nacp-proto"]),
     (
+        "nacp-net",
+        &["nacp-proto", "nacp-transport-tcp", "nacp-transport-ws"],
+    ),
+    ("nacp-store", &[]),
+    (
         "nacp",
         &[
             "nacp-bus",
             "nacp-link",
+            "nacp-net",
             "nacp-proto",
+            "nacp-store",
             "nacp-transport-tcp",
             "nacp-transport-ws",
         ],

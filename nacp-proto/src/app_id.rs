@@ -89,6 +89,11 @@ impl AppId {
         Self::new(format!("{kind}/*")).ok()
     }
 
+    /// Calls `find` with this id and, if that returns `None`, with its [name prefix](Self::kind).
+    pub fn lookup<T>(&self, find: impl Fn(&Self) -> Option<T>) -> Option<T> {
+        find(self).or_else(|| find(&self.kind()?))
+    }
+
     /// Whether it names a [kind](Self::kind), and no single app.
     pub fn is_kind(&self) -> bool {
         self.0.ends_with("/*")

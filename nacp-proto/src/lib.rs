@@ -98,6 +98,7 @@ mod payload;
 mod reassembly;
 mod register;
 mod scan;
+mod source;
 mod text;
 mod transport;
 mod write;
@@ -122,6 +123,7 @@ pub use register::{
     Decl, Entry, Instance, LinkId, Native, PeerInfo, PeerInfoError, Register, Version,
 };
 pub use scan::ScanError;
+pub use source::Source;
 pub use text::Text;
 pub use transport::{Accepted, Close, Inbound, Lane};
 

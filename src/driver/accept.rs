@@ -36,7 +36,7 @@ impl Core {
     }
 
     pub(crate) fn accept(self: &Arc<Self>, channel: Channel) {
-        let source = source_of(channel.remote.as_deref(), &channel.proof);
+        let source = source_of(channel.peer_address(), channel.peer_proof());
         self.attach(channel, Origin::Accepted(source), Weak::new());
     }
 

@@ -75,7 +75,7 @@ impl Core {
         for _ in 1..target.addresses().len() {
             let trying = self.try_address(attempt(target.clone()), Some(PATIENCE));
             match trying.await {
-                Err(error) if !error.is_wrong() => target.turn(1),
+                Err(error) if !error.is_wrong() => target.rotate(1),
                 ended => return ended,
             }
         }
@@ -150,7 +150,7 @@ impl Core {
                 .upgrade()
                 .is_some_and(|attempt| attempt.auth.is_some());
             let fault = match dialled {
-                Ok(channel) if !has_auth || channel.is_private || core.parts.exposes_auth => {
+                Ok(channel) if !has_auth || channel.is_private() || core.parts.exposes_auth => {
                     return core.attach(channel, Origin::Dialled(dial), attempt);
                 }
                 Ok(_) => ConnectError::Exposed,

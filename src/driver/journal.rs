@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::{JobKey, now};
 use crate::Interrupted;
 use crate::run::Run;
-use crate::store::{Change, Entries, JobStorage, StorageError};
+use crate::{Change, Entries, JobStorage, StorageError};
 
 /// So many writes at most go together to the storage.
 const TOGETHER: usize = 65_536;

@@ -123,7 +123,7 @@ impl Core {
             backoff.lasted(now().saturating_duration_since(since));
             backoff.wait().await;
             // Those that have lost one address do not all go to the next.
-            kept.target.turn(1 + (random() * others as f64) as usize);
+            kept.target.rotate(1 + (random() * others as f64) as usize);
             let Err(error) = self.dial_again(&mut kept).await else {
                 backoff.is_in_use = false;
                 continue;

@@ -117,10 +117,11 @@ impl Core {
         let stages = attempt
             .upgrade()
             .map_or_else(Stages::default, |attempt| attempt.stages.clone());
-        let local = channel.connection.local_addr();
-        let (sender, mut receiver, writer) = channel.connection.split();
+        let (connection, remote, proof) = channel.into_parts();
+        let local = connection.local_addr();
+        let (sender, mut receiver, writer) = connection.split();
         stages.tell(|| ConnectStage::Connected {
-            remote: channel.remote.clone(),
+            remote: remote.clone(),
             local,
             sender: sender.clone(),
         });
@@ -134,8 +135,8 @@ impl Core {
             let peer = state.node.handle_connected(now, origin);
             let known = Peer {
                 io: Arc::clone(&io),
-                remote: channel.remote,
-                proof: channel.proof,
+                remote,
+                proof,
                 attempt,
                 sent: 0,
                 refused: 0,
@@ -238,7 +239,7 @@ impl Reader {
 
     /// Feeds what has come, lets whom it wakes queue what they have to say, and writes all of that at once.
     async fn handle(&mut self, batch: &mut Batch) {
-        self.stages.hear(&batch.messages);
+        self.stages.observe(&batch.messages);
         let is_progress = batch.progress > 0;
         let mut messages = batch.messages.drain(..);
         loop {

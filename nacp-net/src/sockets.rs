@@ -36,7 +36,7 @@ impl Sockets {
     }
 
     /// Changes the options.
-    pub(crate) fn options(mut self, set: impl FnOnce(Options) -> Options) -> Self {
+    pub fn options(mut self, set: impl FnOnce(Options) -> Options) -> Self {
         self.options = set(self.options);
         self
     }
@@ -58,7 +58,7 @@ impl Sockets {
 
     /// Whether a policy decides who comes in.
     #[cfg_attr(not(unix), expect(unused_mut, reason = "only Unix sockets ask for it"))]
-    pub(crate) const fn opened(mut self, is_open: bool) -> Self {
+    pub const fn unix_world_accessible(mut self, is_open: bool) -> Self {
         #[cfg(unix)]
         {
             self.is_open = is_open;

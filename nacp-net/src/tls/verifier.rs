@@ -10,7 +10,6 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use super::names::{apps_by_uri, apps_of};
-use crate::policy::of_app_or_kind;
 
 /// Takes the certificate of the host that was dialled, or of the app that is expected there.
 pub(super) struct Verifier {
@@ -42,11 +41,7 @@ impl ServerCertVerifier for Verifier {
         let has_uri = !apps_by_uri(certificate).is_empty();
         let names = apps_of(certificate);
         let has = |app: &AppId| names.contains(app).then_some(());
-        let is_it = self
-            .app
-            .as_ref()
-            .and_then(|app| of_app_or_kind(app, has))
-            .is_some();
+        let is_it = self.app.as_ref().and_then(|app| app.lookup(has)).is_some();
         if self.app.is_some() && has_uri && !is_it {
             return Err(CertificateError::NotValidForName.into());
         }

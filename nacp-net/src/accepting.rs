@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use nacp_link::Source;
+use nacp_proto::Source;
 use nacp_transport_tcp::{Address, Connection, Listener as TcpListener};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;

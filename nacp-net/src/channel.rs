@@ -64,9 +64,8 @@ pub struct OnRefused(Option<Arc<Hears>>);
 type Hears = dyn Fn(SocketAddr, &TransportError) + Send + Sync;
 
 impl OnRefused {
-    pub(crate) fn new(
-        listener: impl Fn(SocketAddr, &TransportError) + Send + Sync + 'static,
-    ) -> Self {
+    /// Calls `listener` with the peer's address and the reason for each refusal.
+    pub fn new(listener: impl Fn(SocketAddr, &TransportError) + Send + Sync + 'static) -> Self {
         Self(Some(Arc::new(listener)))
     }
 
@@ -125,13 +124,28 @@ impl Channel {
         self.connection.into_stream()
     }
 
+    /// Returns the connection, the peer's address and what the transport verified about the peer.
+    pub fn into_parts(self) -> (Connection, Option<String>, Proof) {
+        (self.connection, self.remote, self.proof)
+    }
+
+    /// Returns the peer's address, if the transport knows it.
+    pub fn peer_address(&self) -> Option<&str> {
+        self.remote.as_deref()
+    }
+
+    /// Returns what the transport verified about the peer.
+    pub const fn peer_proof(&self) -> &Proof {
+        &self.proof
+    }
+
     /// Whether nobody but the two ends can read what goes over it.
     pub const fn is_private(&self) -> bool {
         self.is_private
     }
 
     /// Says that nobody but the two ends can read what goes over it. Only there credentials are sent, unless
-    /// [told otherwise](crate::Builder::expose_auth).
+    /// `nacp::Builder::expose_auth` is set.
     #[must_use]
     pub const fn private(mut self) -> Self {
         self.is_private = true;
@@ -196,4 +210,21 @@ pub enum TransportError {
     /// Something of a transport that is not ours.
     #[error(transparent)]
     Other(Box<dyn Error + Send + Sync>),
+}
+
+impl TransportError {
+    /// Returns whether retrying is futile until an address, a certificate or a feature is changed.
+    pub fn is_permanent(&self) -> bool {
+        match self {
+            Self::Address { .. } => true,
+            Self::Connect(error) => {
+                matches!(error, nacp_transport_tcp::ConnectError::PortZero)
+            }
+            Self::Io(error) => error.kind() == io::ErrorKind::Unsupported,
+            #[cfg(feature = "tls")]
+            Self::Other(error) => error.is::<crate::TlsError>(),
+            #[cfg(not(feature = "tls"))]
+            Self::Other(_) => false,
+        }
+    }
 }

@@ -1,6 +1,5 @@
+use std::collections::HashMap;
 use std::net::IpAddr;
-
-use hashbrown::HashMap;
 
 /// Where an accepted connection comes from, as far as that tells strangers apart (specification, sections 6 and 10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
@@ -35,8 +34,9 @@ impl Source {
         sources.position(|source| counts.get(&source) == most)
     }
 
-    /// Whether the apps that come from there are likely to be one person's. On one machine all share an address.
-    pub(crate) fn is_elsewhere(self) -> bool {
+    /// Returns whether this is a non-loopback address. Such an address usually identifies one party, whereas all local
+    /// users share the loopback address.
+    pub fn is_elsewhere(self) -> bool {
         matches!(self, Self::Address(ip) if !ip.is_loopback())
     }
 }

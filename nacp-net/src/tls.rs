@@ -30,14 +30,11 @@ use files::Files;
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-/// use nacp::{Certificates, NApp, Tls};
+/// use nacp_net::{Sockets, Tls, Transport};
 ///
-/// let worker = NApp::builder("worker")
-///     .tls(Tls::from_folder("keys", "worker"))
-///     .listen("tls://0.0.0.0:7420")
-///     .policy(Certificates)
-///     .start()
-///     .await?;
+/// // An app passes the same value to `nacp::Builder::tls`.
+/// let sockets = Sockets::default().tls(Tls::from_folder("keys", "worker"));
+/// let listener = sockets.listen("tls://0.0.0.0:7420").await?;
 /// # Ok(())
 /// # }
 /// ```

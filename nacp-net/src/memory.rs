@@ -16,22 +16,14 @@ use crate::{Channel, Listener, Stages, Target, Transport, TransportError};
 /// An address is any text. Clones share one set of listeners; nodes that are to meet get clones.
 ///
 /// ```
-/// use nacp::{MemoryTransport, NApp};
+/// use nacp_net::{MemoryTransport, Stages, Target, Transport};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
-/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn main() -> Result<(), nacp_net::TransportError> {
 /// let network = MemoryTransport::new();
-/// let echo = NApp::builder("echo")
-///     .transport(network.clone())
-///     .listen("here")
-///     .ability("echo", async |text: String| Ok::<_, nacp::HandlerError>(text))
-///     .start()
-///     .await?;
-/// let app = NApp::builder("app").transport(network).start().await?;
-/// app.connect("here").await?;
-/// let text: String = app.request("echo", "echo", "hello").await?;
-/// assert_eq!(text, "hello");
-/// # drop(echo);
+/// let mut listener = network.listen("here").await?;
+/// let _client = network.dial(&Target::at("here"), &Stages::default()).await?;
+/// assert!(listener.accept().await.is_some());
 /// # Ok(())
 /// # }
 /// ```
