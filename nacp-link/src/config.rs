@@ -1,3 +1,5 @@
+mod legacy;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -5,6 +7,8 @@ use nacp_proto::{AppId, Decl};
 use thiserror::Error;
 
 use crate::{Rights, Wish};
+
+pub(crate) use legacy::Legacy;
 
 /// Why a configuration makes no sense.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -19,6 +23,13 @@ pub enum ConfigError {
     /// The node's own AppId is the wildcard.
     #[error("a node cannot be named `*`")]
     WildcardApp,
+    /// The deprecated `dedup_window` is smaller than what a peer can replay.
+    #[doc(hidden)]
+    #[error("dedup_window is {window}, which is smaller than queue_max_count, {queue_max_count}")]
+    DedupWindow {
+        window: usize,
+        queue_max_count: usize,
+    },
 }
 
 /// What happens to a send that finds no room in its link's backlog.
@@ -57,13 +68,14 @@ macro_rules! options {
         #[derive(Debug, Clone)]
         pub struct Config {
             pub(crate) app_id: AppId,
+            pub(crate) legacy: Legacy,
             $(pub(crate) $name: $type,)+
         }
 
         impl Config {
             /// The defaults of the specification, for the node named `app_id`.
             pub fn new(app_id: AppId) -> Self {
-                Self { app_id, $($name: $default,)+ }
+                Self { app_id, legacy: Legacy::default(), $($name: $default,)+ }
             }
 
             /// The same for a node of another name.

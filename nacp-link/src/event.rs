@@ -199,6 +199,10 @@ pub enum Verdict {
     Admit,
     /// The same, and it may speak for apps that have no connection here, if it is a gateway.
     AdmitAsGateway,
+    /// Admits the app after dropping the link of an earlier instance, with everything queued for it.
+    #[doc(hidden)]
+    #[deprecated(note = "use `Admit`, and disconnect the app to discard its backlog")]
+    AdmitAnew,
 }
 
 /// A request for a handler of ours.

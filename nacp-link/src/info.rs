@@ -76,6 +76,13 @@ pub struct LinkInfo {
     pub messages_out: u64,
     /// Of them, those that had gone out before.
     pub replayed: u64,
+    #[doc(hidden)]
+    #[deprecated(note = "use `in_flight`")]
+    pub submitted: Load,
+    /// Sends that wait for capacity. They wait in the driver, which fills this in; the node reports zero.
+    #[doc(hidden)]
+    #[deprecated(note = "compare `backlog` with its limits")]
+    pub blocked: usize,
 }
 
 /// Where messages of an unknown type are counted, and relayed ones.

@@ -121,6 +121,7 @@
 
 mod answer;
 mod change;
+mod compat;
 mod config;
 mod dial;
 mod dial_error;
@@ -145,6 +146,9 @@ mod undelivered;
 
 pub use answer::{ANSWER_LOST, Answer};
 pub use change::{Cause, LinkChange, LinkState};
+#[doc(hidden)]
+#[expect(deprecated, reason = "the API of 0.1")]
+pub use compat::{Accepted, Close, Inbound, Lane, LinkSnapshot, NodeSnapshot, Table, Trust};
 pub use config::{Admittance, Config, ConfigError, OverflowPolicy};
 pub use dial_error::DialError;
 pub use event::{Answered, Authorize, Event, Requested, Settlement, StreamEnd, Verdict};

@@ -163,6 +163,7 @@ impl Link {
         account: &Account,
         config: Arc<Config>,
     ) -> Self {
+        let dedup_window = config.legacy.dedup_window.unwrap_or(RECEIVED);
         let caps = Caps::new(config.queue_max_count, config.queue_max_bytes);
         Self {
             key,
@@ -183,7 +184,7 @@ impl Link {
             calls: Calls::default(),
             streams: Streams::default(),
             served: Served::default(),
-            received: Received::new(RECEIVED),
+            received: Received::new(dedup_window),
             heartbeat: Heartbeat::default(),
             introduction: Introduction::default(),
             sentinel: Sentinel::default(),
@@ -494,6 +495,7 @@ impl Link {
 
     // ---- what it holds
 
+    #[expect(deprecated, reason = "fills the fields of 0.1")]
     pub(crate) fn info(&self, gateway: Option<AppId>) -> LinkInfo {
         let (backlog, pending) = (self.outbox.backlog(), self.outbox.ack_pending());
         let load = |count, bytes| Load { count, bytes };
@@ -517,6 +519,8 @@ impl Link {
             messages_in: self.messages_in,
             messages_out: self.messages_out,
             replayed: self.replayed,
+            submitted: self.outbox.in_flight(),
+            blocked: 0,
         }
     }
 }

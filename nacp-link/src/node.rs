@@ -136,6 +136,7 @@ impl Node {
         seed: [u8; 32],
     ) -> Result<Self, ConfigError> {
         config.validate()?;
+        let config = config.merge_legacy()?;
         let mut out = Out::new(config.app_id.clone(), (now, unix_ms), seed);
         let mut fabric = (config.is_gateway && config.has_fabric).then(|| Fabric::new(now));
         if let Some(fabric) = &mut fabric {
@@ -540,6 +541,10 @@ impl Node {
             info.streams += link.streams;
         }
         info
+    }
+
+    pub(crate) fn armed_timers(&self) -> usize {
+        self.out.timers.len()
     }
 
     /// The links now, in no particular order.

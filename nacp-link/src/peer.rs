@@ -10,6 +10,7 @@ use nacp_proto::{
 };
 use nacp_queue::Place;
 
+use crate::config::Legacy;
 use crate::ids::{DialId, LinkKey, PeerId};
 use crate::out::Out;
 use crate::timers::{Alarm, Timer};
@@ -60,6 +61,8 @@ pub(crate) struct Applicant {
     pub(crate) asked: Option<AuthorizeId>,
     /// Whether the policy has admitted it as a gateway of ours.
     pub(crate) is_our_gateway: bool,
+    /// Whether the policy denies it the link of an earlier instance.
+    pub(crate) starts_fresh: bool,
 }
 
 impl Applicant {
@@ -71,6 +74,7 @@ impl Applicant {
             is_acked: false,
             asked: None,
             is_our_gateway: false,
+            starts_fresh: false,
         }
     }
 }
@@ -451,8 +455,12 @@ impl Peer {
         }
     }
 
-    pub(crate) fn has_room_for(&self, bytes: u64) -> bool {
-        self.own_bytes == 0 || self.own_bytes.saturating_add(bytes) <= WINDOW
+    pub(crate) fn has_room_for(&self, bytes: u64, limits: &Legacy) -> bool {
+        let window = limits.submit_max_bytes.unwrap_or(WINDOW);
+        let has_slot = limits
+            .submit_max_count
+            .is_none_or(|max| self.bulk.len() < max);
+        self.own_bytes == 0 || (has_slot && self.own_bytes.saturating_add(bytes) <= window)
     }
 
     // ---- what the transport has taken

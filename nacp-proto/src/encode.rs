@@ -81,28 +81,28 @@ impl Message {
         let names = match &self.body {
             Body::Register(_) | Body::Unregister => 0,
             Body::Subscribe { target_sub_name } => target_sub_name.len(),
-            Body::Unsubscribe { target_sub_id } => target_sub_id.text_len(),
+            Body::Unsubscribe { target_sub_id } => target_sub_id.str_len(),
             Body::Request {
                 target, options, ..
             } => {
-                let options = options.as_ref().map_or(0, |options| options.text_len());
+                let options = options.as_ref().map_or(0, |options| options.str_len());
                 target.as_ref().map_or(0, |target| target.len()) + options
             }
-            Body::Response(response) => response.parent_id.text_len() + response.outcome.why_len(),
-            Body::Signal { parent_id, .. } => parent_id.text_len(),
+            Body::Response(response) => response.parent_id.str_len() + response.outcome.why_len(),
+            Body::Signal { parent_id, .. } => parent_id.str_len(),
             Body::Ack { parent_id, more } => {
-                let more = more.iter().map(|id| ID_HEAD + id.text_len());
-                parent_id.text_len() + more.sum::<usize>()
+                let more = more.iter().map(|id| ID_HEAD + id.str_len());
+                parent_id.str_len() + more.sum::<usize>()
             }
             Body::Notify {
                 parent_id,
                 target_sub_name,
                 hit_sub_name,
                 ..
-            } => parent_id.text_len() + target_sub_name.len() + hit_sub_name.len(),
+            } => parent_id.str_len() + target_sub_name.len() + hit_sub_name.len(),
         };
         let apps = self.from.as_str().len() + self.to.as_str().len();
-        FIXED_ROOM + self.id.text_len() + apps + names
+        FIXED_ROOM + self.id.str_len() + apps + names
     }
 
     fn room_with_payload(&self) -> usize {
@@ -208,8 +208,8 @@ impl Message {
 }
 
 impl RequestOptions {
-    fn text_len(&self) -> usize {
-        let parent_id = self.parent_id.as_ref().map_or(0, MessageId::text_len);
+    fn str_len(&self) -> usize {
+        let parent_id = self.parent_id.as_ref().map_or(0, MessageId::str_len);
         parent_id + self.key.as_ref().map_or(0, |key| key.len()) + headers_len(&self.headers)
     }
 }
@@ -268,12 +268,12 @@ fn write_version(out: &mut BytesMut, version: Version) {
 fn write_id(out: &mut BytesMut, id: &MessageId) {
     match id.uuid_text() {
         Some(text) => {
-            let mut item = [0; 2 + MessageId::UUID_TEXT_LEN];
+            let mut item = [0; 2 + MessageId::UUID_STR_LEN];
             item[..2].copy_from_slice(b"\x78\x24");
             item[2..].copy_from_slice(&text);
             out.put_slice(&item);
         }
-        None => write::text(out, id.text_in(&mut [0; MessageId::UUID_TEXT_LEN])),
+        None => write::text(out, id.as_str_in(&mut [0; MessageId::UUID_STR_LEN])),
     }
 }
 

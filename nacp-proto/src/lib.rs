@@ -84,6 +84,7 @@ mod account;
 mod app_id;
 mod body;
 mod chunker;
+mod compat;
 mod decode;
 mod decoded;
 mod encode;
@@ -110,6 +111,9 @@ pub use body::{
     headers_len,
 };
 pub use chunker::{ChunkSize, ChunkSizeError, Chunker, Frame, Frames, OversizedMessage};
+#[doc(hidden)]
+#[expect(deprecated, reason = "the API of 0.1")]
+pub use compat::{SmolStr, Trust, ciborium, js_integer};
 pub use decode::DecodeError;
 pub use decoded::{Decoded, Envelope, EnvelopeRef, Malformed};
 pub use encoded::Encoded;

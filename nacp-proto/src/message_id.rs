@@ -51,8 +51,8 @@ impl MessageId {
     /// The longest id, in bytes of UTF-8.
     pub const MAX_BYTES: usize = 255;
 
-    /// Length of a UUID's text, and of the buffer that [`text_in`](Self::text_in) asks for.
-    pub(crate) const UUID_TEXT_LEN: usize = uuid_text::LEN;
+    /// Length of a UUID's text, and of the buffer that [`as_str_in`](Self::as_str_in) asks for.
+    pub(crate) const UUID_STR_LEN: usize = uuid_text::LEN;
 
     /// Bits of a number that [`sequenced`](Self::sequenced) keeps.
     pub const SEQUENCE_BITS: u32 = 58;
@@ -123,7 +123,7 @@ impl MessageId {
     }
 
     /// The text, unescaped, without an allocation.
-    pub(crate) fn text_in<'a>(&'a self, buffer: &'a mut [u8; Self::UUID_TEXT_LEN]) -> &'a str {
+    pub(crate) fn as_str_in<'a>(&'a self, buffer: &'a mut [u8; Self::UUID_STR_LEN]) -> &'a str {
         match &self.0 {
             Repr::Uuid(bytes) => Uuid::from_bytes(*bytes).hyphenated().encode_lower(buffer),
             Repr::Text(text) => text,
@@ -132,14 +132,14 @@ impl MessageId {
 
     /// The text, if it is the canonical text of a UUID.
     #[inline]
-    pub(crate) fn uuid_text(&self) -> Option<[u8; Self::UUID_TEXT_LEN]> {
+    pub(crate) fn uuid_text(&self) -> Option<[u8; Self::UUID_STR_LEN]> {
         self.uuid_bytes().map(uuid_text::write)
     }
 
     /// Length of the text in bytes.
-    pub(crate) fn text_len(&self) -> usize {
+    pub(crate) fn str_len(&self) -> usize {
         match &self.0 {
-            Repr::Uuid(_) => Self::UUID_TEXT_LEN,
+            Repr::Uuid(_) => Self::UUID_STR_LEN,
             Repr::Text(text) => text.len(),
         }
     }
@@ -155,7 +155,7 @@ impl MessageId {
     /// The text, unescaped.
     pub fn to_text(&self) -> Text {
         match &self.0 {
-            Repr::Uuid(_) => Text::new(self.text_in(&mut [0; Self::UUID_TEXT_LEN])),
+            Repr::Uuid(_) => Text::new(self.as_str_in(&mut [0; Self::UUID_STR_LEN])),
             Repr::Text(text) => text.clone(),
         }
     }
@@ -167,7 +167,7 @@ impl Ord for MessageId {
             (Repr::Uuid(a), Repr::Uuid(b)) => a.cmp(b),
             (Repr::Text(a), Repr::Text(b)) => a.cmp(b),
             (Repr::Uuid(_), Repr::Text(b)) => {
-                self.text_in(&mut [0; Self::UUID_TEXT_LEN]).cmp(b.as_str())
+                self.as_str_in(&mut [0; Self::UUID_STR_LEN]).cmp(b.as_str())
             }
             (Repr::Text(_), Repr::Uuid(_)) => other.cmp(self).reverse(),
         }
@@ -182,7 +182,7 @@ impl PartialOrd for MessageId {
 
 impl fmt::Display for MessageId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write_escaped(f, self.text_in(&mut [0; Self::UUID_TEXT_LEN]))
+        write_escaped(f, self.as_str_in(&mut [0; Self::UUID_STR_LEN]))
     }
 }
 
@@ -191,7 +191,7 @@ impl fmt::Debug for MessageId {
         write!(
             f,
             "MessageId({:?})",
-            self.text_in(&mut [0; Self::UUID_TEXT_LEN])
+            self.as_str_in(&mut [0; Self::UUID_STR_LEN])
         )
     }
 }
@@ -214,7 +214,7 @@ impl TryFrom<&str> for MessageId {
 
 impl Serialize for MessageId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.text_in(&mut [0; Self::UUID_TEXT_LEN]))
+        serializer.serialize_str(self.as_str_in(&mut [0; Self::UUID_STR_LEN]))
     }
 }
 

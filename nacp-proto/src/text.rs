@@ -10,7 +10,7 @@ use smol_str::SmolStr;
 /// Up to 23 bytes lie in the value itself, longer ones are shared.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Text(SmolStr);
+pub struct Text(pub(crate) SmolStr);
 
 impl Text {
     /// Copies a text.

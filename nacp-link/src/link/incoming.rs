@@ -186,7 +186,7 @@ impl Link {
             || self.served.subscriptions.len() >= self.config.max_subscriptions
         {
             Some(Reason::LimitReached)
-        } else if !exposure::is_exposed(pattern) {
+        } else if !exposure::is_exposed(pattern) && !exposure::is_opted_in(&self.config, pattern) {
             Some(Reason::NotExposed)
         } else {
             (!self.may(Wish::Hear(pattern))).then_some(Reason::Forbidden)

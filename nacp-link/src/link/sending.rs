@@ -382,7 +382,8 @@ impl Link {
         }
         let may_join = self.may_join(payload);
         let held = self.served.subscriptions.get_mut(subscription);
-        let held = held.filter(|held| exposure::may_forward(&held.pattern, name));
+        let is_opted_in = exposure::is_opted_in(&self.config, name);
+        let held = held.filter(|held| is_opted_in || exposure::may_forward(&held.pattern, name));
         let held = held.ok_or(Undelivered::Discarded)?;
         if may_join {
             self.joining.add((subscription, held), name, payload);

@@ -55,7 +55,7 @@ impl Link {
             if !self.may_submit(next.record.rank, bytes, next.span.count, next.span.bytes) {
                 return Turn::Done;
             }
-            if !peer.has_room_for(bytes) {
+            if !peer.has_room_for(bytes, &self.config.legacy) {
                 return Turn::NoRoom;
             }
             self.hand_over(place, peer, out);
@@ -173,7 +173,11 @@ impl Link {
     }
 
     pub(super) fn strike(&mut self, strikes: Option<u8>, out: &mut Out) {
-        if let Some(place) = strikes.and_then(|strikes| self.suspicion.strike(strikes)) {
+        let poisoned = strikes.and_then(|strikes| match self.config.legacy.poison_limit {
+            Some(limit) => self.suspicion.count_disconnect(limit),
+            None => self.suspicion.strike(strikes),
+        });
+        if let Some(place) = poisoned {
             self.take_out(place, Taken::Poisoned, out);
         }
     }

@@ -20,6 +20,8 @@ struct Suspect {
     strikes: u8,
     /// How many of them for the connection that ended last.
     given: u8,
+    /// Counted instead of strikes when `poison_limit` is set.
+    disconnects: u32,
 }
 
 impl Suspicion {
@@ -37,12 +39,14 @@ impl Suspicion {
     /// accepted.
     pub(crate) fn connection_ended(&mut self, only: Option<Place>) {
         self.alone |= !std::mem::take(&mut self.acked);
-        let known = self.suspect.take();
+        let known = self
+            .suspect
+            .take()
+            .filter(|known| Some(known.place) == only);
         self.suspect = only.map(|place| Suspect {
             place,
-            strikes: known
-                .filter(|known| known.place == place)
-                .map_or(0, |known| known.strikes),
+            strikes: known.as_ref().map_or(0, |known| known.strikes),
+            disconnects: known.map_or(0, |known| known.disconnects),
             given: 0,
         });
     }
@@ -50,6 +54,13 @@ impl Suspicion {
     /// A connection is over on which nothing was out: its ACKs say nothing of the next.
     pub(crate) const fn nothing_was_out(&mut self) {
         self.acked = false;
+    }
+
+    /// Counts the last connection once. Returns the suspect after `limit` of them; a limit of zero never does.
+    pub(crate) fn count_disconnect(&mut self, limit: u32) -> Option<Place> {
+        let suspect = self.suspect.as_mut().filter(|_| limit > 0)?;
+        suspect.disconnects += u32::from(std::mem::replace(&mut suspect.given, 1) == 0);
+        (suspect.disconnects >= limit).then_some(suspect.place)
     }
 
     /// The last connection is worth so many strikes in all. The record that is poison, if one is.

@@ -53,7 +53,7 @@ impl Node {
         }
         self.out.begin_to_end();
         let (limit, mut alarm) = (
-            self.out.after(self.config.response_timeout),
+            self.out.after(self.config.shutdown_timeout()),
             Alarm::of(Timer::Node),
         );
         self.out.timers.set(&mut alarm, limit);

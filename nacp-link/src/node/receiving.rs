@@ -27,7 +27,9 @@ impl Node {
     /// Body bytes of an unfinished message have come from a peer: a sign of life.
     pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {
         self.out.set_now(now);
-        if let Some(peer) = self.peers.get_mut(peer) {
+        if let Some(peer) = self.peers.get_mut(peer)
+            && !self.config.legacy.ignores_progress
+        {
             peer.progressed(&self.out);
             self.update_touched();
         }

@@ -163,6 +163,7 @@ impl Node {
     }
 
     /// The policy has answered; for a peer that has gone meanwhile this does nothing.
+    #[expect(deprecated, reason = "implements `AdmitAnew`")]
     pub fn handle_authorized(&mut self, now: Instant, id: AuthorizeId, verdict: Verdict) {
         self.out.set_now(now);
         match self.asked.remove(id) {
@@ -175,18 +176,23 @@ impl Node {
                 if let Some(applicant) = applicant {
                     applicant.asked = None;
                     applicant.is_our_gateway = verdict == Verdict::AdmitAsGateway;
+                    applicant.starts_fresh = verdict == Verdict::AdmitAnew;
                 }
                 match verdict {
                     Verdict::Refuse => self.refuse_applicant(peer, Reason::Unauthorized),
                     Verdict::Later => self.refuse_applicant(peer, Reason::LimitReached),
-                    Verdict::Admit | Verdict::AdmitAsGateway => self.decide(peer),
+                    Verdict::Admit | Verdict::AdmitAsGateway | Verdict::AdmitAnew => {
+                        self.decide(peer)
+                    }
                 }
             }
             Some(Asked::Introduction(introduced)) => match verdict {
                 Verdict::Refuse => self.refuse_introduction(&introduced),
                 // It is repeated.
                 Verdict::Later => {}
-                Verdict::Admit | Verdict::AdmitAsGateway => self.accept_introduction(introduced),
+                Verdict::Admit | Verdict::AdmitAsGateway | Verdict::AdmitAnew => {
+                    self.accept_introduction(introduced)
+                }
             },
         }
         self.update_touched();
@@ -250,6 +256,7 @@ impl Node {
     /// Binds the app, answers its register, and sends what waits for it.
     fn accept(&mut self, peer: PeerId, app: &AppId) {
         self.finish_leaving(app);
+        self.drop_denied_link(peer, app);
         let Some(key) = self.open_link(app, true) else {
             return self.refuse_applicant(peer, Reason::LimitReached);
         };
@@ -287,6 +294,19 @@ impl Node {
             );
         }
         self.handle_kept(peer);
+    }
+
+    /// Drops the app's link if the policy asked for a fresh start, unless the same process is reconnecting.
+    fn drop_denied_link(&mut self, peer: PeerId, app: &AppId) {
+        let applicant = self.peers.get(peer).and_then(|peer| peer.applicant());
+        let applicant = applicant.filter(|applicant| applicant.starts_fresh);
+        let Some((applicant, (key, link))) = applicant.zip(self.find(app)) else {
+            return;
+        };
+        let both = applicant.register.info.native.zip(link.native());
+        if both.is_none_or(|(new, old)| new.instance != old.instance) {
+            self.drop_link(key, Cause::Disconnecting);
+        }
     }
 
     /// A register on a peer that is bound to its app already: only the declarations change.

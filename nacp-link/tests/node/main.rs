@@ -12,6 +12,7 @@ mod support;
 mod acks;
 mod behind;
 mod callers;
+mod compat;
 mod crossing;
 mod dedup;
 mod disconnect;
