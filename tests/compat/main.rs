@@ -1,0 +1,4 @@
+//! Compatibility with released versions. `README.md` in this directory lists all checks.
+#![cfg(test)]
+
+mod store;

@@ -1,0 +1,230 @@
+//! Job stores written by 0.2.0 open with all their jobs. `programs/write_store.rs` defines the contents.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{io, process};
+
+use anyhow::{Context as _, Result};
+use flate2::read::GzDecoder;
+use nacp::{HandlerError, JobContext, JobState, JobStore, NApp, Payload, RequestError};
+use tokio::sync::watch;
+
+/// A private, unpacked copy of a fixture.
+struct StoreFile(PathBuf);
+
+impl StoreFile {
+    fn unpack(fixture: &[u8], test: &str) -> Result<Self> {
+        let name = format!("{test}-{}.redb", process::id());
+        let file = Self(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
+        io::copy(&mut GzDecoder::new(fixture), &mut File::create(&file.0)?)?;
+        Ok(file)
+    }
+
+    /// Starts a worker on the file and runs `check`. Dropping the runtime closes the file, as a process exit would.
+    fn serve(&self, check: impl AsyncFnOnce(&Apps) -> Result<()>) -> Result<()> {
+        let run = async {
+            let apps = Apps::start(&self.0).await?;
+            check(&apps).await?;
+            apps.caller.terminate().await;
+            apps.worker.drain(Duration::from_secs(10)).await;
+            Ok(())
+        };
+        let runtime = tokio::runtime::Runtime::new()?;
+        runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), run).await? })
+    }
+}
+
+impl Drop for StoreFile {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0);
+    }
+}
+
+#[derive(Clone, Default)]
+struct Handler {
+    /// The key of each job that started, in order.
+    started: Arc<Mutex<Vec<String>>>,
+    may_finish: watch::Sender<bool>,
+}
+
+impl Handler {
+    /// Returns everything that was restored for the job.
+    async fn render(self, ctx: JobContext, frames: u32) -> Result<String, HandlerError> {
+        let key = ctx.key().unwrap().to_owned();
+        self.started.lock().unwrap().push(key);
+        ctx.pause_point().await?;
+        let mut may_finish = self.may_finish.subscribe();
+        tokio::select! {
+            _ = may_finish.wait_for(|may| *may) => {}
+            why = ctx.interrupted() => return Err(why.into()),
+        }
+        let done: u32 = ctx.last_checkpoint()?.unwrap_or(0);
+        let tenant = ctx.headers().get("tenant").map_or("-", |tenant| tenant);
+        Ok(format!("{done}..{frames} {} {tenant}", ctx.caller()))
+    }
+}
+
+struct Apps {
+    worker: NApp,
+    caller: NApp,
+    handler: Handler,
+}
+
+impl Apps {
+    async fn start(store: &Path) -> Result<Self> {
+        let handler = Handler::default();
+        let worker = NApp::builder("worker")
+            .listen("127.0.0.1:0")
+            .jobs(JobStore::open(store)?)
+            .job("render", (handler.clone(), Handler::render))
+            .job("serial", (handler.clone(), Handler::render))
+            .at_most(1)
+            .start()
+            .await?;
+        let caller = NApp::builder("later").start().await?;
+        caller.connect(worker.listen_addrs()[0]).await?;
+        Ok(Self {
+            worker,
+            caller,
+            handler,
+        })
+    }
+
+    async fn join(&self, name: &str, key: &str) -> Result<String, RequestError> {
+        self.handler.may_finish.send_replace(true);
+        self.caller
+            .join("worker", name, key)
+            .await?
+            .response()
+            .await
+    }
+
+    async fn run(&self, key: &str, frames: u32) -> Result<String, RequestError> {
+        self.handler.may_finish.send_replace(true);
+        let request = self.caller.run("worker", "render", &frames).key(key);
+        request.await?.response().await
+    }
+
+    fn started(&self, keys: &[&str]) -> Vec<String> {
+        let mut started = self.handler.started.lock().unwrap().clone();
+        started.retain(|key| keys.contains(&key.as_str()));
+        started
+    }
+}
+
+async fn unfinished_jobs_are_listed_in_order_with_their_progress(apps: &Apps) -> Result<()> {
+    let jobs = apps.worker.jobs("worker").await?;
+    let frame = |progress: &Payload| progress.decode::<u32>().unwrap();
+    let listed: Vec<_> = jobs
+        .iter()
+        .map(|job| {
+            (
+                job.key.as_deref().unwrap(),
+                job.progress.as_ref().map(frame),
+            )
+        })
+        .collect();
+    let expected = [
+        ("running", Some(5)),
+        ("paused", Some(10)),
+        ("head", Some(30)),
+        ("queued-c", None),
+        ("queued-a", None),
+        ("queued-b", None),
+    ];
+    assert_eq!(listed, expected);
+    Ok(())
+}
+
+async fn a_running_job_resumes_with_its_checkpoint_caller_and_headers(apps: &Apps) -> Result<()> {
+    assert_eq!(apps.run("running", 10).await?, "5..10 caller north");
+    assert_eq!(apps.started(&["running"]), ["running"]);
+    Ok(())
+}
+
+async fn a_paused_job_stays_paused_until_resumed(apps: &Apps) -> Result<()> {
+    apps.handler.may_finish.send_replace(true);
+    let mut job = apps.caller.join("worker", "render", "paused").await?;
+    let mut states = job.watch();
+    while states.next().await.context("the job was not paused")? != JobState::Paused {}
+    job.resume().await?;
+    assert_eq!(job.response::<String>().await?, "10..20 caller north");
+    Ok(())
+}
+
+async fn queued_jobs_start_in_order_of_submission(apps: &Apps) -> Result<()> {
+    assert_eq!(apps.join("serial", "head").await?, "30..60 caller north");
+    assert_eq!(apps.join("serial", "queued-a").await?, "0..62 caller north");
+    assert_eq!(apps.join("serial", "queued-b").await?, "0..63 caller north");
+    assert_eq!(apps.join("serial", "queued-c").await?, "0..61 caller north");
+    let order = ["head", "queued-c", "queued-a", "queued-b"];
+    assert_eq!(apps.started(&order), order);
+    Ok(())
+}
+
+async fn an_abort_in_progress_is_final(apps: &Apps) -> Result<()> {
+    let outcome = apps.join("render", "aborting").await;
+    assert!(
+        matches!(outcome, Err(RequestError::Aborted(_))),
+        "{outcome:?}"
+    );
+    assert!(apps.started(&["aborting"]).is_empty());
+    Ok(())
+}
+
+/// 0.2.0 deletes the record of a job that ended without a result.
+async fn failed_and_aborted_jobs_run_again_only_on_request(apps: &Apps) -> Result<()> {
+    for key in ["aborted", "failed"] {
+        let outcome = apps.join("render", key).await;
+        assert!(
+            matches!(outcome, Err(RequestError::NotFound(_))),
+            "{outcome:?}"
+        );
+        assert_eq!(apps.run(key, 8).await?, "0..8 later -");
+        assert_eq!(apps.started(&[key]), [key]);
+    }
+    Ok(())
+}
+
+async fn a_finished_job_returns_its_result_for_the_same_argument(apps: &Apps) -> Result<()> {
+    assert_eq!(apps.join("render", "finished").await?, "70 frames");
+    assert_eq!(apps.run("finished", 70).await?, "70 frames");
+    let refusal = apps.run("finished", 71).await.unwrap_err();
+    assert_eq!(refusal.why(), Some("key-in-use"));
+    assert!(apps.started(&["finished"]).is_empty());
+    Ok(())
+}
+
+/// Runs each check on both fixtures: at the first start, which may migrate the file, and at the second.
+macro_rules! on_each_fixture {
+    ($($check:ident),* $(,)?) => {
+        on_each_fixture!(@ killed, "store/0.2.0/killed.redb.gz", $($check)*);
+        on_each_fixture!(@ drained, "store/0.2.0/drained.redb.gz", $($check)*);
+    };
+    (@ $fixture:ident, $path:literal, $($check:ident)*) => {
+        mod $fixture {
+            $(#[test]
+            fn $check() -> anyhow::Result<()> {
+                let name = concat!(stringify!($fixture), "-", stringify!($check));
+                let unpack = || super::StoreFile::unpack(include_bytes!($path), name);
+                unpack()?.serve(super::$check)?;
+
+                let reopened = unpack()?;
+                reopened.serve(async |_| Ok(()))?;
+                reopened.serve(super::$check)
+            })*
+        }
+    };
+}
+
+on_each_fixture!(
+    unfinished_jobs_are_listed_in_order_with_their_progress,
+    a_running_job_resumes_with_its_checkpoint_caller_and_headers,
+    a_paused_job_stays_paused_until_resumed,
+    queued_jobs_start_in_order_of_submission,
+    an_abort_in_progress_is_final,
+    failed_and_aborted_jobs_run_again_only_on_request,
+    a_finished_job_returns_its_result_for_the_same_argument,
+);
