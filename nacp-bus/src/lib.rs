@@ -83,6 +83,7 @@
 #![warn(missing_docs)]
 
 mod bus;
+mod compat;
 mod matcher;
 mod pattern;
 mod segment;
@@ -93,6 +94,9 @@ mod stream;
 struct Readme;
 
 pub use bus::{Emitted, Event, EventBus, ListenerId, ListenerPanic};
+#[doc(hidden)]
+#[expect(deprecated, reason = "the API of 0.1")]
+pub use compat::{InsertError, Interest, Subscriptions};
 pub use matcher::{Key, Matcher};
 pub use pattern::{Pattern, PatternError, Segment};
 pub use segment::{escape_segment, unescape_segment};

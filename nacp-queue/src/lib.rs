@@ -2,6 +2,7 @@
 #![warn(missing_docs)]
 
 mod caps;
+mod compat;
 mod load;
 mod outbox;
 mod parts;

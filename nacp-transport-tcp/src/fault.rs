@@ -23,6 +23,10 @@ pub enum Fault {
         /// The limit that ran out.
         limit: Duration,
     },
+    /// The budget of the deprecated `Options::memory` is exhausted.
+    #[doc(hidden)]
+    #[error("partly received messages exceed the shared limit of {limit} bytes")]
+    MemoryExhausted { limit: u64 },
 }
 
 impl Fault {
@@ -41,6 +45,7 @@ impl Fault {
             Self::Decode(error) => error.reason(),
             Self::Io(_) => "transport-error",
             Self::WriteStalled { .. } => "write-stalled",
+            Self::MemoryExhausted { .. } => "limit-reached",
         }
     }
 }

@@ -2,6 +2,8 @@ use std::time::Duration;
 
 use nacp_proto::{ChunkSize, ReassemblyLimits};
 
+use crate::budget::Budget;
+
 /// How a connection behaves.
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -13,6 +15,7 @@ pub struct Options {
     pub(crate) keepalive: Option<Duration>,
     pub(crate) unsent_bytes: Option<u32>,
     pub(crate) send_buffer: Option<u32>,
+    pub(crate) budget: Option<Budget>,
 }
 
 impl Options {
@@ -100,6 +103,7 @@ impl Default for Options {
             keepalive: Some(Duration::from_secs(60)),
             unsent_bytes: Some(256 << 10),
             send_buffer: None,
+            budget: None,
         }
     }
 }

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use nacp_proto::{Account, FrameDecoder, FrameError, Inbound, Message, ReassemblyLimits};
 use tokio::time::{Instant, Sleep, sleep_until};
 
+use crate::budget::{Budget, Share};
 use crate::shared::Shared;
 use crate::{Fault, Options};
 
@@ -30,6 +31,7 @@ pub struct Receiver {
     away_since: Option<Instant>,
     /// Whether TCP acknowledges each read at once.
     quickack: bool,
+    share: Option<Share>,
 }
 
 /// How the peer's stream ended.
@@ -70,6 +72,7 @@ impl Receiver {
             timer: None,
             away_since: None,
             quickack: false,
+            share: options.budget.clone().map(Budget::share),
         }
     }
 
@@ -220,6 +223,26 @@ impl Receiver {
         if self.end.is_none() && !self.has_more {
             self.check_timeout(now);
         }
+        self.check_budget();
+    }
+
+    /// Returns the size of the reassembly buffers while a message is incomplete.
+    pub(crate) fn reassembly_bytes(&self) -> usize {
+        match self.decoder.unfinished_messages() {
+            0 => 0,
+            _ => self.decoder.held_bytes(),
+        }
+    }
+
+    fn check_budget(&mut self) {
+        let bytes = self.reassembly_bytes() as u64;
+        if let Some(share) = &mut self.share
+            && !share.resize(bytes)
+        {
+            let limit = share.budget().limit();
+            self.end
+                .get_or_insert(End::Fault(Fault::MemoryExhausted { limit }));
+        }
     }
 
     fn check_timeout(&mut self, now: std::time::Instant) {
@@ -261,6 +284,7 @@ impl Receiver {
         self.shared.stop_reading();
         self.decoder = FrameDecoder::new(ReassemblyLimits::default());
         self.timer = None;
+        self.share = None;
         match end {
             End::Clean => Ok(false),
             End::Fault(fault) => Err(fault),
