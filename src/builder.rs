@@ -125,6 +125,9 @@ pub struct Builder {
     keep_results: Duration,
     storage: Option<Arc<dyn JobStorage>>,
     names: Option<PathBuf>,
+    pub(crate) seed: Option<[u8; 32]>,
+    /// Runs once the app exists, before it accepts connections.
+    pub(crate) on_start: Option<fn(&NApp)>,
 }
 
 macro_rules! forwarded {
@@ -182,6 +185,8 @@ impl Builder {
             keep_results: Duration::from_secs(600),
             storage: None,
             names: None,
+            seed: None,
+            on_start: None,
         }
     }
 
@@ -391,7 +396,8 @@ impl Builder {
         }
         let transport = self.transport.unwrap_or_else(|| Arc::new(sockets));
         let app = config.app_id().clone();
-        let node = Node::new(config, now(), unix_ms(), random_seed()?)?;
+        let seed = self.seed.map_or_else(random_seed, Ok)?;
+        let node = Node::new(config, now(), unix_ms(), seed)?;
         let (journal, stored) = match self.storage {
             Some(storage) => {
                 let opened = Journal::open(storage, unix_ms() as u64 * 1000).await;
@@ -424,11 +430,15 @@ impl Builder {
                     .collect(),
             },
         );
+        let napp = NApp::new(Arc::clone(&core));
+        if let Some(on_start) = self.on_start {
+            on_start(&napp);
+        }
         core.restore(stored);
         for listener in listeners {
             core.accept_from(listener);
         }
-        Ok(NApp::new(core))
+        Ok(napp)
     }
 }
 

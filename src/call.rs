@@ -2,10 +2,11 @@ use std::fmt;
 use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use nacp_link::{Settlement, Undelivered};
 use nacp_proto::{
     AppId, AppIdError, Headers, MAX_HEADERS, MessageId, Outcome as Answered, Payload, PayloadError,
@@ -144,7 +145,16 @@ impl RequestError {
     pub(crate) fn unanswered(app: &AppId, reason: Undelivered) -> Self {
         if reason == Undelivered::NoRoute {
             Self::UnknownApp(app.clone())
-        } else if reason == Undelivered::Timeout {
+        } else {
+            reason.into()
+        }
+    }
+}
+
+#[doc(hidden)]
+impl From<Undelivered> for RequestError {
+    fn from(reason: Undelivered) -> Self {
+        if reason == Undelivered::Timeout {
             Self::TimedOut
         } else if matches!(reason, Undelivered::PeerGone | Undelivered::SessionLost) {
             Self::Gone(reason)
@@ -232,7 +242,8 @@ pub struct Request<R> {
 
 enum Stage {
     New(Arc<Core>, Result<nacp_link::Request, RequestError>),
-    Sent(Pin<Box<dyn Future<Output = Result<Payload, RequestError>> + Send>>),
+    /// The mutex is never locked: it only makes the request `Sync`.
+    Sent(Mutex<BoxFuture<'static, Result<Payload, RequestError>>>),
 }
 
 impl<R> Request<R> {
@@ -271,10 +282,14 @@ impl<R> Request<R> {
             let core = Arc::clone(core);
             let given = Err(RequestError::Undelivered(Undelivered::Discarded));
             let request = std::mem::replace(request, given);
-            self.stage = Stage::Sent(Box::pin(async move { core.request(request?).await }));
+            let answer = Box::pin(async move { core.request(request?).await });
+            self.stage = Stage::Sent(Mutex::new(answer));
         }
         match &mut self.stage {
-            Stage::Sent(answer) => answer.as_mut().poll(cx),
+            Stage::Sent(answer) => {
+                let answer = answer.get_mut().unwrap_or_else(PoisonError::into_inner);
+                answer.as_mut().poll(cx)
+            }
             Stage::New(..) => Poll::Pending,
         }
     }

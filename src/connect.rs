@@ -1,8 +1,7 @@
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use nacp_link::DialError;
 use nacp_proto::{AppId, Payload};
@@ -10,7 +9,7 @@ use nacp_transport_tcp::Fault;
 use thiserror::Error;
 
 use crate::driver::{Attempt, Backoff, Core};
-use crate::{ConnectStage, Stages, Target, TargetError, TransportError};
+use crate::{Channel, ConnectStage, Reconnect, Stages, Target, TargetError, TransportError};
 
 /// Why an app did not come online.
 #[derive(Debug, Error)]
@@ -51,33 +50,6 @@ fn explained(error: &DialError) -> &'static str {
     }
 }
 
-/// Whether an app that was dialled is dialled again when its connection ends, until
-/// [`disconnect`](crate::NApp::disconnect).
-///
-/// The wait before an attempt doubles up to 4 s until a link outlives it, and is drawn anew from zero to that length each
-/// time, so that many nodes that lost the same peer do not come back at one moment. If the other side answers
-/// `version-mismatch`, `unauthorized` or `dual-gateway` there is no further attempt: waiting heals none of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reconnect(pub(crate) Option<Duration>);
-
-impl Reconnect {
-    /// It is not.
-    pub const OFF: Self = Self(None);
-
-    /// It is, the first time after at most this long, and no more than 4 s. By default this is 100 ms.
-    pub const fn after(wait: Duration) -> Self {
-        Self(Some(wait))
-    }
-}
-
-impl Default for Reconnect {
-    fn default() -> Self {
-        Self::after(FIRST_WAIT)
-    }
-}
-
-const FIRST_WAIT: Duration = Duration::from_millis(100);
-
 /// Failures that are told while an app is waited for.
 const MOST_TOLD: usize = 16;
 
@@ -93,7 +65,9 @@ const MOST_TOLD: usize = 16;
 #[must_use = "nothing is done before it is awaited"]
 pub struct Connect {
     core: Arc<Core>,
-    target: Result<Target, TargetError>,
+    pub(crate) target: Result<Target, TargetError>,
+    /// An established connection to use instead of the first dial.
+    pub(crate) channel: Mutex<Option<Channel>>,
     auth: Option<Payload>,
     reconnect: Reconnect,
     stages: Stages,
@@ -108,6 +82,7 @@ impl Connect {
             reconnect: core.parts.reconnect,
             stages: Stages::default(),
             keeps_trying: false,
+            channel: Mutex::default(),
             core,
         }
     }
@@ -146,11 +121,14 @@ impl Connect {
         let mut target = self.target?;
         // Whoever answered at an address alone has only said who it is.
         let auth = self.auth.filter(|_| target.app().is_some());
-        let mut backoff = Backoff::new(FIRST_WAIT);
+        let mut backoff = Backoff::new(Reconnect::default());
         let mut told = Vec::new();
         loop {
-            let attempt =
-                |target| Attempt::new(target, auth.clone(), self.reconnect, self.stages.clone());
+            let attempt = |target| {
+                let mut channel = self.channel.lock().unwrap_or_else(PoisonError::into_inner);
+                Attempt::new(target, auth.clone(), self.reconnect, self.stages.clone())
+                    .over(channel.take())
+            };
             match self.core.connect(&mut target, attempt).await {
                 Err(error)
                     if self.keeps_trying

@@ -181,11 +181,16 @@ macro_rules! common {
                 let Some(answer) = self.core.first_answer(&self.run, Ok(payload)) else {
                     return Err(discarded);
                 };
-                self.core
-                    .settle(|state, now, token| {
-                        state.respond(now, &self.run, answer, Some(token));
-                    })
-                    .await
+                let sending = self.core.settle(|state, now, token| {
+                    state.respond(now, &self.run, answer, Some(token));
+                });
+                match (sending.await, self.run.interrupted()) {
+                    // The node has forgotten a cancelled request, and with it the reason.
+                    (Err(error), Some(Interrupted::Cancelled(reason))) if error == discarded => {
+                        Err(reason.into())
+                    }
+                    (sent, _) => sent,
+                }
             }
         }
     };
@@ -235,7 +240,10 @@ impl JobContext {
         &self,
         report: &T,
     ) -> Result<(), SendError> {
-        let payload = Payload::new(report)?;
+        self.send_progress(Payload::new(report)?).await
+    }
+
+    pub(crate) async fn send_progress(&self, payload: Payload) -> Result<(), SendError> {
         self.emit(&payload);
         let callers = {
             // Who joins at this moment gets it once.

@@ -58,20 +58,28 @@ impl Core {
         }
         let payload = payload();
         let local = self.bus.emit(name, &payload.clone().into()).called();
+        local + self.forward(name, || payload)
+    }
+
+    /// Sends an event to remote subscribers only, and returns their number.
+    pub(crate) fn forward(
+        self: &Arc<Self>,
+        name: &str,
+        payload: impl FnOnce() -> Payload,
+    ) -> usize {
         if !self.has_remotes() {
-            return local;
+            return 0;
         }
-        let name = Text::new(name);
-        local
-            + self.leave(|state, now| {
-                let node = &mut state.node;
-                state.remotes.each_hit(&name, |subscription, _| {
-                    let sent = node.notify(now, subscription, &name, &payload, None);
-                    if sent == Err(Refused::Full) {
-                        node.miss(subscription);
-                    }
-                })
+        let (name, payload) = (Text::new(name), payload());
+        self.leave(|state, now| {
+            let node = &mut state.node;
+            state.remotes.each_hit(&name, |subscription, _| {
+                let sent = node.notify(now, subscription, &name, &payload, None);
+                if sent == Err(Refused::Full) {
+                    node.miss(subscription);
+                }
             })
+        })
     }
 
     /// Sends an event to one app's matching subscriptions, and waits for all; the first failure counts.

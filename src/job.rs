@@ -298,12 +298,16 @@ impl Job {
     ///
     /// Dropping the future loses nothing; the answer can be had once.
     pub async fn response<R: DeserializeOwned>(&mut self) -> Result<R, RequestError> {
+        Ok(self.result().await?.decode()?)
+    }
+
+    pub(crate) async fn result(&mut self) -> Result<Payload, RequestError> {
         let queue = &self.items.queue;
         self.items.core.turn(|state, now| {
             let parts = queue.await_answer();
             state.taken(now, parts);
         });
-        self.response.response().await
+        self.response.response_raw().await
     }
 
     /// After the answer: how many reports did not arrive in all; `None` before, or if the other side does not count.

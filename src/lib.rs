@@ -7,6 +7,7 @@ mod address;
 mod builder;
 mod call;
 mod closures;
+mod compat;
 mod connect;
 mod context;
 mod driver;
@@ -28,6 +29,7 @@ mod napp;
 mod operator;
 mod policy;
 mod queue;
+mod reconnect;
 mod report;
 mod run;
 #[cfg(feature = "schema")]
@@ -65,7 +67,13 @@ pub use address::IntoAppId;
 pub use builder::{Builder, StartError};
 pub use call::{RawRequest, Rejection, Request, RequestError};
 pub use closures::{IntoAbility, IntoJob, With};
-pub use connect::{Connect, ConnectError, Reconnect};
+#[doc(hidden)]
+#[expect(deprecated, reason = "the API of 0.1")]
+pub use compat::{
+    EventContext, EventHandler, IntoEvent, Jitter, NodeSnapshot, Sending, SharedSecret,
+    TcpTransport,
+};
+pub use connect::{Connect, ConnectError};
 pub use context::{AbilityContext, Interrupted, JobContext};
 pub use emit::{EmitError, ListenError, NotifyError};
 pub use events::{Events, NodeEvent, Value};
@@ -80,6 +88,7 @@ pub use members::{Member, MemberChange, MemberWatch};
 pub use napp::NApp;
 pub use operator::JobInfo;
 pub use policy::{Allowlist, Applicant, Certificates, RegisterPolicy, Secrets, Users};
+pub use reconnect::Reconnect;
 #[cfg(feature = "schema")]
 pub use schema::{WithSchema, with_schema};
 #[cfg(feature = "schema")]

@@ -386,12 +386,15 @@ impl NApp {
 
     /// The links now, in no particular order.
     pub fn links(&self) -> Vec<LinkInfo> {
-        self.core.lock().node.links().collect()
+        let state = self.core.lock();
+        let links = state.node.links();
+        links.map(|link| state.with_blocked(link)).collect()
     }
 
     /// The link to one app.
     pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
-        self.core.lock().node.link(app)
+        let state = self.core.lock();
+        state.node.link(app).map(|link| state.with_blocked(link))
     }
 
     /// The changes of all links from now on.

@@ -37,16 +37,31 @@ pub struct Applicant {
     pub proof: Proof,
     /// The gateway that it comes through, if it does.
     pub gateway: Option<AppId>,
+    #[doc(hidden)]
+    #[deprecated(note = "use `proof` and `remote`")]
+    #[expect(deprecated, reason = "a field of 0.1")]
+    pub trust: nacp_proto::Trust,
 }
 
 impl Applicant {
-    pub(crate) fn new(authorize: Authorize, remote: Option<String>, proof: Proof) -> Self {
+    #[expect(deprecated, reason = "fills the field of 0.1")]
+    pub(crate) fn new(
+        authorize: Authorize,
+        remote: Option<String>,
+        proof: Proof,
+        is_proven: bool,
+    ) -> Self {
         let is_behind_gateway = authorize.gateway.is_some();
         Self {
             proof: if is_behind_gateway {
                 Proof::default()
             } else {
                 proof
+            },
+            trust: if is_proven && !is_behind_gateway {
+                nacp_proto::Trust::Proven
+            } else {
+                nacp_proto::Trust::Unproven
             },
             app: authorize.app,
             decl: authorize.info.decl,

@@ -156,6 +156,11 @@ impl Subscription {
         Ok(subscription)
     }
 
+    /// Returns the publishing app and the pattern.
+    pub(crate) fn source(&self) -> (&AppId, &str) {
+        (&self.state.app, &self.state.pattern)
+    }
+
     /// The next event; `None` when the subscription has ended, and [`ended`](Self::ended) says why.
     ///
     /// # Cancel safety

@@ -90,6 +90,8 @@ pub struct Channel {
     pub(crate) remote: Option<String>,
     pub(crate) proof: Proof,
     pub(crate) is_private: bool,
+    /// Set for loopback and in-memory connections, and by the deprecated `trust`.
+    pub(crate) is_trusted: bool,
 }
 
 /// What a connection proves of whoever is at its other end.
@@ -116,6 +118,7 @@ impl Channel {
             remote: None,
             proof: Proof::default(),
             is_private: false,
+            is_trusted: false,
         }
     }
 
@@ -170,10 +173,12 @@ impl Channel {
 impl From<Connection> for Channel {
     fn from(connection: Connection) -> Self {
         let peer = connection.peer_addr();
+        let is_loopback = peer.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
         Self {
             remote: peer.map(|addr| addr.to_string()),
             proof: Proof::default(),
-            is_private: peer.is_some_and(|addr| addr.ip().to_canonical().is_loopback()),
+            is_private: is_loopback,
+            is_trusted: is_loopback,
             connection,
         }
     }

@@ -5,6 +5,7 @@
 #[cfg(any(feature = "tls", feature = "ws"))]
 mod accepting;
 mod channel;
+mod compat;
 mod memory;
 mod sockets;
 mod stages;

@@ -30,6 +30,8 @@ use crate::{Channel, Listener, Stages, Target, Transport, TransportError};
 #[derive(Debug, Clone, Default)]
 pub struct MemoryTransport {
     network: Arc<Mutex<Network>>,
+    pub(crate) options: Options,
+    pub(crate) capacity: Option<usize>,
 }
 
 #[derive(Debug, Default)]
@@ -65,10 +67,10 @@ impl MemoryTransport {
     }
 }
 
-fn channel(stream: LineEnd) -> Channel {
-    Channel::from_io(stream, &Options::default())
-        .remote("memory")
-        .private()
+fn channel(stream: LineEnd, options: &Options) -> Channel {
+    let mut channel = Channel::from_io(stream, options).remote("memory").private();
+    channel.is_trusted = true;
+    channel
 }
 
 #[async_trait]
@@ -78,14 +80,14 @@ impl Transport for MemoryTransport {
         let listener = self.lock().listeners.get(address).cloned();
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let listener = listener.ok_or_else(refused)?;
-        let (ours, theirs, line) = line(CAPACITY);
+        let (ours, theirs, line) = line(self.capacity.unwrap_or(CAPACITY));
         {
             let mut network = self.lock();
             network.lines.retain(|line| line.strong_count() > 0);
             network.lines.push(line);
         }
         listener.send(theirs).await.map_err(|_| refused())?;
-        Ok(channel(ours))
+        Ok(channel(ours, &self.options))
     }
 
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
@@ -119,7 +121,7 @@ struct MemoryListener {
 impl Listener for MemoryListener {
     async fn accept(&mut self) -> Option<Channel> {
         let stream = self.accepted.recv().await?;
-        Some(channel(stream))
+        Some(channel(stream, &self.transport.options))
     }
 
     fn local_address(&self) -> String {

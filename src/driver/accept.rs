@@ -54,10 +54,11 @@ impl Core {
     pub(super) fn ask_policy(self: &Arc<Self>, authorize: Authorize, known: Option<&Peer>) {
         let remote = known.and_then(|known| known.remote.clone());
         let proof = known.map(|known| known.proof.clone());
+        let is_proven = known.is_some_and(|known| known.is_proven);
         let core = Arc::clone(self);
         self.spawn(async move {
             let id = authorize.id;
-            let applicant = Applicant::new(authorize, remote, proof.unwrap_or_default());
+            let applicant = Applicant::new(authorize, remote, proof.unwrap_or_default(), is_proven);
             let verdict = core.judge(&applicant).await;
             core.turn(|state, now| state.node.handle_authorized(now, id, verdict));
         });

@@ -7,7 +7,7 @@ use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Core, WaitsFor};
-use crate::{ConnectError, ConnectStage, Reconnect, Stages, Target};
+use crate::{Channel, ConnectError, ConnectStage, Reconnect, Stages, Target};
 
 /// How long an address may take if there are others to try: a gateway needs 3 s to find that an older connection of the app, at
 /// another gateway, is no more.
@@ -20,6 +20,8 @@ pub(crate) struct Attempt {
     pub(super) auth: Option<Payload>,
     pub(super) reconnect: Reconnect,
     pub(super) stages: Stages,
+    /// An established connection to use instead of the first dial.
+    channel: Mutex<Option<Channel>>,
     /// What was wrong with the last connection, if that is known.
     fault: Mutex<Option<ConnectError>>,
     settled: CancellationToken,
@@ -39,10 +41,21 @@ impl Attempt {
             auth,
             reconnect,
             stages,
+            channel: Mutex::default(),
             fault: Mutex::default(),
             _settle: settled.clone().drop_guard(),
             settled,
         }
+    }
+
+    pub(crate) fn over(mut self, channel: Option<Channel>) -> Self {
+        self.channel = Mutex::new(channel);
+        self
+    }
+
+    fn take_channel(&self) -> Option<Channel> {
+        let mut channel = self.channel.lock().unwrap_or_else(PoisonError::into_inner);
+        channel.take()
     }
 
     pub(super) fn failed(&self, fault: ConnectError) {
@@ -139,10 +152,14 @@ impl Core {
     pub(super) fn spawn_dial(self: &Arc<Self>, dial: DialId, attempt: &Arc<Attempt>) {
         let (core, settled) = (Arc::clone(self), attempt.settled.clone());
         let (target, stages) = (attempt.target.clone(), attempt.stages.clone());
+        let established = attempt.take_channel();
         let attempt = Arc::downgrade(attempt);
         self.spawn(async move {
             stages.tell(|| ConnectStage::Dialling);
-            let dialling = core.parts.transport.dial(&target, &stages);
+            let dialling = match established {
+                Some(channel) => Box::pin(std::future::ready(Ok(channel))),
+                None => core.parts.transport.dial(&target, &stages),
+            };
             let Some(dialled) = settled.run_until_cancelled(dialling).await else {
                 return;
             };

@@ -21,12 +21,8 @@ struct Kept {
     app: AppId,
     target: Target,
     auth: Option<Payload>,
-    /// The length of the first wait.
-    shortest: Duration,
+    reconnect: Reconnect,
 }
-
-/// The longest wait before an attempt.
-const LONGEST: Duration = Duration::from_secs(4);
 
 /// The wait while the other side thinks that our old connection lives.
 const IN_USE: Duration = Duration::from_secs(1);
@@ -34,32 +30,31 @@ const IN_USE: Duration = Duration::from_secs(1);
 /// The waits before attempts: each up to twice as long as the one before, and drawn anew, so that many nodes that lost the
 /// same peer do not come back at one moment.
 pub(crate) struct Backoff {
-    shortest: Duration,
+    policy: Reconnect,
     next: Duration,
     is_in_use: bool,
 }
 
 impl Backoff {
-    pub(crate) fn new(shortest: Duration) -> Self {
-        let shortest = shortest.min(LONGEST);
+    pub(crate) fn new(policy: Reconnect) -> Self {
         Self {
-            shortest,
-            next: shortest,
+            policy,
+            next: policy.first_delay(),
             is_in_use: false,
         }
     }
 
     /// A link has lasted so long.
     fn lasted(&mut self, time: Duration) {
-        if time > self.next {
-            self.next = self.shortest;
+        if self.policy.is_stable(time, self.next) {
+            self.next = self.policy.first_delay();
         }
     }
 
     pub(crate) async fn wait(&mut self) {
-        let drawn = self.next.mul_f64(random());
+        let drawn = self.policy.jittered(self.next, random());
         sleep(if self.is_in_use { IN_USE } else { drawn }).await;
-        self.next = (self.next * 2).min(LONGEST);
+        self.next = self.policy.next_delay(self.next);
     }
 
     /// An attempt has failed. Whether another one may succeed.
@@ -83,14 +78,14 @@ impl Keeper {
 impl State {
     /// Keeps an app online from now on that this attempt has got online, if that is wanted.
     pub(super) fn keep_online(&mut self, core: &Arc<Core>, app: &AppId, attempt: &Attempt) {
-        let Reconnect(Some(wait)) = attempt.reconnect else {
+        if !attempt.reconnect.is_enabled {
             return;
-        };
+        }
         let kept = Kept {
             app: app.clone(),
             target: attempt.target.clone().expect(app.clone()),
             auth: attempt.auth.clone(),
-            shortest: wait,
+            reconnect: attempt.reconnect,
         };
         let changed = Arc::new(Notify::new());
         let keeping = Arc::clone(core).keep(kept, Arc::clone(&changed));
@@ -113,7 +108,7 @@ impl State {
 
 impl Core {
     async fn keep(self: Arc<Self>, mut kept: Kept, changed: Arc<Notify>) {
-        let mut backoff = Backoff::new(kept.shortest);
+        let mut backoff = Backoff::new(kept.reconnect);
         let others = kept.target.addresses().len() - 1;
         loop {
             let since = now();

@@ -20,6 +20,7 @@ pub(super) struct Peer {
     /// Where it is, for policies.
     pub(super) remote: Option<String>,
     pub(super) proof: Proof,
+    pub(super) is_proven: bool,
     /// The attempt that it was dialled for.
     pub(super) attempt: Weak<Attempt>,
     /// Bulk messages given to it so far, and how many of them its transport has refused.
@@ -117,6 +118,7 @@ impl Core {
         let stages = attempt
             .upgrade()
             .map_or_else(Stages::default, |attempt| attempt.stages.clone());
+        let is_proven = channel.is_proven();
         let (connection, remote, proof) = channel.into_parts();
         let local = connection.local_addr();
         let (sender, mut receiver, writer) = connection.split();
@@ -137,6 +139,7 @@ impl Core {
                 io: Arc::clone(&io),
                 remote,
                 proof,
+                is_proven,
                 attempt,
                 sent: 0,
                 refused: 0,

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use nacp_link::{LinkState, Refused, Undelivered};
+use nacp_link::{LinkInfo, LinkState, Refused, Undelivered};
 use nacp_proto::AppId;
 use tokio::sync::{Mutex, Notify};
 
@@ -89,6 +89,13 @@ impl State {
     /// Whether somebody waits for room at an app.
     pub(crate) fn has_line(&self, app: &AppId) -> bool {
         self.lines.contains_key(app)
+    }
+
+    /// Adds the number of sends that wait for capacity on this link.
+    #[expect(deprecated, reason = "fills the field of 0.1")]
+    pub(crate) fn with_blocked(&self, mut link: LinkInfo) -> LinkInfo {
+        link.blocked = self.lines.get(&link.app).map_or(0, |line| line.waiting);
+        link
     }
 
     fn stand_in_line(&mut self, to: &AppId) -> Arc<Room> {

@@ -11,6 +11,7 @@ mod addresses;
 mod bad_input;
 mod batches;
 mod calls;
+mod compat;
 mod ending;
 mod faults;
 mod feedback;

@@ -1,0 +1,325 @@
+//! The deprecated API of 0.1, implemented on the current one.
+#![expect(deprecated, reason = "deprecated items refer to each other")]
+
+use std::fmt;
+use std::io::ErrorKind;
+use std::pin::Pin;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use nacp_proto::{AppId, Payload, PayloadError, Signal};
+use nacp_transport_tcp::AddressError;
+use serde::Serialize;
+use subtle::ConstantTimeEq;
+
+use crate::{
+    Applicant, Builder, Channel, Connect, ConnectError, Decision, DialError, HandlerError, IntoJob,
+    Job, JobContext, JobResponse, NApp, Reconnect, RegisterPolicy, RequestError, SendError,
+    Sockets, StartError, Subscription, TransportError,
+};
+
+pub use nacp_link::NodeSnapshot;
+
+// Rust can neither alias a trait nor deprecate a re-export, so this name causes no warning.
+pub use crate::JobHandler as EventHandler;
+
+#[doc(hidden)]
+#[deprecated(note = "use `JobContext`")]
+pub type EventContext = JobContext;
+
+#[doc(hidden)]
+#[deprecated(note = "use `Sockets`")]
+pub type TcpTransport = Sockets;
+
+#[doc(hidden)]
+#[deprecated(note = "no function returns this type")]
+pub type Sending = Pin<Box<dyn Future<Output = Result<(), SendError>> + Send + Sync>>;
+
+#[doc(hidden)]
+#[deprecated(note = "use `IntoJob`")]
+pub trait IntoEvent<Shape>: Send + Sync + 'static {
+    fn into_event(self) -> impl EventHandler;
+}
+
+impl<Shape, T: IntoJob<Shape>> IntoEvent<Shape> for T {
+    fn into_event(self) -> impl EventHandler {
+        self.into_job()
+    }
+}
+
+impl Builder {
+    #[doc(hidden)]
+    #[deprecated(note = "use `job`")]
+    pub fn event<Shape>(self, name: &str, closure: impl IntoEvent<Shape>) -> Self {
+        self.job_with(name, closure.into_event())
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `job_raw`")]
+    pub fn event_raw<F, Fut>(self, name: &str, closure: F) -> Self
+    where
+        F: Fn(JobContext, Payload) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Payload, HandlerError>> + Send + 'static,
+    {
+        self.job_raw(name, closure)
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `job_with`")]
+    pub fn event_with(self, name: &str, handler: impl EventHandler) -> Self {
+        self.job_with(name, handler)
+    }
+
+    /// Limits how long `terminate` waits for peers.
+    #[doc(hidden)]
+    #[deprecated(note = "use `response_timeout`")]
+    pub fn terminate_timeout(self, timeout: Duration) -> Self {
+        self.config(|config| config.terminate_timeout(timeout))
+    }
+
+    /// Makes instance and message ids reproducible, for tests.
+    #[doc(hidden)]
+    #[deprecated(note = "peers cannot detect the restart of an app with a fixed seed")]
+    pub fn seed(mut self, seed: [u8; 32]) -> Self {
+        self.seed = Some(seed);
+        self
+    }
+
+    /// Lets remote apps subscribe to reports about this app's traffic, except those about notifies.
+    #[doc(hidden)]
+    #[deprecated(note = "listen locally and emit an event of your own")]
+    pub fn expose_internal_events(mut self) -> Self {
+        self.on_start = Some(forward_reports);
+        self.config(|config| config.expose_internal_events(true))
+    }
+}
+
+fn forward_reports(app: &NApp) {
+    for pattern in [
+        "nact:peer:*",
+        "nacp:inbound:*",
+        "nacp:outbound:*",
+        "nacp:internal:*:*",
+    ] {
+        let unowned = app.to_unowned();
+        let listening = app.listen(pattern, move |event| {
+            let value = event.payload();
+            // Forwarding a report about a notify would cause the next one.
+            if value.report().is_some_and(|report| !report.is_of_notify()) {
+                unowned.core().forward(event.name(), || value.to_payload());
+            }
+        });
+        listening.expect("the patterns are valid");
+    }
+}
+
+#[doc(hidden)]
+impl From<PayloadError> for StartError {
+    fn from(error: PayloadError) -> Self {
+        Self::Auth(error)
+    }
+}
+
+impl NApp {
+    #[doc(hidden)]
+    #[deprecated(note = "use `info`")]
+    pub fn snapshot(&self) -> NodeSnapshot {
+        let mut snapshot = self.core().lock().node.snapshot();
+        snapshot.blocked = self.links().iter().map(|link| link.blocked).sum();
+        snapshot
+    }
+}
+
+impl JobContext {
+    #[doc(hidden)]
+    #[deprecated(note = "use `progress_and_wait`, or `progress`, which does not wait")]
+    pub async fn process<T: Serialize + ?Sized>(&self, item: &T) -> Result<(), SendError> {
+        self.progress_and_wait(item).await
+    }
+
+    /// Sends the payload's bytes without encoding them again.
+    #[doc(hidden)]
+    #[deprecated(note = "use `progress_and_wait`")]
+    pub async fn process_raw(&self, payload: Payload) -> Result<(), SendError> {
+        self.send_progress(payload).await
+    }
+}
+
+impl Job {
+    #[doc(hidden)]
+    #[deprecated(note = "use `split` and `JobResponse::response_raw`")]
+    pub async fn response_raw(&mut self) -> Result<Payload, RequestError> {
+        self.result().await
+    }
+}
+
+impl JobResponse {
+    #[doc(hidden)]
+    #[deprecated(note = "use `send` with `Signal::Normal`")]
+    pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
+        self.send(Signal::Normal(Payload::new(value)?)).await
+    }
+}
+
+impl Subscription {
+    #[doc(hidden)]
+    #[deprecated(note = "use `Notification::from`")]
+    pub fn app(&self) -> &AppId {
+        self.source().0
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "keep the pattern that you passed to `subscribe`")]
+    pub fn pattern(&self) -> &str {
+        self.source().1
+    }
+}
+
+impl Connect {
+    #[doc(hidden)]
+    #[deprecated(note = "connect to `APP@ADDRESS`, or use `Target::expect`")]
+    pub fn expect(mut self, app: AppId) -> Self {
+        self.target = self.target.map(|target| target.expect(app));
+        self
+    }
+
+    /// Uses an established connection instead of the first dial.
+    ///
+    /// Name the app in the target: discovering its name uses up one connection, and the next one is dialled.
+    #[doc(hidden)]
+    #[deprecated(note = "implement `Transport`")]
+    pub fn over(mut self, channel: impl Into<Channel>) -> Self {
+        self.channel = Mutex::new(Some(channel.into()));
+        self
+    }
+}
+
+impl ConnectError {
+    #[doc(hidden)]
+    #[deprecated(note = "match on the error")]
+    pub fn is_timeout(&self) -> bool {
+        match self {
+            Self::Transport(TransportError::Connect(error)) => error.is_timeout(),
+            Self::Transport(TransportError::Io(error)) => error.kind() == ErrorKind::TimedOut,
+            Self::Register(error) => *error == DialError::ResponseTimeout,
+            Self::Target(_) | Self::Transport(_) | Self::Exposed | Self::Fault { .. } => false,
+        }
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "match on `TransportError::Address`")]
+    pub fn address_error(&self) -> Option<&AddressError> {
+        let Self::Transport(TransportError::Address { why, .. }) = self else {
+            return None;
+        };
+        Some(why)
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "`Reconnect::after` always uses full jitter")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
+#[non_exhaustive]
+pub enum Jitter {
+    #[default]
+    Full,
+    None,
+}
+
+impl Reconnect {
+    #[doc(hidden)]
+    #[deprecated(note = "use `Reconnect::OFF`")]
+    pub fn off() -> Self {
+        Self::OFF
+    }
+
+    /// Sets the first delay.
+    #[doc(hidden)]
+    #[deprecated(note = "use `Reconnect::after`")]
+    #[must_use]
+    pub const fn shortest(mut self, wait: Duration) -> Self {
+        self.shortest = wait;
+        self
+    }
+
+    /// Caps the delay.
+    #[doc(hidden)]
+    #[deprecated(note = "use `Reconnect::after`")]
+    #[must_use]
+    pub const fn longest(mut self, wait: Duration) -> Self {
+        self.longest = Some(wait);
+        self
+    }
+
+    /// Sets the growth of the delay per attempt, at least 1.
+    #[doc(hidden)]
+    #[deprecated(note = "use `Reconnect::after`")]
+    #[must_use]
+    pub const fn factor(mut self, factor: f64) -> Self {
+        self.factor_bits = factor.max(1.0).to_bits();
+        self
+    }
+
+    /// Sets how long a connection must last to reset the delay.
+    #[doc(hidden)]
+    #[deprecated(note = "use `Reconnect::after`")]
+    #[must_use]
+    pub const fn stable_after(mut self, time: Duration) -> Self {
+        self.stable_after = time;
+        self
+    }
+
+    /// Sets whether delays are randomised.
+    #[doc(hidden)]
+    #[deprecated(note = "use `Reconnect::after`")]
+    #[must_use]
+    pub const fn jitter(mut self, jitter: Jitter) -> Self {
+        self.has_jitter = matches!(jitter, Jitter::Full);
+        self
+    }
+}
+
+/// Admits every connection that presents one secret, as a string or as bytes, under any app id.
+///
+/// As in 0.1, a gateway that this app dialled or that knows the secret vouches for the apps behind it.
+#[doc(hidden)]
+#[deprecated(note = "use `Secrets`, which has one secret per app")]
+#[derive(Clone)]
+pub struct SharedSecret(Box<[u8]>);
+
+impl SharedSecret {
+    pub fn new(secret: impl AsRef<[u8]>) -> Self {
+        Self(secret.as_ref().into())
+    }
+
+    fn matches(&self, auth: &Payload) -> bool {
+        let text = || auth.decode::<String>().ok().map(Bytes::from);
+        let given = auth.as_byte_string().or_else(text);
+        given.is_some_and(|given| given.ct_eq(&self.0).into())
+    }
+}
+
+#[async_trait]
+impl RegisterPolicy for SharedSecret {
+    async fn decide(&self, applicant: &Applicant) -> Decision {
+        let knows_secret = applicant
+            .auth
+            .as_ref()
+            .is_some_and(|auth| self.matches(auth));
+        if knows_secret && applicant.is_gateway {
+            Decision::AdmitAsGateway
+        } else if knows_secret || applicant.gateway.is_some() {
+            Decision::Admit
+        } else {
+            Decision::Refuse
+        }
+    }
+}
+
+impl fmt::Debug for SharedSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SharedSecret(..)")
+    }
+}

@@ -1,0 +1,79 @@
+//! The reconnect policy and its backoff arithmetic.
+
+use std::time::Duration;
+
+/// Whether a dialled app is redialled when its connection ends, until `NApp::disconnect` is called.
+///
+/// Attempts use exponential backoff with full jitter, so that apps that lost the same peer do not all return at once. The delay
+/// doubles up to 4 s, and is reset once a connection outlasts it. There is no further attempt after `version-mismatch`,
+/// `unauthorized` or `dual-gateway`, which retrying cannot fix.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reconnect {
+    pub(crate) is_enabled: bool,
+    pub(crate) shortest: Duration,
+    pub(crate) longest: Option<Duration>,
+    /// An `f64` of at least 1, stored as bits to keep the type `Eq`.
+    pub(crate) factor_bits: u64,
+    pub(crate) stable_after: Duration,
+    pub(crate) has_jitter: bool,
+}
+
+const SHORTEST: Duration = Duration::from_millis(100);
+const LONGEST: Duration = Duration::from_secs(4);
+
+impl Reconnect {
+    /// Never reconnects.
+    pub const OFF: Self = Self {
+        is_enabled: false,
+        ..Self::after(SHORTEST)
+    };
+
+    /// Reconnects, the first time after at most `wait`, which is capped at 4 s. The default is 100 ms.
+    pub const fn after(wait: Duration) -> Self {
+        let is_capped = wait.as_nanos() > LONGEST.as_nanos();
+        Self {
+            is_enabled: true,
+            shortest: if is_capped { LONGEST } else { wait },
+            longest: None,
+            factor_bits: 2f64.to_bits(),
+            stable_after: Duration::ZERO,
+            has_jitter: true,
+        }
+    }
+
+    pub(crate) fn first_delay(&self) -> Duration {
+        self.shortest.min(self.max_delay())
+    }
+
+    pub(crate) fn next_delay(&self, delay: Duration) -> Duration {
+        scaled(delay, f64::from_bits(self.factor_bits)).min(self.max_delay())
+    }
+
+    /// Returns the time to sleep, given a random number from 0 to 1.
+    pub(crate) fn jittered(&self, delay: Duration, random: f64) -> Duration {
+        if self.has_jitter {
+            scaled(delay, random)
+        } else {
+            delay
+        }
+    }
+
+    /// Returns whether a connection that lasted this long resets the backoff.
+    pub(crate) fn is_stable(&self, lasted: Duration, delay: Duration) -> bool {
+        lasted > delay && lasted >= self.stable_after
+    }
+
+    fn max_delay(&self) -> Duration {
+        self.longest.unwrap_or_else(|| LONGEST.max(self.shortest))
+    }
+}
+
+impl Default for Reconnect {
+    fn default() -> Self {
+        Self::after(SHORTEST)
+    }
+}
+
+fn scaled(delay: Duration, factor: f64) -> Duration {
+    Duration::try_from_secs_f64(delay.as_secs_f64() * factor).unwrap_or(Duration::MAX)
+}
