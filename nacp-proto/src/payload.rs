@@ -178,6 +178,23 @@ impl Payload {
         Ok(Self::from_scanned(cbor))
     }
 
+    /// Rebuilds a received payload from the bytes of [`as_cbor`](Self::as_cbor), for example after storing it.
+    ///
+    /// Unlike [`from_cbor`](Self::from_cbor), this accepts everything that a peer may send, including items that JavaScript
+    /// peers cannot decode, such as a map with an array as its key.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the bytes are not exactly one well-formed CBOR item of at most 127 levels.
+    pub fn from_received(cbor: impl Into<Bytes>) -> Result<Self, PayloadError> {
+        let cbor = cbor.into();
+        let mut scanner = Scanner::new(&cbor);
+        // The enclosing message takes one level.
+        scanner.skip_item(crate::scan::MAX_DEPTH - 1)?;
+        scanner.finish()?;
+        Ok(Self::from_scanned(cbor))
+    }
+
     /// A part of a message that was scanned, or bytes that we wrote.
     pub(crate) const fn from_scanned(cbor: Bytes) -> Self {
         Self(Cbor::Whole(cbor))
