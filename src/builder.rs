@@ -97,7 +97,7 @@ pub enum StartError {
 /// | how long a message may be without an ACK | 10 s, then its connection counts as lost |
 /// | messages that wait for one app | 1024, and 4 GiB |
 /// | the largest message | 1 GiB, and no more than an eighth of `memory_max` |
-/// | what all others make it keep, `memory_max` | 4 GiB, or half of the machine's memory if that is less |
+/// | what all others make it keep, `memory_max` | 24 GiB, or half of the machine's memory if that is less; 4 GiB outside Linux |
 /// | results of jobs with a key | kept for 10 minutes |
 ///
 /// | feature | for |
@@ -344,9 +344,8 @@ impl Builder {
         self.config(|config| config.max_message_bytes(bytes))
     }
 
-    /// Bytes that others may make the app keep: what has come and is not done with, what they do not take, and what is known
-    /// of them. When half of it is held, whoever holds most pays: his messages that wait go first, then his link. Default 4 GiB,
-    /// or half of the memory that the machine or container has, if that is less.
+    /// Limits the bytes held for peers. The default leaves room for the queue caps if half of the machine's or container's
+    /// memory allows it; outside Linux it is 4 GiB. See [`Config::memory_max`].
     ///
     /// Native peers are told to send no message of more than an eighth.
     pub fn memory_max(self, bytes: u64) -> Self {
@@ -469,7 +468,7 @@ fn refuse_open(listeners: &[Box<dyn Listener>]) -> Result<(), StartError> {
 }
 
 fn started_with(app: AppId) -> Config {
-    Config::new(app).memory_max(crate::machine::memory_max())
+    Config::new(app).system_memory(crate::machine::memory())
 }
 
 fn limited(options: Options, max_message_bytes: u64) -> Options {

@@ -205,9 +205,9 @@ impl JobContext {
         Some(&self.run.shared()?.key.1)
     }
 
-    /// Tells whoever asked how far the job is, and returns: the work goes on, whatever the line does. What the line
-    /// cannot take is skipped, and the next report says how many were. The newest is kept, and sent when there is room, and
-    /// again when a lost connection is back. Only one that goes out just before the answer can be lost with its connection.
+    /// Sends a progress update without waiting. While the caller is offline, updates are queued and then replayed. If the
+    /// backlog is full they are dropped, and the next one says how many were; the newest is retained and sent later, except
+    /// under [`OverflowPolicy::Strict`](crate::OverflowPolicy::Strict). Updates in transit can be lost with their connection.
     ///
     /// # Errors
     ///

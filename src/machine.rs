@@ -2,21 +2,19 @@
 
 use std::fs;
 
-/// What others may make an app keep unless it says otherwise: 4 GiB, or half of the memory that there is for it.
-pub(crate) fn memory_max() -> u64 {
-    const MOST: u64 = 4 << 30;
+/// Returns the memory of the machine or container in bytes. Known on Linux only.
+pub(crate) fn memory() -> Option<u64> {
     let container = [
         "/sys/fs/cgroup/memory.max",
         "/sys/fs/cgroup/memory/memory.limit_in_bytes",
     ];
     let container = container.map(|path| bytes(fs::read_to_string(path).ok()?.trim()));
     let machine = fs::read_to_string("/proc/meminfo").ok();
-    let there_is = container
+    container
         .into_iter()
         .flatten()
-        .chain(machine.as_deref().and_then(total));
-    // On other systems nobody tells.
-    there_is.map(|bytes| bytes / 2).fold(MOST, u64::min)
+        .chain(machine.as_deref().and_then(total))
+        .min()
 }
 
 /// A limit, if there is one: `max` is none.
@@ -40,6 +38,6 @@ mod tests {
         let meminfo = "MemTotal:       16384 kB\nMemFree:         1024 kB\n";
         assert_eq!(total(meminfo), Some(16 << 20));
         assert_eq!((bytes("max"), bytes("1024")), (None, Some(1024)));
-        assert!(memory_max() <= 4 << 30);
+        assert_eq!(memory().is_some(), cfg!(target_os = "linux"));
     }
 }

@@ -11,7 +11,7 @@ pub struct LinkChange {
     /// What moved it there.
     pub cause: Cause,
     /// When it comes online: whether the other side still knows what it knew; `None` if that is not
-    /// known yet.
+    /// known yet. A new link, including one that replaces a dropped link, has `Some(false)`.
     pub resumed: Option<bool>,
     /// Whether the app is a gateway.
     pub is_gateway: bool,

@@ -34,7 +34,7 @@ pub enum ConfigError {
 
 /// What happens to a send that finds no room in its link's backlog.
 ///
-/// An answer always finds room, and a notify that finds none is refused, whatever the policy.
+/// A notify never evicts another message. Responses are exempt from the caps, except under [`Strict`](Self::Strict).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum OverflowPolicy {
@@ -46,6 +46,12 @@ pub enum OverflowPolicy {
     Wait,
     /// Older records make room, also while the link is online, and of those that wait for their ACK.
     Evict,
+    /// Applies the queue rules of the NACP lifecycle literally, to each link.
+    ///
+    /// An online link submits every message at once, so the backlog normally fills only while it is offline. Responses count
+    /// against the caps and can be evicted, which leaves their caller without a result. Messages that a disconnect returns to the
+    /// backlog are capped too. Progress updates are plain notifies: the newest is not retained.
+    Strict,
 }
 
 /// Who may register (specification, section 10).
@@ -69,13 +75,14 @@ macro_rules! options {
         pub struct Config {
             pub(crate) app_id: AppId,
             pub(crate) legacy: Legacy,
+            memory_max: Option<u64>,
             $(pub(crate) $name: $type,)+
         }
 
         impl Config {
             /// The defaults of the specification, for the node named `app_id`.
             pub fn new(app_id: AppId) -> Self {
-                Self { app_id, legacy: Legacy::default(), $($name: $default,)+ }
+                Self { app_id, legacy: Legacy::default(), memory_max: None, $($name: $default,)+ }
             }
 
             /// The same for a node of another name.
@@ -131,9 +138,9 @@ options! {
     /// At a gateway: bytes of one sender that may wait for one destination, and half of it for its
     /// notifies. Default 64 MiB.
     relay_max_bytes: u64 = 64 << 20;
-    /// Bytes that others may make this node keep: what came and is not done with, what they do not take, and what
-    /// is known of them. Default 4 GiB. When half of it is held, whoever holds most pays.
-    memory_max: u64 = 4 << 30;
+    /// Bytes of memory in the machine or container, which set the default of [`memory_max`](Self::memory_max). Default
+    /// `None`: unknown.
+    system_memory: Option<u64> = None;
     /// Connections at once. Default 20 000.
     max_peers: usize = 20_000;
     /// Connections at once that have not registered. Default 256.
@@ -163,6 +170,30 @@ impl Config {
         &self.app_id
     }
 
+    /// Limits the bytes held for peers: received data, queued messages and link state. At half of the limit the largest
+    /// consumer is evicted; one link can queue three eighths of it.
+    ///
+    /// The default fits a full backlog and a full ack-pending table: six times [`queue_max_bytes`](Self::queue_max_bytes) or
+    /// 4 GiB, whichever is more, but at most half of [`system_memory`](Self::system_memory). If that is unknown, it is 4 GiB.
+    #[must_use]
+    pub fn memory_max(mut self, memory_max: u64) -> Self {
+        self.memory_max = Some(memory_max);
+        self
+    }
+
+    /// Returns the effective [`memory_max`](Self::memory_max).
+    pub(crate) fn memory_limit(&self) -> u64 {
+        const BASE: u64 = 4 << 30;
+        self.memory_max.unwrap_or_else(|| {
+            let wanted = self.queue_max_bytes.saturating_mul(6).max(BASE);
+            wanted.min(self.system_memory.map_or(BASE, |bytes| bytes / 2))
+        })
+    }
+
+    pub(crate) fn is_strict(&self) -> bool {
+        self.overflow == OverflowPolicy::Strict
+    }
+
     /// Whether the rights let an app do this.
     pub(crate) fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
         let rights = self.rights.as_ref();
@@ -170,8 +201,8 @@ impl Config {
     }
 
     /// What is left of the memory that all share when somebody has to pay for it.
-    pub(crate) const fn memory_reserve(&self) -> u64 {
-        self.memory_max / 4
+    pub(crate) fn memory_reserve(&self) -> u64 {
+        self.memory_limit() / 4
     }
 
     pub(crate) fn validate(&self) -> Result<(), ConfigError> {
@@ -196,7 +227,7 @@ impl Config {
             ("queue_max_bytes", self.queue_max_bytes == 0),
             ("max_message_bytes", self.max_message_bytes == 0),
             ("relay_max_bytes", self.relay_max_bytes == 0),
-            ("memory_max", self.memory_max == 0),
+            ("memory_max", self.memory_limit() == 0),
             ("max_peers", self.max_peers == 0),
             ("max_unregistered_peers", self.max_unregistered_peers == 0),
             ("max_links", self.max_links == 0),

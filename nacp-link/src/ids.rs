@@ -15,6 +15,7 @@ slotmap::new_key_type! {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RunningId {
     pub(crate) link: LinkKey,
+    pub(crate) generation: u32,
     pub(crate) request: MessageId,
 }
 

@@ -20,7 +20,7 @@ pub struct NodeInfo {
     pub links: usize,
     /// Bytes that all of them make the node keep.
     pub memory: u64,
-    /// Waiting to go out.
+    /// Waiting to be submitted, including responses.
     pub backlog: Load,
     /// Given to a transport and not accepted.
     pub in_flight: Load,
@@ -54,7 +54,7 @@ pub struct LinkInfo {
     pub decl: Decl,
     /// Bytes that the app makes the node keep.
     pub memory: u64,
-    /// Waiting to go out.
+    /// Waiting to be submitted, including responses.
     pub backlog: Load,
     /// Given to a transport and not accepted.
     pub in_flight: Load,

@@ -22,6 +22,7 @@ mod suspicion;
 mod beating;
 mod incoming;
 mod joining;
+mod overflow;
 mod progress;
 mod sending;
 mod session;
@@ -39,7 +40,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use nacp_proto::{Account, AppId, Charge, Decl, LinkId, MessageId, Native, PeerInfo};
-use nacp_queue::{Caps, Load, Outbox, Received};
+use nacp_queue::{Caps, Load, Outbox, Part, Received};
 
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::link::calls::Calls;
@@ -132,6 +133,10 @@ pub(crate) struct Link {
     wants_room: Option<u64>,
     /// When it is looked at whether others have given memory back.
     ask_for_room: Option<Instant>,
+    /// Set when a send finds the backlog full, until half of it is free again.
+    is_congested: bool,
+    /// Counts the app's restarts: a new instance may reuse the id of a cancelled request.
+    generation: u32,
     calls: Calls,
     streams: Streams,
     served: Served,
@@ -181,6 +186,8 @@ impl Link {
             suspicion: Suspicion::default(),
             wants_room: None,
             ask_for_room: None,
+            is_congested: false,
+            generation: 0,
             calls: Calls::default(),
             streams: Streams::default(),
             served: Served::default(),
@@ -301,6 +308,10 @@ impl Link {
         self.introduction.is_ours(introduction)
     }
 
+    pub(crate) fn awaits_introduction(&self, introduction: &MessageId) -> bool {
+        self.introduction.unanswered_by().is_some() && self.is_introduced_by(introduction)
+    }
+
     pub(crate) const fn introduction(&mut self) -> &mut Introduction {
         &mut self.introduction
     }
@@ -352,6 +363,7 @@ impl Link {
         self.introduction.begin_anew(out.now());
         self.grace = out.after(self.config.reconnect_grace);
         self.change(LinkState::Offline, cause, None, out);
+        self.enforce_caps(out);
         out.touch(self.key);
         true
     }
@@ -485,7 +497,16 @@ impl Link {
 
     const fn running_id(&self, request: MessageId) -> RunningId {
         let link = self.key;
-        RunningId { link, request }
+        RunningId {
+            link,
+            generation: self.generation,
+            request,
+        }
+    }
+
+    /// Whether the request came from the current instance of the app.
+    pub(crate) const fn is_current(&self, running: &RunningId) -> bool {
+        running.generation == self.generation
     }
 
     const fn subscription_id(&self, subscribe: MessageId) -> SubscriptionId {
@@ -497,7 +518,7 @@ impl Link {
 
     #[expect(deprecated, reason = "fills the fields of 0.1")]
     pub(crate) fn info(&self, gateway: Option<AppId>) -> LinkInfo {
-        let (backlog, pending) = (self.outbox.backlog(), self.outbox.ack_pending());
+        let (backlog, pending) = (self.outbox.load(Part::Backlog), self.outbox.ack_pending());
         let load = |count, bytes| Load { count, bytes };
         let decl = self.info.as_ref().map(|info| info.decl.clone());
         LinkInfo {
@@ -508,7 +529,7 @@ impl Link {
             is_native: self.native().is_some(),
             decl: decl.unwrap_or_default(),
             memory: self.account().used(),
-            backlog: load(backlog.count, backlog.bytes),
+            backlog,
             in_flight: self.outbox.in_flight(),
             ack_pending: load(pending.count, pending.bytes),
             calls: self.calls.len(),

@@ -290,6 +290,8 @@ impl Node {
         }
         if cause == Cause::AckTimeout {
             link.report_ack_timeout(&mut self.out);
+        } else {
+            link.report_heartbeat_ack_timeout(&mut self.out);
         }
         self.take_offline(key, cause);
     }

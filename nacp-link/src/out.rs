@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use nacp_proto::{
-    AppId, Body, Decoded, Encoded, Envelope, Instance, LinkId, Message, MessageId, Payload,
+    AppId, Body, Decoded, Encoded, Envelope, Instance, LinkId, Message, MessageId, MessageType,
+    Payload, Text,
 };
 use nacp_queue::Place;
 use rand_chacha::ChaCha8Rng;
@@ -384,6 +385,20 @@ impl Out {
     fn count(&mut self, kind: MessageReport, reason: Reason) -> bool {
         self.totals.count(reason);
         self.interest.contains(Interest::message(kind)) || is_traced(kind)
+    }
+
+    /// Describes an outgoing message whose body is not available.
+    pub(crate) fn subject(&self, id: MessageId, to: &AppId, of: MessageType) -> Subject {
+        Subject {
+            envelope: Envelope {
+                id,
+                from: self.app.clone(),
+                to: to.clone(),
+                time: None,
+            },
+            type_name: Text::from_static(of.as_str()),
+            body: None,
+        }
     }
 
     /// A report about a message.

@@ -211,6 +211,7 @@ reasons! {
     NotRegistered = "not-registered",
     SourceMismatch = "source-mismatch",
     Forwarded = "forwarded",
+    MemoryMax = "memory-max",
 }
 
 impl From<Reason> for DialError {

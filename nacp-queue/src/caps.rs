@@ -58,15 +58,15 @@ impl Caps {
         used.count <= 1 || (used.count <= self.count && used.bytes <= self.bytes)
     }
 
-    /// What may be held when a record arrives in the place of others: a part that is over its caps
-    /// does not grow.
+    /// What may be held when a record arrives in the place of others: a cap that is already exceeded
+    /// is raised to the current load, and the other cap stays as it is.
     pub(crate) fn or_no_more_than(self, used: Load) -> Self {
         if self.hold(used) {
             return self;
         }
         Self {
-            count: used.count,
-            bytes: used.bytes,
+            count: self.count.max(used.count),
+            bytes: self.bytes.max(used.bytes),
         }
     }
 }

@@ -110,7 +110,7 @@ impl<R: Record> Outbox<R> {
     ///
     /// [Droppable](Rank::Droppable) records go first, then [usual](Rank::Usual) ones, the oldest
     /// first, until the new one fits. A backlog that is over its caps already, because it was
-    /// [set back](Self::set_back), does not grow.
+    /// [set back](Self::set_back), does not exceed them any further. The two caps apply independently.
     ///
     /// # Errors
     ///
@@ -130,6 +130,19 @@ impl<R: Record> Outbox<R> {
             evicted.push(record);
         }
         Ok((place, evicted))
+    }
+
+    /// Appends a record even if that exceeds the caps. It counts against them afterwards.
+    ///
+    /// # Errors
+    ///
+    /// Returns the record if the outbox would exceed 2^32 - 1 records or [`u64::MAX`] bytes.
+    pub fn force_push(&mut self, record: R) -> Result<Place, Refused<R>> {
+        let (rank, bytes) = (record.rank(), record.bytes());
+        if !self.can_hold(bytes) {
+            return Err(Refused { record });
+        }
+        Ok(self.insert(record, rank, bytes))
     }
 
     /// The next record to go out.
@@ -262,6 +275,14 @@ impl<R: Record> Outbox<R> {
         self.take(self.row.first_of(Rank::Usual, Part::AckPending))
     }
 
+    /// [Evicts](Self::evict) one record if the backlog exceeds its caps, as it can after [`set_back`](Self::set_back).
+    pub fn evict_excess(&mut self) -> Option<R> {
+        if self.caps.hold(self.books.capped(Part::Backlog)) {
+            return None;
+        }
+        self.evict()
+    }
+
     /// Takes out, in order, all records that `goes` says yes to.
     pub fn extract(&mut self, mut goes: impl FnMut(Place, &R) -> bool) -> Vec<R> {
         let mut gone = Vec::new();
@@ -297,6 +318,12 @@ impl<R: Record> Outbox<R> {
             bytes: used.bytes,
             caps: self.caps,
         }
+    }
+
+    /// Returns the count and size of all records in a part, including [exempt](Rank::Exempt) ones.
+    #[must_use]
+    pub fn load(&self, part: Part) -> Load {
+        self.books.all(part)
     }
 
     /// What was submitted and is not accepted yet.

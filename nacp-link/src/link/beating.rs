@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use nacp_proto::{Body, MessageId, RequestKind, Text};
+use nacp_proto::{Body, MessageId, MessageType, RequestKind, Text};
 
 use crate::LinkState;
 use crate::link::{LOOK_AGAIN, Link};
 use crate::out::Out;
 use crate::peer::Peer;
+use crate::report::{MessageReport, Reason};
 
 /// The ability that a heartbeat asks for.
 pub(crate) const HEARTBEAT: &str = "NApp.heartbeat";
@@ -69,6 +70,13 @@ impl Link {
     pub(crate) fn may_be_measured(&self, out: &Out) -> bool {
         let is_online = self.state() == LinkState::Online;
         is_online && self.heartbeat.has_rested(out.now(), FRESH)
+    }
+
+    pub(crate) fn report_heartbeat_ack_timeout(&self, out: &mut Out) {
+        if let Some(id) = self.heartbeat.overdue(out.now()) {
+            let subject = out.subject(id.clone(), &self.app, MessageType::Request);
+            out.report_message(MessageReport::AckWarning, None, Reason::Timeout, subject);
+        }
     }
 
     pub(crate) fn is_probing(&self) -> bool {

@@ -91,6 +91,12 @@ impl Heartbeat {
         self.open.as_ref()?.limit
     }
 
+    /// Returns the id of the heartbeat whose ACK timeout has expired.
+    pub(crate) fn overdue(&self, now: Instant) -> Option<&MessageId> {
+        let open = self.open.as_ref().filter(|open| !open.is_probe)?;
+        (open.limit? <= now).then_some(&open.id)
+    }
+
     pub(crate) fn is_probing(&self) -> bool {
         self.open.as_ref().is_some_and(|open| open.is_probe)
     }

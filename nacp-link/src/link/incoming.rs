@@ -112,6 +112,7 @@ impl Link {
             kind,
             items: 0,
             latest: None,
+            is_listed: false,
             kept: cost_of_headers(requested.options.as_deref())
                 + if is_behind {
                     requested.payload.len() as u64

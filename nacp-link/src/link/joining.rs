@@ -3,10 +3,10 @@
 use nacp_proto::{Body, MessageId, Payload, Text};
 use nacp_queue::Rank;
 
-use crate::LinkState;
 use crate::link::Link;
 use crate::link::served::Subscription;
 use crate::out::Out;
+use crate::{LinkState, Refused};
 
 /// Events in one message, and the bytes of their payloads: a message's head is lost among them, and the reader
 /// has the first while we write the next.
@@ -69,6 +69,7 @@ impl Link {
     /// Whether an event may wait for others: the app can take them apart, and there is room for all.
     pub(super) fn may_join(&self, payload: &Payload) -> bool {
         self.knows_additions()
+            && !self.config.is_strict()
             && payload.len() <= MOST_BYTES
             && self.max_message_bytes() >= 2 * MOST_BYTES as u64
             && self.has_spare_room(payload.len())
@@ -106,7 +107,9 @@ impl Link {
             };
             // There was room for it when the first event came. Should a message be lost all the same, the
             // numbers of the next tell the reader.
-            let _ = self.send(body, Rank::Droppable, None, out);
+            if self.send(body, Rank::Droppable, None, out) == Err(Refused::Full) {
+                (0..count).for_each(|_| self.report_dropped_notify(out));
+            }
         }
     }
 }

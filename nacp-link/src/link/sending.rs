@@ -12,20 +12,9 @@ use crate::link::{LOOK_AGAIN, Link};
 use crate::out::Out;
 use crate::record::Record;
 use crate::report::{MessageReport, Reason, Subject};
-use crate::{
-    Answer, Event, LinkState, OverflowPolicy, Refused, Request, StreamEnd, Token, Undelivered, Wish,
-};
+use crate::{Answer, Event, LinkState, Refused, Request, StreamEnd, Token, Undelivered, Wish};
 
 impl Link {
-    /// Whether a send that finds no room evicts others. An app that has never been online is only just being looked for.
-    fn evicts(&self) -> bool {
-        match self.config.overflow {
-            OverflowPolicy::EvictOffline => self.state != LinkState::Online && self.was_online,
-            OverflowPolicy::Wait => false,
-            OverflowPolicy::Evict => true,
-        }
-    }
-
     /// Encodes a message and puts it at the end of the outbox.
     pub(super) fn send(
         &mut self,
@@ -35,6 +24,7 @@ impl Link {
         out: &mut Out,
     ) -> Result<MessageId, Refused> {
         self.send_joined(out);
+        let rank = self.effective_rank(rank);
         let evicts = rank != Rank::Exempt && self.evicts();
         let least = body.payload().map_or(0, Payload::len) as u64;
         if rank != Rank::Exempt && !evicts && !self.has_room_for(least) {
@@ -44,24 +34,8 @@ impl Link {
             // It comes in the place of others, as far as there are any.
             self.evict(least, out);
         }
-        let id = out.id_at(self.outbox.next_place());
-        let message = out.message(id.clone(), &self.app, body);
-        let encoded = message.encode();
-        let bytes = encoded.len() as u64;
-        if bytes > self.max_message_bytes() {
-            out.route_error(&message, Reason::TooLarge);
-            return Err(Undelivered::TooLarge.into());
-        }
-        let record = Record {
-            id: id.clone(),
-            message_type: message.message_type(),
-            rank,
-            encoded,
-            token,
-            connection: self.connection,
-            went_out: None,
-            is_given_up: false,
-        };
+        let record = self.encode(body, rank, token, out)?;
+        let (id, bytes) = (record.id.clone(), record.encoded.len() as u64);
         if evicts {
             self.push_evicting(record, out)?;
         } else if self.outbox.push(record).is_err() {
@@ -71,51 +45,50 @@ impl Link {
         Ok(id)
     }
 
+    /// Builds the record for the next position of the outbox.
+    pub(super) fn encode(
+        &self,
+        body: Body,
+        rank: Rank,
+        token: Option<Token>,
+        out: &mut Out,
+    ) -> Result<Record, Undelivered> {
+        let id = out.id_at(self.outbox.next_place());
+        let message = out.message(id.clone(), &self.app, body);
+        let encoded = message.encode();
+        if encoded.len() as u64 > self.max_message_bytes() {
+            out.route_error(&message, Reason::TooLarge);
+            return Err(Undelivered::TooLarge);
+        }
+        Ok(Record {
+            id,
+            message_type: message.message_type(),
+            rank,
+            encoded,
+            token,
+            connection: self.connection,
+            went_out: None,
+            is_given_up: false,
+        })
+    }
+
     fn has_no_room(&mut self, bytes: u64, out: &mut Out) -> Refused {
         out.touch(self.key);
+        self.is_congested = true;
         let least = self.wants_room.unwrap_or(bytes);
         self.wants_room = Some(least.min(bytes));
         Refused::Full
     }
 
-    fn push_evicting(&mut self, record: Record, out: &mut Out) -> Result<(), Refused> {
-        match self.outbox.push_evicting(record) {
-            Ok((_, evicted)) => {
-                for record in evicted {
-                    self.evicted(record, out);
-                }
-                Ok(())
-            }
-            Err(refused) => {
-                let encoded = &refused.record.encoded;
-                out.report_encoded(
-                    MessageReport::BacklogWarning,
-                    encoded,
-                    Reason::NotifyDropped,
-                );
-                Err(Undelivered::Refused.into())
-            }
-        }
-    }
-
-    /// A record had to make room.
-    pub(super) fn evicted(&mut self, record: Record, out: &mut Out) {
-        let reason = match record.rank {
-            Rank::Droppable => Reason::NotifyEvicted,
-            Rank::Usual | Rank::Exempt => Reason::FifoEvicted,
-        };
-        out.report_encoded(MessageReport::BacklogWarning, &record.encoded, reason);
-        self.fail(record, Undelivered::Evicted, out);
-    }
-
     /// Whether the backlog takes so many bytes more. What waits already makes room again when it goes out.
-    fn has_room_for(&self, bytes: u64) -> bool {
+    pub(super) fn has_room_for(&self, bytes: u64) -> bool {
         self.outbox.has_room_for(bytes) && (self.outbox.is_empty() || self.has_memory())
     }
 
     /// Tells whoever was refused for want of room that there is some.
     pub(crate) fn tell_room(&mut self, out: &mut Out) {
         self.ask_for_room = None;
+        self.is_congested = self.is_congested && !self.has_spare_room(0);
         let Some(bytes) = self.wants_room else {
             return;
         };
@@ -281,6 +254,9 @@ impl Link {
         let Some(running) = self.served.end(request) else {
             return out.undelivered(token, Undelivered::Discarded);
         };
+        if let Some(latest) = &running.latest {
+            self.flush_progress(request, latest, out);
+        }
         if answer.is_no_processor() {
             let (kind, reason) = (MessageReport::RequestError, Reason::NoProcessor);
             out.report_message(kind, None, reason, self.request_of(request));
@@ -334,7 +310,7 @@ impl Link {
         }
     }
 
-    /// Sends an answer, which is outside the caps and never evicted.
+    /// Queues a response, which never has to wait for room.
     fn answer(
         &mut self,
         response: Response,
@@ -363,6 +339,9 @@ impl Link {
             && let Some(running) = self.served.running.get_mut(request)
         {
             running.items += 1;
+        }
+        if sent.is_ok() {
+            self.discard_held_progress(request, out);
         }
         sent
     }
@@ -410,10 +389,10 @@ impl Link {
     /// A hit found no room and does not wait for it: the reader is told that one is missing.
     pub(crate) fn miss(&mut self, subscription: &MessageId, out: &mut Out) {
         self.count_hit(subscription);
-        out.totals.count(Reason::NotifyDropped);
+        self.report_dropped_notify(out);
     }
 
-    /// Online it is done when the outbox has taken it, offline when a transport has.
+    /// Online it is done when the outbox has taken it, offline or under the strict policy when a transport has.
     pub(super) fn notify_of(
         &mut self,
         parent: &MessageId,
@@ -431,10 +410,10 @@ impl Link {
             seq: Some(seq),
             joined: None,
         };
-        let is_online = self.state == LinkState::Online;
-        let waiting = token.filter(|_| !is_online);
+        let settles_now = self.state == LinkState::Online && !self.config.is_strict();
+        let waiting = token.filter(|_| !settles_now);
         self.send(body, Rank::Droppable, waiting, out)?;
-        out.delivered(token.filter(|_| is_online));
+        out.delivered(token.filter(|_| settles_now));
         Ok(())
     }
 }

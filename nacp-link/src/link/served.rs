@@ -24,6 +24,8 @@ pub(crate) struct Running {
     pub(crate) items: u64,
     /// The newest report of its progress.
     pub(crate) latest: Option<Latest>,
+    /// Whether it is in [`Served::reports`].
+    pub(crate) is_listed: bool,
     /// Bytes that it keeps beside what the connection counts.
     pub(crate) kept: u64,
     /// The link's connection on which it came.
@@ -31,13 +33,23 @@ pub(crate) struct Running {
 }
 
 /// How far a job is.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Latest {
     pub(crate) payload: Payload,
     /// Its place among the job's process items.
     pub(crate) seq: u64,
-    /// Whether it is still to go out, or to go out again.
-    pub(crate) is_due: bool,
+    pub(crate) delivery: Delivery,
+}
+
+/// The state of a job's newest progress update.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    /// It has not found room in the backlog yet.
+    Held,
+    /// It entered the outbox under this id.
+    Queued(MessageId),
+    /// It was evicted, or may have been lost with a connection.
+    Repeat,
 }
 
 #[derive(Debug)]
@@ -79,21 +91,29 @@ impl Served {
         job.ok_or(Undelivered::Discarded)
     }
 
-    /// The newest report of a job has gone out.
-    pub(crate) fn reported(&mut self, request: &MessageId) {
-        let running = self.running.get_mut(request);
-        if let Some(latest) = running.and_then(|running| running.latest.as_mut()) {
-            latest.is_due = false;
+    /// Returns the newest progress update of a job.
+    pub(crate) fn latest(&self, request: &MessageId) -> Option<&Latest> {
+        self.running.get(request)?.latest.as_ref()
+    }
+
+    /// Updates the state of a job's newest update, and schedules it unless it is queued.
+    pub(crate) fn set_delivery(&mut self, request: &MessageId, delivery: Delivery) {
+        if let Some(running) = self.running.get_mut(request)
+            && let Some(latest) = &mut running.latest
+        {
+            if !matches!(delivery, Delivery::Queued(_)) && !running.is_listed {
+                running.is_listed = true;
+                self.reports.push_back(request.clone());
+            }
+            latest.delivery = delivery;
         }
     }
 
-    /// The newest report of each job is due, whether or not it has gone out.
-    pub(crate) fn repeat_reports(&mut self) {
-        for (request, running) in &mut self.running {
-            if let Some(latest) = running.latest.as_mut().filter(|latest| !latest.is_due) {
-                latest.is_due = true;
-                self.reports.push_back(request.clone());
-            }
+    /// Removes the first job from the schedule.
+    pub(crate) fn pop_report(&mut self) {
+        let request = self.reports.pop_front();
+        if let Some(running) = request.and_then(|request| self.running.get_mut(&request)) {
+            running.is_listed = false;
         }
     }
 

@@ -1,6 +1,6 @@
 //! Has the other side forgotten us? (specification, section 11)
 
-use nacp_proto::{Body, LinkId, MessageId, MessageType, PeerInfo, Text};
+use nacp_proto::{Body, MessageId, MessageType, Native, PeerInfo, Text};
 
 use crate::Undelivered;
 use crate::link::Link;
@@ -25,26 +25,33 @@ impl Link {
         self.declared = cost_of(&info.decl);
         self.info = Some(info);
         if is_first {
-            return Some(true);
+            return Some(false);
         }
         let (has_forgotten, same_instance) = match (before, native) {
-            (Some(before), Some(now)) => (before.link != now.link, before.instance == now.instance),
+            (Some(before), Some(now)) => (
+                !is_same_link(&before, &now),
+                before.instance == now.instance,
+            ),
             (None, None) => return None,
             // Another program has taken the name.
             (Some(_), None) | (None, Some(_)) => (true, false),
         };
         if !same_instance {
             self.outbox.forget_accepted();
+            self.received.clear();
         }
         if has_forgotten {
             self.forgotten(same_instance, out);
         }
+        // After `forgotten`, which cancels handlers under the ids that they were given.
+        self.generation = self.generation.wrapping_add(u32::from(!same_instance));
         Some(!has_forgotten)
     }
 
     /// Whether this is the id that the app had for us: then it has forgotten nothing.
-    pub(crate) fn knows(&self, theirs: LinkId) -> bool {
-        self.native().is_some_and(|native| native.link == theirs)
+    pub(crate) fn knows(&self, theirs: &Native) -> bool {
+        self.native()
+            .is_some_and(|native| is_same_link(native, theirs))
     }
 
     /// The app has forgotten everything.
@@ -161,4 +168,8 @@ impl Link {
         }
         out.touch(self.key);
     }
+}
+
+fn is_same_link(a: &Native, b: &Native) -> bool {
+    a.link == b.link && a.instance == b.instance
 }

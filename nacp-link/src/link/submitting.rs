@@ -14,6 +14,9 @@ use crate::{OverflowPolicy, PeerId, Undelivered};
 /// What the other side must remember to know every repeat, well within its window of 4096 ids.
 const MAX_SPAN: usize = 1024;
 
+/// The span towards a foreign app. The reference implementation remembers 1024 ids for all its peers together.
+const FOREIGN_SPAN: usize = 32;
+
 /// Behind a gateway: bytes that may be un-ACKed, or one larger message. The gateway keeps none of them
 /// for an app that does not read.
 const RELAYED_WINDOW: u64 = 4 << 20;
@@ -55,7 +58,7 @@ impl Link {
             if !self.may_submit(next.record.rank, bytes, next.span.count, next.span.bytes) {
                 return Turn::Done;
             }
-            if !peer.has_room_for(bytes, &self.config.legacy) {
+            if !peer.has_room_for(bytes, &self.config.legacy) && !(self.config.is_strict() && self.has_memory()) {
                 return Turn::NoRoom;
             }
             self.hand_over(place, peer, out);
@@ -77,6 +80,8 @@ impl Link {
             || un_acked == 0
             || un_acked.saturating_add(bytes) <= RELAYED_WINDOW;
         let remembered = match self.config.overflow {
+            OverflowPolicy::Strict => true,
+            _ if self.is_foreign() && span > FOREIGN_SPAN => false,
             // Evicted records do not shorten the span, and its ACKs may never come.
             OverflowPolicy::Evict => span <= 3 * MAX_SPAN,
             OverflowPolicy::EvictOffline | OverflowPolicy::Wait => {
@@ -126,7 +131,7 @@ impl Link {
         if let Some(notify) = self.outbox.accept(place, out.after(limit)) {
             out.delivered(notify.token);
         }
-        if self.config.overflow == OverflowPolicy::Evict {
+        if self.config.overflow == OverflowPolicy::Evict || self.config.is_strict() {
             while let Some(record) = self.outbox.evict_pending() {
                 let reason = Reason::PendingOverflow;
                 out.report_encoded(MessageReport::AckWarning, &record.encoded, reason);

@@ -4,6 +4,7 @@ use nacp_proto::{Account, Decl, RequestOptions, headers_len};
 
 use crate::link::Link;
 use crate::out::Out;
+use crate::report::Reason;
 
 /// What each thing costs beside its bytes, about and in bytes.
 const LINK: u64 = 4096;
@@ -77,7 +78,7 @@ impl Link {
             let Some(record) = self.outbox.evict() else {
                 return false;
             };
-            self.evicted(record, out);
+            self.evicted(Reason::MemoryMax, record, out);
             self.weigh();
         }
         true

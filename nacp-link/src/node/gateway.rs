@@ -238,7 +238,7 @@ impl Node {
             // Of two that cross on two gateways only one counts.
             return self.send_introduction(key, Some(*gateway));
         }
-        if link.knows(native.link) {
+        if link.knows(native) {
             self.come_online_by(key, *gateway, Some(true));
         } else {
             self.take_offline(key, Cause::Reintroduced);
@@ -299,7 +299,7 @@ impl Node {
             PeerInfo::from_introduction(&response.payload),
         ) {
             // Later ones tell nothing new, unless the app has forgotten us in between, or came by another way.
-            let is_known = info.native.is_none_or(|native| link.knows(native.link));
+            let is_known = info.native.is_none_or(|native| link.knows(&native));
             let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
             if is_small && link.own_peer().is_none() && !is_there {

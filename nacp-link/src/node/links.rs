@@ -97,7 +97,7 @@ impl Node {
             max_message_bytes: self
                 .config
                 .max_message_bytes
-                .min(self.config.memory_max / 8),
+                .min(self.config.memory_limit() / 8),
         }
     }
 

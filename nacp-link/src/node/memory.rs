@@ -39,7 +39,7 @@ impl Memory {
     /// Of what a process takes only a part is in use: an allocator may leave as much empty, between what it has given out and
     /// for each thread. So somebody has to pay when half is held; that all share a little more leaves room meanwhile.
     pub(super) fn new(config: &Config) -> Self {
-        let mark = config.memory_max / 2;
+        let mark = config.memory_limit() / 2;
         Self {
             all: Account::new(3 * config.memory_reserve()),
             mark,

@@ -180,7 +180,8 @@ impl Node {
                 }
                 return;
             }
-            if !link.is_new(id) {
+            // This response is what reveals a new instance, whose ids may repeat those of the old one.
+            if !link.is_new(id) && !answered.is_some_and(|id| link.awaits_introduction(id)) {
                 return;
             }
         }

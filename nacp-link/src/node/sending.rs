@@ -45,7 +45,8 @@ impl Node {
         send: impl FnOnce(&mut Link, &MessageId, &mut Out) -> Result<(), E>,
     ) -> Result<(), E> {
         self.out.set_now(now);
-        if !self.links.contains_key(running.link) {
+        let link = self.links.get(running.link);
+        if !link.is_some_and(|link| link.is_current(running)) {
             return Err(Undelivered::Discarded.into());
         }
         self.send(running.link, |link, out| send(link, &running.request, out))
@@ -155,7 +156,8 @@ impl Node {
         token: Option<Token>,
     ) {
         self.out.set_now(now);
-        match self.links.get_mut(running.link) {
+        let link = self.links.get_mut(running.link);
+        match link.filter(|link| link.is_current(running)) {
             Some(link) => link.respond(&running.request, answer, token, &mut self.out),
             None => self.out.undelivered(token, Undelivered::Discarded),
         }
@@ -179,9 +181,9 @@ impl Node {
         })
     }
 
-    /// Reports how far a job is that somebody has asked for, and does not wait: what the line cannot take is
-    /// skipped, and the next report says how many were. The newest is kept, and goes out when there is room; a
-    /// native app gets it again after each lost connection.
+    /// Queues a progress update of a job, also while the caller is offline. At capacity, updates are dropped and reported.
+    /// Unless the policy is [`Strict`](crate::OverflowPolicy::Strict), the newest is retained until there is room or the job
+    /// ends, and a native app receives it again after each reconnect.
     ///
     /// # Errors
     /// `discarded` if nothing runs any more, or an ability does.
@@ -235,7 +237,12 @@ impl Node {
         let link = self.links.get_mut(subscription.link);
         let link = link.ok_or(Undelivered::Discarded)?;
         let subscribe = &subscription.subscribe;
-        link.notify(subscribe, hit_sub_name, payload, token, &mut self.out)
+        let sent = link.notify(subscribe, hit_sub_name, payload, token, &mut self.out);
+        if self.config.is_strict() {
+            // Waiting for `poll_transmit` would let a burst overflow the backlog of a healthy link.
+            self.update_touched();
+        }
+        sent
     }
 
     /// Measures the round trips to apps that are online, to at most so many and to none that was measured just now.
@@ -251,7 +258,7 @@ impl Node {
         self.update_touched();
     }
 
-    /// A hit of a subscription is lost: the next one tells the reader so.
+    /// Drops an event that found no room: reports `nacp:internal:backlog:warning`, and the next event shows the gap.
     pub fn miss(&mut self, subscription: &SubscriptionId) {
         if let Some(link) = self.links.get_mut(subscription.link) {
             link.miss(&subscription.subscribe, &mut self.out);

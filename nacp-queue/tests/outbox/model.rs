@@ -139,9 +139,10 @@ impl Model {
         if message.rank == Rank::Droppable || !self.can_count(message.bytes) {
             return None;
         }
+        let (used, caps) = (self.capped(Part::Backlog), self.limits());
         let limits = match self.is_over(Part::Backlog) {
-            true => self.capped(Part::Backlog),
-            false => self.limits(),
+            true => (used.0.max(caps.0), used.1.max(caps.1)),
+            false => caps,
         };
         let mut evicted = Vec::new();
         while !self.fits(message.bytes, limits) {
@@ -326,6 +327,11 @@ fn compare_books(outbox: &Outbox<Message>, model: &Model) {
     let (backlog, in_flight, pending) =
         (outbox.backlog(), outbox.in_flight(), outbox.ack_pending());
     let books = |count, bytes| (count, u128::from(bytes));
+    let waiting = outbox.load(Part::Backlog);
+    assert_eq!(
+        books(waiting.count, waiting.bytes),
+        total(model.within(Part::Backlog))
+    );
     assert_eq!(
         books(backlog.count, backlog.bytes),
         model.capped(Part::Backlog)

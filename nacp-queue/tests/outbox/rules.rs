@@ -226,3 +226,27 @@ fn what_a_transport_tells_late_counts_as_accepted_but_goes_out_again() {
     assert_eq!(outbox.peek().unwrap().record, &signal(1));
     assert_eq!(outbox.drain_accepted(), [signal(1)]);
 }
+
+#[test]
+fn exceeding_one_cap_does_not_lower_the_other() {
+    for (caps, bytes, evicted) in [(caps(3, 1000), 500, vec![1]), (caps(100, 30), 0, vec![])] {
+        let mut outbox = Outbox::new(caps);
+        for name in 1..=4 {
+            outbox.push(signal(name).sized(10)).unwrap();
+            send(&mut outbox, 1);
+        }
+        outbox.set_back();
+        assert_eq!(gone(&mut outbox, signal(5).sized(bytes)), Some(evicted));
+    }
+}
+
+#[test]
+fn forced_records_exceed_the_caps_until_the_excess_is_evicted() {
+    let mut outbox = outbox(2, [signal(1), signal(2)]);
+    outbox.force_push(notify(3)).unwrap();
+    outbox.force_push(signal(4)).unwrap();
+    assert!(outbox.force_push(signal(5).sized(u64::MAX)).is_err());
+    let evicted: Vec<_> = std::iter::from_fn(|| outbox.evict_excess()).collect();
+    assert_eq!(evicted, [notify(3), signal(1)]);
+    assert_eq!(names(&outbox), [2, 4]);
+}
