@@ -1,4 +1,4 @@
-use nacp_proto::MessageId;
+use nacp_proto::{Instance, MessageId, Text};
 
 slotmap::new_key_type! {
     /// One physical connection, named locally. Never used again after its end.
@@ -36,3 +36,8 @@ pub struct StreamId {
 /// The caller's own name for a call, given back when the call settles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);
+
+/// Formats an instance as it appears on the wire.
+pub(crate) fn hex(instance: Instance) -> Text {
+    Text::format(format_args!("{:032x}", u128::from_be_bytes(instance.0)))
+}

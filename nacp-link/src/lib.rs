@@ -130,6 +130,7 @@ mod exposure;
 mod fabric;
 mod ids;
 mod info;
+mod legacy_wire;
 mod link;
 mod members;
 mod node;
@@ -143,6 +144,7 @@ mod tell;
 mod timers;
 mod transmit;
 mod undelivered;
+mod watchers;
 
 pub use answer::{ANSWER_LOST, Answer};
 pub use change::{Cause, LinkChange, LinkState};

@@ -9,6 +9,7 @@
 
 // What it consists of.
 mod calls;
+mod early;
 mod heartbeat;
 mod introduction;
 mod items;
@@ -43,7 +44,9 @@ use nacp_proto::{Account, AppId, Charge, Decl, LinkId, MessageId, Native, PeerIn
 use nacp_queue::{Caps, Load, Outbox, Part, Received};
 
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
+use crate::legacy_wire::LegacySession;
 use crate::link::calls::Calls;
+use crate::link::early::Early;
 use crate::link::heartbeat::Heartbeat;
 use crate::link::introduction::Introduction;
 use crate::link::joining::Joining;
@@ -144,6 +147,10 @@ pub(crate) struct Link {
     heartbeat: Heartbeat,
     introduction: Introduction,
     sentinel: Sentinel,
+    /// Advances when everything received so far is known to come from the app's present or an earlier session.
+    epoch: u32,
+    early: Early,
+    legacy_session: Option<Box<LegacySession>>,
     /// Limits that judge the other side wait until then.
     look_again: Option<Instant>,
     /// Peers with registers of the same app, which wait until this one's connection has shown life.
@@ -195,6 +202,9 @@ impl Link {
             heartbeat: Heartbeat::default(),
             introduction: Introduction::default(),
             sentinel: Sentinel::default(),
+            epoch: 0,
+            early: Early::default(),
+            legacy_session: None,
             look_again: None,
             claims: Vec::new(),
             weight: account.charge(0),

@@ -7,6 +7,7 @@ mod fabric;
 mod gateway;
 mod links;
 mod memory;
+mod presence;
 mod receiving;
 mod registering;
 mod sending;
@@ -30,6 +31,7 @@ use crate::out::Out;
 use crate::peer::{Ack, Peer, Stage, Submitter};
 use crate::report::Interest;
 use crate::timers::{Alarm, Timer};
+use crate::watchers::Watchers;
 use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
     NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
@@ -84,6 +86,7 @@ pub struct Node {
     memory: Memory,
     /// The other gateways, if we share apps with them.
     fabric: Option<Box<Fabric>>,
+    watchers: Watchers,
     phase: Phase,
 }
 
@@ -144,6 +147,7 @@ impl Node {
         }
         Ok(Self {
             memory: Memory::new(&config),
+            watchers: Watchers::new(config.memory_limit()),
             fabric: fabric.map(Box::new),
             instance: out.instance(),
             config: Arc::new(config),
@@ -265,7 +269,10 @@ impl Node {
             Due::Ack => self.limit_passed(key, Cause::AckTimeout, is_late),
             Due::HeartbeatLimit => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
             Due::Heartbeat => match link.beat_due(&self.out) {
-                BeatDue::Free => self.beat(key, None),
+                BeatDue::Free => {
+                    link.renew_sentinel(&mut self.out);
+                    self.beat(key, None);
+                }
                 BeatDue::Unanswered => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
                 BeatDue::Waits => {}
             },

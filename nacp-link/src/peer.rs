@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use hashbrown::{HashMap, HashSet};
 use nacp_proto::{
-    Accepted, Account, AppId, Body, Close, Encoded, Lane, Message, MessageId, Register,
+    Accepted, Account, AppId, Body, Close, Encoded, Lane, Message, MessageId, Payload, Register,
 };
 use nacp_queue::Place;
 
@@ -296,7 +296,23 @@ impl Peer {
         self.transmit(Lane::Control, encoded, out);
     }
 
-    /// The same in the bulk lane, where it overtakes nothing.
+    /// Sends a control message with an extended payload in place of its own. Returns its id.
+    pub(crate) fn send_extended(
+        &mut self,
+        to: &AppId,
+        body: Body,
+        payload: &Payload,
+        out: &mut Out,
+    ) -> MessageId {
+        let id = out.id();
+        let message = out.message(id.clone(), to, body);
+        out.outbound(Some(self.id), &message);
+        out.totals.sent(Some(message.message_type()));
+        self.transmit(Lane::Control, message.encode_with_payload(payload), out);
+        id
+    }
+
+    /// Sends a message in the bulk lane, where it overtakes nothing.
     pub(crate) fn send_bulk(&mut self, to: &AppId, body: Body, out: &mut Out) -> MessageId {
         let id = out.id();
         let message = out.message(id.clone(), to, body);

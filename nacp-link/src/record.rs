@@ -14,8 +14,8 @@ pub(crate) struct Record {
     pub(crate) encoded: Encoded,
     /// Who waits for its ACK, or for a notify its acceptance.
     pub(crate) token: Option<Token>,
-    /// The link's connection on which it was sent.
-    pub(crate) connection: u32,
+    /// The link's epoch in which it was queued.
+    pub(crate) epoch: u32,
     /// When a transport was given it last, if ever.
     pub(crate) went_out: Option<Instant>,
     /// Nobody waits for its answer any more: it does not go out again.

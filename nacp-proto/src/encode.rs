@@ -59,6 +59,16 @@ impl Message {
         self.write(out);
     }
 
+    /// Encodes the message with `payload` in place of its own, for instance to add keys to a register. A message that has no
+    /// payload is encoded unchanged.
+    pub fn encode_with_payload(&self, payload: &Payload) -> Encoded {
+        if self.body.has_payload() {
+            self.encode_around(payload)
+        } else {
+            self.encode()
+        }
+    }
+
     fn write(&self, out: &mut BytesMut) {
         self.write_head(out);
         self.write_payload(out);

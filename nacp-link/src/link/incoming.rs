@@ -10,7 +10,6 @@ use crate::exposure;
 
 use crate::link::calls::Called;
 use crate::link::sending::process_name;
-use crate::link::sentinel;
 use crate::link::served::{Running, Subscription};
 use crate::link::weight::cost_of_headers;
 use crate::link::{Link, RECEIVED};
@@ -119,7 +118,7 @@ impl Link {
                 } else {
                     0
                 },
-            connection: self.connection,
+            epoch: self.epoch,
         };
         if running.kept > 0 {
             out.touch(self.key);
@@ -164,7 +163,7 @@ impl Link {
                 pattern: pattern.clone(),
                 items: 0,
                 joining: None,
-                connection: self.connection,
+                epoch: self.epoch,
             };
             self.served.subscriptions.insert(id.clone(), held);
             out.tell(Event::Subscribed {
@@ -273,13 +272,8 @@ impl Link {
         out: &mut Out,
     ) -> bool {
         let (parent, is_ok) = (&response.parent_id, response.outcome.is_ok());
-        match self.sentinel.answered(parent, is_ok) {
-            sentinel::Answered::Other => {}
-            sentinel::Answered::Subscribe => return false,
-            sentinel::Answered::Checked { knew_us } => {
-                self.sentinel_checked(knew_us, out);
-                return false;
-            }
+        if self.sentinel_answered(parent, is_ok, out) {
+            return false;
         }
         self.acknowledged(parent, out);
         let Some(call) = self.calls.remove(parent) else {

@@ -66,7 +66,7 @@ impl Link {
             rank,
             encoded,
             token,
-            connection: self.connection,
+            epoch: self.epoch,
             went_out: None,
             is_given_up: false,
         })

@@ -6,17 +6,34 @@ use nacp_proto::{Encoded, MessageId};
 ///
 /// A subscription to a name that nobody emits takes its place: on the app's return its unsubscribe goes
 /// out first and alone, and the answer says whether the app still knows us.
+///
+/// Behind a gateway it is also renewed with each heartbeat: `Held`, `Due`, `Asked`, `Verifying`, `Held`. The new
+/// subscription is made before the old one is checked, so that no restart falls between the two.
 #[derive(Debug, Default)]
 pub(crate) enum Sentinel {
     /// The app is native, or has none yet.
     #[default]
     None,
     /// Subscribed, and not answered.
-    Asked(MessageId),
+    Asked(Box<Renewal>),
     /// The app has it.
     Held(MessageId),
     /// The app has come back and is asked for it.
     Checking(Box<Check>),
+    /// The app has it, and a successor must be subscribed.
+    Due(MessageId),
+    /// A periodic check, which does not hold back other traffic.
+    Verifying(Box<Check>),
+}
+
+/// A subscribe that awaits its response.
+#[derive(Debug)]
+pub(crate) struct Renewal {
+    pub(crate) id: MessageId,
+    /// The sentinel to check once this one is in place.
+    pub(crate) previous: Option<MessageId>,
+    /// When the subscribe counts as lost.
+    pub(crate) limit: Option<Instant>,
 }
 
 /// The same question until it is answered: another one would find the subscription ended.
@@ -26,17 +43,8 @@ pub(crate) struct Check {
     pub(crate) encoded: Encoded,
     /// When the app counts as having forgotten us; `None` while it is offline.
     pub(crate) limit: Option<Instant>,
-}
-
-/// What an answer says about the sentinel.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answered {
-    /// It does not concern the sentinel.
-    Other,
-    /// It answers the subscribe, well or not.
-    Subscribe,
-    /// The app still knew us, or not. It needs another one.
-    Checked { knew_us: bool },
+    /// The sentinel that takes over if the check succeeds.
+    pub(crate) successor: Option<MessageId>,
 }
 
 impl Sentinel {
@@ -45,37 +53,43 @@ impl Sentinel {
         matches!(self, Self::Checking(_))
     }
 
+    pub(crate) fn check(&self) -> Option<&Check> {
+        match self {
+            Self::Checking(check) | Self::Verifying(check) => Some(check),
+            Self::None | Self::Asked(_) | Self::Held(_) | Self::Due(_) => None,
+        }
+    }
+
+    /// Returns when silence counts as a lost session. Silence during a periodic check may only mean that the app is offline.
     pub(crate) fn limit(&self) -> Option<Instant> {
-        match self {
-            Self::Checking(check) => check.limit,
-            Self::None | Self::Asked(_) | Self::Held(_) => None,
-        }
+        self.check().filter(|_| self.holds_back())?.limit
     }
 
-    /// The connection is over. One that was not answered is worth nothing.
-    pub(crate) fn connection_ended(&mut self) {
-        match self {
-            Self::Asked(_) => *self = Self::None,
-            Self::Checking(check) => check.limit = None,
-            Self::None | Self::Held(_) => {}
-        }
+    /// Abandons an unanswered subscribe, and prepares an unanswered check to be sent again.
+    pub(crate) fn reset(&mut self) {
+        *self = match std::mem::take(self) {
+            Self::None => Self::None,
+            Self::Asked(asked) => asked.previous.map_or(Self::None, Self::Held),
+            Self::Held(id) | Self::Due(id) => Self::Held(id),
+            Self::Checking(mut check) | Self::Verifying(mut check) => {
+                check.limit = None;
+                Self::Checking(check)
+            }
+        };
     }
 
-    pub(crate) fn answered(&mut self, parent: &MessageId, is_ok: bool) -> Answered {
-        match self {
-            Self::Asked(id) if id == parent => {
-                *self = if is_ok {
-                    Self::Held(parent.clone())
-                } else {
-                    Self::None
-                };
-                Answered::Subscribe
-            }
-            Self::Checking(check) if check.id == *parent => {
-                *self = Self::None;
-                Answered::Checked { knew_us: is_ok }
-            }
-            Self::None | Self::Asked(_) | Self::Held(_) | Self::Checking(_) => Answered::Other,
+    /// Starts a periodic check, or retries the step whose response is overdue.
+    pub(crate) fn renew(&mut self, now: Instant) {
+        let limit = match self {
+            Self::Asked(asked) => asked.limit,
+            Self::Verifying(check) => check.limit,
+            Self::None | Self::Held(_) | Self::Due(_) | Self::Checking(_) => None,
+        };
+        if limit.is_some_and(|limit| limit <= now) {
+            self.reset();
+        }
+        if let Self::Held(id) = self {
+            *self = Self::Due(id.clone());
         }
     }
 }

@@ -28,8 +28,8 @@ pub(crate) struct Running {
     pub(crate) is_listed: bool,
     /// Bytes that it keeps beside what the connection counts.
     pub(crate) kept: u64,
-    /// The link's connection on which it came.
-    pub(crate) connection: u32,
+    /// The link's epoch in which it arrived.
+    pub(crate) epoch: u32,
 }
 
 /// How far a job is.
@@ -59,8 +59,8 @@ pub(crate) struct Subscription {
     pub(crate) items: u64,
     /// Where the last hits are that wait for others.
     pub(crate) joining: Option<usize>,
-    /// The link's connection on which it came.
-    pub(crate) connection: u32,
+    /// The link's epoch in which it arrived.
+    pub(crate) epoch: u32,
 }
 
 impl Served {
@@ -117,15 +117,15 @@ impl Served {
         }
     }
 
-    /// Takes everything out but what came on one connection, each table in a fixed order.
+    /// Takes everything out but what came in one epoch, each table in a fixed order.
     pub(crate) fn take(&mut self, but_of: Option<u32>) -> (Vec<MessageId>, Vec<MessageId>) {
         let running = self
             .running
-            .extract_if(|_, held| Some(held.connection) != but_of);
+            .extract_if(|_, held| Some(held.epoch) != but_of);
         let mut running: Vec<_> = running.map(|(id, _)| id).collect();
         let subscriptions = self
             .subscriptions
-            .extract_if(|_, held| Some(held.connection) != but_of);
+            .extract_if(|_, held| Some(held.epoch) != but_of);
         let mut subscriptions: Vec<_> = subscriptions.map(|(id, _)| id).collect();
         self.kept = self.running.values().map(|held| held.kept).sum();
         running.sort_unstable();

@@ -1,10 +1,13 @@
 //! Has the other side forgotten us? (specification, section 11)
 
-use nacp_proto::{Body, MessageId, MessageType, Native, PeerInfo, Text};
+use std::time::Duration;
+
+use nacp_proto::{Body, MessageId, MessageType, Native, Payload, PeerInfo, Text};
 
 use crate::Undelivered;
+use crate::legacy_wire::LegacySession;
 use crate::link::Link;
-use crate::link::sentinel::{Check, Sentinel};
+use crate::link::sentinel::{Check, Renewal, Sentinel};
 use crate::link::weight::cost_of;
 use crate::out::{self, Out};
 use crate::peer::Peer;
@@ -13,6 +16,9 @@ use crate::report::Reason;
 
 /// What a restart says against a message that was out alone.
 const RESTARTED: u8 = 3;
+
+/// Keeps the deadline of a check representable, because a check without one counts as unsent.
+const LONGEST_CHECK: Duration = Duration::from_secs(365 * 24 * 3600);
 
 impl Link {
     /// The app tells who it is, on a way that is not in use yet.
@@ -41,6 +47,7 @@ impl Link {
             self.received.clear();
         }
         if has_forgotten {
+            self.begin_epoch();
             self.forgotten(same_instance, out);
         }
         // After `forgotten`, which cancels handlers under the ids that they were given.
@@ -52,6 +59,11 @@ impl Link {
     pub(crate) fn knows(&self, theirs: &Native) -> bool {
         self.native()
             .is_some_and(|native| is_same_link(native, theirs))
+    }
+
+    /// Marks everything received so far as obsolete, should the app turn out to have forgotten us.
+    pub(crate) const fn begin_epoch(&mut self) {
+        self.epoch = self.epoch.wrapping_add(1);
     }
 
     /// The app has forgotten everything.
@@ -68,8 +80,8 @@ impl Link {
                 self.fail(record, reason, out);
             }
         }
-        // What came on this connection is of the app's new life.
-        let current = self.connection;
+        // What arrived in this epoch may belong to the app's new session.
+        let current = self.epoch;
         self.end_served(Some(current), reason, out);
         // Nobody will answer calls that were acknowledged. Signals for them mean nothing to the app any
         // more, and neither does what answers its own.
@@ -81,7 +93,7 @@ impl Link {
         let is_lost = |record: &Record| {
             let kind = record.message_type;
             let answers = matches!(kind, MessageType::Response | MessageType::Notify);
-            let is_for_old = answers && record.connection != current;
+            let is_for_old = answers && record.epoch != current;
             is_for_old || (kind == MessageType::Signal && is_for_lost(record))
         };
         for record in self.outbox.extract(|_, record| is_lost(record)) {
@@ -116,7 +128,18 @@ impl Link {
 
     // ---- foreign apps
 
-    pub(super) const fn is_foreign(&self) -> bool {
+    /// Returns the token that lets a 0.1 app resume this link.
+    pub(crate) fn legacy_session(&self) -> Option<&LegacySession> {
+        self.legacy_session
+            .as_deref()
+            .filter(|_| self.is_foreign() && !self.is_leaving())
+    }
+
+    pub(crate) fn read_legacy_session(&mut self, response: &Payload) {
+        self.legacy_session = LegacySession::read(response).map(Box::new);
+    }
+
+    pub(crate) const fn is_foreign(&self) -> bool {
         matches!(&self.info, Some(PeerInfo { native: None, .. }))
     }
 
@@ -127,45 +150,118 @@ impl Link {
             return;
         }
         if let Sentinel::Held(subscription) = &self.sentinel {
-            let target_sub_id = subscription.clone();
-            let id = out.id();
-            let body = Body::Unsubscribe { target_sub_id };
-            let encoded = out.message(id.clone(), &self.app, body).encode();
-            let limit = None;
-            self.sentinel = Sentinel::Checking(Box::new(Check { id, encoded, limit }));
+            self.sentinel = Sentinel::Checking(self.new_check(subscription.clone(), None, out));
+        }
+    }
+
+    fn new_check(
+        &self,
+        target_sub_id: MessageId,
+        successor: Option<MessageId>,
+        out: &mut Out,
+    ) -> Box<Check> {
+        let id = out.id();
+        let body = Body::Unsubscribe { target_sub_id };
+        let encoded = out.message(id.clone(), &self.app, body).encode();
+        Box::new(Check {
+            id,
+            encoded,
+            limit: None,
+            successor,
+        })
+    }
+
+    /// Starts a check with each heartbeat. Behind a gateway, no disconnect reveals that a foreign app has restarted.
+    pub(crate) fn renew_sentinel(&mut self, out: &mut Out) {
+        if self.gateway().is_some() && !self.is_leaving() {
+            self.sentinel.renew(out.now());
+            out.touch(self.key);
         }
     }
 
     pub(super) const fn wants_sentinel(&self) -> bool {
         match &self.sentinel {
             Sentinel::None => self.is_foreign(),
-            Sentinel::Checking(check) => check.limit.is_none(),
+            Sentinel::Due(_) => true,
+            Sentinel::Checking(check) | Sentinel::Verifying(check) => check.limit.is_none(),
             Sentinel::Asked(_) | Sentinel::Held(_) => false,
         }
     }
 
-    /// Says what is to be said about the sentinel, before anything of the outbox.
+    /// Sends the sentinel's next message, ahead of the outbox.
     pub(super) fn say_sentinel(&mut self, peer: &mut Peer, out: &mut Out) {
         if !self.wants_sentinel() {
             return;
         }
-        if let Sentinel::Checking(check) = &mut self.sentinel {
-            check.limit = out.after(self.config.response_timeout);
-            return peer.resend_bulk(check.encoded.clone(), out);
-        }
+        let limit = out.after(self.config.response_timeout.min(LONGEST_CHECK));
+        let previous = match &mut self.sentinel {
+            Sentinel::Checking(check) | Sentinel::Verifying(check) => {
+                check.limit = limit;
+                return peer.resend_bulk(check.encoded.clone(), out);
+            }
+            Sentinel::Due(previous) => Some(previous.clone()),
+            Sentinel::None | Sentinel::Asked(_) | Sentinel::Held(_) => None,
+        };
         let target_sub_name = Text::format(format_args!("nacp:sentinel:{}", out.id()));
-        let body = Body::Subscribe { target_sub_name };
-        self.sentinel = Sentinel::Asked(peer.send_bulk(&self.app, body, out));
+        let id = peer.send_bulk(&self.app, Body::Subscribe { target_sub_name }, out);
+        self.sentinel = Sentinel::Asked(Box::new(Renewal {
+            id,
+            previous,
+            limit,
+        }));
+    }
+
+    /// Handles a response. Returns `false` if it does not concern the sentinel.
+    pub(super) fn sentinel_answered(
+        &mut self,
+        parent: &MessageId,
+        is_ok: bool,
+        out: &mut Out,
+    ) -> bool {
+        if self
+            .sentinel
+            .check()
+            .is_some_and(|check| check.id == *parent)
+        {
+            self.sentinel_checked(is_ok, out);
+            return true;
+        }
+        let Sentinel::Asked(asked) = &mut self.sentinel else {
+            return false;
+        };
+        if asked.id != *parent {
+            return false;
+        }
+        self.sentinel = match (asked.previous.take(), is_ok) {
+            (previous, false) => previous.map_or(Sentinel::None, Sentinel::Held),
+            (None, true) => {
+                self.begin_epoch();
+                Sentinel::Held(parent.clone())
+            }
+            (Some(previous), true) => {
+                out.touch(self.key);
+                Sentinel::Verifying(self.new_check(previous, Some(parent.clone()), out))
+            }
+        };
+        true
     }
 
     /// A foreign app has said whether it still knows us, or has not said it in time.
     pub(crate) fn sentinel_checked(&mut self, knew_us: bool, out: &mut Out) {
-        self.sentinel = Sentinel::None;
+        let successor = self
+            .sentinel
+            .check()
+            .and_then(|check| check.successor.clone());
+        // After a failed check the successor may belong to the lost session too.
+        self.sentinel = successor
+            .filter(|_| knew_us)
+            .map_or(Sentinel::None, Sentinel::Held);
         if !knew_us {
             // Whether it has restarted cannot be told, so nothing goes out that it may have had.
             self.strike(Some(RESTARTED), out);
             self.forgotten(true, out);
         }
+        self.begin_epoch();
         out.touch(self.key);
     }
 }

@@ -210,7 +210,7 @@ impl Link {
         out.stream_ended(stream, reason);
     }
 
-    /// What runs here for the app, and its subscriptions, end, but for what came on one connection.
+    /// What runs here for the app, and its subscriptions, end, but for what came in one epoch.
     pub(super) fn end_served(&mut self, but_of: Option<u32>, reason: Undelivered, out: &mut Out) {
         let (running, subscriptions) = self.served.take(but_of);
         for request in running {

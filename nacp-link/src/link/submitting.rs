@@ -174,7 +174,7 @@ impl Link {
         }
         self.outbox.set_back();
         self.connection = self.connection.wrapping_add(1);
-        self.sentinel.connection_ended();
+        self.sentinel.reset();
     }
 
     pub(super) fn strike(&mut self, strikes: Option<u8>, out: &mut Out) {

@@ -53,7 +53,7 @@ impl Link {
             + times(self.served.subscriptions.len(), SUBSCRIPTION)
             + self.served.kept();
         let ids = times(self.received.len(), ID + self.longest_id);
-        let weight = LINK + outbox + served + ids + self.declared;
+        let weight = LINK + outbox + served + ids + self.declared + self.early.bytes;
         self.weight.resize(weight.next_multiple_of(STEP));
     }
 

@@ -95,9 +95,14 @@ impl Node {
             auth: auth.filter(|_| target.is_some()),
         };
         let to = target.unwrap_or_else(AppId::any);
+        let session = self.link_of(&to).and_then(Link::legacy_session);
+        let extended = session.and_then(|session| session.add_to_register(&register.to_payload()));
         let body = Body::Register(Box::new(register));
         if let (Some(known), Some(dial)) = (self.peers.get_mut(peer), self.dials.get_mut(id)) {
-            let register = known.send_control(&to, body, &mut self.out);
+            let register = match extended {
+                Some(payload) => known.send_extended(&to, body, &payload, &mut self.out),
+                None => known.send_control(&to, body, &mut self.out),
+            };
             known.enter(Stage::Dialled { dial: id, register }, None, &mut self.out);
             dial.peer = Some(peer);
         }
@@ -191,6 +196,9 @@ impl Node {
         match self.open_link(app, true).filter(|_| is_small) {
             Some(key) => {
                 self.bind(peer, key, info, true);
+                if let Some(link) = self.links.get_mut(key) {
+                    link.read_legacy_session(payload);
+                }
                 self.handle_kept(peer);
             }
             None => self.fail_dial(id, Reason::LimitReached.into()),

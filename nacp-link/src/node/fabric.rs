@@ -100,6 +100,7 @@ impl Node {
     pub(super) fn tell_of_link(&mut self, key: LinkKey) {
         if let Some(app) = self.links.get(key).map(|link| link.app().clone()) {
             self.tell_of(&app, false);
+            self.announce(&app);
         }
     }
 
@@ -225,6 +226,9 @@ impl Node {
             match found {
                 Some((gateway, instance)) => self.contest(&app, gateway, instance),
                 None => self.decide_claims(&app),
+            }
+            if self.here(&app).is_none() {
+                self.announce(&app);
             }
             self.out.tell(Event::Elsewhere(app));
         }

@@ -3,6 +3,7 @@
 use super::*;
 use crate::fabric::Place;
 use crate::link::HEARTBEAT;
+use crate::out::is_aside;
 use crate::report::{MessageReport, Reason};
 use crate::{Admittance, LinkState, Undelivered};
 use nacp_proto::{
@@ -133,8 +134,9 @@ impl Node {
         &mut self,
         peer: PeerId,
         gateway: LinkKey,
-        decoded: &Decoded,
+        inbound: &Inbound,
     ) -> Option<LinkKey> {
+        let decoded = &inbound.decoded;
         let EnvelopeRef { id, from, .. } = decoded.envelope();
         let known = self.link_of(from);
         if known.is_some_and(|link| link.own_peer().is_some()) {
@@ -150,7 +152,8 @@ impl Node {
         };
         // What a native app sends, which its ids tell, counts only by the way that both sides know.
         let is_by_way = known.is_some_and(|link| link.peer() == Some(peer));
-        if id.sequence().is_some() && !is_by_way && !is_free {
+        let is_native = id.sequence().is_some() && !known.is_some_and(Link::is_foreign);
+        if is_native && !is_by_way && !is_free {
             let asks = matches!(
                 decoded.body(),
                 Some(Body::Request { .. } | Body::Signal { .. } | Body::Subscribe { .. })
@@ -159,6 +162,13 @@ impl Node {
                 // It knows us, and we have forgotten it.
                 let _ = self.find_or_open_link(from);
             }
+            if let Some(link) = self
+                .by_app
+                .get(from)
+                .and_then(|key| self.links.get_mut(*key))
+            {
+                link.buffer_early(inbound, &mut self.out);
+            }
             self.introduce_if_idle(from, gateway);
             return None;
         }
@@ -166,6 +176,9 @@ impl Node {
             // A foreign app does not introduce itself, so no policy has seen it.
             self.reject(peer, decoded, Reason::NotRegistered);
             return None;
+        }
+        if id.sequence().is_some() && !is_free {
+            self.introduce_if_idle(from, gateway);
         }
         self.find_or_open_link(from).ok()
     }
@@ -324,6 +337,9 @@ impl Node {
         let first = interval.and_then(|interval| self.out.after(interval));
         if let (Some(way), Some(link)) = (way, self.links.get_mut(key)) {
             link.come_online(way, resumed, first, &mut self.out);
+            for decoded in link.take_early() {
+                self.handle(way.peer, gateway, key, decoded);
+            }
         }
     }
 
@@ -358,6 +374,9 @@ impl Node {
             link.is_some(),
             link.is_some_and(|link| link.own_peer().is_some()),
         );
+        if is_introduction(&decoded) {
+            self.watch(peer, decoded.envelope().to);
+        }
         if is_here {
             return self.pass_on(Some(peer), source, Inbound { bytes, decoded });
         }
@@ -392,6 +411,11 @@ impl Node {
         let is_taken =
             way_out.is_some_and(|way| way.relay(lane, bytes.into(), (source, share), out));
         if is_taken {
+            if let Some(way) = way
+                && establishes_route(&decoded)
+            {
+                self.watch(way, decoded.envelope().from);
+            }
             self.relayed(way, &decoded);
         } else {
             self.drop_relayed(from, &decoded);
@@ -433,6 +457,16 @@ impl Node {
 
 fn is_no_route(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::NotOk { why: Some(why) } if why == Reason::NoRoute.as_str())
+}
+
+fn is_introduction(decoded: &Decoded) -> bool {
+    matches!(decoded.body(), Some(Body::Request { target, .. }) if target.as_deref() == Some(INTRODUCE))
+}
+
+/// Whether this is an introduction or may be the response to one, which makes us the receiver's route to the sender.
+fn establishes_route(decoded: &Decoded) -> bool {
+    is_introduction(decoded)
+        || matches!(decoded.body(), Some(Body::Response(response)) if is_aside(&response.parent_id))
 }
 
 /// ACKs and heartbeats overtake at a gateway, too.

@@ -93,7 +93,7 @@ impl Node {
         Native {
             instance: self.instance,
             link,
-            wire: Native::WIRE,
+            wire: presence::WIRE,
             max_message_bytes: self
                 .config
                 .max_message_bytes
@@ -115,7 +115,10 @@ impl Node {
         known.enter(Stage::Bound(key), None, &mut self.out);
         let native = info.native.is_some();
         self.out.transmit(Transmit::Registered { peer, native });
+        link.begin_epoch();
         let resumed = link.learn(info, &mut self.out);
+        // The app resends these on its own connection.
+        drop(link.take_early());
         let interval = self.config.heartbeat_interval;
         let first = interval.and_then(|interval| {
             // The acceptor's heartbeats fall between the dialler's.
@@ -136,6 +139,7 @@ impl Node {
         self.finish_dial(&app, peer);
         self.choose_gateway(key);
         self.tell_of(&app, true);
+        self.announce(&app);
     }
 
     /// A link has lost its way.
@@ -157,7 +161,8 @@ impl Node {
         if has_unregistered {
             return self.drop_link(key, Cause::Unregistered);
         }
-        if let Some(gateway) = gateway.filter(|_| cause != Cause::Reintroduced) {
+        let is_timeout = matches!(cause, Cause::AckTimeout | Cause::HeartbeatTimeout);
+        if let Some(gateway) = gateway.filter(|_| is_timeout) {
             self.probe(gateway);
         }
         if is_leaving {
@@ -192,6 +197,7 @@ impl Node {
         if let Some(peer) = own {
             self.close_peer(peer, how);
             self.tell_of(&app, false);
+            self.announce(&app);
         }
         if was_gateway {
             self.gateway_lost(key);

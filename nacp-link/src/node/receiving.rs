@@ -57,7 +57,7 @@ impl Node {
                 self.receive(peer, link, inbound);
             }
             Stage::Unregistered { .. } => {}
-            Stage::New if is_register => self.handle_register(peer, inbound.decoded),
+            Stage::New if is_register => self.handle_register(peer, inbound),
             Stage::New => self.reject(peer, &inbound.decoded, Reason::NotRegistered),
             Stage::Dialled { dial, register } => {
                 let (dial, register) = (*dial, register.clone());
@@ -130,7 +130,7 @@ impl Node {
                 let introduced = Introduced::read(bound, peer, &inbound.decoded);
                 if let Some(introduced) = introduced {
                     self.handle_introduction(introduced);
-                } else if let Some(key) = self.source_behind(peer, bound, &inbound.decoded) {
+                } else if let Some(key) = self.source_behind(peer, bound, &inbound) {
                     self.handle(peer, bound, key, inbound.decoded);
                 }
             }
@@ -138,7 +138,7 @@ impl Node {
     }
 
     /// A message of an app for this node. `bound` is the link of the peer that brought it, `key` the app's.
-    fn handle(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, decoded: Decoded) {
+    pub(super) fn handle(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, decoded: Decoded) {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
         };
@@ -214,6 +214,9 @@ impl Node {
         if let Body::Response(response) = &message.body
             && self.introduction_answered(bound, key, response)
         {
+            return;
+        }
+        if bound == key && self.handle_presence(key, &message) {
             return;
         }
         if message.body == Body::Unregister {

@@ -1,6 +1,7 @@
 //! Registering, the accepting side, and who may come in (specification, sections 4.2 and 10).
 
 use super::*;
+use crate::legacy_wire::is_legacy_register;
 use crate::peer::{Ack, Applicant};
 use crate::report::Reason;
 use crate::{Admittance, Authorize, Verdict};
@@ -30,7 +31,8 @@ impl Node {
     }
 
     /// The first register of an accepted peer.
-    pub(super) fn handle_register(&mut self, peer: PeerId, decoded: Decoded) {
+    pub(super) fn handle_register(&mut self, peer: PeerId, inbound: Inbound) {
+        let Inbound { bytes, decoded } = inbound;
         let envelope = decoded.envelope();
         let (app, id, to) = (
             envelope.from.clone(),
@@ -44,7 +46,13 @@ impl Node {
         else {
             return self.refuse_register(peer, (&app, &id), Reason::Malformed);
         };
-        if let Some(why) = self.register_refusal(&app, &to, &register) {
+        // Release 0.1 expects `*` to be accepted, and does not dial again by name.
+        let to = if to.is_any() && is_legacy_register(bytes) {
+            &self.config.app_id
+        } else {
+            &to
+        };
+        if let Some(why) = self.register_refusal(&app, to, &register) {
             return self.refuse_register(peer, (&app, &id), why);
         }
         let applicant = Applicant::new(app, id, *register);
@@ -283,6 +291,10 @@ impl Node {
         }
         let link = self.links.get(key).filter(|_| is_native);
         let payload = self.own_info(link.map(|link| link.id())).to_payload();
+        let session = self.links.get(key).and_then(|link| link.legacy_session());
+        let payload = session
+            .and_then(|session| session.add_to_response(&payload, self.instance))
+            .unwrap_or(payload);
         if let Some(known) = self.peers.get_mut(peer) {
             if !is_acked {
                 known.acknowledge(app, id.clone(), Ack::AtOnce, &mut self.out);

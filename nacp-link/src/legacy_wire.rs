@@ -1,0 +1,79 @@
+//! The register keys of release 0.1, which has `instance` but no `link` (specification, section 11).
+
+use bytes::Bytes;
+use nacp_proto::{Instance, Payload, Text};
+use serde::{Deserialize, Serialize};
+
+/// The token that a 0.1 acceptor issues for each connection. It discards the link unless the next register presents it.
+#[derive(Debug, Deserialize)]
+pub(crate) struct LegacySession {
+    session: Text,
+}
+
+impl LegacySession {
+    /// Reads the token from the response to a register.
+    pub(crate) fn read(response: &Payload) -> Option<Self> {
+        let found: Self = response.decode().ok()?;
+        (found.session.len() == 32).then_some(found)
+    }
+
+    /// Adds the token to the payload of a register.
+    pub(crate) fn add_to_register(&self, payload: &Payload) -> Option<Payload> {
+        #[derive(Serialize)]
+        struct Keys<'a> {
+            holds: [&'a str; 1],
+        }
+        extend(
+            payload,
+            &Keys {
+                holds: [&self.session],
+            },
+        )
+    }
+
+    /// Confirms the session in the response to a register, for when the 0.1 app is the one that reconnects.
+    pub(crate) fn add_to_response(&self, payload: &Payload, own: Instance) -> Option<Payload> {
+        #[derive(Serialize)]
+        struct Keys<'a> {
+            instance: Text,
+            session: &'a str,
+            resumed: bool,
+        }
+        extend(
+            payload,
+            &Keys {
+                instance: crate::ids::hex(own),
+                session: &self.session,
+                resumed: true,
+            },
+        )
+    }
+}
+
+/// Whether an encoded register comes from release 0.1.
+pub(crate) fn is_legacy_register(message: Bytes) -> bool {
+    #[derive(Deserialize)]
+    struct Register {
+        payload: Keys,
+    }
+    #[derive(Deserialize)]
+    struct Keys {
+        instance: Option<Text>,
+        link: Option<Text>,
+    }
+    let register = Payload::from_cbor(message)
+        .ok()
+        .and_then(|message| message.decode().ok());
+    register
+        .is_some_and(|Register { payload }| payload.instance.is_some() && payload.link.is_none())
+}
+
+/// Concatenates two CBOR maps of fewer than 24 entries in total. Decoding them instead could alter a credential.
+fn extend(map: &Payload, keys: &impl Serialize) -> Option<Payload> {
+    const MAP: u8 = 0xa0;
+    let keys = Payload::new(keys).ok()?;
+    let (head, entries) = map.as_cbor().split_first()?;
+    let (added, more) = keys.as_cbor().split_first()?;
+    let head = head.checked_add(added.checked_sub(MAP)?)?;
+    Payload::from_cbor([&[head], entries, more].concat()).ok()
+}

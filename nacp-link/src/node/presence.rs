@@ -1,0 +1,144 @@
+//! Presence notices: a gateway reports that an app has connected or disconnected (specification, section 9).
+//!
+//! A notice only triggers an introduction, which decides the rest. If it is lost, heartbeats detect the change later.
+
+use nacp_proto::{AppId, Body, Instance, Message, Payload, Text};
+use serde::{Deserialize, Serialize};
+
+use super::Node;
+use crate::fabric::Place;
+use crate::ids::{LinkKey, hex};
+use crate::peer::Stage;
+use crate::{Cause, LinkState, PeerId};
+
+/// The `wire` level of this node: the message formats of `Native::WIRE`, plus presence notices.
+pub(super) const WIRE: u64 = 2;
+
+const PRESENCE: &str = "NApp.presence";
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Presence {
+    app: AppId,
+    is_online: bool,
+    /// Present if the app is online and native.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    instance: Option<Text>,
+}
+
+impl Node {
+    /// Subscribes a connection to the presence of `app`.
+    pub(super) fn watch(&mut self, peer: PeerId, app: &AppId) {
+        if self.watcher_at(peer).is_none() {
+            return;
+        }
+        let mut watchers = std::mem::take(&mut self.watchers);
+        watchers.insert(app, peer, |app, peer| {
+            let may_return =
+                self.by_app.contains_key(app) || self.place_elsewhere(app) != Place::Unknown;
+            may_return && self.peers.contains_key(peer)
+        });
+        self.watchers = watchers;
+    }
+
+    /// Returns the app of a connection if it understands notices.
+    fn watcher_at(&self, peer: PeerId) -> Option<&AppId> {
+        let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
+            return None;
+        };
+        let link = self.links.get(*key)?;
+        (link.native()?.wire >= WIRE).then(|| link.app())
+    }
+
+    fn presence_of(&self, app: &AppId) -> Presence {
+        let here = self
+            .here(app)
+            .map(|info| info.native.map(|native| native.instance));
+        let found = here.or_else(|| {
+            let (_, member) = self.fabric.as_ref()?.find(app)?;
+            Some(member.instance.map(Instance))
+        });
+        Presence {
+            app: app.clone(),
+            is_online: found.is_some(),
+            instance: found.flatten().map(hex),
+        }
+    }
+
+    /// Sends the current presence of `app` to its watchers.
+    pub(super) fn announce(&mut self, app: &AppId) {
+        let Some(watchers) = self.watchers.of(app).filter(|_| self.is_running()) else {
+            return;
+        };
+        let payload = Payload::new(&self.presence_of(app)).unwrap_or_default();
+        for &id in watchers {
+            if let Some(to) = self.watcher_at(id).cloned()
+                && let Some(peer) = self.peers.get_mut(id)
+                && peer.has_room_for(payload.len() as u64)
+            {
+                let body = Body::Notify {
+                    parent_id: self.out.id(),
+                    target_sub_name: Text::from_static(PRESENCE),
+                    hit_sub_name: Text::from_static(PRESENCE),
+                    payload: payload.clone(),
+                    seq: None,
+                    joined: None,
+                };
+                // In the bulk lane it cannot overtake the app's last messages.
+                peer.send_bulk(&to, body, &mut self.out);
+            }
+        }
+    }
+
+    /// Handles a message that the app of `sender` has sent itself. Returns `false` if it is not a notice.
+    pub(super) fn handle_presence(&mut self, sender: LinkKey, message: &Message) -> bool {
+        // An event of the same name has a sequence number, or comes from a foreign app.
+        let Body::Notify {
+            target_sub_name,
+            payload,
+            seq: None,
+            ..
+        } = &message.body
+        else {
+            return false;
+        };
+        let native = self.links.get(sender).and_then(|link| link.native());
+        if target_sub_name != PRESENCE || native.is_none() {
+            return false;
+        }
+        if self.gateways.contains(&sender)
+            && let Ok(presence) = payload.decode()
+        {
+            self.presence_changed(sender, &presence);
+        }
+        true
+    }
+
+    fn presence_changed(&mut self, gateway: LinkKey, presence: &Presence) {
+        let Some(&key) = self.by_app.get(&presence.app) else {
+            return;
+        };
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        if link.state() == LinkState::Online {
+            let known = link.native().map(|native| hex(native.instance));
+            let is_unchanged = known.is_some() && known == presence.instance;
+            if link.gateway() != Some(gateway) || is_unchanged {
+                return;
+            }
+            if !presence.is_online {
+                link.begin_epoch();
+            }
+            self.take_offline(key, Cause::Disconnected);
+        }
+        if presence.is_online
+            && let Some(link) = self.links.get_mut(key)
+        {
+            // The app's absence explains an unanswered introduction, so the gateway needs no probe.
+            link.introduction().answered();
+            link.introduction().begin(self.out.now());
+            self.send_introduction(key, Some(gateway));
+        }
+    }
+}
