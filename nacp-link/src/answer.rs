@@ -60,6 +60,29 @@ impl Answer {
         }
     }
 
+    /// `processor-rejected` for lack of capacity: the request did not start, and may be retried.
+    pub(crate) fn unavailable(error: &str) -> Self {
+        #[derive(Serialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Unavailable<'a> {
+            error: &'a str,
+            is_unavailable: bool,
+        }
+        let payload = Payload::new(&Unavailable {
+            error,
+            is_unavailable: true,
+        });
+        Self::not_ok("processor-rejected", payload.unwrap_or_default())
+    }
+
+    /// Returns the `whyNotOk` of a failure.
+    pub fn why(&self) -> Option<&str> {
+        match &self.outcome {
+            Outcome::Ok => None,
+            Outcome::NotOk { why } => why.as_deref(),
+        }
+    }
+
     /// The result, if it went well.
     pub fn result(&self) -> Option<&Payload> {
         self.outcome.is_ok().then_some(&self.payload)
@@ -80,7 +103,7 @@ impl Answer {
     }
 
     pub(crate) fn is_no_processor(&self) -> bool {
-        matches!(&self.outcome, Outcome::NotOk { why: Some(why) } if why == NO_PROCESSOR)
+        self.why() == Some(NO_PROCESSOR)
     }
 
     pub(crate) fn into_parts(self) -> (Outcome, Payload) {

@@ -116,6 +116,10 @@ pub enum Event {
     Report(Report),
     /// The node has ended: nothing follows.
     Terminated,
+    /// A request or signal was discarded before any transport saw it, so it cannot have been handled. Precedes its
+    /// [`Settled`](Self::Settled). Emitted only after [`Node::report_unsent`](crate::Node::report_unsent), and not when a
+    /// call's own timeout expires.
+    Unsent(Token),
 }
 
 /// How a send or call ended.

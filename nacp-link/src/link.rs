@@ -124,7 +124,7 @@ pub(crate) struct Link {
     was_online: bool,
     /// When an offline link is dropped.
     grace: Option<Instant>,
-    leaving: Option<Leaving>,
+    leaving: Option<Box<Leaving>>,
     /// Events that go into the outbox together.
     joining: Joining,
     outbox: Outbox<Record>,
@@ -149,7 +149,7 @@ pub(crate) struct Link {
     sentinel: Sentinel,
     /// Advances when everything received so far is known to come from the app's present or an earlier session.
     epoch: u32,
-    early: Early,
+    early: Option<Box<Early>>,
     legacy_session: Option<Box<LegacySession>>,
     /// Limits that judge the other side wait until then.
     look_again: Option<Instant>,
@@ -203,7 +203,7 @@ impl Link {
             introduction: Introduction::default(),
             sentinel: Sentinel::default(),
             epoch: 0,
-            early: Early::default(),
+            early: None,
             legacy_session: None,
             look_again: None,
             claims: Vec::new(),
@@ -435,9 +435,11 @@ impl Link {
     pub(crate) fn leave(&mut self, token: Option<Token>, out: &mut Out) -> bool {
         out.touch(self.key);
         let is_first = self.leaving.is_none();
-        let leaving = self.leaving.get_or_insert_with(|| Leaving {
-            tokens: Vec::new(),
-            limit: out.after(self.config.response_timeout),
+        let leaving = self.leaving.get_or_insert_with(|| {
+            Box::new(Leaving {
+                tokens: Vec::new(),
+                limit: out.after(self.config.response_timeout),
+            })
         });
         leaving.tokens.extend(token);
         is_first && self.state == LinkState::Online

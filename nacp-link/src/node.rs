@@ -186,6 +186,40 @@ impl Node {
         Arc::make_mut(&mut self.config).decl = decl;
     }
 
+    /// Replaces the declarations of a linked app. Returns `false`, and changes nothing, if the app has not identified itself
+    /// or `decl` exceeds [`Config::max_decl_bytes`].
+    pub fn set_peer_decl(&mut self, now: Instant, app: &AppId, decl: Decl) -> bool {
+        self.out.set_now(now);
+        let fits = decl.encoded_len() <= self.config.max_decl_bytes;
+        let Some(&key) = self.by_app.get(app) else {
+            return false;
+        };
+        let Some(link) = self
+            .links
+            .get_mut(key)
+            .filter(|link| fits && link.is_known())
+        else {
+            return false;
+        };
+        link.refresh(decl);
+        if link.own_peer().is_some() {
+            self.tell_of(app, true);
+        }
+        self.out.touch(key);
+        self.update_touched();
+        true
+    }
+
+    /// Returns what a linked native app announced; `None` if it is foreign or unknown.
+    pub fn native_of(&self, app: &AppId) -> Option<&Native> {
+        self.link_of(app)?.native()
+    }
+
+    /// Enables [`Event::Unsent`].
+    pub const fn report_unsent(&mut self) {
+        self.out.reports_unsent = true;
+    }
+
     /// Whether the [rights](Config::rights) let an app do this.
     pub fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
         self.config.may(app, wish)

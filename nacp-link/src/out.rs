@@ -59,6 +59,7 @@ pub(crate) struct Out {
     beat_alarm: Alarm,
     interest: Interest,
     is_ending: bool,
+    pub(crate) reports_unsent: bool,
     pub(crate) timers: Timers,
     pub(crate) totals: Totals,
 }
@@ -83,6 +84,7 @@ impl Out {
             beat_alarm: Alarm::of(Timer::Beats),
             interest: Interest::NONE,
             is_ending: false,
+            reports_unsent: false,
             timers: Timers::default(),
             totals: Totals::default(),
         }

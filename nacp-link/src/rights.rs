@@ -12,13 +12,17 @@ pub trait Rights: Send + Sync {
 }
 
 /// Abilities that every app may call.
-const OPEN: [&str; 6] = [
+const OPEN: [&str; 10] = [
+    "NApp.declare",
+    "NApp.health",
     "NApp.heartbeat",
     "NApp.introduce",
     "NApp.jobs",
+    "NApp.locate",
     "NApp.part",
     "NApp.state",
     "NApp.steer",
+    "NApp.supersede",
 ];
 
 /// Something that an app wants to do.
@@ -55,7 +59,7 @@ impl<'a> Wish<'a> {
             RequestKind::Ability if OPEN.contains(&target) => None,
             RequestKind::Ability => Some(Self::Call(target)),
             // It is asked for the job that is joined.
-            RequestKind::Event if target == "NApp.join" => None,
+            RequestKind::Event if matches!(target, "NApp.join" | "NApp.resubmit") => None,
             RequestKind::Event => Some(Self::Run(target)),
         }
     }

@@ -92,7 +92,7 @@ pub struct Native {
 
 impl Native {
     /// The newest additions to the wire that this crate knows.
-    pub const WIRE: u64 = 1;
+    pub const WIRE: u64 = 2;
 
     /// The payload of an introduction to an app behind a gateway (specification, section 9).
     pub fn to_payload(&self) -> Payload {

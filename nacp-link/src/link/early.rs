@@ -20,18 +20,20 @@ const MAX_MESSAGES: usize = 4096;
 impl Link {
     /// Buffers a message if the app has not identified itself yet.
     pub(crate) fn buffer_early(&mut self, inbound: &Inbound, out: &mut Out) {
-        let has_room = self.early.messages.len() < MAX_MESSAGES
-            && self.early.bytes < self.config.relay_max_bytes;
-        if has_room && !self.is_known() {
-            self.early.bytes += inbound.bytes.len() as u64;
-            self.early.messages.push(inbound.bytes.clone());
+        if self.is_known() {
+            return;
+        }
+        let early = self.early.get_or_insert_default();
+        if early.messages.len() < MAX_MESSAGES && early.bytes < self.config.relay_max_bytes {
+            early.bytes += inbound.bytes.len() as u64;
+            early.messages.push(inbound.bytes.clone());
             out.touch(self.key);
         }
     }
 
     /// Empties the buffer. Returns its messages in order if the app turned out to be foreign.
     pub(crate) fn take_early(&mut self) -> Vec<Decoded> {
-        let early = std::mem::take(&mut self.early);
+        let early = self.early.take().map(|early| *early).unwrap_or_default();
         let valid = early.messages.iter().filter(|_| self.is_foreign());
         valid
             .filter_map(|bytes| Message::decode(bytes).ok())

@@ -15,7 +15,9 @@ use crate::link::weight::cost_of_headers;
 use crate::link::{Link, RECEIVED};
 use crate::out::Out;
 use crate::report::{MessageReport, Reason, Subject};
-use crate::{Answered, Event, PeerId, Requested, Settlement, StreamEnd, StreamId, Tell, Wish};
+use crate::{
+    Answer, Answered, Event, PeerId, Requested, Settlement, StreamEnd, StreamId, Tell, Wish,
+};
 
 /// Subscriptions that nobody has, and whose end the app has not confirmed. One that sends hits of yet
 /// others is told nothing.
@@ -92,9 +94,19 @@ impl Link {
         let is_one_too_many =
             self.served.running.len() + self.outbox.exempt() >= self.config.max_requests;
         if is_one_too_many || self.is_over() {
-            let reason = Reason::ProcessorRejected;
-            out.totals.count(reason);
-            return self.refuse(id.clone(), Some(kind), reason, out);
+            out.totals.count(Reason::ProcessorRejected);
+            let error = if is_one_too_many {
+                "too many open requests from this caller: retry later or raise max_requests"
+            } else {
+                "too much memory is held for this caller: retry later or raise memory_max"
+            };
+            let (outcome, payload) = Answer::unavailable(error).into_parts();
+            let response = Response {
+                outcome,
+                kind: Some(kind),
+                ..Response::ok(id.clone(), payload)
+            };
+            return self.reply(response, out);
         }
         if self.served.running.contains_key(id) {
             // A repeat that is no longer among the ids remembered.

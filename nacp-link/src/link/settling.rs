@@ -172,8 +172,18 @@ impl Link {
 
     /// A record has reached nobody: so has the call that it began.
     pub(super) fn fail(&mut self, record: Record, reason: Undelivered, out: &mut Out) {
-        out.undelivered(record.token, reason);
         let token = self.end_call(&record.id, reason, out);
+        if out.reports_unsent
+            && record.went_out.is_none()
+            && matches!(
+                record.message_type,
+                MessageType::Request | MessageType::Signal
+            )
+            && let Some(token) = token.or(record.token)
+        {
+            out.tell(Event::Unsent(token));
+        }
+        out.undelivered(record.token, reason);
         out.undelivered(token, reason);
     }
 

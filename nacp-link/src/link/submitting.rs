@@ -58,7 +58,9 @@ impl Link {
             if !self.may_submit(next.record.rank, bytes, next.span.count, next.span.bytes) {
                 return Turn::Done;
             }
-            if !peer.has_room_for(bytes, &self.config.legacy) && !(self.config.is_strict() && self.has_memory()) {
+            if !peer.has_room_for(bytes, &self.config.legacy)
+                && !(self.config.is_strict() && self.has_memory())
+            {
                 return Turn::NoRoom;
             }
             self.hand_over(place, peer, out);

@@ -53,7 +53,8 @@ impl Link {
             + times(self.served.subscriptions.len(), SUBSCRIPTION)
             + self.served.kept();
         let ids = times(self.received.len(), ID + self.longest_id);
-        let weight = LINK + outbox + served + ids + self.declared + self.early.bytes;
+        let early = self.early.as_ref().map_or(0, |early| early.bytes);
+        let weight = LINK + outbox + served + ids + self.declared + early;
         self.weight.resize(weight.next_multiple_of(STEP));
     }
 

@@ -93,7 +93,7 @@ impl Node {
         Native {
             instance: self.instance,
             link,
-            wire: presence::WIRE,
+            wire: Native::WIRE,
             max_message_bytes: self
                 .config
                 .max_message_bytes

@@ -11,8 +11,8 @@ use crate::ids::{LinkKey, hex};
 use crate::peer::Stage;
 use crate::{Cause, LinkState, PeerId};
 
-/// The `wire` level of this node: the message formats of `Native::WIRE`, plus presence notices.
-pub(super) const WIRE: u64 = 2;
+/// The first `wire` level that understands notices.
+const WIRE: u64 = 2;
 
 const PRESENCE: &str = "NApp.presence";
 
@@ -74,7 +74,7 @@ impl Node {
         for &id in watchers {
             if let Some(to) = self.watcher_at(id).cloned()
                 && let Some(peer) = self.peers.get_mut(id)
-                && peer.has_room_for(payload.len() as u64)
+                && peer.has_room_for(payload.len() as u64, &self.config.legacy)
             {
                 let body = Body::Notify {
                     parent_id: self.out.id(),

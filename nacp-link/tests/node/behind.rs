@@ -248,7 +248,7 @@ fn a_link_behind_a_gateway_goes_offline_by_its_own_limit_and_harms_no_other() {
     let (mut world, first, wire) = start();
     world.signal(0, "b", "m0");
     world.run();
-    world.cut(wire);
+    world.swallow(wire);
     world.advance_to(secs(1));
     let token = world.request(0, "b", "r1");
     world.advance_to(ms(10_999));
@@ -260,6 +260,7 @@ fn a_link_behind_a_gateway_goes_offline_by_its_own_limit_and_harms_no_other() {
     let said = world.timed(first, DIALLER);
     assert!(said.contains(&(11_000, "heartbeat")), "{said:?}");
     world.advance_to(secs(25));
+    world.cut(wire);
     world.link(1, 2);
     world.run();
     assert_eq!(world.outcome(0, token), "ok r1");

@@ -205,8 +205,8 @@ fn a_foreign_app_may_be_sent_messages_of_any_size() {
 }
 
 #[test]
-fn a_foreign_app_that_is_back_gets_the_newest_report_of_a_job_only_if_it_has_not_gone_out() {
-    for (numbers, expected) in [(1..=1, vec![]), (1..=3, vec!["notify i3"])] {
+fn a_foreign_app_that_is_back_gets_only_the_progress_that_has_not_gone_out() {
+    for (numbers, expected) in [(1..=1, vec![]), (1..=3, vec!["notify i2", "notify i3"])] {
         let (mut world, hand, _) = start();
         ask(&mut world, &hand, "q1");
         for number in numbers {

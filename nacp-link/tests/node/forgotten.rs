@@ -141,7 +141,7 @@ fn both_sides_find_out_whoever_dials() {
         let resumed = |site: usize, of: &str| world.app_reports(site, of).last().unwrap().2;
         assert_eq!(
             (resumed(0, "b"), resumed(1, "a")),
-            (Some(true), Some(false))
+            (Some(false), Some(false))
         );
     }
 }

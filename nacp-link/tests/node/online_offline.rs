@@ -245,7 +245,7 @@ fn a_dropped_app_is_forgotten_and_can_register_afresh() {
     world.native(0, "a");
     assert_eq!(
         world.app_reports(0, "a").last(),
-        Some(&(120_000, "bound", Some(true)))
+        Some(&(120_000, "bound", Some(false)))
     );
 }
 

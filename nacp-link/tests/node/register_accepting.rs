@@ -56,7 +56,7 @@ fn the_acceptor_binds_and_reports_bound_then_sends_ack_response_and_backlog() {
     assert_eq!(
         world.app_reports(0, "a"),
         [
-            (0, "bound", Some(true)),
+            (0, "bound", Some(false)),
             (0, "offline", None),
             (0, "bound", Some(true))
         ]
@@ -443,7 +443,7 @@ fn a_native_acceptor_tells_its_instance_its_record_and_the_size_that_it_takes() 
     let (first, second) = (first.native.unwrap(), second.native.unwrap());
     assert_eq!(first.instance, world.node(0).instance());
     assert_eq!(first.max_message_bytes, 1 << 20);
-    assert_eq!(first.wire, 1);
+    assert_eq!(first.wire, 2);
     assert_eq!(second.instance, first.instance);
     assert_ne!(second.link, first.link);
 }

@@ -33,7 +33,7 @@ fn a_link_is_bound_by_the_good_response_and_not_before() {
     assert_eq!(world.state(0, "b"), Some(LinkState::Online));
     assert_eq!(world.outcome(0, token), "connected b");
     assert_eq!(hand.heard(&world), ["register", "ack answer register"]);
-    assert_eq!(world.app_reports(0, "b"), [(9_000, "bound", Some(true))]);
+    assert_eq!(world.app_reports(0, "b"), [(9_000, "bound", Some(false))]);
 }
 
 #[test]
@@ -279,7 +279,7 @@ fn the_register_tells_gateway_declarations_instance_record_and_size() {
     assert_eq!(register.auth, None);
     let native = register.info.native.unwrap();
     assert_eq!(native.instance, world.node(0).instance());
-    assert_eq!((native.max_message_bytes, native.wire), (5000, 1));
+    assert_eq!((native.max_message_bytes, native.wire), (5000, 2));
     // The record is made with the first attempt and kept when attempts fail.
     hand.hang_up(&mut world);
     world.run();

@@ -120,7 +120,7 @@ fn a_register_that_waits_for_the_policy_is_acked_at_once_and_not_again() {
     world.advance_to(ms(500));
     authorize(&mut world, &hand, Verdict::Admit);
     assert_eq!(hand.heard(&world), ["ack register", "answer register"]);
-    assert_eq!(world.app_reports(0, "a"), [(500, "bound", Some(true))]);
+    assert_eq!(world.app_reports(0, "a"), [(500, "bound", Some(false))]);
 }
 
 #[test]

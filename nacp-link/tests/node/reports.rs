@@ -196,7 +196,13 @@ fn bound_reports_tell_cause_gateway_and_resumed() {
         });
     assert_eq!(
         found,
-        Some((app("g"), Reason::Bound, Cause::Registered, true, Some(true)))
+        Some((
+            app("g"),
+            Reason::Bound,
+            Cause::Registered,
+            true,
+            Some(false)
+        ))
     );
 }
 

@@ -116,6 +116,13 @@ impl Checks {
         }
     }
 
+    /// A link claims to be resumed.
+    pub(crate) fn resumed(&mut self, life: Life, app: Host) {
+        if !self.met.contains(&(life, app)) {
+            self.fail("a new link is resumed", &format!("life {life} to {app}"));
+        }
+    }
+
     /// The message of this number has reached a user.
     pub(crate) fn handled(&mut self, by: Life, number: usize) {
         let Some(sent) = self.sent.get_mut(number) else {

@@ -18,6 +18,7 @@
     reason = "a seed is told to whoever asked for it"
 )]
 
+mod accounting;
 mod checks;
 mod neighbour;
 mod plan;

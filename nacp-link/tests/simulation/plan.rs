@@ -121,6 +121,8 @@ pub(crate) struct Plan {
     /// Who keeps dialling whom.
     pub(crate) dials: Vec<(Host, Host)>,
     pub(crate) line: Line,
+    /// Every host's `queue_max_count`.
+    pub(crate) cap: usize,
     pub(crate) steps: Vec<(Duration, Step)>,
     /// Whom the hostile neighbour visits; `None` leaves it out.
     pub(crate) neighbour: Option<Host>,
@@ -198,6 +200,7 @@ impl Plan {
             has_fabric,
             dials,
             line,
+            cap,
             steps,
             neighbour,
         }

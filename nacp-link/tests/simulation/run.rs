@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use nacp_link::{
-    Answer, Authorize, DialId, Event, Interest, LinkState, MessageReport, Refused, Request,
-    Requested, RunningId, Settlement, SubscriptionId, Token, Verdict,
+    Authorize, DialId, Event, Interest, LinkState, MessageReport, Refused, Request, Requested,
+    RunningId, Settlement, SubscriptionId, Token, Verdict,
 };
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
@@ -237,6 +237,9 @@ impl Run {
                 let Some(other) = self.host_of(&change.app) else {
                     return;
                 };
+                if change.resumed == Some(true) {
+                    self.checks.resumed(life, other);
+                }
                 let (at, state) = (self.world.at(), change.state);
                 self.checks
                     .link(life, (host, other), (state, change.cause), at);
@@ -344,7 +347,8 @@ impl Run {
         self.lives[host] = usize::try_from(self.count).unwrap();
         let (hosts, at) = (self.lives.len(), self.world.at());
         self.checks.started(host, hosts, at);
-        let wanted = Interest::message(MessageReport::SignalError);
+        let wanted = Interest::message(MessageReport::SignalError)
+            .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
         for to in 0..hosts {
             self.connect_again(host, to);
@@ -420,15 +424,18 @@ impl Run {
         if work.done < work.items {
             let label = format!("{}.{}", work.label, work.done);
             let running = work.running.clone();
-            let item = (self.world).process_for(work.host, &work.from, running, &label);
-            work.item = Some(item);
+            if self.plan.seed.is_multiple_of(3) {
+                self.progress(work.host, &work.from, &running, &label);
+            } else {
+                work.item = Some(
+                    self.world
+                        .process_for(work.host, &work.from, running, &label),
+                );
+            }
             work.done += 1;
             return self.after(work.pause, Due::Work(work));
         }
-        let now = self.world.now();
-        let answer = Answer::ok(payload("done"));
-        let node = self.world.node(work.host);
-        node.respond(now, &work.running, answer, None);
+        self.respond(work.host, &work.from, &work.running);
     }
 
     // ---- users
@@ -445,7 +452,9 @@ impl Run {
         }
         let number = self.checks.sent.len();
         self.note(|| format!("{} sends {}: #{number} {kind:?}", name(from), name(to)));
+        let evicted = self.evictions(from);
         let token = send(&mut self.world, format!("#{number}"));
+        self.check_evictions(from, evicted);
         let (life, at) = (self.lives[from], self.world.at());
         self.checks
             .sends(Sent::new((from, to), life, at, kind, token));
@@ -474,7 +483,7 @@ impl Run {
         });
     }
 
-    fn step(&mut self, step: Step) {
+    pub(super) fn step(&mut self, step: Step) {
         let at = self.world.at();
         self.note(|| format!("    {step:?}"));
         match step {
@@ -602,7 +611,7 @@ impl Run {
             // Without room it is missed, and its reader is told how many are.
             let name = Text::from_static("x");
             if node.notify(now, &subscription, &name, &label, None) == Err(Refused::Full) {
-                node.miss(&subscription);
+                self.miss(host, &subscription);
             }
         }
     }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use nacp_link::{LinkInfo, LinkState, Load};
 use nacp_proto::Decoded;
 
-use super::plan::{HEARTBEAT, Host, name};
+use super::plan::{HEARTBEAT, Host, Step, name};
 use super::run::Run;
-use crate::support::{Crossing, End, app, ms, secs};
+use crate::support::{Crossing, End, Stop, app, ms, secs};
 
 impl Run {
     /// Everything that the plan holds, and what must be true afterwards: both sides agree soon, every
@@ -32,6 +32,42 @@ impl Run {
         if self.checks.failure.is_none() {
             self.check_quiet(before);
             self.check_rest();
+            self.check_restart();
+        }
+    }
+
+    /// On a healthy network every linked app notices a crash, and then the restart, without waiting for a timer.
+    fn check_restart(&mut self) {
+        let mut pairs = self.pairs();
+        pairs.retain(|(_, to)| !self.plan.gateways.contains(to));
+        let Some(&(_, host)) = pairs.first() else {
+            return;
+        };
+        pairs.retain(|(_, to)| *to == host);
+        // By then the retries of an introduction are 10 s apart.
+        let (down, how) = (secs(8), Stop::Reset);
+        self.step(Step::Restart { host, down, how });
+        let delay = self.plan.line.delay;
+        let phases = [
+            (
+                ms(500) + 4 * delay,
+                LinkState::Online,
+                "a crash goes unnoticed",
+            ),
+            (
+                down + secs(4) + 30 * delay,
+                LinkState::Offline,
+                "a restart goes unnoticed",
+            ),
+        ];
+        for (wait, stale, property) in phases {
+            self.run_until(self.world.at() + wait);
+            for &(from, to) in &pairs {
+                if let Some(link) = self.link(from, to).filter(|link| link.state == stale) {
+                    self.checks
+                        .fail(property, &format!("{} has {link:?}", name(from)));
+                }
+            }
         }
     }
 
