@@ -89,7 +89,7 @@ fn imports_form_no_circle() {
         let module = file.split('/').next().unwrap().to_owned();
         let others = named(code, &exports)
             .into_iter()
-            .filter(|other| *other != module);
+            .filter(|other| *other != module && files.contains_key(other));
         arrows.entry(module.clone()).or_default().extend(others);
     }
     // Whatever needs nobody that is left can go; what remains goes in circles.
