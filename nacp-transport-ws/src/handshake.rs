@@ -2,9 +2,10 @@ use std::io;
 
 use http::{Request, Response, StatusCode};
 use thiserror::Error;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::handshake::server;
 use tokio_tungstenite::{accept_hdr_async, client_async};
 
@@ -15,19 +16,19 @@ use crate::WebSocket;
 #[non_exhaustive]
 pub enum UpgradeError {
     /// The text is no address of a WebSocket.
-    #[error("`{url}` is no address of a websocket")]
+    #[error("`{url}` is not a valid WebSocket URL")]
     Url {
         /// The text.
         url: String,
     },
     /// The other side answered something else, or we did.
-    #[error("instead of a websocket there was http {status}")]
+    #[error("the WebSocket upgrade was refused with HTTP {status}")]
     Refused {
         /// What was answered.
         status: StatusCode,
     },
     /// The other side does not speak HTTP, or asks for something else than a WebSocket.
-    #[error("no websocket was asked for, or given: {why}")]
+    #[error("invalid WebSocket handshake: {why}")]
     Protocol {
         /// What is wrong.
         why: String,
@@ -79,13 +80,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
     ///
     /// # Errors
     ///
-    /// [`UpgradeError`]; what was refused has been told to the other side.
+    /// [`UpgradeError`]; a refused or invalid request has received an HTTP error response.
     ///
     /// # Cancel safety
     ///
     /// Dropping the future drops the stream.
     pub async fn accept(
-        io: S,
+        mut io: S,
         decide: impl FnOnce(&Request<()>) -> Result<(), StatusCode> + Unpin,
     ) -> Result<Self, UpgradeError> {
         let decide = |request: &Request<()>, response: Response<()>| match decide(request) {
@@ -96,11 +97,52 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
                 Err(refusal)
             }
         };
-        let shaken = accept_hdr_async(io, decide).await;
-        Ok(Self::server(
-            shaken.map_err(UpgradeError::new)?.into_inner(),
-        ))
+        match accept_hdr_async(&mut io, decide).await.map(drop) {
+            Ok(()) => Ok(Self::server(io)),
+            Err(Error::Protocol(ProtocolError::HandshakeIncomplete)) => {
+                Err(io::Error::from(io::ErrorKind::UnexpectedEof).into())
+            }
+            Err(error @ (Error::Http(_) | Error::Io(_))) => Err(UpgradeError::new(error)),
+            Err(error) => {
+                // The invalid request is the error to report, even if the client is gone.
+                let _ = io.write_all(error_response(&error).as_bytes()).await;
+                let _ = io.shutdown().await;
+                Err(UpgradeError::new(error))
+            }
+        }
     }
+}
+
+/// Returns the response to a request that is not a valid opening handshake (RFC 6455, sections 4.2.1 and 4.4).
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "every other error is a bad request"
+)]
+fn error_response(error: &Error) -> String {
+    const HINT: &str = "This is a NACP WebSocket endpoint. \
+        A reverse proxy must use HTTP/1.1 and forward the Upgrade and Connection headers.\n";
+    let (status, headers, body) = match error {
+        // The method may be HEAD, whose response must have no body.
+        Error::Protocol(ProtocolError::WrongHttpMethod) => (
+            StatusCode::METHOD_NOT_ALLOWED,
+            "Allow: GET\r\nConnection: close",
+            "",
+        ),
+        Error::Protocol(
+            ProtocolError::MissingConnectionUpgradeHeader
+            | ProtocolError::MissingUpgradeWebSocketHeader
+            | ProtocolError::MissingSecWebSocketVersionHeader,
+        ) => (
+            StatusCode::UPGRADE_REQUIRED,
+            "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\nConnection: Upgrade, close",
+            HINT,
+        ),
+        _ => (StatusCode::BAD_REQUEST, "Connection: close", HINT),
+    };
+    let len = body.len();
+    format!(
+        "HTTP/1.1 {status}\r\n{headers}\r\nContent-Type: text/plain\r\nContent-Length: {len}\r\n\r\n{body}"
+    )
 }
 
 /// The answer of an HTTP server that gives a client the WebSocket it asks for. Send it, and make a

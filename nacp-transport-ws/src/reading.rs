@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, BytesMut};
 use nacp_proto::{FrameError, FrameHeader};
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader as Head;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{Control, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 
 use crate::mask::Mask;
 use crate::writing::Reply;
@@ -89,6 +89,9 @@ impl Reading {
             if out.filled().len() > before {
                 self.fault = needs_more.err();
                 return Poll::Ready(Ok(()));
+            }
+            if let Err(fault) = &needs_more {
+                self.reply = Some(Reply::close(close_code(fault)));
             }
             if !needs_more? || self.has_ended {
                 return Poll::Ready(Ok(()));
@@ -200,6 +203,7 @@ impl Reading {
         match kind {
             Control::Ping => self.reply = Some(Reply::Pong(body.freeze())),
             Control::Close => {
+                check_close(&body)?;
                 // Its code goes back, and its reason does not.
                 body.truncate(2);
                 self.reply = Some(Reply::Close(body.freeze()));
@@ -265,6 +269,29 @@ impl Message {
             });
         }
         Ok(())
+    }
+}
+
+/// Validates the body of a Close frame, whose code is echoed (RFC 6455, section 5.5.1).
+fn check_close(body: &[u8]) -> io::Result<()> {
+    let Some((code, reason)) = body.split_first_chunk() else {
+        return if body.is_empty() {
+            Ok(())
+        } else {
+            Err(broken("the close code is truncated"))
+        };
+    };
+    if !matches!(u16::from_be_bytes(*code), 1000..=1003 | 1007..=1014 | 3000..=4999) {
+        return Err(broken("the close code is invalid"));
+    }
+    str::from_utf8(reason).map(drop).map_err(broken)
+}
+
+/// Returns the status code that reports `fault` to the peer (RFC 6455, section 7.4.1).
+fn close_code(fault: &io::Error) -> CloseCode {
+    match fault.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(FrameError::NotBinary) => CloseCode::Unsupported,
+        _ => CloseCode::Protocol,
     }
 }
 

@@ -1,12 +1,13 @@
 use std::fmt;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 
 use crate::reading::Reading;
-use crate::writing::Writing;
+use crate::writing::{Reply, Writing};
 
 /// The frames of a connection over a WebSocket, as a stream of bytes.
 ///
@@ -37,6 +38,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
             reading: Reading::new(true),
             writing: Writing::new(false),
         }
+    }
+
+    /// Tries to send a Close frame without waiting, before the socket is dropped. Its status is 1001 unless a protocol error
+    /// has set another. The frame is not sent if the stream is full or a message is partly written.
+    pub fn abort(&mut self) {
+        self.writing.reply(Reply::close(CloseCode::Away));
+        let mut cx = Context::from_waker(Waker::noop());
+        let _ = self.writing.poll_flush(&mut self.io, &mut cx);
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use nacp_proto::FrameHeader;
 use tokio::io::AsyncWrite;
 use tokio_tungstenite::tungstenite::protocol::frame::FrameHeader as Head;
-use tokio_tungstenite::tungstenite::protocol::frame::coding::{Control, Data, OpCode};
+use tokio_tungstenite::tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 
 use crate::mask::{Mask, Masks};
 
@@ -15,6 +15,12 @@ use crate::mask::{Mask, Masks};
 pub(crate) enum Reply {
     Pong(Bytes),
     Close(Bytes),
+}
+
+impl Reply {
+    pub(crate) fn close(code: CloseCode) -> Self {
+        Self::Close(Bytes::copy_from_slice(&u16::from(code).to_be_bytes()))
+    }
 }
 
 /// The way out: bytes of frames to bytes of a WebSocket.
@@ -60,7 +66,10 @@ impl Writing {
 
     /// Answers the other side behind the frame that is under way.
     pub(crate) fn reply(&mut self, reply: Reply) {
-        self.reply = Some(reply);
+        // The first reason for closing is the one that the peer receives.
+        if !self.has_closed && !matches!(self.reply, Some(Reply::Close(_))) {
+            self.reply = Some(reply);
+        }
     }
 
     /// Takes as many bytes as there is room for, and writes when there is none.
@@ -127,9 +136,7 @@ impl Writing {
         io: &mut (impl AsyncWrite + Unpin),
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        if !self.has_closed {
-            self.reply = Some(Reply::Close(Bytes::new()));
-        }
+        self.reply(Reply::Close(Bytes::new()));
         ready!(self.poll_flush(io, cx))?;
         Pin::new(io).poll_shutdown(cx)
     }
@@ -150,7 +157,10 @@ impl Writing {
                 .map_err(io::Error::other)?
                 .body_len() as usize;
             let header = std::mem::take(&mut self.header);
-            self.take_reply()?;
+            // No data may follow a Close frame, so it waits for the next flush.
+            if matches!(self.reply, Some(Reply::Pong(_))) {
+                self.take_reply()?;
+            }
             self.begin(OpCode::Data(Data::Binary), FrameHeader::LEN + body)?;
             self.push(&header);
             self.left = body;

@@ -339,3 +339,74 @@ async fn recorded_traffic_is_read_and_written_as_it_was() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_invalid_handshake_gets_an_http_response() {
+    let upgrade =
+        "GET / HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version:";
+    for (request, status, header) in [
+        ("GET / HTTP/1.1\r\nHost: h", "426", "Upgrade: websocket"),
+        (&format!("{upgrade} 8"), "426", "Sec-WebSocket-Version: 13"),
+        (&format!("{upgrade} 13"), "400", "Connection: close"),
+        ("GET / HTTP/1.0", "400", "Connection: close"),
+        ("HEAD / HTTP/1.1", "405", "Content-Length: 0"),
+        ("POST / HTTP/1.1", "405", "Allow: GET"),
+        ("hello", "400", "Connection: close"),
+    ] {
+        let (mut client, server) = duplex(4096);
+        client
+            .write_all(format!("{request}\r\n\r\n").as_bytes())
+            .await
+            .unwrap();
+        let error = WebSocket::accept(server, |_| Ok(())).await.unwrap_err();
+        assert!(matches!(error, UpgradeError::Protocol { .. }), "{error}");
+        let mut response = String::new();
+        client.read_to_string(&mut response).await.unwrap();
+        assert_eq!(response.get(9..12), Some(status), "{request}");
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        assert!(head.lines().any(|line| line == header), "{head}");
+        assert!(head.ends_with(&format!("Content-Length: {}", body.len())));
+    }
+}
+
+#[tokio::test]
+async fn a_protocol_error_sends_one_close_frame_with_its_status() {
+    let cases: [(&str, &[u8], u16); 10] = [
+        ("text message", b"\x81\x81\0\0\0\0a", 1003),
+        ("no mask", b"\x82\x01a", 1002),
+        ("reserved bit", b"\xc2\x80\0\0\0\0", 1002),
+        ("reserved opcode", b"\x8b\x80\0\0\0\0", 1002),
+        ("stray continuation", b"\x80\x80\0\0\0\0", 1002),
+        ("fragmented ping", b"\x09\x80\0\0\0\0", 1002),
+        ("short message", b"\x82\x81\0\0\0\0a", 1002),
+        ("truncated close code", b"\x88\x81\0\0\0\0\x03", 1002),
+        ("reserved close code", b"\x88\x82\0\0\0\0\x03\xed", 1002),
+        (
+            "invalid close reason",
+            b"\x88\x83\0\0\0\0\x03\xe8\xff",
+            1002,
+        ),
+    ];
+    for (name, input, code) in cases {
+        let (mut client, server) = duplex(4096);
+        client.write_all(input).await.unwrap();
+        WebSocket::server(server).read_u8().await.unwrap_err();
+        let mut output = Vec::new();
+        client.read_to_end(&mut output).await.unwrap();
+        assert_eq!(output, [[0x88, 2], code.to_be_bytes()].concat(), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn no_data_follows_a_close_frame() {
+    let (mut ours, mut theirs) = server().await;
+    let frames = frame(100).repeat(2);
+    ours.write_all(&frames[..50]).await.unwrap();
+    theirs.send(Message::text("hello")).await.unwrap();
+    ours.read_u8().await.unwrap_err();
+    ours.write_all(&frames[50..]).await.unwrap();
+    ours.shutdown().await.unwrap();
+    let mut output = Vec::new();
+    theirs.get_mut().read_to_end(&mut output).await.unwrap();
+    assert_eq!(output[frames.len() + 8..], *b"\x88\x02\x03\xeb");
+}
