@@ -1,11 +1,16 @@
-#![doc = include_str!("../README.md")]
+#![cfg_attr(feature = "redb", doc = include_str!("../README.md"))]
+#![cfg_attr(
+    not(feature = "redb"),
+    doc = "Durable key-value storage for NACP jobs."
+)]
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+pub mod conformance;
 #[cfg(feature = "redb")]
 mod file;
 mod storage;
 
 #[cfg(feature = "redb")]
-pub use file::{JobStore, OpenError};
+pub use file::{JobStore, OpenError, OpenErrorKind};
 pub use storage::{Change, Entries, JobStorage, StorageError};

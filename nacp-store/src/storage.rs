@@ -1,30 +1,33 @@
 use async_trait::async_trait;
 
-/// Whatever a storage has to say.
+/// An error from a storage backend.
 pub type StorageError = Box<dyn std::error::Error + Send + Sync>;
 
-/// What is stored: keys with their values.
+/// Stored keys and their values.
 pub type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// One change of what is stored: the value of a key, or that there is none any more.
+/// A key and its new value. `None` deletes the key.
 pub type Change = (Vec<u8>, Option<Vec<u8>>);
 
-/// Keeps what jobs with a key need after a restart: bytes under keys of bytes. `JobStore` (of the feature `store`) is one in a
-/// file; another is two functions over any database.
+/// A durable map from byte keys to byte values, in which a worker persists its keyed jobs.
+///
+/// `JobStore` implements it with a file. Test other implementations with [`conformance`](crate::conformance).
 #[async_trait]
 pub trait JobStorage: Send + Sync + 'static {
-    /// Everything that is stored, in any order.
+    /// Returns every entry, in any order.
     ///
     /// # Errors
     ///
-    /// If it cannot be read; the app does not start then.
+    /// Fails if the entries cannot be read, which prevents the app from starting.
     async fn load(&self) -> Result<Entries, StorageError>;
 
-    /// Makes changes, in their order, all or none. Completes when they would survive a power cut. The next call comes
-    /// when this one has completed, with all that has come up meanwhile.
+    /// Applies the changes atomically and in order, and completes once they would survive a power failure.
+    ///
+    /// Calls do not overlap: changes made during one call form the next batch.
     ///
     /// # Errors
     ///
-    /// If nothing was changed. Whoever waits for it is told.
+    /// Fails if the batch was not committed. It must not be applied in part, and later calls must succeed once the cause
+    /// is gone.
     async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError>;
 }

@@ -1,0 +1,34 @@
+use std::io;
+use std::sync::Arc;
+
+use redb::StorageBackend;
+
+/// A shared handle to the locked file. It outlives each `Database`, so reopening never releases the lock.
+#[derive(Debug, Clone)]
+pub(super) struct Disk(pub(super) Arc<dyn StorageBackend>);
+
+impl StorageBackend for Disk {
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        // redb allocates `len` bytes before reading, and on Windows it loops forever at the end of the file.
+        if offset.saturating_add(len as u64) > self.len()? {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        self.0.read(offset, len)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.0.set_len(len)
+    }
+
+    fn sync_data(&self, eventual: bool) -> io::Result<()> {
+        self.0.sync_data(eventual)
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.0.write(offset, data)
+    }
+}

@@ -1,0 +1,131 @@
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use redb::{Database, ReadableTable as _, StorageBackend as _, TableDefinition};
+
+use super::disk::Disk;
+use super::error::Fault;
+use super::header::{Commit, Header};
+use super::verify::latest_commit;
+use crate::storage::{Change, Entries};
+
+pub(super) const JOBS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("jobs");
+
+/// Entries are read once, at start, so redb's default of 1 GiB would only duplicate the worker's memory.
+const CACHE_BYTES: usize = 16 << 20;
+
+/// A redb database that recovers from failed operations. All methods block.
+#[derive(Debug)]
+pub(super) struct Engine {
+    disk: Disk,
+    /// `None` after a failure, because redb refuses all further work until it is reopened.
+    database: Option<Database>,
+    /// The last commit that is known to be durable.
+    committed: Commit,
+}
+
+impl Engine {
+    /// Writes an empty store to an empty disk.
+    pub(super) fn format(disk: Disk) -> Result<(), Fault> {
+        let database = Database::builder()
+            .create_with_file_format_v3(true)
+            .create_with_backend(disk)?;
+        apply(&database, &[])
+    }
+
+    /// Verifies and opens a store, and upgrades it to format 3.
+    pub(super) fn open(disk: Disk) -> Result<Self, Fault> {
+        contain_panic(|| {
+            let mut database = recover(&disk)?;
+            // Another program's database must not be upgraded.
+            database.begin_read()?.open_table(JOBS)?;
+            database.upgrade()?;
+            Ok(Self {
+                committed: Header::read(&disk)?.primary(),
+                database: Some(database),
+                disk,
+            })
+        })
+    }
+
+    pub(super) fn load(&mut self) -> Result<Entries, Fault> {
+        self.run(|_, database| read_all(database))
+    }
+
+    pub(super) fn write(&mut self, changes: &[Change]) -> Result<(), Fault> {
+        self.committed = self.run(|disk, database| {
+            apply(database, changes)?;
+            Header::read(disk)?.seal(disk)
+        })?;
+        Ok(())
+    }
+
+    fn run<T>(
+        &mut self,
+        operation: impl FnOnce(&Disk, &Database) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let result = contain_panic(|| {
+            let database = match self.database.take() {
+                Some(database) => database,
+                None => self.roll_back().and_then(|()| recover(&self.disk))?,
+            };
+            let value = operation(&self.disk, &database)?;
+            self.database = Some(database);
+            Ok(value)
+        });
+        if result.is_err() {
+            // In case the process exits now. The next operation repeats this and reports its error.
+            let _ = self.roll_back();
+        }
+        result
+    }
+
+    /// Discards a failed commit. After a failed `fsync` it can look intact in the page cache and yet never reach the disk.
+    fn roll_back(&self) -> Result<(), Fault> {
+        Header::read(&self.disk)?
+            .pinned(&self.committed)
+            .seal(&self.disk)?;
+        Ok(self.disk.sync_data(false)?)
+    }
+}
+
+fn recover(disk: &Disk) -> Result<Database, Fault> {
+    let commit = latest_commit(disk)?;
+    // The previous process may have been killed before it synced this commit.
+    disk.sync_data(false)?;
+    Header::read(disk)?.pinned(&commit).seal(disk)?;
+    Ok(Database::builder()
+        .set_cache_size(CACHE_BYTES)
+        .create_with_backend(disk.clone())?)
+}
+
+pub(super) fn read_all(database: &Database) -> Result<Entries, Fault> {
+    let table = database.begin_read()?.open_table(JOBS)?;
+    let mut entries = Vec::new();
+    for entry in table.iter()? {
+        let (key, value) = entry?;
+        entries.push((key.value().to_vec(), value.value().to_vec()));
+    }
+    Ok(entries)
+}
+
+pub(super) fn apply(database: &Database, changes: &[Change]) -> Result<(), Fault> {
+    let transaction = database.begin_write()?;
+    let mut table = transaction.open_table(JOBS)?;
+    for (key, value) in changes {
+        match value {
+            Some(value) => table.insert(key.as_slice(), value.as_slice())?,
+            None => table.remove(key.as_slice())?,
+        };
+    }
+    drop(table);
+    Ok(transaction.commit()?)
+}
+
+/// The detail of a fault that redb reported by panicking.
+pub(super) const PANICKED: &str = "redb found an inconsistency";
+
+/// redb panics on damage that verification cannot see, such as damage to a file that is already open.
+fn contain_panic<T>(operation: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+    catch_unwind(AssertUnwindSafe(operation))
+        .unwrap_or_else(|_| Err(Fault::Damaged(PANICKED.into())))
+}

@@ -1,0 +1,93 @@
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use thiserror::Error;
+
+/// An error from [`JobStore::open`](crate::JobStore::open).
+#[derive(Debug, Clone, Error)]
+#[error("cannot open the jobs in {}: {why}", path.display())]
+#[non_exhaustive]
+pub struct OpenError {
+    /// The path that was passed to `open`.
+    pub path: PathBuf,
+    /// A description of the cause.
+    pub why: String,
+    /// The category of the cause.
+    pub kind: OpenErrorKind,
+}
+
+/// The category of an [`OpenError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OpenErrorKind {
+    /// Another `JobStore`, in this or another process, has the file open.
+    Locked,
+    /// The file is not a job store.
+    NotAStore,
+    /// The file is truncated or corrupt.
+    Damaged,
+    /// This release does not support the file's format version.
+    UnsupportedFormat,
+    /// The operating system reported an error.
+    Io(io::ErrorKind),
+}
+
+impl OpenError {
+    pub(super) fn new(path: &Path, fault: &Fault) -> Self {
+        Self {
+            path: path.to_owned(),
+            why: fault.to_string(),
+            kind: match fault {
+                Fault::Locked => OpenErrorKind::Locked,
+                Fault::NotAStore => OpenErrorKind::NotAStore,
+                Fault::Damaged(_) => OpenErrorKind::Damaged,
+                Fault::UnsupportedFormat(_) => OpenErrorKind::UnsupportedFormat,
+                Fault::Io(error) => OpenErrorKind::Io(error.kind()),
+            },
+        }
+    }
+}
+
+/// A failed read or write of an open store.
+#[derive(Debug, Error)]
+#[error("{}: {fault}", path.display())]
+pub(super) struct AccessError {
+    pub(super) path: Arc<Path>,
+    pub(super) fault: Fault,
+}
+
+/// The cause of an error, without the file's name.
+#[derive(Debug, Error)]
+pub(super) enum Fault {
+    #[error("the file is already open: each worker needs its own store")]
+    Locked,
+    #[error("the file is not a job store")]
+    NotAStore,
+    #[error(
+        "the file is damaged ({0}): restore a backup, or move it away to start without its jobs"
+    )]
+    Damaged(String),
+    #[error("the file has format {0}, but this release supports only formats 2 and 3")]
+    UnsupportedFormat(u8),
+    #[error(transparent)]
+    Io(io::Error),
+}
+
+impl<E: Into<redb::Error>> From<E> for Fault {
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "most variants concern redb features that the store does not use"
+    )]
+    fn from(error: E) -> Self {
+        use redb::Error;
+        match error.into() {
+            Error::DatabaseAlreadyOpen => Self::Locked,
+            Error::TableDoesNotExist(_) | Error::TableTypeMismatch { .. } => Self::NotAStore,
+            Error::Corrupted(detail) => Self::Damaged(detail),
+            Error::UpgradeRequired(format) => Self::UnsupportedFormat(format),
+            Error::Io(error) => Self::Io(error),
+            other => Self::Io(io::Error::other(other.to_string())),
+        }
+    }
+}

@@ -1,0 +1,327 @@
+//! Crashes, failures and damage at each step, on a simulated disk.
+
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use flate2::read::GzDecoder;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+use redb::{Database, StorageBackend};
+
+use super::JobStore;
+use super::disk::Disk;
+use super::engine::{Engine, PANICKED, apply, read_all};
+use super::error::Fault;
+use super::header::{HEADER_LEN, Header};
+use crate::conformance;
+use crate::storage::{Change, Entries};
+
+#[derive(Debug, Default)]
+struct SimulatedDisk {
+    bytes: Mutex<Vec<u8>>,
+    synced: Mutex<Vec<u8>>,
+    /// How many more writes, resizes and syncs succeed. `None` is unlimited.
+    budget: Mutex<Option<usize>>,
+}
+
+impl SimulatedDisk {
+    fn new(image: &[u8]) -> Arc<Self> {
+        Arc::new(Self {
+            bytes: image.to_vec().into(),
+            synced: image.to_vec().into(),
+            budget: None.into(),
+        })
+    }
+
+    fn open(self: &Arc<Self>) -> Result<Engine, Fault> {
+        Engine::open(Disk(self.clone()))
+    }
+
+    fn fail_after(&self, steps: Option<usize>) {
+        *self.budget.lock().unwrap() = steps;
+    }
+
+    fn step(&self) -> io::Result<()> {
+        if let Some(budget) = &mut *self.budget.lock().unwrap() {
+            *budget = budget.checked_sub(1).ok_or(io::ErrorKind::StorageFull)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the file as `kill -9` would leave it.
+    fn image(&self) -> Vec<u8> {
+        self.bytes.lock().unwrap().clone()
+    }
+
+    /// Returns the file as a power failure might leave it: each unsynced page is either old or new.
+    fn torn_image(&self, rng: &mut ChaCha8Rng) -> Vec<u8> {
+        let (mut image, synced) = (self.image(), self.synced.lock().unwrap());
+        for (page, old) in image.chunks_mut(4096).zip(synced.chunks(4096)) {
+            if rng.next_u32() & 1 == 0 {
+                page.copy_from_slice(old);
+            }
+        }
+        image
+    }
+}
+
+impl StorageBackend for SimulatedDisk {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.bytes.lock().unwrap().len() as u64)
+    }
+
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        Ok(self.bytes.lock().unwrap()[offset as usize..][..len].to_vec())
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.step()?;
+        self.bytes.lock().unwrap().resize(len as usize, 0);
+        Ok(())
+    }
+
+    fn sync_data(&self, _: bool) -> io::Result<()> {
+        self.step()?;
+        self.synced
+            .lock()
+            .unwrap()
+            .clone_from(&self.bytes.lock().unwrap());
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.step()?;
+        self.bytes.lock().unwrap()[offset as usize..][..data.len()].copy_from_slice(data);
+        Ok(())
+    }
+}
+
+/// Enough entries for a tree with a branch page.
+fn entries(version: u8) -> Entries {
+    (0..40).map(|key| (vec![key], vec![version; 200])).collect()
+}
+
+fn batch(version: u8) -> Vec<Change> {
+    entries(version)
+        .into_iter()
+        .map(|(key, value)| (key, Some(value)))
+        .collect()
+}
+
+fn empty_store() -> Arc<SimulatedDisk> {
+    let disk = SimulatedDisk::new(&[]);
+    Engine::format(Disk(disk.clone())).unwrap();
+    disk
+}
+
+/// Returns a killed and a closed store. Both hold `entries(2)`, which replaced `entries(1)`.
+fn format_3() -> [Vec<u8>; 2] {
+    let disk = empty_store();
+    let mut engine = disk.open().unwrap();
+    engine.write(&batch(1)).unwrap();
+    engine.write(&batch(2)).unwrap();
+    let killed = disk.image();
+    drop(engine);
+    [killed, disk.image()]
+}
+
+/// Like [`format_3`], but written as nacp 0.2.0 does.
+fn format_2() -> [Vec<u8>; 2] {
+    let disk = SimulatedDisk::new(&[]);
+    let database = Database::builder()
+        .create_with_backend(Disk(disk.clone()))
+        .unwrap();
+    apply(&database, &batch(1)).unwrap();
+    apply(&database, &batch(2)).unwrap();
+    let killed = disk.image();
+    drop(database);
+    [killed, disk.image()]
+}
+
+fn load(image: &[u8]) -> Entries {
+    SimulatedDisk::new(image).open().unwrap().load().unwrap()
+}
+
+fn formats(disk: Arc<SimulatedDisk>) -> [u8; 2] {
+    let header = Header::read(&Disk(disk)).unwrap();
+    [header.primary().format(), header.secondary().format()]
+}
+
+#[test]
+fn a_new_store_has_format_3() {
+    assert_eq!(formats(empty_store()), [3, 3]);
+}
+
+#[tokio::test]
+async fn the_store_recovers_from_an_outage() {
+    let disk = empty_store();
+    let store = JobStore::new(Path::new("jobs"), disk.open().unwrap());
+    let set_outage = async |outage: bool| disk.fail_after(outage.then_some(0));
+    conformance::check_recovery(&store, set_outage)
+        .await
+        .unwrap();
+}
+
+#[test]
+fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
+    let mut growing = batch(3);
+    growing.push((vec![99], Some(vec![9; 2 << 20])));
+    for image in [format_3(), format_2()].concat() {
+        for steps in 0.. {
+            let disk = SimulatedDisk::new(&image);
+            let mut engine = disk.open().unwrap();
+            disk.fail_after(Some(steps));
+            if engine.write(&growing).is_ok() {
+                assert!(steps > 4);
+                break;
+            }
+            // The retry fails too, at some step of the recovery or after it.
+            disk.fail_after(Some(steps * 2));
+            if engine.write(&growing).is_ok() {
+                continue;
+            }
+            disk.fail_after(None);
+            assert_eq!(engine.load().unwrap(), entries(2), "step {steps}");
+            engine.write(&batch(4)).unwrap();
+            assert_eq!(load(&disk.image()), entries(4), "step {steps}");
+        }
+    }
+}
+
+#[test]
+fn a_crash_at_any_step_of_a_write_is_atomic_and_keeps_what_was_acknowledged() {
+    let mut rng = ChaCha8Rng::seed_from_u64(1);
+    let [image, _] = format_3();
+    for steps in 0.. {
+        let disk = SimulatedDisk::new(&image);
+        let mut engine = disk.open().unwrap();
+        engine.write(&batch(3)).unwrap();
+        disk.fail_after(Some(steps));
+        let acknowledged = engine.write(&batch(4)).is_ok();
+        for image in (0..6)
+            .map(|_| disk.torn_image(&mut rng))
+            .chain([disk.image()])
+        {
+            let found = load(&image);
+            assert!(
+                found == entries(4) || !acknowledged && found == entries(3),
+                "step {steps}"
+            );
+        }
+        if acknowledged {
+            break;
+        }
+    }
+}
+
+/// Returns the stores that nacp 0.2.0 wrote, each with its entries as redb alone reads them.
+fn released_stores() -> [(Vec<u8>, Entries); 2] {
+    ["killed", "drained"].map(|name| {
+        let file = File::open(format!("../tests/compat/store/0.2.0/{name}.redb.gz")).unwrap();
+        let mut image = Vec::new();
+        GzDecoder::new(file).read_to_end(&mut image).unwrap();
+        let database = Database::builder().create_with_backend(Disk(SimulatedDisk::new(&image)));
+        let entries = read_all(&database.unwrap()).unwrap();
+        assert!(!entries.is_empty());
+        (image, entries)
+    })
+}
+
+#[test]
+fn new_and_upgraded_files_are_private_and_open_in_redb_3() {
+    use redb3::{ReadableDatabase as _, ReadableTableMetadata as _};
+
+    for (image, entries) in released_stores().into_iter().chain([(vec![], vec![])]) {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("jobs");
+        std::fs::write(&path, image).unwrap();
+        JobStore::open(&path).unwrap();
+        #[cfg(unix)]
+        assert_eq!(
+            std::os::unix::fs::MetadataExt::mode(&path.metadata().unwrap()) & 0o777,
+            0o600
+        );
+        let database = redb3::Database::open(&path).unwrap();
+        let jobs = redb3::TableDefinition::<&[u8], &[u8]>::new("jobs");
+        let table = database.begin_read().unwrap().open_table(jobs).unwrap();
+        assert_eq!(table.len().unwrap(), entries.len() as u64);
+    }
+}
+
+#[test]
+fn a_crash_at_any_step_of_the_upgrade_loses_nothing() {
+    let mut rng = ChaCha8Rng::seed_from_u64(2);
+    for (image, entries) in released_stores() {
+        assert_eq!(formats(SimulatedDisk::new(&image)), [2, 2]);
+        for steps in 0.. {
+            let disk = SimulatedDisk::new(&image);
+            disk.fail_after(Some(steps));
+            let finished = disk.open().is_ok();
+            for image in [disk.image(), disk.torn_image(&mut rng)] {
+                let disk = SimulatedDisk::new(&image);
+                assert_eq!(
+                    disk.open().unwrap().load().unwrap(),
+                    entries,
+                    "step {steps}"
+                );
+                assert_eq!(formats(disk), [3, 3], "step {steps}");
+            }
+            if finished {
+                break;
+            }
+        }
+    }
+}
+
+/// Flips one bit and returns whether the file was refused. Otherwise the damage must be harmless.
+fn is_flip_refused(image: &[u8], bit: usize) -> bool {
+    let mut image = image.to_vec();
+    image[bit / 8] ^= 1 << (bit % 8);
+    let disk = SimulatedDisk::new(&image);
+    match disk.open() {
+        Ok(mut engine) => {
+            engine.write(&batch(2)[..1]).unwrap();
+            assert_eq!(engine.load().unwrap(), entries(2), "bit {bit}");
+            false
+        }
+        Err(fault) => {
+            assert!(!matches!(fault, Fault::Io(_)), "bit {bit}: {fault}");
+            assert!(!fault.to_string().contains(PANICKED), "bit {bit}");
+            assert!(disk.image() == image, "bit {bit}: the file was modified");
+            true
+        }
+    }
+}
+
+/// A killed format 2 store is left out: its last commit is not sealed, so damage to it looks like a torn write.
+fn sealed_images() -> [Vec<u8>; 3] {
+    let ([killed, closed], [_, old]) = (format_3(), format_2());
+    [killed, closed, old]
+}
+
+#[test]
+fn a_bit_flip_in_the_header_is_refused_or_harmless() {
+    for image in sealed_images() {
+        // Every bit up to the end of the size, and a sample of the rest.
+        let bits = (0..32 * 8)
+            .chain((32 * 8..40 * 8).step_by(5))
+            .chain((64 * 8..HEADER_LEN * 8).step_by(61));
+        assert!(bits.filter(|bit| is_flip_refused(&image, *bit)).count() > 200);
+    }
+}
+
+#[test]
+fn a_bit_flip_in_a_page_is_refused_or_harmless() {
+    let mut rng = ChaCha8Rng::seed_from_u64(3);
+    for image in sealed_images() {
+        // Tree pages start with 1 or 2, and their structure is at the start.
+        let pages = (4096..image.len())
+            .step_by(4096)
+            .filter(|at| matches!(image[*at], 1 | 2));
+        let spans = pages.flat_map(|at| [4, 16, 128, 4096].map(|len| (at, len)));
+        let bits = spans.map(|(at, len)| at * 8 + rng.next_u32() as usize % (len * 8));
+        assert!(bits.filter(|bit| is_flip_refused(&image, *bit)).count() > 10);
+    }
+}
