@@ -40,6 +40,7 @@ mod subscription;
 
 pub use nacp_bus as bus;
 pub use nacp_link as link;
+pub use nacp_net as net;
 pub use nacp_proto as proto;
 pub use nacp_transport_tcp as transport;
 #[cfg(feature = "ws")]
@@ -61,7 +62,7 @@ pub use nacp_proto::{
 };
 pub use nacp_store::{Change, Entries, JobStorage, StorageError};
 #[cfg(feature = "store")]
-pub use nacp_store::{JobStore, OpenError};
+pub use nacp_store::{JobStore, OpenError, OpenErrorKind};
 
 pub use address::IntoAppId;
 pub use builder::{Builder, StartError};

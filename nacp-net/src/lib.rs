@@ -2,26 +2,35 @@
 #![warn(missing_docs)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-#[cfg(any(feature = "tls", feature = "ws"))]
-mod accepting;
 mod channel;
 mod compat;
+mod error;
+#[cfg(any(feature = "tls", feature = "ws"))]
+mod handshake;
 mod memory;
 mod sockets;
 mod stages;
 mod target;
 mod tcp;
+pub mod text;
 #[cfg(feature = "tls")]
 mod tls;
+mod transport;
 #[cfg(unix)]
 mod unix;
+mod url;
 #[cfg(feature = "ws")]
 mod ws;
 
-pub use channel::{Channel, Listener, OnRefused, Proof, Transport, TransportError};
+pub use channel::{Channel, Proof};
+#[cfg(feature = "tls")]
+pub use error::TlsError;
+pub use error::TransportError;
 pub use memory::MemoryTransport;
 pub use sockets::Sockets;
 pub use stages::{ConnectStage, Stages};
 pub use target::{Target, TargetError};
 #[cfg(feature = "tls")]
-pub use tls::{Tls, TlsError};
+pub use tls::Tls;
+pub use transport::{Listener, OnRefused, Transport};
+pub use url::{Scheme, SocketUrl};

@@ -1,4 +1,4 @@
-mod line;
+mod pipe;
 
 use std::collections::HashMap;
 use std::io;
@@ -8,12 +8,12 @@ use async_trait::async_trait;
 use nacp_transport_tcp::Options;
 use tokio::sync::mpsc;
 
-use self::line::{Line, LineEnd, line};
+use self::pipe::{Pipe, PipeEnd, pipe};
 use crate::{Channel, Listener, Stages, Target, Transport, TransportError};
 
-/// Connections inside one process, for tests: no sockets, so the clock of the runtime can be paused.
+/// An in-process transport for tests. It uses no sockets, so it works with tokio's paused clock.
 ///
-/// An address is any text. Clones share one set of listeners; nodes that are to meet get clones.
+/// Any string is an address. Clones share their listeners, so give a clone to each app.
 ///
 /// ```
 /// use nacp_net::{MemoryTransport, Stages, Target, Transport};
@@ -36,8 +36,8 @@ pub struct MemoryTransport {
 
 #[derive(Debug, Default)]
 struct Network {
-    listeners: HashMap<String, mpsc::Sender<LineEnd>>,
-    lines: Vec<Weak<Line>>,
+    listeners: HashMap<String, mpsc::Sender<PipeEnd>>,
+    pipes: Vec<Weak<Pipe>>,
 }
 
 /// Bytes in flight in each direction, about what a socket's buffers hold.
@@ -47,19 +47,18 @@ const CAPACITY: usize = 64 << 10;
 const BACKLOG: usize = 128;
 
 impl MemoryTransport {
-    /// A network of its own.
+    /// Creates an isolated network.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Breaks every connection there is, as a cut cable does that both ends notice. Bytes on their
-    /// way are lost. Connections made later work.
+    /// Resets every open connection and discards the bytes in flight. New connections are not affected.
     pub fn cut(&self) {
-        let lines = std::mem::take(&mut self.lock().lines);
-        lines
+        let pipes = std::mem::take(&mut self.lock().pipes);
+        pipes
             .iter()
             .filter_map(Weak::upgrade)
-            .for_each(|line| line.cut());
+            .for_each(|pipe| pipe.reset());
     }
 
     fn lock(&self) -> MutexGuard<'_, Network> {
@@ -67,7 +66,7 @@ impl MemoryTransport {
     }
 }
 
-fn channel(stream: LineEnd, options: &Options) -> Channel {
+fn channel(stream: PipeEnd, options: &Options) -> Channel {
     let mut channel = Channel::from_io(stream, options).remote("memory").private();
     channel.is_trusted = true;
     channel
@@ -80,11 +79,11 @@ impl Transport for MemoryTransport {
         let listener = self.lock().listeners.get(address).cloned();
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let listener = listener.ok_or_else(refused)?;
-        let (ours, theirs, line) = line(self.capacity.unwrap_or(CAPACITY));
+        let (ours, theirs, pipe) = pipe(self.capacity.unwrap_or(CAPACITY));
         {
             let mut network = self.lock();
-            network.lines.retain(|line| line.strong_count() > 0);
-            network.lines.push(line);
+            network.pipes.retain(|pipe| pipe.strong_count() > 0);
+            network.pipes.push(pipe);
         }
         listener.send(theirs).await.map_err(|_| refused())?;
         Ok(channel(ours, &self.options))
@@ -114,7 +113,7 @@ impl Transport for MemoryTransport {
 struct MemoryListener {
     transport: MemoryTransport,
     address: String,
-    accepted: mpsc::Receiver<LineEnd>,
+    accepted: mpsc::Receiver<PipeEnd>,
 }
 
 #[async_trait]

@@ -1,33 +1,40 @@
+use std::io;
+
 use async_trait::async_trait;
 use nacp_transport_tcp::Options;
 
-use crate::tcp::TcpTransport;
-use crate::{Channel, Listener, Stages, Target, Transport, TransportError};
+#[cfg(feature = "tls")]
+use crate::tls::{Encryption, Tls};
+#[cfg(unix)]
+use crate::unix;
+#[cfg(feature = "ws")]
+use crate::ws::{Origins, WebEndpoint};
+use crate::{Channel, Listener, Scheme, SocketUrl, Stages, Target, Transport, TransportError, tcp};
 
-/// The transport of an app that was given no other. The form of an address says what is to be done:
+/// The default transport. The scheme of an address selects the protocol:
 ///
-/// | address | | feature |
+/// | address | protocol | feature |
 /// | --- | --- | --- |
-/// | `HOST:PORT` | TCP | |
-/// | `unix:PATH` | a Unix socket | |
+/// | `HOST:PORT`, `tcp://HOST:PORT` | TCP | |
+/// | `unix:PATH` | Unix socket; at most 107 bytes on Linux and 103 elsewhere | |
 /// | `tls://HOST:PORT` | TLS | `tls` |
-/// | `ws://HOST:PORT/PATH` | WebSocket; port and path may be left out | `ws` |
-/// | `wss://HOST:PORT/PATH` | the same over TLS | `tls`, `ws` |
+/// | `ws://HOST[:PORT][/PATH]` | WebSocket | `ws` |
+/// | `wss://HOST[:PORT][/PATH]` | WebSocket over TLS | `tls`, `ws` |
+///
+/// Schemes are case-insensitive, and a network address may end with a slash.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Sockets {
     options: Options,
     #[cfg(feature = "tls")]
-    encryption: crate::tls::Encryption,
+    encryption: Encryption,
     #[cfg(feature = "ws")]
-    origins: crate::ws::Origins,
-    /// Whether everybody may knock at Unix sockets, since a policy decides who comes in.
-    #[cfg(unix)]
-    is_open: bool,
+    origins: Origins,
+    unix_world_accessible: bool,
 }
 
 impl Sockets {
-    /// Sockets with these options.
+    /// Creates a transport with these socket options.
     pub fn new(options: Options) -> Self {
         Self {
             options,
@@ -35,93 +42,112 @@ impl Sockets {
         }
     }
 
-    /// Changes the options.
+    /// Changes the socket options.
     pub fn options(mut self, set: impl FnOnce(Options) -> Options) -> Self {
         self.options = set(self.options);
         self
     }
 
-    /// Who we are at `tls://` and `wss://`, and whom we trust there.
+    /// Sets the certificate and the trusted CAs for `tls://` and `wss://`.
     #[cfg(feature = "tls")]
-    pub fn tls(mut self, tls: crate::Tls) -> Self {
-        self.encryption = crate::tls::Encryption::new(tls);
+    pub fn tls(mut self, tls: Tls) -> Self {
+        self.encryption = Encryption::new(tls);
         self
     }
 
-    /// Lets pages of these origins connect over WebSocket, such as `https://example.org`; `*` is every page. By default only
-    /// those may that this machine has served.
+    /// Replaces the TLS configuration of this transport, its clones and its listeners. Blocks while it reads the files.
+    /// Existing connections stay open.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the files are unusable or the certificate would be removed. The previous configuration then stays in use.
+    #[cfg(feature = "tls")]
+    pub fn reload_tls(&self, tls: Tls) -> Result<(), crate::TlsError> {
+        self.encryption.replace(tls)
+    }
+
+    /// Allows WebSocket connections from pages with these origins, such as `https://example.org`, or `*` for any.
+    /// Loopback origins, and clients that send no `Origin` header, are always allowed.
     #[cfg(feature = "ws")]
     pub fn origins<O: Into<String>>(mut self, origins: impl IntoIterator<Item = O>) -> Self {
-        self.origins = crate::ws::Origins::new(origins);
+        self.origins = Origins::new(origins);
         self
     }
 
-    /// Whether a policy decides who comes in.
-    #[cfg_attr(not(unix), expect(unused_mut, reason = "only Unix sockets ask for it"))]
-    pub const fn unix_world_accessible(mut self, is_open: bool) -> Self {
-        #[cfg(unix)]
-        {
-            self.is_open = is_open;
-        }
-        #[cfg(not(unix))]
-        let _ = is_open;
+    /// Creates Unix sockets with mode 0666 instead of 0600. Enable it only if peers are authenticated.
+    pub const fn unix_world_accessible(mut self, enabled: bool) -> Self {
+        self.unix_world_accessible = enabled;
         self
     }
 
-    /// What an address asks for.
-    fn transport(&self, address: &str) -> Result<Box<dyn Transport>, TransportError> {
-        let tcp = TcpTransport::new(self.options.clone());
-        Ok(match scheme(address) {
-            "" => Box::new(tcp),
-            #[cfg(unix)]
-            "unix:" => Box::new(crate::unix::UnixTransport {
-                options: self.options.clone(),
-                is_open: self.is_open,
-            }),
+    #[cfg(feature = "ws")]
+    fn web(&self, url: &SocketUrl) -> WebEndpoint {
+        WebEndpoint {
+            url: url.clone(),
+            origins: self.origins.clone(),
             #[cfg(feature = "tls")]
-            "tls://" => Box::new(crate::tls::TlsTransport {
-                tcp,
-                encryption: self.encryption.clone(),
-            }),
-            #[cfg(feature = "ws")]
-            "ws://" => Box::new(crate::ws::WebTransport {
-                tcp,
-                origins: self.origins.clone(),
-                #[cfg(feature = "tls")]
-                encryption: None,
-            }),
-            #[cfg(all(feature = "ws", feature = "tls"))]
-            "wss://" => Box::new(crate::ws::WebTransport {
-                tcp,
-                origins: self.origins.clone(),
-                encryption: Some(self.encryption.clone()),
-            }),
-            other => {
-                let what = format!("`{other}` is not known here: it may take a feature of `nacp`");
-                return Err(std::io::Error::new(std::io::ErrorKind::Unsupported, what).into());
-            }
-        })
+            encryption: url.is_encrypted().then(|| self.encryption.clone()),
+        }
     }
-}
-
-/// What an address begins with that is not to be reached by TCP alone.
-fn scheme(address: &str) -> &str {
-    let end = match address.find("://") {
-        Some(at) => at + 3,
-        None if address.starts_with("unix:") => 5,
-        None => 0,
-    };
-    &address[..end]
 }
 
 #[async_trait]
 impl Transport for Sockets {
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError> {
-        let transport = self.transport(target.address())?;
-        transport.dial(target, stages).await
+        let url: SocketUrl = target.address().parse()?;
+        let options = &self.options;
+        match (url.scheme(), url.host()) {
+            (Scheme::Tcp, Some(host)) => Ok(tcp::connect(host, options, stages).await?.into()),
+            #[cfg(unix)]
+            (Scheme::Unix, _) => unix::dial(url.path(), options).await,
+            #[cfg(feature = "tls")]
+            (Scheme::Tls, Some(host)) => {
+                self.encryption
+                    .dial(host, target.app(), options, stages)
+                    .await
+            }
+            #[cfg(feature = "ws")]
+            (Scheme::Ws | Scheme::Wss, Some(host))
+                if cfg!(feature = "tls") || !url.is_encrypted() =>
+            {
+                self.web(&url)
+                    .dial(host, target.app(), options, stages)
+                    .await
+            }
+            (scheme, _) => Err(unavailable(scheme)),
+        }
     }
 
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
-        self.transport(address)?.listen(address).await
+        let url = SocketUrl::to_listen_on(address)?;
+        let options = self.options.clone();
+        match (url.scheme(), url.host()) {
+            (Scheme::Tcp, Some(host)) => tcp::listen(host, options).await,
+            #[cfg(unix)]
+            (Scheme::Unix, _) => {
+                unix::listen(url.path(), options, self.unix_world_accessible).await
+            }
+            #[cfg(feature = "tls")]
+            (Scheme::Tls, Some(host)) => self.encryption.listen(host, options).await,
+            #[cfg(feature = "ws")]
+            (Scheme::Ws | Scheme::Wss, Some(host))
+                if cfg!(feature = "tls") || !url.is_encrypted() =>
+            {
+                self.web(&url).listen(host, options).await
+            }
+            (scheme, _) => Err(unavailable(scheme)),
+        }
     }
+}
+
+fn unavailable(scheme: Scheme) -> TransportError {
+    let requirement = match scheme {
+        Scheme::Tcp => "a host",
+        Scheme::Tls => "the `tls` feature",
+        Scheme::Ws => "the `ws` feature",
+        Scheme::Wss => "the `tls` and `ws` features",
+        Scheme::Unix => "a Unix system",
+    };
+    let message = format!("`{}` requires {requirement}", scheme.prefix());
+    io::Error::new(io::ErrorKind::Unsupported, message).into()
 }

@@ -6,41 +6,40 @@ use std::sync::Arc;
 use nacp_proto::{AppId, Body, Decoded, Inbound, Outcome, PeerInfo, Text};
 use nacp_transport_tcp::Sender;
 
-/// What an attempt to connect has come to, in the order in which it happens. An attempt may need several connections;
-/// each begins anew.
+/// A stage of a connection attempt, in order. An attempt that needs several connections repeats the stages for each.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum ConnectStage {
-    /// A connection is to be made.
+    /// Dialling has started.
     Dialling,
-    /// The name of the other side is resolved. Only of transports that have names.
+    /// The host name was resolved. Transports without host names skip this stage.
     Resolved {
         /// Its addresses, in the order in which they are tried.
         addrs: Vec<SocketAddr>,
     },
-    /// There is a connection.
+    /// The connection is established.
     Connected {
-        /// The other end, if the transport knows.
+        /// The peer's address, if the transport knows it.
         remote: Option<String>,
-        /// This end, if it has an address of the internet.
+        /// The local IP address and port, if the transport has them.
         local: Option<SocketAddr>,
-        /// The way to cut the connection under the node, by [`Sender::close`], for whoever tests how links come back.
+        /// A handle whose [`Sender::close`] breaks the connection, for testing reconnects.
         sender: Sender,
     },
     /// The register has been sent.
     Registering,
-    /// The other side has acknowledged the register.
+    /// The peer acknowledged the register.
     Acknowledged,
-    /// The other side has answered the register.
+    /// The peer responded to the register.
     Answered {
-        /// Who answered.
+        /// The app that responded.
         app: AppId,
-        /// What it tells of itself; its `whyNotOk` if it refused.
+        /// The peer's description of itself, or its `whyNotOk` if it refused.
         answer: Result<PeerInfo, Text>,
     },
 }
 
-/// Hears of the stages of an attempt: see `nacp::Connect::on_stage`.
+/// A callback for the stages of a connection attempt. See `nacp::Connect::on_stage`.
 #[derive(Clone, Default)]
 pub struct Stages(Option<Arc<dyn Fn(ConnectStage) + Send + Sync>>);
 
@@ -50,15 +49,15 @@ impl Stages {
         Self(Some(Arc::new(listener)))
     }
 
-    /// Tells a stage, if anybody wants to hear it. For transports.
+    /// Reports a stage. `stage` is evaluated only if there is a callback.
     pub fn tell(&self, stage: impl FnOnce() -> ConnectStage) {
         if let Some(listener) = &self.0 {
-            // A panic is its own affair, not that of the connection.
+            // A panic in the callback must not break the connection.
             let _ = catch_unwind(AssertUnwindSafe(|| listener(stage())));
         }
     }
 
-    /// Tells what the first messages of the other side mean. Behind the answer there is nothing more to hear.
+    /// Reports the stages implied by the peer's first messages, and drops the callback after the register response.
     #[inline]
     pub fn observe(&mut self, messages: &[Inbound]) {
         if self.0.is_none() {

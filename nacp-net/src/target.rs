@@ -6,30 +6,16 @@ use nacp_proto::{AppId, AppIdError};
 use nacp_transport_tcp::Address;
 use thiserror::Error;
 
-macro_rules! texts {
-    ($($text:ty),+) => {
-        $(
-            impl TryFrom<$text> for Target {
-                type Error = TargetError;
+use crate::Scheme;
 
-                fn try_from(text: $text) -> Result<Self, TargetError> {
-                    text.parse()
-                }
-            }
-        )+
-    };
-}
-
-texts!(&str, String, &String);
-
-/// Whom to connect to, and where: `[APP@]ADDRESS[,ADDRESS…]`.
+/// The app to connect to and its addresses: `[APP@]ADDRESS[,ADDRESS…]`, where each address has its own scheme, or
+/// `SCHEME://APP@HOST:PORT[,HOST:PORT…]`, where the scheme applies to all of them.
 ///
-/// Several addresses are those of an app that runs more than once, such as the gateways of one fabric: they are tried in turn,
-/// and when the connection is lost, the others first.
+/// Several addresses are replicas of one app, such as the gateways of a fabric. They are tried in order, and after a
+/// disconnect the others are tried first.
 ///
-/// What an address looks like is the transport's affair: `HOST:PORT` for TCP. Without an app the
-/// node registers to `*` and learns the name from the answer; a peer of the reference
-/// implementation stays silent to that.
+/// The transport defines the address syntax: see [`Sockets`](crate::Sockets). Without an app, the node registers to `*` and
+/// learns the name from the response. The reference implementation does not respond to that.
 ///
 /// ```
 /// use nacp_net::Target;
@@ -49,20 +35,23 @@ pub struct Target {
     addresses: Vec<String>,
 }
 
-/// Why a text is no [`Target`].
+/// An error from parsing a [`Target`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TargetError {
-    /// What is before the `@` names no app.
-    #[error("the target names no app: {0}")]
+    /// The part before the `@` is not a valid app id.
+    #[error("the target's app id is invalid: {0}")]
     App(AppIdError),
-    /// There is no address.
+    /// An address is empty.
     #[error("the target has no address")]
     NoAddress,
+    /// The target starts with a scheme, and either its app or the scheme of an address is unclear.
+    #[error("the target is ambiguous: write APP@SCHEME://HOST:PORT")]
+    Ambiguous,
 }
 
 impl Target {
-    /// Whoever answers at this address, which may hold commas.
+    /// Creates a target for any app at `address`, which is not split at `@` or commas.
     pub fn at(address: impl Into<String>) -> Self {
         Self {
             app: None,
@@ -70,31 +59,31 @@ impl Target {
         }
     }
 
-    /// Tries this address, too.
+    /// Adds a fallback address.
     #[must_use]
     pub fn or(mut self, address: impl Into<String>) -> Self {
         self.addresses.push(address.into());
         self
     }
 
-    /// Expects this app there.
+    /// Requires the peer to be `app`.
     #[must_use]
     pub fn expect(mut self, app: AppId) -> Self {
         self.app = Some(app);
         self
     }
 
-    /// The app that is expected, if one is.
+    /// Returns the expected app.
     pub const fn app(&self) -> Option<&AppId> {
         self.app.as_ref()
     }
 
-    /// Where to dial next.
+    /// Returns the address to dial next.
     pub fn address(&self) -> &str {
         self.addresses.first().map_or("", String::as_str)
     }
 
-    /// All its addresses, in the order in which they are tried.
+    /// Returns all addresses, in the order in which they are tried.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
@@ -109,19 +98,77 @@ impl Target {
 impl FromStr for Target {
     type Err = TargetError;
 
-    /// Splits at the last `@`: a name may hold one, an address does not.
     fn from_str(text: &str) -> Result<Self, TargetError> {
-        let (app, address) = match text.rsplit_once('@') {
-            Some((app, address)) => (Some(AppId::new(app).map_err(TargetError::App)?), address),
-            None => (None, text),
-        };
-        let addresses: Vec<_> = address.split(',').map(str::to_owned).collect();
-        if addresses.iter().any(String::is_empty) {
-            return Err(TargetError::NoAddress);
-        }
-        Ok(Self { app, addresses })
+        let (scheme, app, addresses) = split(text)?;
+        let addresses = addresses
+            .split(',')
+            .map(|address| with_scheme(scheme, address));
+        Ok(Self {
+            app: app.map(AppId::new).transpose().map_err(TargetError::App)?,
+            addresses: addresses.collect::<Result<_, _>>()?,
+        })
     }
 }
+
+/// Returns the scheme that precedes the app, the app, and the addresses.
+fn split(text: &str) -> Result<(Option<Scheme>, Option<&str>, &str), TargetError> {
+    let (scheme, rest) = match Scheme::split(text) {
+        Some((Scheme::Unix, path)) if path.starts_with(['/', '.']) => {
+            return Ok((None, None, text));
+        }
+        Some((Scheme::Unix, _)) | None => (None, text),
+        Some((scheme, rest)) => (Some(scheme), rest),
+    };
+    // Both an app id and a path may contain `@`, but a host does not.
+    let mut separators = rest.match_indices('@').map(|(at, _)| at);
+    let before_scheme = separators.find(|at| Scheme::split(&rest[at + 1..]).is_some());
+    let Some(at) = before_scheme.or_else(|| rest.rfind('@')) else {
+        return Ok((None, None, text));
+    };
+    let app = &rest[..at];
+    let is_ambiguous = match scheme {
+        Some(Scheme::Ws | Scheme::Wss) => app.contains(['/', '?']),
+        Some(_) => app.contains("://"),
+        None => before_scheme.is_none() && suggests_encryption(app),
+    };
+    if is_ambiguous {
+        return Err(TargetError::Ambiguous);
+    }
+    Ok((scheme, Some(app), &rest[at + 1..]))
+}
+
+/// An app id may be a URI, but `ssl://gateway@host:7420` must not be dialled in plain text.
+fn suggests_encryption(app: &str) -> bool {
+    let app = app.to_ascii_lowercase();
+    ["tls:/", "wss:/", "ssl:/", "https:/"]
+        .iter()
+        .any(|scheme| app.contains(scheme))
+}
+
+fn with_scheme(scheme: Option<Scheme>, address: &str) -> Result<String, TargetError> {
+    match (scheme, Scheme::split(address)) {
+        _ if address.is_empty() => Err(TargetError::NoAddress),
+        (Some(scheme), None) => Ok(format!("{}{address}", scheme.prefix())),
+        (Some(scheme), Some((own, _))) if own != scheme => Err(TargetError::Ambiguous),
+        _ => Ok(address.to_owned()),
+    }
+}
+
+macro_rules! try_from_strings {
+    ($($text:ty),+) => {
+        $(
+            impl TryFrom<$text> for Target {
+                type Error = TargetError;
+
+                fn try_from(text: $text) -> Result<Self, TargetError> {
+                    text.parse()
+                }
+            }
+        )+
+    };
+}
+
+try_from_strings!(&str, String, &String);
 
 impl From<Address> for Target {
     fn from(address: Address) -> Self {

@@ -1,60 +1,28 @@
 use std::net::SocketAddr;
 
 use async_trait::async_trait;
-use nacp_transport_tcp::{Address, AddressError, Connection, Options, connect_to_any, resolve};
+use nacp_transport_tcp::{Address, Connection, Options, connect_to_any, resolve};
 
-use crate::{Channel, ConnectStage, Listener, Stages, Target, Transport, TransportError};
+use crate::{Channel, ConnectStage, Listener, Stages, TransportError};
 
-/// `HOST:PORT`, `1.2.3.4:PORT`, `[IPv6]:PORT`: see [`Address`].
-#[derive(Debug)]
-pub(crate) struct TcpTransport {
+pub(crate) async fn connect(
+    host: &Address,
+    options: &Options,
+    stages: &Stages,
+) -> Result<Connection, TransportError> {
+    let addrs = resolve(host).await?;
+    stages.tell(|| ConnectStage::Resolved {
+        addrs: addrs.clone(),
+    });
+    Ok(connect_to_any(&addrs, options).await?)
+}
+
+pub(crate) async fn listen(
+    host: &Address,
     options: Options,
-}
-
-impl TcpTransport {
-    pub(crate) const fn new(options: Options) -> Self {
-        Self { options }
-    }
-
-    pub(crate) async fn connect(
-        &self,
-        address: &str,
-        stages: &Stages,
-    ) -> Result<Connection, TransportError> {
-        let address: Address = address.parse().map_err(misread(address))?;
-        let addrs = resolve(&address).await?;
-        stages.tell(|| ConnectStage::Resolved {
-            addrs: addrs.clone(),
-        });
-        Ok(connect_to_any(&addrs, &self.options).await?)
-    }
-
-    pub(crate) async fn bind(
-        &self,
-        address: &str,
-    ) -> Result<nacp_transport_tcp::Listener, TransportError> {
-        let address = Address::to_listen_on(address).map_err(misread(address))?;
-        Ok(nacp_transport_tcp::Listener::bind(&address, self.options.clone()).await?)
-    }
-}
-
-#[async_trait]
-impl Transport for TcpTransport {
-    async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError> {
-        Ok(self.connect(target.address(), stages).await?.into())
-    }
-
-    async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
-        let listener = self.bind(address).await?;
-        Ok(Box::new(TcpListener { listener }))
-    }
-}
-
-fn misread(address: &str) -> impl FnOnce(AddressError) -> TransportError + '_ {
-    move |why| TransportError::Address {
-        address: address.to_owned(),
-        why,
-    }
+) -> Result<Box<dyn Listener>, TransportError> {
+    let listener = nacp_transport_tcp::Listener::bind(host, options).await?;
+    Ok(Box::new(TcpListener { listener }))
 }
 
 #[derive(Debug)]

@@ -10,40 +10,18 @@ use nacp_transport_tcp::Options;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{UnixListener, UnixStream};
 
-use crate::{Channel, Listener, Proof, Stages, Target, Transport, TransportError};
+use crate::url::MAX_SOCKET_PATH;
+use crate::{Channel, Listener, Proof, TransportError};
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1024;
 
-/// `unix:PATH`.
-#[derive(Debug)]
-pub(crate) struct UnixTransport {
-    pub(crate) options: Options,
-    /// Whether every user may connect to where we listen, or only that of this process.
-    pub(crate) is_open: bool,
-}
-
-#[async_trait]
-impl Transport for UnixTransport {
-    async fn dial(&self, target: &Target, _: &Stages) -> Result<Channel, TransportError> {
-        dial(path_of(target.address()), &self.options).await
-    }
-
-    async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
-        listen(path_of(address), self.options.clone(), self.is_open).await
-    }
-}
-
-fn path_of(address: &str) -> &str {
-    address.strip_prefix("unix:").unwrap_or(address)
-}
-
-async fn dial(path: &str, options: &Options) -> Result<Channel, TransportError> {
+pub(crate) async fn dial(path: &str, options: &Options) -> Result<Channel, TransportError> {
     let stream = UnixStream::connect(path).await?;
     let own = UnixStream::pair()?.0.peer_cred()?.uid();
     let channel = channel(stream, path, options);
-    // Another user who was there first does not get our credential.
-    let is_trusted = matches!(channel.proof.user, Some(user) if user == own || user == 0);
+    // Another user may have bound the path first, and must not receive our credential.
+    let is_trusted = matches!(channel.peer_proof().user, Some(user) if user == own || user == 0);
     Ok(if is_trusted {
         channel.private()
     } else {
@@ -61,42 +39,55 @@ fn channel(stream: UnixStream, path: &str, options: &Options) -> Channel {
     channel.proof(proof)
 }
 
-/// Listens on a path. Unless `is_open`, only the user of this process can connect.
-async fn listen(
+pub(crate) async fn listen(
     path: &str,
     options: Options,
-    is_open: bool,
+    world_accessible: bool,
 ) -> Result<Box<dyn Listener>, TransportError> {
-    remove_dead(Path::new(path)).await?;
-    // Nobody finds it before it listens, and it takes nobody's place.
-    let draft = format!("{path}.{}", std::process::id());
-    // One that a process of this number has left that was killed.
-    let _ = fs::remove_file(&draft);
-    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-    socket.bind(&SockAddr::unix(&draft)?)?;
-    let mode = if is_open { 0o666 } else { 0o600 };
-    let ready = fs::set_permissions(&draft, Permissions::from_mode(mode))
-        .and_then(|()| socket.listen(BACKLOG))
-        .and_then(|()| fs::hard_link(&draft, path));
-    fs::remove_file(&draft)?;
-    ready?;
+    remove_stale(Path::new(path)).await?;
+    let socket = publish(path, if world_accessible { 0o666 } else { 0o600 })?;
     socket.set_nonblocking(true)?;
-    Ok(Box::new(Accepting {
-        file: file_of(Path::new(path)),
+    Ok(Box::new(SocketListener {
+        file: file_id(Path::new(path)),
         path: path.into(),
         options,
         listener: UnixListener::from_std(std::os::fd::OwnedFd::from(socket).into())?,
     }))
 }
 
-/// Which file it is, whatever it is called.
-fn file_of(path: &Path) -> Option<(u64, u64)> {
+/// Binds under a temporary name if one fits, so that no other process finds the socket before it listens and removes it as stale.
+fn publish(path: &str, mode: u32) -> io::Result<Socket> {
+    let temporary = format!("{path}.{}", std::process::id());
+    if temporary.len() > MAX_SOCKET_PATH {
+        return bind(path, mode);
+    }
+    // A killed process with the same id may have left it behind.
+    let _ = fs::remove_file(&temporary);
+    let socket = bind(&temporary, mode)?;
+    // Unlike a rename, a link fails if the path exists.
+    let linked = fs::hard_link(&temporary, path);
+    fs::remove_file(&temporary)?;
+    linked.map(|()| socket)
+}
+
+fn bind(path: &str, mode: u32) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.bind(&SockAddr::unix(path)?)?;
+    // Connections are refused until `listen`, so none gets in before the mode is set.
+    fs::set_permissions(path, Permissions::from_mode(mode))
+        .and_then(|()| socket.listen(BACKLOG))
+        .inspect_err(|_| drop(fs::remove_file(path)))?;
+    Ok(socket)
+}
+
+/// Returns the device and inode numbers.
+fn file_id(path: &Path) -> Option<(u64, u64)> {
     let file = fs::symlink_metadata(path).ok()?;
     Some((file.dev(), file.ino()))
 }
 
-/// Removes the socket of a process that has ended without doing so itself.
-async fn remove_dead(path: &Path) -> io::Result<()> {
+/// Removes a socket file on which no process is listening.
+async fn remove_stale(path: &Path) -> io::Result<()> {
     let is_socket = fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket());
     let refused = io::ErrorKind::ConnectionRefused;
     if is_socket
@@ -109,7 +100,7 @@ async fn remove_dead(path: &Path) -> io::Result<()> {
 }
 
 #[derive(Debug)]
-struct Accepting {
+struct SocketListener {
     listener: UnixListener,
     file: Option<(u64, u64)>,
     path: PathBuf,
@@ -117,7 +108,7 @@ struct Accepting {
 }
 
 #[async_trait]
-impl Listener for Accepting {
+impl Listener for SocketListener {
     async fn accept(&mut self) -> Option<Channel> {
         loop {
             match self.listener.accept().await {
@@ -127,7 +118,7 @@ impl Listener for Accepting {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept connections");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -138,13 +129,13 @@ impl Listener for Accepting {
     }
 }
 
-/// Before it is tried again when the operating system lacks descriptors or memory.
-const PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+/// The delay before accepting again when the system is out of descriptors or memory.
+const RETRY_DELAY: std::time::Duration = std::time::Duration::from_millis(100);
 
-impl Drop for Accepting {
+impl Drop for SocketListener {
     fn drop(&mut self) {
-        // Somebody else may listen there by now.
-        if self.file.is_some() && file_of(&self.path) == self.file {
+        // Another listener may have replaced the file.
+        if self.file.is_some() && file_id(&self.path) == self.file {
             let _ = fs::remove_file(&self.path);
         }
     }

@@ -184,7 +184,7 @@ async fn what_is_wrong_with_the_files_is_told_at_the_start() -> Outcome {
         started.start().await.unwrap_err().to_string()
     };
     let none = start(authority.trusted()).await;
-    assert!(none.contains("takes a certificate"), "{none}");
+    assert!(none.contains("requires a certificate"), "{none}");
     let missing = start(authority.tls("server")).await;
     assert!(missing.contains("server.pem"), "{missing}");
     authority.sign("server", 4000);

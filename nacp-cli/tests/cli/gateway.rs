@@ -154,7 +154,7 @@ fn who_is_refused_is_told_with_his_address_and_counted() {
     for _ in 0..2 {
         assert_eq!(run(&["ls", &target]).code, 3);
     }
-    let distrusted = "why=the other side does not trust the authority that our certificate is of";
+    let distrusted = "why=the peer does not trust the CA that issued our certificate";
     assert_eq!(refused(), distrusted);
     // The second of them is told no more.
     assert_eq!(run(&["ls", &target, "--ca", &ca, "--as", "bob"]).code, 4);

@@ -99,7 +99,7 @@ fn whose_authority_is_not_trusted_and_what_helps_is_told() {
     );
     let served = ours.worker();
     let target = served.target.as_str();
-    let unknown = "error: connect: the certificate of the other side is of an authority that is not trusted here\n\
+    let unknown = "error: connect: the peer's certificate was not issued by a trusted CA\n\
         hint: name its authority: --keys FOLDER if `nacp-cli keys` has made it, or else --ca FILE\n";
     assert_eq!(told(&["ls", target], 3), unknown);
     let of_theirs = ["ls", target, "--as", "client", "--keys", theirs.dir()];
@@ -110,7 +110,7 @@ fn whose_authority_is_not_trusted_and_what_helps_is_told() {
         theirs.file("client.pem"),
         theirs.file("client.key"),
     ];
-    let distrusted = "error: register: the other side does not trust the authority that our certificate is of\n\
+    let distrusted = "error: register: the peer does not trust the CA that issued our certificate\n\
         hint: show a certificate that it knows: --keys FOLDER --as NAME, or --cert FILE --key FILE\n";
     let args = [
         "ls", target, "--as", "client", "--ca", &ca, "--cert", &cert, "--key", &key,

@@ -1,4 +1,4 @@
-//! How a certificate names an app.
+//! App ids in certificates and file names.
 
 use std::fmt::Write as _;
 
@@ -17,12 +17,12 @@ pub(super) fn file_of(app: &str) -> String {
     escaped(app).replace("/%2A", "@").replace('/', "+")
 }
 
-/// The app whose file this is.
+/// The inverse of [`file_of`].
 pub(super) fn app_of_file(file: &str) -> Option<AppId> {
     unescaped(&file.replace('@', "/%2A").replace('+', "/"))
 }
 
-/// With every byte that a URI does not take as it is after a `%`.
+/// Percent-encodes an app id.
 fn escaped(app: &str) -> String {
     let mut escaped = String::new();
     for byte in app.bytes() {
@@ -36,14 +36,14 @@ fn escaped(app: &str) -> String {
     escaped
 }
 
-/// The apps that a certificate names by URIs.
+/// Returns the apps in a certificate's URI names.
 pub(super) fn apps_by_uri(certificate: &CertificateDer<'_>) -> Vec<AppId> {
     let certificate = EndEntityCert::try_from(certificate).ok();
     let uris = certificate.iter().flat_map(|known| known.valid_uri_names());
     uris.filter_map(app_of).collect()
 }
 
-/// The apps that a certificate names: by URIs, and by DNS names.
+/// Returns the apps in a certificate's URI and DNS names.
 pub(super) fn apps_of(certificate: &CertificateDer<'_>) -> Vec<AppId> {
     let Ok(certificate) = EndEntityCert::try_from(certificate) else {
         return Vec::new();
@@ -53,6 +53,13 @@ pub(super) fn apps_of(certificate: &CertificateDer<'_>) -> Vec<AppId> {
         .valid_dns_names()
         .filter_map(|name| AppId::new(name).ok());
     by_uri.chain(by_dns).collect()
+}
+
+/// Returns whether a certificate names `app` or its name prefix.
+pub(super) fn covers(certificate: &CertificateDer<'_>, app: &AppId) -> bool {
+    let names = apps_of(certificate);
+    app.lookup(|app| names.contains(app).then_some(()))
+        .is_some()
 }
 
 fn app_of(uri: &str) -> Option<AppId> {
@@ -75,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_files_of_an_app_need_no_quotes_and_are_its_own() {
+    fn file_names_are_shell_safe_and_unique() {
         for (app, file) in [
             ("worker", "worker"),
             ("worker/*", "worker@"),
@@ -89,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn every_name_of_an_app_comes_back_from_its_uri() {
+    fn app_ids_round_trip_through_uris() {
         for name in ["worker", "render/7", "ü b%c:d", "*x", "a@b"] {
             let app = AppId::new(name).unwrap();
             let uri = uri_of(&app);

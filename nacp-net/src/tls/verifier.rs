@@ -9,13 +9,13 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-use super::names::{apps_by_uri, apps_of};
+use super::names::{apps_by_uri, covers};
 
-/// Takes the certificate of the host that was dialled, or of the app that is expected there.
+/// Accepts a certificate for the expected app or the dialled host.
 pub(super) struct Verifier {
     pub(super) roots: Arc<RootCertStore>,
     pub(super) provider: Arc<CryptoProvider>,
-    /// Only if the roots vouch for apps.
+    /// The expected app. Set only with a private CA.
     pub(super) app: Option<AppId>,
 }
 
@@ -37,16 +37,13 @@ impl ServerCertVerifier for Verifier {
             now,
             algorithms,
         )?;
-        // One that names apps is none of others, also on the same host.
-        let has_uri = !apps_by_uri(certificate).is_empty();
-        let names = apps_of(certificate);
-        let has = |app: &AppId| names.contains(app).then_some(());
-        let is_it = self.app.as_ref().and_then(|app| app.lookup(has)).is_some();
-        if self.app.is_some() && has_uri && !is_it {
-            return Err(CertificateError::NotValidForName.into());
-        }
-        if !is_it {
-            verify_server_name(&parsed, host)?;
+        match &self.app {
+            Some(app) if covers(certificate, app) => {}
+            // A certificate issued to one app must not pass for another on the same host.
+            Some(_) if !apps_by_uri(certificate).is_empty() => {
+                return Err(CertificateError::NotValidForName.into());
+            }
+            _ => verify_server_name(&parsed, host)?,
         }
         Ok(ServerCertVerified::assertion())
     }

@@ -1,0 +1,90 @@
+#[cfg(feature = "tls")]
+mod tls;
+
+use std::error::Error;
+use std::io::{self, ErrorKind};
+
+use nacp_transport_tcp::{AddressError, ConnectError};
+use thiserror::Error;
+
+#[cfg(feature = "tls")]
+pub use self::tls::TlsError;
+
+/// An error from dialling or listening.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum TransportError {
+    /// The host or port is invalid.
+    #[error("`{address}` is not a valid address: {why}")]
+    Address {
+        /// The rejected input.
+        address: String,
+        /// What is wrong with it.
+        why: AddressError,
+    },
+    /// The host name did not resolve, or none of its addresses accepted the connection.
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    /// The operating system or the peer reported an error.
+    #[error(transparent)]
+    Io(io::Error),
+    /// A TLS configuration error, or an error from a custom transport.
+    #[error(transparent)]
+    Other(Box<dyn Error + Send + Sync>),
+}
+
+impl TransportError {
+    /// Returns whether retrying is futile until the configuration changes.
+    pub fn is_permanent(&self) -> bool {
+        match self {
+            Self::Address { .. } => true,
+            Self::Connect(error) => matches!(error, ConnectError::PortZero),
+            Self::Io(error) => matches!(
+                error.kind(),
+                ErrorKind::Unsupported | ErrorKind::InvalidFilename
+            ),
+            #[cfg(feature = "tls")]
+            Self::Other(error) => error.is::<TlsError>(),
+            #[cfg(not(feature = "tls"))]
+            Self::Other(_) => false,
+        }
+    }
+
+    /// Returns the TLS error that caused this error, if there is one.
+    #[cfg(feature = "tls")]
+    pub fn tls(&self) -> Option<&TlsError> {
+        match self {
+            Self::Io(error) => error.get_ref()?.downcast_ref(),
+            Self::Other(error) => error.downcast_ref(),
+            Self::Address { .. } | Self::Connect(_) => None,
+        }
+    }
+}
+
+impl From<io::Error> for TransportError {
+    fn from(error: io::Error) -> Self {
+        #[cfg(feature = "tls")]
+        if let Some(tls) = error
+            .get_ref()
+            .and_then(|inner| TlsError::from_rustls(inner.downcast_ref()?))
+        {
+            return if matches!(
+                tls,
+                TlsError::UnknownIssuer | TlsError::OtherName | TlsError::Distrusted
+            ) {
+                tls.into()
+            } else {
+                // A renewed certificate fixes the others, so they stay I/O errors, which are retried.
+                Self::Io(io::Error::new(error.kind(), tls))
+            };
+        }
+        Self::Io(error)
+    }
+}
+
+#[cfg(feature = "tls")]
+impl From<TlsError> for TransportError {
+    fn from(error: TlsError) -> Self {
+        Self::Other(Box::new(error))
+    }
+}

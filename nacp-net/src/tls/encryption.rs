@@ -1,0 +1,103 @@
+use std::io;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use nacp_proto::AppId;
+use nacp_transport_tcp::{Address, Connection, Options};
+use rustls::ServerConfig;
+use rustls::pki_types::ServerName;
+use tokio::net::TcpStream;
+use tokio_rustls::{Connect, TlsAcceptor, TlsConnector, server};
+
+use super::reloader::Reloader;
+use super::{Tls, names};
+use crate::handshake::{Handshake, HandshakeListener};
+use crate::{Channel, Listener, Proof, Stages, TlsError, TransportError, tcp};
+
+/// Performs TLS handshakes. Clones share their configuration.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Encryption(Arc<Reloader>);
+
+impl Encryption {
+    pub(crate) fn new(tls: Tls) -> Self {
+        Self(Arc::new(Reloader::new(tls)))
+    }
+
+    pub(crate) fn replace(&self, tls: Tls) -> Result<(), TlsError> {
+        self.0.replace(tls)
+    }
+
+    pub(crate) async fn dial(
+        &self,
+        host: &Address,
+        app: Option<&AppId>,
+        options: &Options,
+        stages: &Stages,
+    ) -> Result<Channel, TransportError> {
+        let encrypt = self.client(host, app).await?;
+        let connection = tcp::connect(host, options, stages).await?;
+        let connection = connection.wrap(async |stream| encrypt(stream).await);
+        Ok(Channel::from(connection.await?).private())
+    }
+
+    pub(crate) async fn listen(
+        &self,
+        host: &Address,
+        options: Options,
+    ) -> Result<Box<dyn Listener>, TransportError> {
+        // Unusable files must fail now, not at the first connection.
+        self.server().await?;
+        HandshakeListener::bind(host, options, self.clone()).await
+    }
+
+    pub(crate) async fn server(&self) -> Result<Arc<ServerConfig>, TlsError> {
+        self.0.keys().await?.server()
+    }
+
+    /// Returns a function that performs the client handshake with `app` at `host`.
+    pub(crate) async fn client(
+        &self,
+        host: &Address,
+        app: Option<&AppId>,
+    ) -> Result<impl FnOnce(TcpStream) -> Connect<TcpStream>, TlsError> {
+        let address = host.to_string();
+        let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+        let host = host.trim_matches(['[', ']']).to_owned();
+        let host = ServerName::try_from(host).map_err(TlsError::config)?;
+        let connector = TlsConnector::from(self.0.keys().await?.client(app)?);
+        Ok(move |stream| connector.connect(host, stream))
+    }
+
+    /// Performs the server handshake and reads the app ids in the client's certificate.
+    pub(crate) async fn accept(
+        &self,
+        stream: TcpStream,
+    ) -> io::Result<(server::TlsStream<TcpStream>, Proof)> {
+        let server = self.server().await.map_err(io::Error::other)?;
+        let stream = TlsAcceptor::from(server).accept(stream).await?;
+        let presented = stream.get_ref().1.peer_certificates();
+        let certificate = presented.and_then(<[_]>::first);
+        let proof = Proof {
+            certificate: certificate.map(names::apps_of).unwrap_or_default(),
+            ..Proof::default()
+        };
+        Ok((stream, proof))
+    }
+}
+
+#[async_trait]
+impl Handshake for Encryption {
+    async fn perform(&self, connection: Connection) -> io::Result<Channel> {
+        let mut proof = Proof::default();
+        let connection = connection.wrap(async |stream| {
+            let (stream, presented) = self.accept(stream).await?;
+            proof = presented;
+            Ok(stream)
+        });
+        Ok(Channel::from(connection.await?).private().proof(proof))
+    }
+
+    fn address(&self, addr: Address) -> String {
+        format!("tls://{addr}")
+    }
+}

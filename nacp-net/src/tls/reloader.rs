@@ -1,0 +1,128 @@
+use std::fs;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+use tracing::dispatcher;
+
+use super::Tls;
+use super::keys::Keys;
+use crate::TlsError;
+
+/// The minimum time between checks for changed files.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Caches the contents of the PEM files, and reloads them on use if they have changed.
+#[derive(Debug, Default)]
+pub(super) struct Reloader {
+    /// Held during file I/O, so that a slow reload cannot overwrite a newer configuration.
+    files: Mutex<Files>,
+    /// The keys in use and the time of the last check. Never held during I/O.
+    current: Mutex<Option<(Arc<Keys>, Instant)>>,
+}
+
+#[derive(Debug, Default)]
+struct Files {
+    tls: Tls,
+    loaded: Versions,
+    logged_error: Option<String>,
+}
+
+/// The modification time and length of each file.
+type Versions = Vec<Option<(SystemTime, u64)>>;
+
+impl Reloader {
+    pub(super) fn new(tls: Tls) -> Self {
+        Self {
+            files: Mutex::new(Files {
+                tls,
+                ..Files::default()
+            }),
+            current: Mutex::default(),
+        }
+    }
+
+    pub(super) async fn keys(self: &Arc<Self>) -> Result<Arc<Keys>, TlsError> {
+        if let Some((keys, checked)) = &*lock(&self.current)
+            && checked.elapsed() < CHECK_INTERVAL
+        {
+            return Ok(Arc::clone(keys));
+        }
+        let (this, subscriber) = (Arc::clone(self), dispatcher::get_default(Clone::clone));
+        let task = spawn_blocking(move || dispatcher::with_default(&subscriber, || this.refresh()));
+        task.await.map_err(TlsError::config)?
+    }
+
+    pub(super) fn replace(&self, tls: Tls) -> Result<(), TlsError> {
+        let mut files = lock(&self.files);
+        if files.tls.identity.is_some() && tls.identity.is_none() {
+            return Err(TlsError::NoIdentity);
+        }
+        let mut replacement = Files {
+            tls,
+            ..Files::default()
+        };
+        let keys = replacement.load()?;
+        *files = replacement;
+        *lock(&self.current) = Some((keys, Instant::now()));
+        Ok(())
+    }
+
+    fn refresh(&self) -> Result<Arc<Keys>, TlsError> {
+        let mut files = lock(&self.files);
+        let current = lock(&self.current).clone();
+        let keys = match current {
+            Some((keys, _)) => files.reload().unwrap_or(keys),
+            None => files.load()?,
+        };
+        *lock(&self.current) = Some((Arc::clone(&keys), Instant::now()));
+        Ok(keys)
+    }
+}
+
+impl Files {
+    fn load(&mut self) -> Result<Arc<Keys>, TlsError> {
+        let versions = self.versions();
+        let keys = Keys::load(&self.tls)?;
+        if let Err(error) = keys.check_validity() {
+            tracing::warn!(%error, "peers will reject this certificate");
+        }
+        (self.loaded, self.logged_error) = (versions, None);
+        Ok(Arc::new(keys))
+    }
+
+    /// Returns new keys if the files have changed and are usable. A renewal may have replaced only one of them so far.
+    fn reload(&mut self) -> Option<Arc<Keys>> {
+        if self.versions() == self.loaded {
+            return None;
+        }
+        let reloaded = self.load().map_err(|error| error.to_string());
+        match &reloaded {
+            Ok(_) => tracing::info!("reloaded the TLS certificates"),
+            Err(error) if self.logged_error.as_ref() == Some(error) => {}
+            Err(error) => {
+                tracing::warn!(%error, "cannot reload the TLS certificates; the previous ones stay in use");
+                self.logged_error = Some(error.clone());
+            }
+        }
+        reloaded.ok()
+    }
+
+    fn versions(&self) -> Versions {
+        let identity = self
+            .tls
+            .identity
+            .iter()
+            .flat_map(|(chain, key)| [chain, key]);
+        let version = |path| {
+            let metadata = fs::metadata(path).ok()?;
+            Some((metadata.modified().ok()?, metadata.len()))
+        };
+        identity.chain(&self.tls.authorities).map(version).collect()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

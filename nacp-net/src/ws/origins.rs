@@ -1,0 +1,56 @@
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use nacp_transport_ws::http::Uri;
+
+/// The origins that may connect. A browser lets any page open a WebSocket, with the user's client certificate and inside
+/// the user's network.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Origins(Arc<[String]>);
+
+impl Origins {
+    pub(crate) fn new<O: Into<String>>(origins: impl IntoIterator<Item = O>) -> Self {
+        Self(origins.into_iter().map(Into::into).collect())
+    }
+
+    pub(super) fn allows(&self, origin: &str) -> bool {
+        let is_named = |known: &String| {
+            known == "*" || known.trim_end_matches('/').eq_ignore_ascii_case(origin)
+        };
+        self.0.iter().any(is_named) || is_loopback(origin)
+    }
+}
+
+/// Does not resolve names, so DNS rebinding cannot make an origin look local.
+fn is_loopback(origin: &str) -> bool {
+    let Ok(uri) = origin.parse::<Uri>() else {
+        return false;
+    };
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn loopback_and_listed_origins_are_allowed() {
+        let origins = Origins::new(["https://example.org"]);
+        for (origin, allowed) in [
+            ("https://example.org", true),
+            ("http://example.org", false),
+            ("https://example.org.evil.com", false),
+            ("http://localhost:8000", true),
+            ("http://127.0.0.1", true),
+            ("http://[::1]:8000", true),
+            ("http://localhost.evil.com", false),
+            ("http://127.0.0.1.evil.com", false),
+            ("null", false),
+        ] {
+            assert_eq!(origins.allows(origin), allowed, "{origin}");
+        }
+        assert!(Origins::new(["https://example.org/"]).allows("https://example.org"));
+        assert!(Origins::new(["*"]).allows("null"));
+    }
+}

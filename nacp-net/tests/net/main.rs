@@ -1,0 +1,8 @@
+//! Addresses, text files and handshakes, over loopback.
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+
+mod addresses;
+mod support;
+mod text;
+mod tls;
+mod web;
