@@ -1,9 +1,17 @@
-//! Who may depend on whom.
+//! The structure of the workspace: dependencies, import cycles, scheduling and size.
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+
+mod cycles;
+mod scheduling;
+mod source;
 
 use std::collections::BTreeSet;
 use std::process::Command;
 
-const ARROWS: [(&str, &[&str]); 13] = [
+use crate::source::Crate;
+
+/// The workspace crates on which each crate may depend.
+const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-proto", &[]),
     ("nacp-queue", &[]),
     ("nacp-bus", &[]),
@@ -32,6 +40,63 @@ const ARROWS: [(&str, &[&str]); 13] = [
     ("nacp-fuzz", &["nacp-link", "nacp-proto"]),
     ("nacp-guide", &["nacp"]),
 ];
+
+/// Crates whose modules do not import each other in a cycle.
+const ACYCLIC: &[&str] = &[
+    "nacp-fabric-nats",
+    "nacp-link",
+    "nacp-net",
+    "nacp-queue",
+    "nacp-store",
+    "nacp-transport-ws",
+];
+
+/// Crates that spawn no task and arm no timer.
+const PASSIVE: &[&str] = &[
+    "nacp-bus",
+    "nacp-link",
+    "nacp-proto",
+    "nacp-queue",
+    "nacp-transport-ws",
+];
+
+/// The most lines that a crate may have, with comments and without tests. Raising a budget is a design decision.
+const LINE_BUDGETS: &[(&str, usize)] = &[
+    ("nacp-bus", 2_000),
+    ("nacp-fabric-nats", 900),
+    ("nacp-link", 12_000),
+    ("nacp-net", 3_200),
+    ("nacp-proto", 7_800),
+    ("nacp-queue", 1_800),
+    ("nacp-store", 1_000),
+    ("nacp-transport-tcp", 3_000),
+    ("nacp-transport-ws", 1_000),
+];
+
+#[test]
+fn modules_form_no_import_cycle() {
+    assert_none(ACYCLIC, cycles::find);
+}
+
+#[test]
+fn passive_crates_spawn_no_task_and_arm_no_timer() {
+    assert_none(PASSIVE, scheduling::find);
+}
+
+fn assert_none(crates: &[&str], find: fn(&Crate) -> Vec<String>) {
+    let found = crates.iter().map(|name| (name, find(&Crate::read(name))));
+    let found: Vec<_> = found.filter(|(_, found)| !found.is_empty()).collect();
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn crates_stay_within_their_line_budgets() {
+    let exceeded = LINE_BUDGETS.iter().filter_map(|&(name, budget)| {
+        let lines = Crate::read(name).lines;
+        (lines > budget).then(|| format!("{name} has {lines} lines, over its budget of {budget}"))
+    });
+    assert_eq!(exceeded.collect::<Vec<_>>(), [""; 0]);
+}
 
 #[test]
 fn dependencies_between_the_crates_point_down_only() {
