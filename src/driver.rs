@@ -19,6 +19,7 @@ mod refusals;
 mod remotes;
 mod restore;
 mod room;
+mod sequencer;
 mod serve;
 mod state;
 mod task;
@@ -45,6 +46,7 @@ use crate::{Arrivals, Fabric, Handlers, Reconnect, RegisterPolicy, Transport, Va
 
 use refusals::Refusals;
 use remotes::Remotes;
+use sequencer::Sequencer;
 
 pub(crate) use after::After;
 pub(crate) use dial::Attempt;
@@ -70,6 +72,7 @@ pub(crate) struct Core {
     /// How many subscriptions remote apps hold here.
     remotes: Arc<AtomicUsize>,
     refusals: Refusals,
+    sequencer: Sequencer,
     #[cfg(feature = "metrics")]
     pub(crate) told: crate::metrics::Told,
     /// Wakes the node's own task.
@@ -120,6 +123,7 @@ impl Core {
         let instance = node.instance();
         let state = State::new((node, handlers), notices, Remotes::new(&remotes), &parts);
         let core = Arc::new(Self {
+            sequencer: state.sequencer.clone(),
             state: Mutex::new(state),
             instance,
             bus: EventBus::new(),
@@ -136,6 +140,7 @@ impl Core {
             ended: CancellationToken::new(),
         });
         core.spawn(task::run(Arc::clone(&core)));
+        core.spawn(task::cover_blocked_worker(Arc::clone(&core)));
         #[cfg(feature = "metrics")]
         core.spawn(crate::metrics::publish(Arc::clone(&core)));
         core.tasks.spawn(notices::tell(Arc::clone(&core), told));

@@ -7,9 +7,25 @@ use crate::{AbilityContext, JobContext};
 
 /// Answers the requests for one ability.
 ///
-/// Requests run concurrently; a panic of one is answered `processor-failed` and touches no other. What
-/// blocks a thread belongs into [`spawn_blocking`](tokio::task::spawn_blocking), as everywhere in tokio.
-/// Async closures over serde types are handlers by [`Builder::ability`](crate::Builder::ability).
+/// Requests run concurrently. A panic fails only its own request, with `processor-failed`.
+/// [`Builder::ability`](crate::Builder::ability) turns an async closure over serde types into a handler.
+///
+/// # Start order
+///
+/// One caller's handlers, abilities and jobs alike, are first polled in the order in which the requests arrive,
+/// which is send order unless a gateway dropped a request and it was retransmitted. Each handler runs until it
+/// first yields before the next one starts. There are three exceptions:
+///
+/// - A handler that blocks its thread delays the next start by about 50 ms at most.
+/// - A job that takes more than 50 ms to store is overtaken by requests that are not stored.
+/// - A job that is paused, or queued by [`at_most`](crate::Builder::at_most), does not delay later requests.
+///
+/// # Blocking
+///
+/// Move blocking or CPU-heavy work to [`spawn_blocking`](tokio::task::spawn_blocking), which also lets one
+/// caller's requests compute in parallel. If a handler blocks before it first yields, ACKs and heartbeats do not
+/// wait for it: another worker thread takes over the connection within about 10 ms. Both bounds require a runtime
+/// with a free worker thread.
 #[async_trait]
 pub trait AbilityHandler: Send + Sync + 'static {
     /// Answers one request.
@@ -23,7 +39,7 @@ pub trait AbilityHandler: Send + Sync + 'static {
 /// Runs the requests for one job: reports its progress, listens to signals, and answers at the
 /// end.
 ///
-/// Concurrency and panics are as for an [`AbilityHandler`].
+/// Concurrency, start order and panics are as for an [`AbilityHandler`].
 #[async_trait]
 pub trait JobHandler: Send + Sync + 'static {
     /// Runs one request.

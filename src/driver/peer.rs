@@ -266,7 +266,7 @@ impl Reader {
                 self.io.is_gathering.store(false, Ordering::SeqCst);
                 after.flush(self.peer, &self.io);
             }
-            let may_block = self.core.serve(&mut after);
+            let may_block = self.core.serve(&mut after).await;
             let tight = std::mem::take(&mut after.tight);
             self.core.finish(&mut after);
             self.wait_for_readers(&tight).await;

@@ -1,7 +1,7 @@
 use std::any::Any;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
@@ -11,6 +11,7 @@ use nacp_link::{Answer, Requested, Token};
 use nacp_proto::Payload;
 use serde::Serialize;
 
+use super::sequencer::{Started, Ticket};
 use super::{After, Core, Turns, now};
 use crate::run::Run;
 use crate::{AbilityContext, AbilityHandler, HandlerError, Interrupted, JobContext, JobHandler};
@@ -19,7 +20,7 @@ use crate::{AbilityContext, AbilityHandler, HandlerError, Interrupted, JobContex
 pub(crate) struct Served {
     handler: Handler,
     /// How many of its next requests get a task of their own from the start: the very first, and many after one that was
-    /// slow to give way. The others are begun by the task that has read them.
+    /// slow to give way. The others are started in batches.
     distrust: AtomicU32,
     /// If it runs only so often at one time.
     pub(crate) turns: Option<Turns>,
@@ -36,8 +37,8 @@ const SLOW: Duration = Duration::from_micros(200);
 /// For how many requests it is remembered. Not long, since a thread that was taken off its core looks slow, too.
 const DISTRUST: u32 = 64;
 
-/// A request, its run, and who answers it, if anybody does.
-pub(super) type ToServe = (Requested, Arc<Run>, Option<Arc<Served>>);
+/// A request and its run, with its handler and its position in the start order unless it is refused.
+pub(super) type ToServe = (Requested, Arc<Run>, Option<(Arc<Served>, Ticket)>);
 
 /// A handler at work, whose panic is an answer too.
 type Handling = Pin<Box<dyn Future<Output = HandlerAnswer> + Send>>;
@@ -69,10 +70,10 @@ impl Served {
         self.distrust.load(Ordering::Relaxed) == 0
     }
 
-    /// Runs a handler until it first gives way, and remembers how long that took. `Some` if it is through.
-    fn begin(&self, handling: &mut Handling) -> Option<HandlerAnswer> {
+    /// Runs the first poll of a handler, and records whether it was slow.
+    fn begin<T>(&self, poll: impl FnOnce() -> T) -> T {
         let began = now();
-        let answer = handling.now_or_never();
+        let answer = poll();
         if now().saturating_duration_since(began) > SLOW {
             self.distrust.store(DISTRUST, Ordering::Relaxed);
         } else if !self.is_trusted() {
@@ -85,43 +86,52 @@ impl Served {
 }
 
 impl Core {
-    /// Starts the handlers of a batch, and answers all at once that are through when they first give way. Returns whether
-    /// any runs elsewhere because it may block its thread.
-    pub(super) fn serve(self: &Arc<Self>, after: &mut After) -> bool {
-        let (mut answers, mut may_block) = (Vec::new(), false);
-        for (requested, run, served) in std::mem::take(&mut after.requests) {
-            let Some(served) = served else {
-                answers.push((run, Err(self.lock().refuse(&requested))));
-                continue;
-            };
-            if self.is_long(&served, &run) {
-                self.spawn_job(served, requested.payload, run);
-                continue;
+    /// Starts the leading requests whose handlers are usually fast, and responds together to those that finish in
+    /// their first poll. The remaining requests stay in `after` and get a task each. Returns whether any remain.
+    pub(super) async fn serve(self: &Arc<Self>, after: &mut After) -> bool {
+        if after.requests.is_empty() {
+            return false;
+        }
+        let is_fast = |(_, run, served): &&ToServe| {
+            served
+                .as_ref()
+                .is_none_or(|(served, _)| served.is_trusted() && !self.is_long(served, run))
+        };
+        let fast = after.requests.iter().take_while(is_fast).count();
+        let mut answers = Vec::with_capacity(fast);
+        let (mut runs, mut batch) = (Vec::with_capacity(fast), Vec::with_capacity(fast));
+        for (requested, run, served) in after.requests.drain(..fast) {
+            match served {
+                Some((served, ticket)) => {
+                    batch.push((ticket, self.handle(&served, requested.payload, &run)));
+                    runs.push(run);
+                }
+                None => answers.push((run, Err(self.lock().refuse(&requested)))),
             }
-            if !served.is_trusted() {
-                self.spawn_handler(served, requested.payload, run);
-                may_block = true;
-                continue;
-            }
-            let mut handling = self.handle(&served, requested.payload, &run);
-            match served.begin(&mut handling) {
-                Some(answer) => answers.push((run, answer)),
-                None => self.spawn_rest(handling, run),
+        }
+        let started = self.sequencer.start_all(batch).await;
+        for (run, started) in runs.into_iter().zip(started) {
+            match started {
+                Started::Finished(answer) => answers.push((run, answer)),
+                Started::Unfinished(handling) => self.spawn_rest(handling, run),
             }
         }
         if !answers.is_empty() {
             self.respond_to_all(answers, after);
         }
-        may_block
+        !after.requests.is_empty()
     }
 
     /// Starts the handler of a request in a task of its own.
     pub(super) fn serve_apart(self: &Arc<Self>, (requested, run, served): ToServe) {
         match served {
-            Some(served) if self.is_long(&served, &run) => {
-                self.spawn_job(served, requested.payload, run);
+            Some((served, ticket)) if self.is_long(&served, &run) => {
+                self.spawn_job(served, requested.payload, run, ticket);
             }
-            Some(served) => self.spawn_handler(served, requested.payload, run),
+            Some((served, ticket)) => {
+                let handling = self.handle(&served, requested.payload, &run);
+                self.spawn_rest(ticket.start(handling), run);
+            }
             None => {
                 let refusal = self.lock().refuse(&requested);
                 self.respond(&run, Err(refusal), None);
@@ -129,20 +139,11 @@ impl Core {
         }
     }
 
-    fn spawn_handler(self: &Arc<Self>, served: Arc<Served>, payload: Payload, run: Arc<Run>) {
-        self.runs_on(&run);
-        let (core, of) = (Arc::clone(self), Arc::clone(&run));
-        self.spawn_run(&of, async move {
-            let mut handling = core.handle(&served, payload, &run);
-            let answer = match served.begin(&mut handling) {
-                Some(answer) => answer,
-                None => handling.await,
-            };
-            core.respond(&run, answer, None);
-        });
-    }
-
-    fn spawn_rest(self: &Arc<Self>, handling: Handling, run: Arc<Run>) {
+    fn spawn_rest(
+        self: &Arc<Self>,
+        handling: impl Future<Output = HandlerAnswer> + Send + 'static,
+        run: Arc<Run>,
+    ) {
         self.runs_on(&run);
         let (core, of) = (Arc::clone(self), Arc::clone(&run));
         let rest = async move { core.respond(&run, handling.await, None) };
@@ -159,14 +160,25 @@ impl Core {
         let of = Arc::clone(run);
         let (served, core, run) = (Arc::clone(served), Arc::clone(self), Arc::clone(run));
         let handling = async move {
-            match &served.handler {
-                Handler::Ability(handler) => {
-                    handler
-                        .handle(AbilityContext::new(core, run), payload)
-                        .await
+            let mut running = pin!(async {
+                match &served.handler {
+                    Handler::Ability(handler) => {
+                        handler
+                            .handle(AbilityContext::new(core, run), payload)
+                            .await
+                    }
+                    Handler::Job(handler) => handler.run(JobContext::new(core, run), payload).await,
                 }
-                Handler::Job(handler) => handler.run(JobContext::new(core, run), payload).await,
-            }
+            });
+            let mut is_first = true;
+            poll_fn(|cx| {
+                if std::mem::take(&mut is_first) {
+                    served.begin(|| running.as_mut().poll(cx))
+                } else {
+                    running.as_mut().poll(cx)
+                }
+            })
+            .await
         };
         let caught = AssertUnwindSafe(handling).catch_unwind();
         let caught = caught.map(|caught| caught.unwrap_or_else(|panic| Err(panicked(&*panic))));

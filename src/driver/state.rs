@@ -20,6 +20,7 @@ use super::members::Gateway;
 use super::peer::{Order, Peer};
 use super::remotes::Remotes;
 use super::room::Line;
+use super::sequencer::Sequencer;
 use super::waiters::{Outcome, Waiters, WaitsFor};
 use super::{Attempt, Core, Notices, Parts};
 use crate::job::Standing;
@@ -40,6 +41,8 @@ pub(crate) struct State {
     pub(super) dials: SecondaryMap<DialId, Weak<Attempt>>,
     pub(crate) streams: HashMap<StreamId, Arc<StreamState>>,
     pub(super) runs: HashMap<RunningId, Arc<Run>>,
+    /// Tickets are taken under the lock, so their order is the delivery order, even across connections.
+    pub(super) sequencer: Sequencer,
     pub(super) jobs: Jobs,
     /// Stored jobs that nothing runs here yet.
     pub(super) unserved: Vec<Unfinished>,
@@ -79,6 +82,7 @@ impl State {
             dials: SecondaryMap::new(),
             streams: HashMap::new(),
             runs: HashMap::new(),
+            sequencer: Sequencer::new(tokio::runtime::Handle::current()),
             jobs: Jobs::new(parts.journal.as_ref()),
             unserved: Vec::new(),
             keep_results: parts.keep_results,
@@ -336,6 +340,7 @@ impl State {
             .insert(requested.running.clone(), Arc::clone(&run));
         let served = self.handlers.find(&requested);
         let served = served.filter(|_| !self.is_late(&run));
+        let served = served.map(|served| (served, self.sequencer.ticket(&run.from)));
         after.requests.push((requested, run, served));
     }
 

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::Core;
+use super::{After, Core};
 
 /// The last part of a long sleep is slept apart: a process that was stopped meanwhile wakes past its deadlines, which
 /// may judge the other side, and reads what lies in its sockets first.
@@ -29,5 +29,17 @@ pub(super) async fn run(core: Arc<Core>) {
             () = core.task.notified() => core.turn_at_once(|_, _| {}),
             () = sleeping => core.turn_at_once(|state, now| state.handle_timeout(now)),
         }
+    }
+}
+
+/// Fires timers and flushes connections while a handler blocks, in case their tasks are stuck on its thread.
+pub(super) async fn cover_blocked_worker(core: Arc<Core>) {
+    loop {
+        core.sequencer.blocked().await;
+        let mut after = After::default();
+        for (id, peer) in &core.lock().peers {
+            after.flush(id, &peer.io);
+        }
+        core.turn_with(after, |state, now| state.handle_timeout(now));
     }
 }

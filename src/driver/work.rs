@@ -1,5 +1,6 @@
 //! Jobs that are stored, or wait for their turn (specification, section 15).
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use nacp_link::{Answer, RunningId, Tell};
 use nacp_proto::{Payload, RequestKind};
 use tokio::time::timeout;
 
+use super::sequencer::{MAX_START_DELAY, Ticket};
 use super::serve::{HandlerAnswer, Served};
 use super::turns::Turns;
 use super::{Core, Journal};
@@ -56,21 +58,39 @@ impl Core {
         served: Arc<Served>,
         argument: Payload,
         run: Arc<Run>,
+        ticket: Ticket,
     ) {
         served.enter(&run);
         let core = Arc::clone(self);
         let working = async move {
             // One that has its turn is stored as started: that saves a write.
             let is_started = run.has_turn() || served.turns.is_none();
-            match core.store_begin(&run, &argument, is_started).await {
-                Ok(()) => {
-                    let starts = (!is_started).then_some(0);
-                    core.work(&served, argument, &run, starts).await;
-                }
-                Err(error) => {
-                    let error = HandlerError::failed(error.to_string());
-                    core.respond(&run, Err(error), None);
-                }
+            let mut storing = pin!(core.store_begin(&run, &argument, is_started));
+            // A job that can start keeps its position during the write, unless the storage is slow.
+            let stored = if is_started {
+                timeout(MAX_START_DELAY, &mut storing).await.ok()
+            } else {
+                None
+            };
+            let starting = pin!(async {
+                // However slow the storage is, stored jobs keep their order among themselves.
+                let ticket = core
+                    .sequencer
+                    .ticket(("job", &run.from, core.is_stored(&run)));
+                let stored = match stored {
+                    Some(stored) => stored,
+                    None => storing.await,
+                };
+                stored?;
+                let starts = (!is_started).then_some(0);
+                ticket
+                    .start(pin!(core.work(&served, argument.clone(), &run, starts)))
+                    .await;
+                Ok::<_, CheckpointError>(())
+            });
+            if let Err(error) = ticket.start(starting).await {
+                let error = HandlerError::failed(error.to_string());
+                core.respond(&run, Err(error), None);
             }
             core.end_turn(&served, &run);
         };

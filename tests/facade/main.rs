@@ -35,6 +35,7 @@ mod rights;
 mod room;
 mod secured;
 mod soak;
+mod start_order;
 mod steering;
 mod stopped;
 mod stored;

@@ -1,0 +1,188 @@
+//! One caller's handlers start in send order, and a handler that blocks does not stall the link.
+
+use std::sync::mpsc::channel;
+use std::sync::{Arc, Mutex, OnceLock};
+
+use async_trait::async_trait;
+use futures_util::FutureExt as _;
+use futures_util::future::try_join_all;
+use nacp::{Change, Entries, HandlerError, JobContext, JobStorage, NApp, StorageError};
+use tokio::sync::watch;
+
+use crate::support::{Heard, Net, Outcome, target, until, within};
+
+/// Storage whose writes complete only while the flag is set.
+struct Gated(watch::Receiver<bool>);
+
+#[async_trait]
+impl JobStorage for Gated {
+    async fn load(&self) -> Result<Entries, StorageError> {
+        Ok(Entries::default())
+    }
+
+    async fn write(&self, _: Vec<Change>) -> Result<(), StorageError> {
+        self.0.clone().wait_for(|is_open| *is_open).await?;
+        Ok(())
+    }
+}
+
+/// A client, and a server whose handlers record their argument when they start.
+struct Pair {
+    _server: NApp,
+    client: NApp,
+    started: Heard,
+    storage_open: watch::Sender<bool>,
+}
+
+impl Pair {
+    async fn new(net: Net) -> Self {
+        let started = Heard::default();
+        let (storage_open, gate) = watch::channel(true);
+        let log = started.clone();
+        let record = move |n: u32| {
+            log.push(n);
+            async move {
+                if n % 5 == 4 {
+                    tokio::task::yield_now().await;
+                }
+                Ok::<_, HandlerError>(n)
+            }
+        };
+        let server = net.server("server").ability("set", record.clone());
+        let job = move |_: JobContext, n: u32| record(n);
+        let server = server
+            .jobs(Gated(gate))
+            .job("plain", job.clone())
+            .job("stored", job.clone())
+            .job("limited", job)
+            .at_most(1000);
+        let server = server.start().await.unwrap();
+        let client = net.node("client").start().await.unwrap();
+        client.connect(target(&server)).await.unwrap();
+        Self {
+            _server: server,
+            client,
+            started,
+            storage_open,
+        }
+    }
+
+    /// Sends `count` requests without waiting for responses, cycling through `handlers`.
+    async fn expect_order(&self, handlers: &[&str], count: u32) -> Outcome {
+        let mut results = Vec::new();
+        for (n, &name) in (0..count).zip(handlers.iter().cycle()) {
+            let client = &self.client;
+            let result = async move {
+                let job = match name {
+                    "set" => return client.request::<u32>("server", name, &n).await,
+                    "stored" => client.run("server", name, &n).key(n.to_string()),
+                    _ => client.run("server", name, &n),
+                };
+                job.await?.response::<u32>().await
+            };
+            results.push(result);
+        }
+        let expected: Vec<u32> = (0..count).collect();
+        assert_eq!(within("results", try_join_all(results)).await?, expected);
+        assert_eq!(self.started.all(), expected);
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn the_first_calls_of_an_ability_start_in_send_order() -> Outcome {
+    for _ in 0..20 {
+        Pair::new(Net::Tcp).await.expect_order(&["set"], 3).await?;
+    }
+    Ok(())
+}
+
+over_both! {
+    async fn pipelined_calls_start_in_send_order(net: Net) -> Outcome {
+        Pair::new(net).await.expect_order(&["set"], 500).await
+    }
+
+    async fn calls_and_jobs_share_one_start_order(net: Net) -> Outcome {
+        Pair::new(net).await.expect_order(&["set", "limited", "plain"], 90).await
+    }
+
+    async fn stored_jobs_start_in_send_order(net: Net) -> Outcome {
+        Pair::new(net).await.expect_order(&["stored"], 90).await
+    }
+
+    async fn stalled_storage_delays_only_stored_jobs(net: Net) -> Outcome {
+        let pair = Pair::new(net).await;
+        pair.storage_open.send(false)?;
+        let mut jobs = Vec::new();
+        for n in 1..=20_u32 {
+            let job = pair.client.run("server", "stored", &n).key(n.to_string());
+            let mut job = job.into_future().boxed_local();
+            let handle = (&mut job).now_or_never();
+            jobs.push((job, handle));
+        }
+        let call = pair.client.request::<u32>("server", "set", &0);
+        assert_eq!(within("the call", call.into_future()).await?, 0);
+        pair.storage_open.send(true)?;
+        until("the jobs to start", || pair.started.len() == 21).await;
+        assert_eq!(pair.started.all(), (0..=20).collect::<Vec<_>>());
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_does_not_overtake_a_job_that_is_stored_promptly() -> Outcome {
+    let pair = Pair::new(Net::Memory(nacp::MemoryTransport::new())).await;
+    pair.expect_order(&["stored", "set"], 20).await
+}
+
+#[test]
+fn a_usually_fast_handler_that_blocks_stalls_neither_heartbeats_nor_later_calls() -> Outcome {
+    use tokio::runtime::Builder;
+
+    let remote = Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
+    let local = Builder::new_current_thread().enable_all().build()?;
+    let (release, released) = channel::<()>();
+    let released = Mutex::new(released);
+    let handle = Arc::new(OnceLock::<NApp>::new());
+    let emitter = Arc::clone(&handle);
+    let server = Net::Tcp
+        .server("server")
+        .ability("maybe", move |blocks: bool| {
+            if blocks {
+                // This wakes the timer task on the thread that is about to block.
+                emitter.get().unwrap().emit("blocked", &()).unwrap();
+                let _ = released.lock().unwrap().recv();
+            }
+            async move { Ok::<_, HandlerError>(blocks) }
+        });
+    let server = remote.block_on(server.start())?;
+    handle.set(server.to_unowned()).unwrap();
+    local.block_on(async {
+        let client = NApp::builder("client").start().await?;
+        client.connect(target(&server)).await?;
+        let mut blocked = client.subscribe("server", "blocked").await?;
+        let call = |blocks: bool| {
+            client
+                .request::<bool>("server", "maybe", &blocks)
+                .into_future()
+        };
+        for _ in 0..3 {
+            for _ in 0..200 {
+                assert!(!call(false).await?);
+            }
+            let mut blocking = Box::pin(call(true));
+            assert!(futures_util::poll!(&mut blocking).is_pending());
+            within("the handler to block", blocked.next())
+                .await
+                .unwrap();
+            within("a heartbeat", client.heartbeat("server")).await?;
+            assert!(!within("a later call", call(false)).await?);
+            release.send(())?;
+            assert!(within("the blocked call", blocking).await?);
+        }
+        Ok(())
+    })
+}
