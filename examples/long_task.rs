@@ -60,7 +60,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
     }
     let result: String = job.response().await?;
-    writeln!(out, "{result}; {:?} steps went unseen", job.missed())?;
+    match job.missed() {
+        Some(missed) => writeln!(out, "{result}; missed updates: {missed}")?,
+        None => writeln!(out, "{result}; missed updates: unknown")?,
+    }
     app.terminate().await;
     worker.terminate().await;
     Ok(())

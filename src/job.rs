@@ -37,8 +37,10 @@ pub use standing::{JobState, JobWatch};
 pub struct JobItem {
     /// What the handler sent.
     pub payload: Payload,
-    /// How many reports before this one are missing: they did not arrive, or this stream had to drop
-    /// them because it was not read. `None` from a foreign peer, which does not count.
+    /// The number of progress updates lost since the previous one, in transit or because this stream was full.
+    ///
+    /// `None` means unknown, not zero: the worker does not number its updates, or the job was resubmitted, for
+    /// example after a worker restart. A caller that joins a running job counts from the moment it joined.
     pub missed: Option<u64>,
     /// Whether it is a part of the result. None that is read as it comes is ever missing; a foreign peer sends them as
     /// reports.
@@ -310,7 +312,9 @@ impl Job {
         self.response.response_raw().await
     }
 
-    /// After the answer: how many reports did not arrive in all; `None` before, or if the other side does not count.
+    /// Returns the total number of progress updates that did not arrive.
+    ///
+    /// Returns `None` before the response, and if the number is unknown (see [`JobItem::missed`]).
     pub const fn missed(&self) -> Option<u64> {
         self.response.missed
     }
@@ -462,7 +466,7 @@ impl JobResponse {
         let settlement = outcome.settled().await;
         self.outcome = None;
         if let Settlement::Answered(answered) = &settlement {
-            self.missed = answered.missed;
+            self.missed = answered.missed.filter(|_| !self.queue.had_gap());
             self.is_joined = answered.response.is_joined;
         }
         answer(self.queue.app(), settlement)

@@ -39,8 +39,10 @@ pub struct Notification {
     pub name: Text,
     /// What it carries.
     pub payload: Payload,
-    /// How many events before this one are missing: they did not arrive, or this stream had to drop
-    /// them because it was not read. `None` from a foreign peer, which does not count.
+    /// The number of events lost since the previous one, in transit or because this stream was full.
+    ///
+    /// `None` means unknown, not zero: the publisher does not number its events, or it lost the subscription, for
+    /// example in a restart, and this is the first event since resubscribing.
     pub missed: Option<u64>,
 }
 

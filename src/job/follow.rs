@@ -92,6 +92,10 @@ impl Followed {
             } else {
                 return settlement;
             }
+            if !matches!(&settlement, Settlement::Answered(answered) if answered.missed == Some(0))
+            {
+                self.queue.mark_gap();
+            }
             outcome = loop {
                 match self.ask_again().await {
                     Ok(outcome) => break outcome,

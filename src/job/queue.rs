@@ -22,6 +22,10 @@ pub(crate) struct JobQueue {
     /// Whether the reader waits for the answer alone. Then no part keeps its handler waiting, and parts are kept as reports
     /// are.
     awaits_answer: AtomicBool,
+    /// Whether an unknown number of updates was lost before the next one.
+    has_gap: AtomicBool,
+    /// Whether that has ever happened, so that the total is unknown too.
+    had_gap: AtomicBool,
     standing: watch::Sender<Standing>,
     abandoned: Notify,
 }
@@ -49,6 +53,8 @@ impl JobQueue {
             reports: ItemQueue::new(capacity),
             parts: ItemQueue::new(usize::MAX),
             awaits_answer: AtomicBool::new(false),
+            has_gap: AtomicBool::new(false),
+            had_gap: AtomicBool::new(false),
             standing: watch::Sender::default(),
             abandoned: Notify::new(),
         }
@@ -68,6 +74,16 @@ impl JobQueue {
         (self.standing).send_modify(|before| *before = standing.after(*before));
     }
 
+    /// Records that updates may have been lost that the next request, which counts from zero, does not cover.
+    pub(super) fn mark_gap(&self) {
+        self.has_gap.store(true, Ordering::Release);
+        self.had_gap.store(true, Ordering::Release);
+    }
+
+    pub(super) fn had_gap(&self) -> bool {
+        self.had_gap.load(Ordering::Acquire)
+    }
+
     pub(crate) fn report(
         &self,
         request: &MessageId,
@@ -76,6 +92,8 @@ impl JobQueue {
         notices: &mut Notices,
     ) -> Pushed {
         let is_part = false;
+        let has_gap = self.has_gap.swap(false, Ordering::AcqRel);
+        let missed = missed.filter(|_| !has_gap);
         let pushed = self.reports.push(Report { payload, is_part }, missed);
         if let Some(dropped) = pushed.overflowed {
             notices.overflow(Overflow {

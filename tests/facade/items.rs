@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 
 use crate::hand::{Hand, fresh_id};
 use crate::support::{
-    Clock, Line, Net, Outcome, app, reported, resident_bytes, sees, target, until, within,
+    Clock, Line, Net, Outcome, app, quick, reported, resident_bytes, sees, target, until, within,
 };
 use crate::wire::Wire;
 
@@ -383,5 +383,36 @@ async fn a_reader_that_keeps_up_misses_nothing_beside_one_that_does_not_read() -
         assert_eq!(item.missed, Some(0));
     }
     assert_eq!(job.response::<u64>().await?, items);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resubmitted_job_reports_an_unknown_number_of_missed_updates() -> Outcome {
+    let net = Net::Memory(MemoryTransport::new());
+    let worker = |finishes: bool| {
+        net.server("worker")
+            .job("count", move |ctx: JobContext, (): ()| async move {
+                ctx.progress_and_wait(&1).await?;
+                if !finishes {
+                    std::future::pending::<()>().await;
+                }
+                ctx.progress_and_wait(&2).await?;
+                Ok::<_, HandlerError>(())
+            })
+    };
+    let first = worker(false).start().await?;
+    let client = net.node("client").reconnect(quick()).start().await?;
+    client.connect(target(&first)).await?;
+    let mut job = client.run("worker", "count", &()).key("a").await?;
+    assert_eq!(job.next().await.unwrap().missed, Some(0));
+
+    first.terminate_now();
+    first.terminate().await;
+    let _second = worker(true).start().await?;
+    for missed in [None, Some(0)] {
+        assert_eq!(within("progress", job.next()).await.unwrap().missed, missed);
+    }
+    within("the result", job.response::<()>()).await?;
+    assert_eq!(job.missed(), None);
     Ok(())
 }

@@ -13,8 +13,10 @@ async fn main() -> anyhow::Result<()> {
         gardener.wait_online(&station).await?;
         let mut events = gardener.subscribe(&station, "temperature:*").await?;
         while let Some(event) = events.next().await {
-            if let Some(missed @ 1..) = event.missed {
-                println!("{missed} are missing");
+            match event.missed {
+                Some(0) => {}
+                Some(missed) => println!("missed {missed} events"),
+                None => println!("missed an unknown number of events"),
             }
             println!("{}: {} °C", event.name, event.decode::<i32>()?);
         }
