@@ -370,7 +370,9 @@ impl NApp {
             .listen_once(&Pattern::parse(pattern)?, callback))
     }
 
-    /// Ends a listener; `false` if it has ended already.
+    /// Removes a listener. Returns `false` if it was not registered.
+    ///
+    /// An emit in progress on another thread may still call the listener once; see [`nacp_bus::EventBus::off`].
     pub fn off(&self, listener: ListenerId) -> bool {
         self.core.bus.off(listener)
     }
