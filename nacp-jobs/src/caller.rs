@@ -1,0 +1,534 @@
+//! The jobs that this app has submitted (specification, 15.3).
+
+mod call;
+mod parts;
+mod settling;
+mod signals;
+mod state;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use nacp_link::{Answer, Refused, RunningId, Token, Undelivered};
+use nacp_proto::{AppId, Payload, RequestKind, Signal};
+
+use crate::effect::{Effect, Outcome};
+use crate::failure;
+use crate::ids::CallId;
+use crate::io::{Alarm, Io, Purpose, Timer, backoff, is_transient};
+use crate::submission::Submission;
+use crate::wire::{self, Status};
+use call::{Call, Holder};
+use state::{Input, State};
+
+/// The delays between attempts to reach a worker that has no link.
+const PROBE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
+
+/// How long the abort of a job that was given up waits for the worker.
+const LATE_ABORT: Duration = Duration::from_secs(120);
+
+/// What the dispatcher must know about one of its calls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Note {
+    Accepted,
+    /// The call is unassigned again, because the worker takes no work.
+    Unavailable,
+    /// The call is unassigned again, because the handler declined it.
+    Declined,
+    /// The call is unassigned again, because its worker no longer has the job.
+    Expired,
+    /// The request has ended and may have run. A keyed call waits for the same worker, and another is unassigned.
+    Lost {
+        reason: Undelivered,
+        was_queued: bool,
+    },
+    /// An unassigned keyed call has been aborted.
+    Aborted,
+    Finished {
+        is_answered: bool,
+    },
+}
+
+/// The calls to one worker.
+#[derive(Debug, Default)]
+struct Route {
+    calls: BTreeSet<CallId>,
+    /// Those with a request or signals to send.
+    ready: BTreeSet<CallId>,
+    probe: Alarm,
+    probes: u32,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Caller {
+    calls: BTreeMap<CallId, Box<Call>>,
+    routes: HashMap<AppId, Route>,
+    due: BTreeSet<AppId>,
+    notes: VecDeque<(CallId, Note)>,
+}
+
+impl Caller {
+    pub(crate) fn submit(
+        &mut self,
+        io: &mut Io,
+        submission: &Submission,
+    ) -> Result<CallId, Refused> {
+        let (id, mut call) = (
+            CallId(io.next_id()),
+            Call::new(io, submission.clone(), false),
+        );
+        call.send(io, id)?;
+        self.calls.insert(id, Box::new(call));
+        self.apply(io, id, Input::Send);
+        Ok(id)
+    }
+
+    /// Creates a call that waits at the dispatcher.
+    pub(crate) fn create(&mut self, io: &mut Io, submission: Submission, place: u64) -> CallId {
+        let (id, mut call) = (CallId(io.next_id()), Call::new(io, submission, true));
+        call.status.place = Some(place);
+        call.refresh(io, id);
+        self.calls.insert(id, Box::new(call));
+        id
+    }
+
+    pub(crate) fn assign(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        worker: &AppId,
+    ) -> Result<(), Refused> {
+        let call = self
+            .calls
+            .get_mut(&id)
+            .filter(|call| call.state == State::Unassigned);
+        let call = call.ok_or(Undelivered::Discarded)?;
+        call.submission.request.to = worker.clone();
+        // The form of a resubmission depends on the worker's version, which only an online link knows.
+        if call.mode(io).is_some() {
+            self.apply(io, id, Input::Resubmit);
+        } else {
+            call.send(io, id)?;
+            self.apply(io, id, Input::Send);
+        }
+        Ok(())
+    }
+
+    /// Unassigns a call if no request for it has ever been transmitted to its worker.
+    pub(crate) fn withdraw(&mut self, io: &mut Io, id: CallId) -> bool {
+        let call = self.calls.get_mut(&id);
+        let is_first = |call: &Call| {
+            !call.has_key() || call.first.as_ref() == call.request.as_ref().map(|(id, _)| id)
+        };
+        let is_withdrawn = call.is_some_and(|call| is_first(call) && call.withdraw(io));
+        if is_withdrawn {
+            self.apply(io, id, Input::Recall);
+        }
+        is_withdrawn
+    }
+
+    /// Unassigns a call for failover. Returns whether a request was outstanding.
+    pub(crate) fn recall(&mut self, io: &mut Io, id: CallId) -> bool {
+        let Some(call) = self.calls.get(&id) else {
+            return false;
+        };
+        if let Some((request, _)) = &call.request
+            && !call.has_key()
+            && call.submission.request.kind == RequestKind::Event
+        {
+            // It waits in the backlog. If the link is dropped instead, that cancels the run.
+            let _ = io
+                .node
+                .signal(io.now, call.worker(), request, &Signal::Abort, None);
+        }
+        let had_request = call.state.has_request();
+        self.apply(io, id, Input::Recall);
+        had_request
+    }
+
+    pub(crate) fn has_notes(&self) -> bool {
+        !self.notes.is_empty()
+    }
+
+    pub(crate) fn poll_note(&mut self) -> Option<(CallId, Note)> {
+        self.notes.pop_front()
+    }
+
+    /// The only place where a call's state changes.
+    fn apply(&mut self, io: &mut Io, id: CallId, input: Input) {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        let Some(to) = call.state.on(input) else {
+            return;
+        };
+        let from = std::mem::replace(&mut call.state, to);
+        if from == State::Backoff {
+            call.backoff_deadline = None;
+        }
+        if from.has_request() && !to.has_request() {
+            if let Some(request) = call.request.take() {
+                io.abandon(call.worker(), &request);
+                call.progress_gap = Some(true);
+            }
+            call.signals.orphan(io);
+        }
+        let worker = call.worker().clone();
+        if to == State::Unassigned {
+            call.status = Status {
+                place: Some(1),
+                ..Status::default()
+            };
+        }
+        call.refresh(io, id);
+        if to.has_worker() {
+            self.routes.entry(worker).or_default().calls.insert(id);
+            self.schedule(id);
+        } else if from.has_worker() {
+            self.leave_route(io, &worker, id);
+        }
+    }
+
+    fn leave_route(&mut self, io: &mut Io, worker: &AppId, id: CallId) {
+        let Some(route) = self.routes.get_mut(worker) else {
+            return;
+        };
+        route.calls.remove(&id);
+        route.ready.remove(&id);
+        if route.calls.is_empty() {
+            io.set(&mut route.probe, Timer::Probe(worker.clone()), None);
+            self.routes.remove(worker);
+        }
+    }
+
+    /// Has the next [`advance`](Self::advance) send what a call has waiting.
+    fn schedule(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get(&id)
+            && (call.state == State::AwaitingWorker
+                || (call.state.has_request() && call.signals.has_waiting()))
+            && let Some(route) = self.routes.get_mut(call.worker())
+        {
+            route.ready.insert(id);
+            self.due.insert(call.worker().clone());
+        }
+    }
+
+    /// Sends resubmissions and signals. The node's events must have been handled, so that no request is stale.
+    pub(crate) fn advance(&mut self, io: &mut Io) {
+        while let Some(worker) = self.due.pop_first() {
+            self.send_ready(io, &worker);
+            self.due.remove(&worker);
+        }
+    }
+
+    fn send_ready(&mut self, io: &mut Io, worker: &AppId) {
+        while let Some(&id) = self
+            .routes
+            .get(worker)
+            .and_then(|route| route.ready.first())
+        {
+            match self.send(io, id) {
+                Ok(()) => {}
+                Err(Refused::Full) => return,
+                Err(Refused::Undelivered(reason)) if is_transient(reason) => {
+                    return self.arm_probe(io, worker);
+                }
+                Err(Refused::Undelivered(reason)) => {
+                    self.finish(io, id, Outcome::Unanswered(reason))
+                }
+            }
+            if let Some(route) = self.routes.get_mut(worker) {
+                route.ready.remove(&id);
+                route.probes = 0;
+            }
+        }
+    }
+
+    fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
+        let call = self.calls.get_mut(&id).ok_or(Undelivered::Discarded)?;
+        let is_due = call.state == State::AwaitingWorker;
+        if is_due && !call.has_key() {
+            // Without a key a retry waits in the link's backlog, and ends with the link.
+            match call.send(io, id) {
+                Err(Refused::Undelivered(reason)) => {
+                    self.finish(io, id, Outcome::Unanswered(reason))
+                }
+                sent => sent?,
+            }
+        } else if !io.is_online(call.worker()) {
+            return Err(Undelivered::NoRoute.into());
+        } else if !is_due {
+            let (to, request) = (&call.submission.request.to, call.request.as_ref());
+            return request.map_or(Ok(()), |(request, _)| {
+                call.signals.send(io, id, to, request)
+            });
+        } else if call.abort.is_some() && io.wire(call.worker()) == 0 {
+            // A worker that ignores keys has nothing to join.
+            self.finish(io, id, Outcome::local_error(failure::aborted()));
+        } else {
+            call.send(io, id)?;
+        }
+        self.apply(io, id, Input::Send);
+        let has_signals = self
+            .calls
+            .get(&id)
+            .is_some_and(|call| call.signals.has_waiting());
+        if has_signals {
+            self.send(io, id)
+        } else {
+            Ok(())
+        }
+    }
+
+    fn arm_probe(&mut self, io: &mut Io, worker: &AppId) {
+        if let Some(route) = self
+            .routes
+            .get_mut(worker)
+            .filter(|route| !route.probe.is_set())
+        {
+            let at = io.after(backoff(&mut route.probes, PROBE));
+            io.set(&mut route.probe, Timer::Probe(worker.clone()), Some(at));
+        }
+    }
+
+    pub(crate) fn handle_probe_due(&mut self, io: &mut Io, worker: &AppId) {
+        let Some(route) = self.routes.get_mut(worker) else {
+            return;
+        };
+        io.set(&mut route.probe, Timer::Probe(worker.clone()), None);
+        self.due.insert(worker.clone());
+        if io.node.link_state(worker).is_none() {
+            // A link to an app behind a gateway opens with the first message. If this fails, the timer repeats.
+            let payload = wire::encode(&BTreeMap::from([("from", io.node.app_id())]));
+            let _ = io.call(Purpose::Probe, worker, wire::HEARTBEAT, payload);
+        }
+    }
+
+    pub(crate) fn handle_room(&mut self, app: &AppId) {
+        if self.routes.contains_key(app) {
+            self.due.insert(app.clone());
+        }
+    }
+
+    pub(crate) fn handle_link(&mut self, io: &mut Io, app: &AppId) {
+        for id in self
+            .routes
+            .get(app)
+            .into_iter()
+            .flat_map(|route| &route.calls)
+        {
+            if let Some(call) = self.calls.get_mut(id) {
+                call.refresh(io, *id);
+            }
+        }
+        self.handle_room(app);
+    }
+
+    pub(crate) fn handle_call_due(&mut self, io: &mut Io, id: CallId) {
+        let Some(call) = self.calls.get(&id) else {
+            return;
+        };
+        let deadlines = [call.deadline, call.away_deadline];
+        match deadlines.map(|deadline| deadline.is_some_and(|at| at <= io.now)) {
+            [true, _] => self.finish(io, id, Outcome::Unanswered(Undelivered::Timeout)),
+            [_, true] => self.finish(io, id, Outcome::Unanswered(Undelivered::PeerGone)),
+            _ => self.apply(io, id, Input::Resubmit),
+        }
+    }
+
+    pub(crate) fn handle_progress(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        payload: Payload,
+        missed: Option<u64>,
+    ) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            let follows_gap = call.progress_gap.as_mut().is_some_and(std::mem::take);
+            let missed = missed.filter(|_| !follows_gap);
+            call.emit(
+                io,
+                Effect::Progress {
+                    call: id,
+                    payload,
+                    missed,
+                },
+            );
+        }
+    }
+
+    pub(crate) fn handle_part(
+        &mut self,
+        io: &mut Io,
+        id: CallId,
+        payload: Payload,
+        receipt: RunningId,
+    ) {
+        let part = self
+            .calls
+            .get_mut(&id)
+            .filter(|call| call.is_followed())
+            .and_then(|call| {
+                Some(call.parts.take(payload))
+                    .filter(|part| !(part.is_repeat && call.submission.skips_repeats))
+            });
+        match part {
+            Some(part) => io.emit(Effect::Part {
+                call: id,
+                part,
+                receipt,
+            }),
+            None => io.respond(&receipt, Answer::ok(Payload::empty())),
+        }
+    }
+
+    pub(crate) fn handle_status(&mut self, io: &mut Io, id: CallId, payload: &Payload) {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        call.status = payload.decode().unwrap_or_else(|_| Status {
+            is_accepted: true,
+            ..Status::default()
+        });
+        if let Some(next) = call.status.next_part {
+            call.parts.seek(next);
+        }
+        if !call.status.is_accepted {
+            return call.refresh(io, id);
+        }
+        let instance = io
+            .instance(call.worker())
+            .filter(|_| !call.status.is_stored);
+        call.holder = Some(Holder {
+            app: call.worker().clone(),
+            instance,
+        });
+        if call.state == State::Accepted {
+            return call.refresh(io, id);
+        }
+        // Behind a gateway, the abort may have overtaken its request.
+        if call.abort.is_some() && !call.status.is_aborted {
+            call.signals.push(io, Signal::Abort, None);
+        }
+        self.note(id, Note::Accepted);
+        self.apply(io, id, Input::Accept);
+    }
+
+    fn note(&mut self, id: CallId, note: Note) {
+        if self.calls.get(&id).is_some_and(|call| call.is_dispatched) {
+            self.notes.push_back((id, note));
+        }
+    }
+
+    /// Returns `false` if the call has finished, in which case the token does not settle.
+    pub(crate) fn signal(&mut self, io: &mut Io, id: CallId, signal: Signal, token: Token) -> bool {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return false;
+        };
+        if signal == Signal::Abort {
+            call.abort.get_or_insert_default().push(token);
+            self.abort(io, id);
+        } else if call.is_reported {
+            return false;
+        } else {
+            call.signals.push(io, signal, Some(token));
+            self.schedule(id);
+        }
+        true
+    }
+
+    fn abort(&mut self, io: &mut Io, id: CallId) {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        if call.state.has_request() && !call.withdraw(io) {
+            call.signals.push(io, Signal::Abort, None);
+            call.refresh(io, id);
+            self.schedule(id);
+        } else if !call.has_key() {
+            self.finish(io, id, Outcome::local_error(failure::aborted()));
+        } else if call.state == State::Unassigned {
+            self.note(id, Note::Aborted);
+        } else if call.state == State::Finished {
+            (call.deadline, call.away_deadline) = (Some(io.after(LATE_ABORT)), None);
+            self.apply(io, id, Input::Reopen);
+        } else {
+            self.apply(io, id, Input::Resubmit);
+        }
+    }
+
+    pub(crate) fn is_aborted(&self, id: CallId) -> bool {
+        self.calls.get(&id).is_some_and(|call| call.abort.is_some())
+    }
+
+    pub(crate) fn cancel_signal(&mut self, io: &mut Io, id: CallId, token: Token) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.signals.cancel(io, token);
+            if let Some(tokens) = &mut call.abort {
+                tokens.retain(|waiting| *waiting != token);
+            }
+        }
+    }
+
+    /// Stops reporting on a call. Its request stays, and a dispatched or aborted call still reaches a worker.
+    pub(crate) fn release(&mut self, io: &mut Io, id: CallId) {
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        call.is_released = true;
+        if call.state == State::Finished {
+            self.calls.remove(&id);
+        } else if call.abort.is_some() && !call.is_dispatched {
+            call.deadline = Some(io.after(LATE_ABORT));
+            call.refresh(io, id);
+        } else if !call.state.has_request() && !call.is_dispatched {
+            self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
+        }
+    }
+
+    pub(crate) fn finish(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
+        let failure = match outcome {
+            Outcome::Response { .. } => None,
+            Outcome::Unanswered(reason) => Some(reason),
+            Outcome::NoWorker => Some(Undelivered::NoRoute),
+        };
+        self.note(
+            id,
+            Note::Finished {
+                is_answered: failure.is_none(),
+            },
+        );
+        self.apply(io, id, Input::Finish);
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        call.signals
+            .fail(io, failure.unwrap_or(Undelivered::Discarded));
+        // A refused resubmission has not reached the job.
+        let is_refused = matches!(&outcome, Outcome::Response { outcome, is_joined: None, .. } if call.mark.is_some() && is_refusal(outcome));
+        call.settle_abort(
+            io,
+            failure
+                .or_else(|| is_refused.then_some(Undelivered::Refused))
+                .map_or(Ok(()), Err),
+        );
+        call.emit(io, Effect::Finished { call: id, outcome });
+        (call.is_reported, call.is_dispatched) = (true, false);
+        // A keyed job that was given up may still run, so its handle can still abort it.
+        if failure.is_none() || !call.has_key() || call.first.is_none() || call.is_released {
+            self.calls.remove(&id);
+        }
+    }
+
+    pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
+        for id in self.calls.keys().copied().collect::<Vec<_>>() {
+            self.finish(io, id, Outcome::Unanswered(Undelivered::Terminated));
+        }
+        self.calls.clear();
+    }
+}
+
+fn is_refusal(outcome: &nacp_proto::Outcome) -> bool {
+    matches!(outcome, nacp_proto::Outcome::NotOk { why: Some(why) } if why != "processor-failed")
+}

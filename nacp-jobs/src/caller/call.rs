@@ -1,0 +1,247 @@
+//! One submitted job, and the request that is next for it (specification, 15.3.8).
+
+use std::time::Instant;
+
+use nacp_link::{Refused, Request, Token};
+use nacp_proto::{AppId, Instance, MessageId, Payload, Signal};
+
+use super::parts::PartCursor;
+use super::signals::Signals;
+use super::state::State;
+use crate::effect::Effect;
+use crate::ids::CallId;
+use crate::io::{Alarm, Io, Outstanding, Purpose, Timer};
+use crate::status::JobState;
+use crate::submission::Submission;
+use crate::wire::{self, Mode, Resubmit, Status};
+
+/// The worker that has accepted the current submission.
+#[derive(Debug)]
+pub(super) struct Holder {
+    pub(super) app: AppId,
+    /// `None` if the job is stored, and so outlives the instance.
+    pub(super) instance: Option<Instance>,
+}
+
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) state: State,
+    /// Its `to` is the current worker, and its `retries` are those that remain.
+    pub(super) submission: Submission,
+    pub(super) is_dispatched: bool,
+    /// Whether the driver has stopped following the call.
+    pub(super) is_released: bool,
+    /// Whether the driver has been given an outcome.
+    pub(super) is_reported: bool,
+    pub(super) request: Option<Outstanding>,
+    /// The mode of the last request, if it was an `NApp.resubmit`.
+    pub(super) mark: Option<Mode>,
+    /// Whether the worker did not understand the last mark, so that the next request must do without.
+    pub(super) is_mark_refused: bool,
+    /// `Some` once an unknown number of progress updates has been lost; `true` until the next one says so.
+    pub(super) progress_gap: Option<bool>,
+    /// The first request that may have started the job.
+    pub(super) first: Option<MessageId>,
+    pub(super) retry: u32,
+    pub(super) holder: Option<Holder>,
+    pub(super) status: Status,
+    /// The status and acceptance as last reported to the driver.
+    shown: (JobState, bool),
+    /// Set for good by an abort, with the tokens that wait for it to take effect.
+    pub(super) abort: Option<Vec<Token>>,
+    pub(super) signals: Signals,
+    pub(super) parts: PartCursor,
+    pub(super) deadline: Option<Instant>,
+    pub(super) away_deadline: Option<Instant>,
+    pub(super) backoff_deadline: Option<Instant>,
+    alarm: Alarm,
+}
+
+impl Call {
+    pub(super) fn new(io: &Io, submission: Submission, is_dispatched: bool) -> Self {
+        Self {
+            state: State::Unassigned,
+            deadline: submission
+                .request
+                .limit
+                .and_then(|limit| io.now.checked_add(limit)),
+            submission,
+            is_dispatched,
+            is_released: false,
+            is_reported: false,
+            request: None,
+            mark: None,
+            is_mark_refused: false,
+            progress_gap: None,
+            first: None,
+            retry: 0,
+            holder: None,
+            status: Status::default(),
+            shown: (JobState::Runs, false),
+            abort: None,
+            signals: Signals::default(),
+            parts: PartCursor::default(),
+            away_deadline: None,
+            backoff_deadline: None,
+            alarm: Alarm::default(),
+        }
+    }
+
+    pub(super) const fn worker(&self) -> &AppId {
+        &self.submission.request.to
+    }
+
+    pub(super) const fn has_key(&self) -> bool {
+        self.submission.request.key.is_some()
+    }
+
+    /// Returns the mode of the next request, or `None` if it is the user's own.
+    pub(super) fn mode(&self, io: &Io) -> Option<Mode> {
+        if !self.has_key() || self.submission.request.target == wire::JOIN {
+            return None;
+        }
+        let is_held = self.holder.as_ref().is_some_and(|holder| {
+            holder.app == *self.worker()
+                && holder
+                    .instance
+                    .is_none_or(|then| io.instance(&holder.app) == Some(then))
+        });
+        Some(match self.retry {
+            _ if self.abort.is_some() => Mode::Abort,
+            _ if self.first.is_none() => return None,
+            _ if is_held => Mode::Join,
+            0 => Mode::Reattach,
+            _ if self.submission.resumes => Mode::Resume,
+            _ => Mode::Retry,
+        })
+    }
+
+    /// Hands the next request to the node.
+    pub(super) fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
+        let mut request = Request {
+            limit: self
+                .deadline
+                .map(|deadline| deadline.saturating_duration_since(io.now)),
+            ..self.submission.request.clone()
+        };
+        let mode = self.mode(io);
+        self.mark = mode.filter(|_| !self.is_mark_refused && io.wire(&request.to) >= wire::MARKED);
+        if let Some(mode) = self.mark {
+            let mark = Resubmit {
+                name: std::mem::replace(&mut request.target, wire::RESUBMIT.into()),
+                mode,
+                id: self.first.clone().unwrap_or_else(|| unsent_id(io, id)),
+                retry: self.retry,
+            };
+            request.payload = Payload::array(&[wire::encode(&mark), request.payload]);
+        } else if matches!(mode, Some(Mode::Join | Mode::Abort)) {
+            request.payload =
+                wire::encode(&std::mem::replace(&mut request.target, wire::JOIN.into()));
+        }
+        let sent = io.send(Purpose::Call(id), |node, now, token| {
+            node.request(now, &request, token)
+        })?;
+        self.parts.begin(self.has_key(), self.first.is_some());
+        self.first.get_or_insert_with(|| sent.0.clone());
+        self.status = Status::default();
+        if self.abort.is_some() {
+            self.signals.push(io, Signal::Abort, None);
+        }
+        self.emit(
+            io,
+            Effect::Sent {
+                call: id,
+                worker: request.to,
+                request: sent.0.clone(),
+            },
+        );
+        self.request = Some(sent);
+        Ok(())
+    }
+
+    /// Notes that a request has had no effect, so that the next may take its place as the first.
+    pub(super) fn void(&mut self, request: &MessageId) {
+        self.first.take_if(|first| first == request);
+    }
+
+    /// Takes back the current request if it has never been transmitted.
+    pub(super) fn withdraw(&mut self, io: &mut Io) -> bool {
+        let to = &self.submission.request.to;
+        let Some((id, token)) = self
+            .request
+            .take_if(|(id, _)| io.node.withdraw(io.now, to, id))
+        else {
+            return false;
+        };
+        io.take(token);
+        self.void(&id);
+        true
+    }
+
+    pub(super) const fn is_followed(&self) -> bool {
+        !self.is_released && !self.is_reported
+    }
+
+    pub(super) fn emit(&self, io: &mut Io, effect: Effect) {
+        if self.is_followed() {
+            io.emit(effect);
+        }
+    }
+
+    /// Brings what is derived from the call up to date: its status, its timer and a pending abort.
+    pub(super) fn refresh(&mut self, io: &mut Io, id: CallId) {
+        if self.state == State::Finished {
+            return io.set(&mut self.alarm, Timer::Call(id), None);
+        }
+        let is_away = self.state.has_worker() && !io.is_online(self.worker());
+        let limit = self.submission.max_away.filter(|_| is_away);
+        self.away_deadline =
+            limit.map(|limit| self.away_deadline.unwrap_or_else(|| io.after(limit)));
+        let next = [self.deadline, self.away_deadline, self.backoff_deadline]
+            .into_iter()
+            .flatten()
+            .min();
+        io.set(&mut self.alarm, Timer::Call(id), next);
+
+        let state = if is_away {
+            JobState::Away
+        } else {
+            self.status.state()
+        };
+        let is_accepted = self.shown.1 || self.status.is_accepted;
+        if std::mem::replace(&mut self.shown, (state, is_accepted)) != self.shown {
+            self.emit(
+                io,
+                Effect::Status {
+                    call: id,
+                    state,
+                    is_accepted,
+                },
+            );
+        }
+        if self.abort.is_some() && self.is_abort_final(io) {
+            self.settle_abort(io, Ok(()));
+        }
+    }
+
+    /// Returns whether the abort would hold even if this caller ended now.
+    fn is_abort_final(&self, io: &Io) -> bool {
+        let may_be_stored = self.has_key()
+            && io.wire(self.worker()) >= wire::MARKED
+            && (self.status.is_stored || !self.status.is_accepted);
+        self.state.has_request()
+            && (self.status.is_aborted || (self.signals.is_abort_delivered() && !may_be_stored))
+    }
+
+    pub(super) fn settle_abort(&mut self, io: &mut Io, result: Result<(), nacp_link::Undelivered>) {
+        for token in self.abort.as_mut().map(std::mem::take).unwrap_or_default() {
+            io.settle(token, result);
+        }
+    }
+}
+
+/// Identifies a submission that was aborted before its first request.
+fn unsent_id(io: &Io, call: CallId) -> MessageId {
+    let instance = u128::from_be_bytes(io.node.instance().0);
+    MessageId::from_uuid_bytes((instance ^ u128::from(call.0)).to_be_bytes())
+}

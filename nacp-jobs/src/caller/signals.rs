@@ -1,0 +1,152 @@
+//! The signals of one call, which follow it from request to request (specification, 15.3.10).
+
+use std::collections::BTreeMap;
+
+use nacp_link::{Refused, Token, Undelivered};
+use nacp_proto::{AppId, Instance, MessageId, Signal};
+
+use crate::ids::CallId;
+use crate::io::{Io, Outstanding, Purpose, is_transient};
+
+#[derive(Debug)]
+struct Pending {
+    signal: Signal,
+    token: Option<Token>,
+}
+
+#[derive(Debug)]
+struct InFlight {
+    pending: Pending,
+    message: Outstanding,
+    to: AppId,
+    instance: Option<Instance>,
+    /// Whether its request has ended, so that an ACK proves nothing.
+    is_orphaned: bool,
+}
+
+/// Both tables are ordered by sequence number.
+#[derive(Debug, Default)]
+pub(super) struct Signals {
+    waiting: BTreeMap<u64, Pending>,
+    in_flight: BTreeMap<u64, InFlight>,
+    /// Whether the last abort has been acknowledged.
+    is_abort_delivered: bool,
+}
+
+impl Signals {
+    pub(super) fn push(&mut self, io: &mut Io, signal: Signal, token: Option<Token>) {
+        self.is_abort_delivered &= signal != Signal::Abort;
+        self.waiting.insert(io.next_id(), Pending { signal, token });
+    }
+
+    pub(super) fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub(super) const fn is_abort_delivered(&self) -> bool {
+        self.is_abort_delivered
+    }
+
+    pub(super) fn send(
+        &mut self,
+        io: &mut Io,
+        call: CallId,
+        to: &AppId,
+        request: &MessageId,
+    ) -> Result<(), Refused> {
+        while let Some(entry) = self.waiting.first_entry() {
+            let (sequence, pending) = (*entry.key(), entry.get());
+            let sent = io.send(
+                Purpose::Signal(call, sequence, pending.token),
+                |node, now, token| node.signal(now, to, request, &pending.signal, Some(token)),
+            );
+            match sent {
+                Ok(message) => {
+                    let (pending, instance) = (entry.remove(), io.instance(to));
+                    let flight = InFlight {
+                        pending,
+                        message,
+                        to: to.clone(),
+                        instance,
+                        is_orphaned: false,
+                    };
+                    self.in_flight.insert(sequence, flight);
+                }
+                Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
+                    settle(io, entry.remove().token, Err(reason))
+                }
+                Err(refused) => return Err(refused),
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes back what has not been transmitted for a request that has ended.
+    pub(super) fn orphan(&mut self, io: &mut Io) {
+        for (sequence, mut flight) in std::mem::take(&mut self.in_flight) {
+            if io.node.withdraw(io.now, &flight.to, &flight.message.0) {
+                io.take(flight.message.1);
+                self.waiting.insert(sequence, flight.pending);
+            } else {
+                flight.is_orphaned = true;
+                self.in_flight.insert(sequence, flight);
+            }
+        }
+    }
+
+    pub(super) fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        sequence: u64,
+        failure: Option<Undelivered>,
+        was_sent: bool,
+    ) {
+        let Some(flight) = self.in_flight.remove(&sequence) else {
+            return;
+        };
+        let Some(reason) = failure.or_else(|| flight.is_orphaned.then_some(Undelivered::Discarded))
+        else {
+            self.is_abort_delivered |= flight.pending.signal == Signal::Abort;
+            return settle(io, flight.pending.token, Ok(()));
+        };
+        let has_restarted = io
+            .instance(&flight.to)
+            .is_some_and(|now| Some(now) != flight.instance);
+        let may_repeat =
+            !was_sent || has_restarted || !matches!(flight.pending.signal, Signal::Normal(_));
+        if may_repeat && failure.is_none_or(is_transient) {
+            self.waiting.insert(sequence, flight.pending);
+        } else {
+            settle(io, flight.pending.token, Err(reason));
+        }
+    }
+
+    pub(super) fn cancel(&mut self, io: &mut Io, token: Token) {
+        self.waiting
+            .retain(|_, pending| pending.token != Some(token));
+        for (_, flight) in self
+            .in_flight
+            .extract_if(.., |_, flight| flight.pending.token == Some(token))
+        {
+            io.abandon(&flight.to, &flight.message);
+        }
+    }
+
+    /// Fails the signals that have not been sent. The others settle with their ACK.
+    pub(super) fn fail(&mut self, io: &mut Io, reason: Undelivered) {
+        for (_, pending) in std::mem::take(&mut self.waiting) {
+            settle(io, pending.token, Err(reason));
+        }
+        self.in_flight.clear();
+    }
+
+    pub(super) fn tracks(&self, sequence: u64) -> bool {
+        self.in_flight.contains_key(&sequence)
+    }
+}
+
+pub(super) fn settle(io: &mut Io, token: Option<Token>, result: Result<(), Undelivered>) {
+    if let Some(token) = token {
+        io.settle(token, result);
+    }
+}

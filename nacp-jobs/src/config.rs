@@ -1,0 +1,37 @@
+//! Limits and delays of an endpoint.
+
+use std::time::Duration;
+
+/// Options of an [`Endpoint`](crate::Endpoint).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Config {
+    /// How long the outcome of a keyed job is retained. Default 10 minutes.
+    pub keep_results: Duration,
+    /// The most unfinished keyed jobs. Default 65,536.
+    pub max_jobs: usize,
+    /// The most unfinished keyed jobs started by one caller. Default 16,384.
+    pub max_jobs_per_caller: usize,
+    /// The most retained outcomes. Default 65,536.
+    pub max_results: usize,
+    /// The most bytes of retained outcomes. A single outcome may exceed it. Default 256 MiB.
+    pub max_result_bytes: usize,
+    /// How long a dispatcher waits for an unreachable worker. Default 3 s.
+    pub failover_delay: Duration,
+    /// How often dispatched work may lose its worker before it fails. Default 5.
+    pub max_attempts: u32,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            keep_results: Duration::from_secs(600),
+            max_jobs: 65_536,
+            max_jobs_per_caller: 16_384,
+            max_results: 65_536,
+            max_result_bytes: 256 << 20,
+            failover_delay: Duration::from_secs(3),
+            max_attempts: 5,
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Sends this app's changed declaration to its direct peers (specification, 15.5.7).
+
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use nacp_link::{Refused, Settlement};
+use nacp_proto::{AppId, Decl, Payload};
+
+use crate::io::{Io, Purpose, Timer, result_of};
+use crate::wire;
+
+/// The delay before another attempt when a link is full.
+const RETRY: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct Announcer {
+    /// Set once the declaration has changed.
+    payload: Option<Payload>,
+    /// Peers with an announcement in progress, and whether another must follow it.
+    busy: HashMap<AppId, bool>,
+}
+
+impl Announcer {
+    pub(crate) fn declare(&mut self, io: &mut Io, mut decl: Decl) {
+        io.node.set_decl(decl.clone());
+        // As in a register, schemas are left out.
+        for entry in decl.events.iter_mut().chain(&mut decl.abilities) {
+            (entry.argument, entry.result) = (None, None);
+        }
+        self.payload = Some(decl.to_payload());
+        for app in io
+            .node
+            .online()
+            .map(|(app, _)| app.clone())
+            .collect::<Vec<_>>()
+        {
+            self.announce(io, &app);
+        }
+    }
+
+    /// Also called when a link comes online, since its register may have been sent before the change.
+    pub(crate) fn announce(&mut self, io: &mut Io, app: &AppId) {
+        let is_listening =
+            |_: &&Payload| io.node.here(app).is_some() && io.wire(app) >= wire::MARKED;
+        let Some(payload) = self.payload.as_ref().filter(is_listening) else {
+            return;
+        };
+        if let Some(is_outdated) = self.busy.get_mut(app) {
+            *is_outdated = true;
+            return;
+        }
+        match io.call(
+            Purpose::Declare(app.clone()),
+            app,
+            wire::DECLARE,
+            payload.clone(),
+        ) {
+            Ok(_) => {}
+            Err(Refused::Full) => io.wake_after(RETRY, Timer::Declare(app.clone())),
+            Err(Refused::Undelivered(_)) => return,
+        }
+        self.busy.insert(app.clone(), false);
+    }
+
+    pub(crate) fn handle_settled(&mut self, io: &mut Io, app: &AppId, settlement: &Settlement) {
+        if settlement
+            .undelivered()
+            .is_some_and(crate::io::is_transient)
+        {
+            return io.wake_after(RETRY, Timer::Declare(app.clone()));
+        }
+        if matches!(settlement, Settlement::Answered(_)) && result_of(settlement).is_none() {
+            tracing::warn!(%app, "a peer refused the changed declaration, and keeps the previous one");
+        }
+        if self.busy.remove(app) == Some(true) {
+            self.announce(io, app);
+        }
+    }
+
+    pub(crate) fn handle_due(&mut self, io: &mut Io, app: &AppId) {
+        self.busy.remove(app);
+        self.announce(io, app);
+    }
+}

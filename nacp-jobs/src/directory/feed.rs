@@ -1,0 +1,84 @@
+//! A gateway's side of `NApp.members`.
+
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use nacp_link::{Answer, Members, RunningId, Seen, Wish};
+use nacp_proto::AppId;
+
+use crate::io::{Alarm, Io, Timer};
+use crate::wire::{MEMBERS, Page, PageEntry, encode};
+
+/// Entries in a page. A declaration has at most 64 KiB.
+const PAGE: usize = 512;
+
+/// How long changes are collected before waiting readers get them.
+const BATCH_DELAY: Duration = Duration::from_millis(20);
+
+#[derive(Debug)]
+pub(crate) struct Feed {
+    log: Members,
+    /// Readers that are up to date, each with its arrival order.
+    waiting: HashMap<RunningId, (u64, AppId, Seen)>,
+    alarm: Alarm,
+}
+
+impl Feed {
+    /// Numbers changes from the wall clock, so that they exceed those from before a restart.
+    pub(crate) fn new(unix: Duration) -> Self {
+        Self {
+            log: Members::starting_at(u64::try_from(unix.as_micros()).unwrap_or(1).max(1)),
+            waiting: HashMap::new(),
+            alarm: Alarm::default(),
+        }
+    }
+
+    pub(crate) fn handle_change(&mut self, io: &mut Io, app: &AppId) {
+        self.log.changed(app, io.node.member(app).is_some());
+        if !self.waiting.is_empty() && !self.alarm.is_set() {
+            io.set(&mut self.alarm, Timer::Feed, Some(io.after(BATCH_DELAY)));
+        }
+    }
+
+    pub(crate) fn handle_request(
+        &mut self,
+        io: &mut Io,
+        request: RunningId,
+        from: AppId,
+        read: Seen,
+    ) {
+        // Permissions may have changed while the request waited.
+        if !io.node.may(&from, Wish::Call(MEMBERS)) {
+            return io.respond(&request, crate::failure::forbidden());
+        }
+        if self.log.is_seen(read) {
+            self.waiting.insert(request, (io.next_id(), from, read));
+            return;
+        }
+        let page = self.log.since(read, PAGE);
+        let entry = |(app, is_online): (AppId, bool)| PageEntry {
+            decl: io.node.member(&app).filter(|_| is_online).cloned(),
+            app,
+        };
+        let page = Page {
+            members: page.lines.into_iter().map(entry).collect(),
+            is_reset: page.is_anew,
+            has_more: page.has_more,
+            read: page.seen,
+        };
+        io.respond(&request, Answer::ok(encode(&page)));
+    }
+
+    pub(crate) fn handle_cancelled(&mut self, request: &RunningId) {
+        self.waiting.remove(request);
+    }
+
+    pub(crate) fn handle_due(&mut self, io: &mut Io) {
+        io.set(&mut self.alarm, Timer::Feed, None);
+        let mut waiting: Vec<_> = self.waiting.drain().collect();
+        waiting.sort_by_key(|(_, (order, ..))| *order);
+        for (request, (_, from, read)) in waiting {
+            self.handle_request(io, request, from, read);
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! A worker, as one group sees it.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use hashbrown::HashMap;
+use nacp_proto::Text;
+
+use crate::ids::CallId;
+use crate::io::Outstanding;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Presence {
+    #[default]
+    Reachable,
+    /// Unreachable since then, and still waited for.
+    Absent(Instant),
+    /// Unreachable for longer than the failover delay.
+    Expired,
+}
+
+/// An unanswered `NApp.locate`.
+#[derive(Debug)]
+pub(super) struct Lookup {
+    pub(super) request: Outstanding,
+    pub(super) tickets: Vec<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Candidate {
+    pub(super) hash: u64,
+    pub(super) presence: Presence,
+    pub(super) via_gateway: bool,
+    pub(super) has_unregistered: bool,
+    /// Whether it declares the name, or did when it was last reachable.
+    pub(super) offers: bool,
+    pub(super) at_most: Option<u64>,
+    pub(super) assigned: BTreeSet<CallId>,
+    /// Slots in use. Calls with one key share a slot.
+    pub(super) load: u64,
+    pub(super) keys: HashMap<Text, usize>,
+    /// Breaks ties between equal loads in turn.
+    pub(super) last_used: u64,
+    /// The waiting calls that must go to this worker.
+    pub(super) queue: BTreeSet<CallId>,
+    /// Whether its link has no capacity.
+    pub(super) is_congested: bool,
+    /// Whether it has refused work, or a lookup, and has not recovered.
+    pub(super) is_unavailable: bool,
+    /// When to check on it next after a refusal.
+    pub(super) retry_at: Option<Instant>,
+    pub(super) refusals: u32,
+    /// The last lookup ticket that it has answered.
+    pub(super) located: u64,
+    pub(super) lookup: Option<Lookup>,
+    /// Since when it has owed the response to a lookup.
+    pub(super) asked_at: Option<Instant>,
+    /// Whether that has taken longer than the failover delay.
+    pub(super) is_silent: bool,
+}
+
+impl Candidate {
+    /// Returns whether a key waits for this worker's response to a lookup.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.presence != Presence::Expired && !self.is_silent
+    }
+
+    /// Returns whether work may be queued for it.
+    pub(super) fn is_eligible(&self) -> bool {
+        self.offers && self.is_awaited() && !self.is_unavailable
+    }
+
+    pub(super) fn is_usable(&self) -> bool {
+        self.is_eligible() && self.presence == Presence::Reachable
+    }
+
+    pub(super) fn has_slot(&self) -> bool {
+        self.is_usable() && self.at_most.is_none_or(|limit| self.load < limit)
+    }
+
+    pub(super) fn runs(&self, key: &str) -> bool {
+        self.keys.contains_key(key)
+    }
+
+    pub(super) fn acquire(&mut self, call: CallId, key: Option<&Text>) {
+        self.assigned.insert(call);
+        self.load += u64::from(key.is_none_or(|key| !self.runs(key)));
+        if let Some(key) = key {
+            *self.keys.entry(key.clone()).or_default() += 1;
+        }
+    }
+
+    pub(super) fn release(&mut self, call: CallId, key: Option<&Text>) {
+        self.assigned.remove(&call);
+        if let Some(key) = key {
+            self.keys
+                .entry(key.clone())
+                .and_replace_entry_with(|_, calls| (calls > 1).then(|| calls - 1));
+        }
+        self.load -= u64::from(key.is_none_or(|key| !self.runs(key)));
+    }
+}

@@ -1,0 +1,229 @@
+//! Workers that come and go, and attempts that end (specification, 15.5.4 to 15.5.6).
+
+use std::time::{Duration, Instant};
+
+use nacp_link::Undelivered;
+use nacp_proto::{AppId, RequestKind};
+
+use super::candidate::{Candidate, Presence};
+use super::{Context, Group, hash};
+use crate::caller::Note;
+use crate::effect::Outcome;
+use crate::ids::CallId;
+use crate::io::after;
+
+/// A worker has at least so long to respond to a lookup, however short the failover delay is.
+const MIN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Group {
+    pub(in crate::dispatcher) fn handle_member(&mut self, cx: &mut Context<'_>, app: &AppId) {
+        let Some((gateway, decl)) = cx.directory.get(app) else {
+            return self.handle_departure(cx, app);
+        };
+        let entries = if self.kind == RequestKind::Event {
+            &decl.events
+        } else {
+            &decl.abilities
+        };
+        let entry = entries.iter().find(|entry| entry.name == self.name);
+        if entry.is_none() && !self.workers.contains_key(app) {
+            return;
+        }
+        let new = || Candidate {
+            hash: hash::of(app.as_str()),
+            ..Candidate::default()
+        };
+        let worker = self.workers.entry(app.clone()).or_insert_with(new);
+        (worker.presence, worker.via_gateway) = (Presence::Reachable, gateway.is_some());
+        worker.offers = entry.is_some();
+        worker.at_most = entry
+            .and_then(|entry| entry.at_most)
+            .filter(|_| self.kind == RequestKind::Event);
+        (worker.is_unavailable, worker.is_silent, worker.is_congested) = (false, false, false);
+        (worker.retry_at, worker.asked_at) = (None, worker.lookup.as_ref().map(|_| cx.io.now));
+        self.is_unbalanced = true;
+    }
+
+    fn handle_departure(&mut self, cx: &mut Context<'_>, app: &AppId) {
+        let Some(worker) = self
+            .workers
+            .get_mut(app)
+            .filter(|worker| worker.presence == Presence::Reachable)
+        else {
+            return;
+        };
+        (worker.presence, worker.asked_at, worker.retry_at) =
+            (Presence::Absent(cx.io.now), None, None);
+        if let Some(lookup) = worker.lookup.take() {
+            cx.io.abandon(app, &lookup.request);
+        }
+        for id in worker.assigned.clone() {
+            if cx.caller.withdraw(cx.io, id) {
+                self.enqueue(cx, id);
+            }
+        }
+    }
+
+    /// Handles new capacity or a new state of a link. Returns whether the app is one of the workers.
+    pub(in crate::dispatcher) fn handle_link(
+        &mut self,
+        app: &AppId,
+        has_unregistered: Option<bool>,
+    ) -> bool {
+        let Some(worker) = self.workers.get_mut(app) else {
+            return false;
+        };
+        worker.is_congested = false;
+        worker.has_unregistered = has_unregistered.unwrap_or(worker.has_unregistered);
+        true
+    }
+
+    /// Returns when a worker expires, counts as silent, and is to be checked again.
+    pub(super) fn deadlines(&self, cx: &Context<'_>, worker: &Candidate) -> [Option<Instant>; 3] {
+        let delay = cx.config.failover_delay;
+        let expires = match worker.presence {
+            Presence::Absent(since) if !cx.directory.is_cut_off(worker.via_gateway) => {
+                Some(after(since, delay))
+            }
+            Presence::Absent(_) | Presence::Reachable | Presence::Expired => None,
+        };
+        let silent = worker
+            .asked_at
+            .filter(|_| !worker.is_silent)
+            .map(|at| after(at, delay.max(MIN_LOOKUP_TIMEOUT)));
+        let [expires, silent] = [expires, silent].map(|at| Some(at?.max(self.settled_at(cx))));
+        [expires, silent, worker.retry_at]
+    }
+
+    pub(super) fn expire(&mut self, cx: &mut Context<'_>) {
+        let due = self.workers.iter().filter_map(|(app, worker)| {
+            let due = self
+                .deadlines(cx, worker)
+                .map(|at| at.is_some_and(|at| at <= cx.io.now));
+            due.contains(&true).then(|| (app.clone(), due))
+        });
+        for (app, [has_expired, is_silent, is_retried]) in due.collect::<Vec<_>>() {
+            let Some(worker) = self.workers.get_mut(&app) else {
+                continue;
+            };
+            worker.is_silent |= is_silent;
+            self.is_unbalanced |= has_expired || is_silent;
+            if is_retried {
+                worker.retry_at = None;
+                // Abilities have no lookup that could report a recovery.
+                if self.kind == RequestKind::Ability {
+                    self.is_unbalanced |= std::mem::take(&mut worker.is_unavailable);
+                }
+            }
+            if has_expired {
+                worker.presence = Presence::Expired;
+                worker
+                    .assigned
+                    .clone()
+                    .into_iter()
+                    .for_each(|id| self.fail_over(cx, id, &app));
+            }
+        }
+        self.workers.retain(|_, worker| {
+            worker.presence != Presence::Expired || !worker.assigned.is_empty()
+        });
+    }
+
+    fn fail_over(&mut self, cx: &mut Context<'_>, id: CallId, app: &AppId) {
+        let Some(task) = self.tasks.get_mut(&id).filter(|task| task.may_repeat()) else {
+            return;
+        };
+        tracing::warn!(name = %self.name, key = task.key.as_deref(), worker = %app, "failing over from an unreachable worker");
+        if !task.left_behind.contains(app) {
+            task.left_behind.push(app.clone());
+        }
+        if cx.caller.recall(cx.io, id) && self.is_exhausted(cx, id, app) {
+            return self.fail(cx, id, Outcome::Unanswered(Undelivered::PeerGone));
+        }
+        self.enqueue(cx, id);
+    }
+
+    /// Counts the loss of a worker. Returns whether that was the task's last attempt.
+    fn is_exhausted(&mut self, cx: &Context<'_>, id: CallId, app: &AppId) -> bool {
+        let has_unregistered = self
+            .workers
+            .get(app)
+            .is_some_and(|worker| worker.has_unregistered);
+        self.tasks
+            .get_mut(&id)
+            .filter(|_| !has_unregistered)
+            .is_some_and(|task| {
+                task.losses = task.losses.saturating_add(1);
+                task.losses >= cx.config.max_attempts
+            })
+    }
+
+    pub(in crate::dispatcher) fn handle_note(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: CallId,
+        note: Note,
+    ) {
+        let Some(task) = self.tasks.get_mut(&id) else {
+            return;
+        };
+        match (note, task.worker().cloned()) {
+            (Note::Accepted, _) => self.supersede(cx, id),
+            (Note::Finished { is_answered }, _) => {
+                if is_answered {
+                    self.supersede(cx, id);
+                }
+                self.dequeue(id);
+                self.tasks.remove(&id);
+            }
+            (Note::Aborted | Note::Expired, _) => {
+                (task.is_join_only, task.is_backing_off) = (true, false);
+                task.declined.clear();
+                self.enqueue(cx, id);
+            }
+            (Note::Declined, app) => {
+                task.declined.extend(app);
+                self.enqueue(cx, id);
+            }
+            (Note::Unavailable, Some(app)) => {
+                self.mark_unavailable(cx.io, &app);
+                self.enqueue(cx, id);
+            }
+            (Note::Lost { reason, was_queued }, Some(app)) => {
+                let has_key = task.key.is_some();
+                if !task.may_repeat() || (!was_queued && self.is_exhausted(cx, id, &app)) {
+                    self.fail(cx, id, Outcome::Unanswered(reason));
+                } else if !has_key {
+                    self.mark_unavailable(cx.io, &app);
+                    self.enqueue(cx, id);
+                }
+            }
+            (Note::Unavailable | Note::Lost { .. }, None) => {}
+        }
+    }
+
+    /// Stops the earlier runs of a task, now that it is safe with its current worker or has finished.
+    fn supersede(&mut self, cx: &mut Context<'_>, id: CallId) {
+        let Some(task) = self.tasks.get_mut(&id) else {
+            return;
+        };
+        let (current, earlier) = (
+            task.worker().cloned(),
+            std::mem::take(&mut task.left_behind),
+        );
+        if let Some(worker) = current.as_ref().and_then(|app| self.workers.get_mut(app)) {
+            worker.refusals = 0;
+        }
+        let Some(key) = task.key.clone().filter(|_| self.kind == RequestKind::Event) else {
+            return;
+        };
+        for app in earlier.iter().filter(|app| Some(*app) != current.as_ref()) {
+            cx.superseded.insert(
+                cx.io,
+                app,
+                self.job_key(&key),
+                cx.directory.get(app).is_some(),
+            );
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Runs that a failover has left behind, to be stopped when their workers return (specification, 15.5.6).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nacp_link::Settlement;
+use nacp_proto::AppId;
+
+use crate::ids::JobKey;
+use crate::io::{Io, Outstanding, Purpose, Timer};
+use crate::wire::{self, Supersede};
+
+/// The most runs remembered. The oldest belong to workers that are least likely to return.
+const CAPACITY: usize = 65_536;
+
+const RETRY: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(super) struct Superseded {
+    runs: BTreeMap<AppId, BTreeMap<JobKey, (u64, Option<Outstanding>)>>,
+    by_age: BTreeMap<u64, (AppId, JobKey)>,
+}
+
+impl Superseded {
+    pub(super) fn insert(&mut self, io: &mut Io, worker: &AppId, key: JobKey, is_reachable: bool) {
+        self.remove(io, worker, &key);
+        let (age, request) = (
+            io.next_id(),
+            is_reachable.then(|| send(io, worker, &key)).flatten(),
+        );
+        self.by_age.insert(age, (worker.clone(), key.clone()));
+        self.runs
+            .entry(worker.clone())
+            .or_default()
+            .insert(key, (age, request));
+        if self.by_age.len() > CAPACITY
+            && let Some((_, (worker, key))) = self.by_age.pop_first()
+        {
+            self.remove(io, &worker, &key);
+        }
+    }
+
+    pub(super) fn contains(&self, worker: &AppId, key: &JobKey) -> bool {
+        self.runs
+            .get(worker)
+            .is_some_and(|runs| runs.contains_key(key))
+    }
+
+    pub(super) fn remove(&mut self, io: &mut Io, worker: &AppId, key: &JobKey) {
+        let Some(runs) = self.runs.get_mut(worker) else {
+            return;
+        };
+        if let Some((age, request)) = runs.remove(key) {
+            self.by_age.remove(&age);
+            request.inspect(|request| io.abandon(worker, request));
+        }
+        if runs.is_empty() {
+            self.runs.remove(worker);
+        }
+    }
+
+    pub(super) fn handle_reachable(&mut self, io: &mut Io, worker: &AppId) {
+        for (key, (_, request)) in self.runs.get_mut(worker).into_iter().flatten() {
+            if request.is_none() {
+                *request = send(io, worker, key);
+            }
+        }
+    }
+
+    pub(super) fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        worker: &AppId,
+        key: &JobKey,
+        settlement: &Settlement,
+    ) {
+        if settlement.undelivered().is_none() {
+            return self.remove(io, worker, key);
+        }
+        if let Some((_, request)) = self.runs.get_mut(worker).and_then(|runs| runs.get_mut(key)) {
+            *request = None;
+            io.wake_after(RETRY, Timer::Supersede(worker.clone()));
+        }
+    }
+}
+
+fn send(io: &mut Io, worker: &AppId, key: &JobKey) -> Option<Outstanding> {
+    let payload = wire::encode(&Supersede {
+        name: key.name.clone(),
+        key: key.key.clone(),
+    });
+    let sent = io.call(
+        Purpose::Supersede(worker.clone(), key.clone()),
+        worker,
+        wire::SUPERSEDE,
+        payload,
+    );
+    sent.inspect_err(|_| io.wake_after(RETRY, Timer::Supersede(worker.clone())))
+        .ok()
+}

@@ -1,0 +1,335 @@
+//! The node together with the job machines.
+
+mod reserved;
+mod routing;
+mod startup;
+
+use std::time::{Duration, Instant};
+
+use nacp_link::{Answer, Node, Refused, RunningId, Token, Undelivered};
+use nacp_proto::{Decl, MessageId, Payload, Signal, Text};
+
+use crate::caller::Caller;
+use crate::config::Config;
+use crate::directory::{Announcer, Directory, Feed};
+use crate::dispatcher::{Dispatcher, Parts};
+use crate::effect::Outcome;
+use crate::ids::{CallId, HandlerId, RunId};
+use crate::io::Io;
+use crate::status::{Health, JobInfo};
+use crate::submission::{Placement, Submission};
+use crate::worker::{Operator, Worker};
+use startup::Startup;
+
+/// A [`Node`] with jobs, dispatching and membership. It performs no I/O and reads no clock.
+///
+/// Connections, messages, ability calls and subscriptions go straight to [`node_mut`](Self::node_mut). Use
+/// [`poll_effect`](Self::poll_effect), [`poll_timeout`](Self::poll_timeout) and
+/// [`handle_timeout`](Self::handle_timeout) in place of the node's own.
+///
+/// After each batch of inputs, and before the next command, drain [`Node::poll_transmit`] and take one effect, in
+/// turn, until there is no effect. The driver's tokens must be below 2⁶³.
+#[derive(Debug)]
+pub struct Endpoint {
+    io: Io,
+    worker: Worker,
+    caller: Caller,
+    dispatcher: Dispatcher,
+    directory: Directory,
+    announcer: Announcer,
+    /// Set at a gateway.
+    feed: Option<Feed>,
+    startup: Startup,
+    /// Whether a machine has had an input since they were last advanced. Ability calls leave it unset.
+    is_dirty: bool,
+    has_terminated: bool,
+    /// The token that is about to settle for a message that was never transmitted.
+    unsent: Option<Token>,
+}
+
+impl Endpoint {
+    /// Wraps a new node. `unix` is the wall clock at `now`, as the time since 1970.
+    pub fn new(mut node: Node, config: Config, now: Instant, unix: Duration) -> Self {
+        node.report_unsent();
+        Self {
+            feed: node.is_gateway().then(|| Feed::new(unix)),
+            io: Io::new(node, now),
+            worker: Worker::new(config.clone(), now, unix),
+            caller: Caller::default(),
+            dispatcher: Dispatcher::new(config),
+            directory: Directory::new(now),
+            announcer: Announcer::default(),
+            startup: Startup::default(),
+            is_dirty: false,
+            has_terminated: false,
+            unsent: None,
+        }
+    }
+
+    /// Returns the node.
+    pub const fn node(&self) -> &Node {
+        &self.io.node
+    }
+
+    /// Returns the node, for its inputs and for commands that do not concern jobs.
+    pub const fn node_mut(&mut self) -> &mut Node {
+        &mut self.io.node
+    }
+
+    /// Prepares for an input to the machines.
+    fn touch(&mut self, now: Instant) {
+        self.io.now = self.io.now.max(now);
+        self.is_dirty = true;
+    }
+
+    const fn dispatching(&mut self) -> (&mut Dispatcher, Parts<'_>) {
+        (
+            &mut self.dispatcher,
+            Parts {
+                io: &mut self.io,
+                caller: &mut self.caller,
+                directory: &self.directory,
+            },
+        )
+    }
+
+    /// Reports the wall clock. A step is corrected in the stored expiry times; no timer depends on it.
+    pub fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
+        self.touch(now);
+        self.worker.set_wall_clock(&self.io, unix);
+    }
+
+    /// Replaces the declaration, and announces it to the connected apps.
+    pub fn declare(&mut self, now: Instant, decl: Decl) {
+        self.touch(now);
+        self.announcer.declare(&mut self.io, decl);
+    }
+
+    /// Keeps the [`directory`](Self::directory) up to date from now on.
+    pub fn track_members(&mut self, now: Instant) {
+        self.touch(now);
+        self.directory.track(&mut self.io);
+    }
+
+    /// Returns the reachable apps.
+    pub const fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    /// Returns whether a send that fails `no-route` should wait for [`Effect::RoutesChanged`](crate::Effect::RoutesChanged)
+    /// instead, because restored jobs have started before the app could connect.
+    pub const fn awaits_routes(&self) -> bool {
+        self.startup.is_active()
+    }
+
+    /// Reports that the app has begun (`true`) or ended (`false`) an attempt to connect.
+    pub fn handle_connecting(&mut self, now: Instant, has_begun: bool) {
+        self.touch(now);
+        self.startup.handle_connecting(&mut self.io, has_begun);
+    }
+
+    /// Starts no more jobs and shuts the node down gracefully, as [`Node::terminate`] does.
+    pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
+        self.touch(now);
+        self.worker.close();
+        self.io.node.terminate(now, token);
+    }
+}
+
+/// The worker.
+impl Endpoint {
+    /// Registers a handler that runs at most `limit` jobs at a time. It does not change the declaration.
+    pub fn add_handler(&mut self, now: Instant, name: Text, limit: Option<usize>) -> HandlerId {
+        self.touch(now);
+        self.worker.add_handler(&mut self.io, name, limit)
+    }
+
+    /// Accepts no more jobs of this name. Those already accepted keep their handler.
+    pub fn remove_handler(&mut self, now: Instant, name: &str) {
+        self.touch(now);
+        self.worker.remove_handler(&mut self.io, name);
+    }
+
+    /// Stores keyed jobs from now on, and resumes those in `entries`. Call it once, before the first connection.
+    ///
+    /// Entries that cannot be decoded are quarantined, so this cannot fail.
+    pub fn restore(&mut self, now: Instant, entries: Vec<(Vec<u8>, Vec<u8>)>) {
+        self.touch(now);
+        if self.worker.restore(&mut self.io, entries) {
+            self.startup.begin(&mut self.io);
+        }
+    }
+
+    /// Reports the result of the outstanding [`Effect::Write`](crate::Effect::Write).
+    pub fn handle_written(&mut self, now: Instant, result: Result<(), &str>) {
+        self.touch(now);
+        match result {
+            Ok(()) => self.worker.handle_committed(&mut self.io),
+            Err(error) => self.worker.handle_write_failed(&mut self.io, error),
+        }
+    }
+
+    /// Returns whether the store is working.
+    pub fn health(&self) -> Health {
+        Health {
+            store_error: self.worker.store_error().map(str::to_owned),
+        }
+    }
+
+    /// Sends a progress update without waiting.
+    pub fn progress(&mut self, now: Instant, run: RunId, update: &Payload) {
+        self.touch(now);
+        self.worker.progress(&mut self.io, run, update);
+    }
+
+    /// Sends a progress update. The token settles when the callers' links have had capacity for it.
+    pub fn send_progress(&mut self, now: Instant, run: RunId, update: Payload, token: Token) {
+        self.touch(now);
+        self.worker
+            .send_item(&mut self.io, run, update, false, token);
+    }
+
+    /// Sends a partial result. The token settles when it has been consumed.
+    pub fn send_part(&mut self, now: Instant, run: RunId, part: Payload, token: Token) {
+        self.touch(now);
+        self.worker.send_item(&mut self.io, run, part, true, token);
+    }
+
+    /// Withdraws a part or a progress update that no link has taken. Otherwise its token still settles.
+    pub fn cancel_item(&mut self, now: Instant, run: RunId, token: Token) {
+        self.touch(now);
+        self.worker.cancel_item(&mut self.io, run, token);
+    }
+
+    /// Records a checkpoint. The token settles when it is committed, or fails if a write fails while the job is stopping.
+    pub fn checkpoint(&mut self, now: Instant, run: RunId, state: Payload, token: Token) {
+        self.touch(now);
+        self.worker.checkpoint(&mut self.io, run, state, token);
+    }
+
+    /// Reports that a handler cannot decode its checkpoint. If it then fails, a restored job is quarantined.
+    pub fn handle_bad_checkpoint(&mut self, run: RunId, error: &str) {
+        self.worker.handle_decode_error(run, error);
+    }
+
+    /// Reports that a handler waits at a pause point.
+    pub fn handle_paused(&mut self, now: Instant, run: RunId) {
+        self.touch(now);
+        self.worker.pause_point(&mut self.io, run);
+    }
+
+    /// Completes a job before its handler returns. The token settles when the result is committed or, without a key,
+    /// acknowledged.
+    pub fn respond(&mut self, now: Instant, run: RunId, result: Payload, token: Token) {
+        self.touch(now);
+        self.worker.respond(&mut self.io, run, result, token);
+    }
+
+    /// Reports that a handler has returned or panicked.
+    pub fn handle_returned(&mut self, now: Instant, run: RunId, answer: Answer) {
+        self.touch(now);
+        self.worker.handle_returned(&mut self.io, run, answer);
+    }
+
+    /// Returns this app's unfinished jobs, oldest first.
+    pub fn jobs(&mut self, now: Instant) -> Vec<JobInfo> {
+        self.touch(now);
+        self.worker.list(&self.io, self.io.node.app_id())
+    }
+
+    /// Signals one of this app's jobs as its operator. [`Effect::Controlled`](crate::Effect::Controlled) follows.
+    pub fn control(&mut self, now: Instant, job: &MessageId, signal: Signal, token: Token) {
+        self.touch(now);
+        let app = self.io.node.app_id().clone();
+        self.worker
+            .control(&mut self.io, &app, job, signal, Operator::Local(token));
+    }
+
+    /// Ends the job requests that the permissions no longer allow.
+    pub fn revise_rights(&mut self, now: Instant) {
+        self.touch(now);
+        self.worker.revise_rights(&mut self.io);
+        if let Some(feed) = &mut self.feed {
+            feed.handle_due(&mut self.io);
+        }
+    }
+
+    /// Starts no more jobs, interrupts the stored ones, and refuses the others that are queued.
+    pub fn drain(&mut self, now: Instant) {
+        self.touch(now);
+        self.worker.drain(&mut self.io);
+    }
+
+    /// Settles the token when no handler runs and nothing remains to be written. After termination, only the handlers
+    /// of jobs that are stored or have a concurrency limit count.
+    pub fn wait_idle(&mut self, now: Instant, token: Token) {
+        self.touch(now);
+        self.worker.wait_idle(token);
+    }
+}
+
+/// The caller. Each call must be [released](Self::release) or [cancelled](Self::cancel), before or after it finishes.
+impl Endpoint {
+    /// Submits a job to the worker that its request names.
+    ///
+    /// # Errors
+    ///
+    /// As [`Node::request`]. Nothing is left behind.
+    pub fn submit(&mut self, now: Instant, submission: &Submission) -> Result<CallId, Refused> {
+        self.touch(now);
+        self.caller.submit(&mut self.io, submission)
+    }
+
+    /// Queues a job or an ability call for any worker that declares it. The request's `to` is ignored.
+    pub fn dispatch(
+        &mut self,
+        now: Instant,
+        submission: Submission,
+        placement: Placement,
+    ) -> CallId {
+        self.track_members(now);
+        let (dispatcher, mut parts) = self.dispatching();
+        let call = dispatcher.submit(&mut parts, submission, placement);
+        if self.has_terminated {
+            self.caller.handle_terminated(&mut self.io);
+        }
+        call
+    }
+
+    /// Signals a job, whichever request or worker it has now or gets later. The token settles on delivery.
+    ///
+    /// Returns `false`, and does not settle the token, if the call has finished.
+    pub fn signal(&mut self, now: Instant, call: CallId, signal: Signal, token: Token) -> bool {
+        self.touch(now);
+        self.caller.signal(&mut self.io, call, signal, token)
+    }
+
+    /// Stops waiting for a signal, and withdraws it if it has not been transmitted. An abort stays in effect.
+    pub fn cancel_signal(&mut self, now: Instant, call: CallId, token: Token) {
+        self.touch(now);
+        self.caller.cancel_signal(&mut self.io, call, token);
+    }
+
+    /// Lets the handler that sent a part continue.
+    pub fn consume_part(&mut self, now: Instant, receipt: &RunningId) {
+        self.io
+            .node
+            .respond(now, receipt, Answer::ok(Payload::empty()), None);
+    }
+
+    /// Stops reporting on a call, and lets its job run.
+    pub fn release(&mut self, now: Instant, call: CallId) {
+        self.touch(now);
+        self.caller.release(&mut self.io, call);
+    }
+
+    /// Releases a call, and withdraws it if it has not been transmitted.
+    pub fn cancel(&mut self, now: Instant, call: CallId) {
+        self.release(now, call);
+        self.caller.finish(
+            &mut self.io,
+            call,
+            Outcome::Unanswered(Undelivered::Discarded),
+        );
+    }
+}

@@ -1,0 +1,181 @@
+//! The `NApp.*` abilities that every endpoint serves (specification, sections 9, 13 and 15).
+
+use std::collections::BTreeMap;
+
+use nacp_link::{Answer, LinkInfo, Node, Requested, Wish};
+use nacp_proto::{AppId, Payload};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::Endpoint;
+use crate::failure;
+use crate::ids::JobKey;
+use crate::wire::{self, Control, Locate, Supersede, encode};
+use crate::worker::Operator;
+
+/// The most links whose round trip one `NApp.links` request has measured.
+const MEASURED: usize = 64;
+
+/// Bounds the decoding that any peer can cause. Only the input in an `NApp.steer` may be larger.
+const MAX_ARGUMENT: usize = 1 << 20;
+
+impl Endpoint {
+    /// Returns `false` if the ability is not a reserved one.
+    pub(super) fn serve_reserved(&mut self, request: &Requested) -> bool {
+        let served = match request.target.as_deref().unwrap_or_default() {
+            wire::JOBS => Ok(Some(encode(&self.worker.list(&self.io, &request.from)))),
+            wire::HEALTH => Ok(Some(encode(&self.health()))),
+            wire::LINKS => {
+                self.io.node.measure(self.io.now, MEASURED);
+                Ok(Some(encode(&Links::of(&self.io.node))))
+            }
+            wire::STEER => self.serve_control(request).map(|()| None),
+            wire::MEMBERS => self.serve_members(request).map(|()| None),
+            wire::LOCATE => self.serve_locate(request).map(Some),
+            wire::SUPERSEDE => self.serve_supersede(request).map(Some),
+            wire::DECLARE => self.serve_declare(request).map(Some),
+            _ => return false,
+        };
+        if let Some(result) = served.transpose() {
+            self.io.respond(
+                &request.running,
+                result.map_or_else(|error| error, Answer::ok),
+            );
+        }
+        true
+    }
+
+    fn serve_control(&mut self, request: &Requested) -> Result<(), Answer> {
+        let control: Control = request
+            .payload
+            .decode()
+            .map_err(|error| failure::bad_argument(&error))?;
+        let signal = control
+            .signal()
+            .ok_or_else(|| Answer::rejected(&format!("no such signal: {}", control.kind)))?;
+        self.worker.control(
+            &mut self.io,
+            &request.from,
+            &control.job,
+            signal,
+            Operator::Remote(request.running.clone()),
+        );
+        Ok(())
+    }
+
+    fn serve_members(&mut self, request: &Requested) -> Result<(), Answer> {
+        let feed = self
+            .feed
+            .as_mut()
+            .ok_or_else(|| failure::not_found("this app is not a gateway"))?;
+        feed.handle_request(
+            &mut self.io,
+            request.running.clone(),
+            request.from.clone(),
+            argument(request)?,
+        );
+        Ok(())
+    }
+
+    fn serve_locate(&self, request: &Requested) -> Result<Payload, Answer> {
+        let locate: Locate = argument(request)?;
+        self.check_may_run(request, &locate.name)?;
+        Ok(encode(&self.worker.locate(&self.io, locate)))
+    }
+
+    fn serve_supersede(&mut self, request: &Requested) -> Result<Payload, Answer> {
+        let Supersede { name, key } = argument(request)?;
+        self.check_may_run(request, &name)?;
+        self.worker
+            .supersede(&mut self.io, &request.from, &JobKey { name, key });
+        Ok(Payload::empty())
+    }
+
+    fn serve_declare(&mut self, request: &Requested) -> Result<Payload, Answer> {
+        if !self
+            .io
+            .node
+            .set_peer_decl(self.io.now, &request.from, argument(request)?)
+        {
+            return Err(Answer::rejected("the declaration exceeds `max_decl_bytes`"));
+        }
+        self.handle_member(&request.from);
+        Ok(Payload::empty())
+    }
+
+    fn check_may_run(&self, request: &Requested, name: &str) -> Result<(), Answer> {
+        self.io
+            .node
+            .may(&request.from, Wish::Run(name))
+            .then_some(())
+            .ok_or_else(failure::forbidden)
+    }
+}
+
+fn argument<T: DeserializeOwned>(request: &Requested) -> Result<T, Answer> {
+    if request.payload.len() > MAX_ARGUMENT {
+        return Err(failure::bad_argument(&"it exceeds 1 MiB"));
+    }
+    request
+        .payload
+        .decode()
+        .map_err(|error| failure::bad_argument(&error))
+}
+
+/// The response to `NApp.links`.
+#[derive(Debug, Serialize)]
+struct Links {
+    links: Vec<Link>,
+    /// How often each reason has been reported.
+    reported: BTreeMap<&'static str, u64>,
+}
+
+impl Links {
+    fn of(node: &Node) -> Self {
+        Self {
+            links: node.links().map(Link::from).collect(),
+            reported: node
+                .totals()
+                .reasons()
+                .map(|(reason, count)| (reason.as_str(), count))
+                .collect(),
+        }
+    }
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Link {
+    app: AppId,
+    state: &'static str,
+    /// The gateway that it is reached through.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    via: Option<AppId>,
+    is_gateway: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    round_trip_ms: Option<f64>,
+    /// Messages that have not been acknowledged, whether they have gone out or not, and their bytes.
+    waiting: usize,
+    waiting_bytes: u64,
+    messages_in: u64,
+    messages_out: u64,
+    replayed: u64,
+}
+
+impl From<LinkInfo> for Link {
+    fn from(link: LinkInfo) -> Self {
+        let loads = [link.backlog, link.in_flight, link.ack_pending];
+        Self {
+            app: link.app,
+            state: link.state.as_str(),
+            via: link.gateway,
+            is_gateway: link.is_gateway,
+            round_trip_ms: link.round_trip.map(|time| time.as_secs_f64() * 1000.0),
+            waiting: loads.iter().map(|load| load.count).sum(),
+            waiting_bytes: loads.iter().map(|load| load.bytes).sum(),
+            messages_in: link.messages_in,
+            messages_out: link.messages_out,
+            replayed: link.replayed,
+        }
+    }
+}

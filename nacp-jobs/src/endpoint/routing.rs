@@ -1,0 +1,269 @@
+//! Passes the node's events and the timers to the machines that they concern.
+
+use std::time::{Duration, Instant};
+
+use nacp_link::{Answer, Event, LinkChange, Requested, Settlement, Tell, Token};
+use nacp_proto::{AppId, Payload, RequestKind};
+
+use super::Endpoint;
+use crate::effect::Effect;
+use crate::ids::CallId;
+use crate::io::{Io, Purpose, Timer};
+
+/// A timer that is so late means that the process was suspended.
+const SUSPENDED: Duration = Duration::from_millis(500);
+
+impl Endpoint {
+    /// Returns the next thing that the driver must do.
+    #[must_use = "an effect that is dropped is lost"]
+    #[inline]
+    pub fn poll_effect(&mut self, now: Instant) -> Option<Effect> {
+        loop {
+            if let Some(effect) = self.io.poll_effect() {
+                return Some(effect);
+            }
+            match self.io.node.poll_event() {
+                Some(event) if is_for_driver(&event) => return Some(Effect::Node(event)),
+                Some(event) => self.route(now, event),
+                None if self.is_dirty => self.advance(now),
+                None => return None,
+            }
+        }
+    }
+
+    /// Returns when [`handle_timeout`](Self::handle_timeout) must be called next.
+    #[must_use = "without the timeout nothing expires"]
+    #[inline]
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        match (self.io.node.poll_timeout(), self.io.next_deadline()) {
+            (Some(node), Some(own)) => Some(node.min(own)),
+            (node, own) => node.or(own),
+        }
+    }
+
+    /// Fires the timers that are due. Calling it early is harmless.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.io.node.handle_timeout(now);
+        // They fire after the node's events, which may have ended what they wait for.
+        self.is_dirty |= self.io.next_deadline().is_some_and(|at| at <= now);
+    }
+
+    fn advance(&mut self, now: Instant) {
+        self.touch(now);
+        if self
+            .io
+            .next_deadline()
+            .is_some_and(|at| now.saturating_duration_since(at) >= SUSPENDED)
+        {
+            self.directory.note_reconnect(now);
+        }
+        while let Some(timer) = self.io.pop_due() {
+            self.fire(timer);
+        }
+        self.worker.advance(&mut self.io);
+        let members = self.directory.take_changes(&mut self.io);
+        let (dispatcher, mut parts) = self.dispatching();
+        dispatcher.advance(&mut parts, members);
+        self.caller.advance(&mut self.io);
+        self.is_dirty = self.caller.has_notes();
+        self.io.emit(Effect::Transmit);
+    }
+
+    fn fire(&mut self, timer: Timer) {
+        let io = &mut self.io;
+        match timer {
+            Timer::Retention => self.worker.expire(io),
+            Timer::StoreRetry => self.worker.handle_store_retry(),
+            Timer::Positions(handler) => self.worker.handle_positions_due(handler),
+            Timer::Readers(app) => self.worker.handle_room(io, &app),
+            Timer::Control(job) => self.worker.complete_controls(io, job),
+            Timer::Call(call) => self.caller.handle_call_due(io, call),
+            Timer::Probe(app) => self.caller.handle_probe_due(io, &app),
+            Timer::Members(gateway) => self.directory.handle_gateway_due(io, &gateway),
+            Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
+            Timer::Declare(app) => self.announcer.handle_due(io, &app),
+            Timer::Routes => self.startup.update(io),
+            Timer::Group(group) => self.dispatcher.handle_group_due(group),
+            Timer::Task(call) => {
+                let (dispatcher, mut parts) = self.dispatching();
+                dispatcher.handle_task_due(&mut parts, call);
+            }
+            Timer::Supersede(app) => {
+                let (dispatcher, mut parts) = self.dispatching();
+                dispatcher.stop_superseded(&mut parts, &app);
+            }
+        }
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "all other events are the driver's"
+    )]
+    fn route(&mut self, now: Instant, event: Event) {
+        self.touch(now);
+        match event {
+            Event::Unsent(token) => self.unsent = Some(token),
+            Event::Settled { token, settlement } => self.handle_settled(token, settlement),
+            Event::Signal {
+                running,
+                from,
+                signal,
+            } => self
+                .worker
+                .handle_signal(&mut self.io, &running, &from, signal),
+            Event::Process {
+                token,
+                payload,
+                missed,
+                ..
+            } => {
+                if let Some(call) = self.call_of(token) {
+                    self.caller
+                        .handle_progress(&mut self.io, call, payload, missed);
+                }
+            }
+            Event::Told {
+                running,
+                token,
+                what,
+                payload,
+            } => {
+                match (self.call_of(token), what) {
+                    (Some(call), Tell::Part) => {
+                        return self
+                            .caller
+                            .handle_part(&mut self.io, call, payload, running);
+                    }
+                    (Some(call), Tell::State) => {
+                        self.caller.handle_status(&mut self.io, call, &payload)
+                    }
+                    (None, _) => {}
+                }
+                self.io.respond(&running, Answer::ok(Payload::empty()));
+            }
+            event => {
+                if !self.observe(&event) {
+                    self.io.emit(Effect::Node(event));
+                }
+            }
+        }
+    }
+
+    /// Returns whether the event has been handled, so that the driver does not need it.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "all other events are the driver's"
+    )]
+    fn observe(&mut self, event: &Event) -> bool {
+        match event {
+            Event::Request(request) if request.kind == RequestKind::Event => {
+                return self.worker.handle_request(&mut self.io, request);
+            }
+            Event::Request(request) => return self.serve_reserved(request),
+            Event::Cancelled { running, reason } => {
+                self.feed
+                    .iter_mut()
+                    .for_each(|feed| feed.handle_cancelled(running));
+                return self.worker.handle_cancelled(&mut self.io, running, *reason);
+            }
+            Event::Room(app) => {
+                self.worker.handle_room(&mut self.io, app);
+                self.caller.handle_room(app);
+                self.dispatcher.handle_room(app);
+            }
+            Event::Link(change) => self.handle_link(change),
+            Event::Elsewhere(app) => self
+                .feed
+                .iter_mut()
+                .for_each(|feed| feed.handle_change(&mut self.io, app)),
+            Event::Terminated => {
+                self.has_terminated = true;
+                self.worker.handle_terminated(&mut self.io);
+                self.caller.handle_terminated(&mut self.io);
+            }
+            _ => {}
+        }
+        false
+    }
+
+    fn call_of(&self, token: Token) -> Option<CallId> {
+        if let Purpose::Call(call) = self.io.purpose(token)? {
+            Some(*call)
+        } else {
+            None
+        }
+    }
+
+    fn handle_link(&mut self, change: &LinkChange) {
+        self.worker
+            .handle_link(&mut self.io, &change.app, change.state);
+        self.caller.handle_link(&mut self.io, &change.app);
+        self.dispatcher.handle_link(change);
+        self.announcer.announce(&mut self.io, &change.app);
+        self.startup.update(&mut self.io);
+        self.handle_member(&change.app);
+    }
+
+    pub(super) fn handle_member(&mut self, app: &AppId) {
+        self.directory.handle_link(&mut self.io, app);
+        if let Some(feed) = &mut self.feed {
+            feed.handle_change(&mut self.io, app);
+        }
+    }
+
+    fn handle_settled(&mut self, token: Token, settlement: Settlement) {
+        let (io, was_sent) = (&mut self.io, self.unsent.take() != Some(token));
+        match io.take(token) {
+            Some(Purpose::Status(reader)) => {
+                self.worker.handle_status_settled(io, reader, &settlement)
+            }
+            Some(Purpose::Item(reader)) => self.worker.handle_item_settled(io, reader, &settlement),
+            Some(Purpose::Report(outcome)) if settlement == Settlement::Delivered => {
+                self.worker.handle_reported(outcome)
+            }
+            Some(Purpose::Call(call)) => self.caller.handle_settled(io, call, settlement, was_sent),
+            Some(Purpose::Signal(call, sequence, token)) => {
+                self.caller.handle_signal_settled(
+                    io,
+                    (call, sequence, token),
+                    settlement.undelivered(),
+                    was_sent,
+                );
+            }
+            Some(Purpose::Members(gateway)) => {
+                self.directory.handle_page(io, &gateway, &settlement)
+            }
+            Some(Purpose::Declare(app)) => self.announcer.handle_settled(io, &app, &settlement),
+            Some(Purpose::Supersede(app, key)) => {
+                self.dispatcher
+                    .handle_superseded(io, &app, &key, &settlement)
+            }
+            Some(Purpose::Locate(group, app)) => {
+                let (dispatcher, mut parts) = self.dispatching();
+                dispatcher.handle_located(&mut parts, group, &app, &settlement);
+            }
+            Some(Purpose::Report(_) | Purpose::Probe) | None => {}
+        }
+    }
+}
+
+/// Recognises the events of ability calls and subscriptions, which bypass the machines.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "all other events take the slow path"
+)]
+#[inline]
+fn is_for_driver(event: &Event) -> bool {
+    match event {
+        Event::Settled { token, .. } | Event::Process { token, .. } | Event::Told { token, .. } => {
+            !Io::is_internal(*token)
+        }
+        Event::Request(Requested {
+            kind: RequestKind::Ability,
+            target: Some(name),
+            ..
+        }) => !name.starts_with("NApp."),
+        Event::Notified { .. } | Event::Report(_) => true,
+        _ => false,
+    }
+}

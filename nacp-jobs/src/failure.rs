@@ -1,0 +1,156 @@
+//! Error responses and what they mean (specification, sections 8 and 15).
+
+use nacp_link::Answer;
+use nacp_proto::{Payload, Text};
+use serde::{Deserialize, Serialize};
+
+const FAILED: &str = "processor-failed";
+const REJECTED: &str = "processor-rejected";
+
+/// The payload of an error response.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Failure {
+    /// The error message.
+    pub error: String,
+    /// The cause, if it is known: usually one of the constants of this type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<Text>,
+    /// Whether the worker accepts no work at the moment, so that another may be tried.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unavailable: bool,
+}
+
+impl Failure {
+    /// There is no such handler or job.
+    pub const NOT_FOUND: &str = "not-found";
+    /// The handler panicked.
+    pub const PANICKED: &str = "panicked";
+    /// The job was aborted.
+    pub const ABORTED: &str = "aborted";
+    /// The argument cannot be decoded.
+    pub const BAD_ARGUMENT: &str = "bad-argument";
+    /// The worker accepted the job earlier and no longer has it.
+    pub const EXPIRED: &str = "expired";
+    /// The job is stored, but does not run until an operator or another release intervenes.
+    pub const QUARANTINED: &str = "quarantined";
+
+    /// Creates a failure with a message.
+    pub fn new(error: impl Into<String>) -> Self {
+        Self {
+            error: error.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Sets the cause.
+    #[must_use]
+    pub fn of_kind(mut self, kind: &'static str) -> Self {
+        self.kind = Some(Text::from_static(kind));
+        self
+    }
+
+    /// Returns a `processor-failed` response.
+    pub fn failed(&self) -> Answer {
+        self.answer(FAILED)
+    }
+
+    /// Returns a `processor-rejected` response.
+    pub fn rejected(&self) -> Answer {
+        self.answer(REJECTED)
+    }
+
+    pub(crate) fn answer(&self, why: &str) -> Answer {
+        Answer::not_ok(why, crate::wire::encode(self))
+    }
+
+    pub(crate) const fn unavailable(mut self) -> Self {
+        self.is_unavailable = true;
+        self
+    }
+
+    pub(crate) fn read(payload: &Payload) -> Self {
+        payload.decode().unwrap_or_default()
+    }
+
+    pub(crate) fn is(&self, kind: &str) -> bool {
+        self.kind.as_deref() == Some(kind)
+    }
+}
+
+/// The category of an error response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FailureClass {
+    /// There is no such handler or job.
+    NotFound,
+    /// The worker no longer has a job that it accepted.
+    Expired,
+    /// The request was refused, or its response could not be sent.
+    Refused,
+    /// The handler returned an error.
+    Failed,
+    /// The handler panicked.
+    Panicked,
+    /// The job was aborted.
+    Aborted,
+}
+
+impl FailureClass {
+    /// Classifies a response by its `whyNotOk` and payload.
+    pub fn of(why: Option<&str>, payload: &Payload) -> Self {
+        match why {
+            Some(FAILED) => match Failure::read(payload).kind.as_deref() {
+                Some(Failure::NOT_FOUND) => Self::NotFound,
+                Some(Failure::EXPIRED) => Self::Expired,
+                Some(Failure::PANICKED) => Self::Panicked,
+                Some(Failure::ABORTED) => Self::Aborted,
+                _ => Self::Failed,
+            },
+            Some("no-processor") => Self::NotFound,
+            Some(REJECTED | "key-in-use" | "limit-reached" | "forbidden") => Self::Refused,
+            _ => Self::Failed,
+        }
+    }
+}
+
+/// Returns whether a handler declined a request before doing any of the work.
+pub(crate) fn is_declined(why: Option<&str>, failure: &Failure) -> bool {
+    why == Some(REJECTED) && failure.kind.is_none()
+}
+
+pub(crate) fn forbidden() -> Answer {
+    Answer::not_ok("forbidden", Payload::empty())
+}
+
+pub(crate) fn not_found(error: impl Into<String>) -> Answer {
+    Failure::new(error).of_kind(Failure::NOT_FOUND).failed()
+}
+
+pub(crate) fn bad_argument(error: &impl std::fmt::Display) -> Answer {
+    Failure::new(format!("cannot read the argument: {error}"))
+        .of_kind(Failure::BAD_ARGUMENT)
+        .rejected()
+}
+
+pub(crate) fn expired() -> Answer {
+    let error =
+        "the worker no longer has this job: its outcome has expired, or its store was replaced";
+    Failure::new(error).of_kind(Failure::EXPIRED).failed()
+}
+
+/// The response of a job that was aborted while no handler was running.
+pub(crate) fn aborted() -> Answer {
+    Failure::new(crate::mailbox::Interrupted::Aborted.to_string())
+        .of_kind(Failure::ABORTED)
+        .failed()
+}
+
+/// Attributes a handler's failure to the abort that preceded it.
+pub(crate) fn after_abort(answer: Answer) -> Answer {
+    match answer.payload().decode::<Failure>() {
+        Ok(failure) if answer.why() == Some(FAILED) => failure.of_kind(Failure::ABORTED).failed(),
+        _ => answer,
+    }
+}

@@ -1,0 +1,33 @@
+//! Local identifiers. They come from one counter, so they sort by age and are never reused.
+
+use nacp_proto::Text;
+
+macro_rules! ids {
+    ($($(#[$doc:meta])+ $vis:vis $name:ident;)+) => {$(
+        $(#[$doc])+
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        $vis struct $name(pub(crate) u64);
+    )+};
+}
+
+ids! {
+    /// A job, or a dispatched ability call, that this app has submitted.
+    pub CallId;
+    /// A registered job handler.
+    pub HandlerId;
+    /// One execution of a job handler.
+    pub RunId;
+    /// A job that this app owns.
+    pub(crate) JobId;
+    /// A request that waits for a job that this app owns.
+    pub(crate) ReaderId;
+    /// The workers and the queue of one dispatched name.
+    pub(crate) GroupId;
+}
+
+/// The identity of a keyed job.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct JobKey {
+    pub(crate) name: Text,
+    pub(crate) key: Text,
+}

@@ -1,0 +1,251 @@
+//! What the state machines act on: the node, the clock, timers and the effect queue.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use hashbrown::HashMap;
+use nacp_link::{
+    Answer, Event, LinkState, Node, Refused, Request, RunningId, Settlement, Token, Undelivered,
+};
+use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text};
+
+use crate::effect::Effect;
+use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId};
+
+/// Set in the tokens that the endpoint issues, and clear in the driver's.
+const INTERNAL: u64 = 1 << 63;
+
+/// Longer delays are shortened to this, so that adding one to an instant cannot overflow.
+const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// Returns the instant `delay` after `start`.
+pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
+    start + delay.min(FOREVER)
+}
+
+/// What an internal token waits for.
+#[derive(Debug, Clone)]
+pub(crate) enum Purpose {
+    Status(ReaderId),
+    Item(ReaderId),
+    /// The delivery of a retained failure.
+    Report(JobId),
+    Call(CallId),
+    /// With its sequence number, and the token of the driver.
+    Signal(CallId, u64, Option<Token>),
+    Members(AppId),
+    Declare(AppId),
+    Locate(GroupId, AppId),
+    Supersede(AppId, JobKey),
+    /// A request that only serves to open a link.
+    Probe,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Timer {
+    Retention,
+    StoreRetry,
+    Positions(HandlerId),
+    Readers(AppId),
+    Control(JobId),
+    Call(CallId),
+    Probe(AppId),
+    Members(AppId),
+    Feed,
+    Declare(AppId),
+    Group(GroupId),
+    Task(CallId),
+    Supersede(AppId),
+    Routes,
+}
+
+/// The deadline of one timer, held by its owner.
+#[derive(Debug, Default)]
+pub(crate) struct Alarm(Option<Instant>);
+
+impl Alarm {
+    pub(crate) const fn is_set(&self) -> bool {
+        self.0.is_some()
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Io {
+    pub(crate) node: Node,
+    pub(crate) now: Instant,
+    effects: VecDeque<Effect>,
+    timers: BTreeSet<(Instant, Timer)>,
+    purposes: HashMap<Token, Purpose>,
+    last_id: u64,
+}
+
+impl Io {
+    pub(crate) fn new(node: Node, now: Instant) -> Self {
+        Self {
+            node,
+            now,
+            effects: VecDeque::new(),
+            timers: BTreeSet::new(),
+            purposes: HashMap::new(),
+            last_id: 0,
+        }
+    }
+
+    pub(crate) const fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    pub(crate) fn after(&self, delay: Duration) -> Instant {
+        after(self.now, delay)
+    }
+
+    pub(crate) fn emit(&mut self, effect: Effect) {
+        self.effects.push_back(effect);
+    }
+
+    #[inline]
+    pub(crate) fn poll_effect(&mut self) -> Option<Effect> {
+        self.effects.pop_front()
+    }
+
+    /// Settles a token of the driver.
+    pub(crate) fn settle(&mut self, token: Token, result: Result<(), Undelivered>) {
+        let settlement = result.map_or_else(Settlement::Undelivered, |()| Settlement::Delivered);
+        self.emit(Effect::Node(Event::Settled { token, settlement }));
+    }
+
+    /// Moves or clears a timer.
+    pub(crate) fn set(&mut self, alarm: &mut Alarm, timer: Timer, at: Option<Instant>) {
+        if let Some(before) = std::mem::replace(&mut alarm.0, at) {
+            self.timers.remove(&(before, timer.clone()));
+        }
+        self.timers.extend(at.map(|at| (at, timer)));
+    }
+
+    /// Starts a short timer that is never cancelled.
+    pub(crate) fn wake_after(&mut self, delay: Duration, timer: Timer) {
+        self.timers.insert((self.after(delay), timer));
+    }
+
+    #[inline]
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        self.timers.first().map(|(at, _)| *at)
+    }
+
+    pub(crate) fn pop_due(&mut self) -> Option<Timer> {
+        self.next_deadline().filter(|at| *at <= self.now)?;
+        self.timers.pop_first().map(|(_, timer)| timer)
+    }
+
+    pub(crate) const fn is_internal(token: Token) -> bool {
+        token.0 & INTERNAL != 0
+    }
+
+    pub(crate) fn token(&mut self, purpose: Purpose) -> Token {
+        let token = Token(INTERNAL | self.next_id());
+        self.purposes.insert(token, purpose);
+        token
+    }
+
+    pub(crate) fn purpose(&self, token: Token) -> Option<&Purpose> {
+        self.purposes.get(&token)
+    }
+
+    /// Stops waiting for a token.
+    pub(crate) fn take(&mut self, token: Token) -> Option<Purpose> {
+        self.purposes.remove(&token)
+    }
+
+    /// Sends a message whose token settles only if the node accepts it.
+    pub(crate) fn send<T>(
+        &mut self,
+        purpose: Purpose,
+        send: impl FnOnce(&mut Node, Instant, Token) -> Result<T, Refused>,
+    ) -> Result<(T, Token), Refused> {
+        let token = self.token(purpose);
+        let sent = send(&mut self.node, self.now, token);
+        if sent.is_err() {
+            self.take(token);
+        }
+        Ok((sent?, token))
+    }
+
+    /// Calls a reserved ability.
+    pub(crate) fn call(
+        &mut self,
+        purpose: Purpose,
+        to: &AppId,
+        name: &'static str,
+        payload: Payload,
+    ) -> Result<Outstanding, Refused> {
+        let request = Request {
+            to: to.clone(),
+            kind: RequestKind::Ability,
+            target: Text::from_static(name),
+            payload,
+            limit: None,
+            key: None,
+            headers: Headers::default(),
+        };
+        self.send(purpose, |node, now, token| {
+            node.request(now, &request, token)
+        })
+    }
+
+    /// Stops waiting for a message, and withdraws it if it has not been transmitted.
+    pub(crate) fn abandon(&mut self, to: &AppId, (id, token): &Outstanding) {
+        self.take(*token);
+        self.node.abandon(self.now, to, id);
+    }
+
+    pub(crate) fn respond(&mut self, request: &RunningId, answer: Answer) {
+        self.node.respond(self.now, request, answer, None);
+    }
+
+    pub(crate) fn is_online(&self, app: &AppId) -> bool {
+        self.node.link_state(app) == Some(LinkState::Online)
+    }
+
+    /// Returns an app's `wire` version; 0 if it is foreign or not known yet.
+    pub(crate) fn wire(&self, app: &AppId) -> u64 {
+        self.node.native_of(app).map_or(0, |native| native.wire)
+    }
+
+    pub(crate) fn instance(&self, app: &AppId) -> Option<Instance> {
+        self.node.native_of(app).map(|native| native.instance)
+    }
+}
+
+/// A message that the node has accepted and not yet settled.
+pub(crate) type Outstanding = (MessageId, Token);
+
+/// Returns the payload of a successful response.
+pub(crate) fn result_of(settlement: &Settlement) -> Option<&Payload> {
+    let Settlement::Answered(answered) = settlement else {
+        return None;
+    };
+    answered
+        .response
+        .outcome
+        .is_ok()
+        .then_some(&answered.response.payload)
+}
+
+/// Returns whether a message failed because of the route or the peer's absence, so that a later one may arrive.
+pub(crate) const fn is_transient(reason: Undelivered) -> bool {
+    matches!(
+        reason,
+        Undelivered::PeerGone
+            | Undelivered::NoRoute
+            | Undelivered::SessionLost
+            | Undelivered::Evicted
+    )
+}
+
+/// Returns `first` doubled once for each earlier failure, up to `longest`.
+pub(crate) fn backoff(failures: &mut u32, (first, longest): (Duration, Duration)) -> Duration {
+    let delay = first.saturating_mul(2_u32.saturating_pow(*failures));
+    *failures = failures.saturating_add(1);
+    delay.min(longest)
+}

@@ -1,0 +1,131 @@
+//! Group commit with retry: the changes made during one write form the next (specification, 15.4).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nacp_link::Token;
+use nacp_proto::Payload;
+
+use crate::effect::Effect;
+use crate::ids::{JobId, JobKey};
+use crate::io::{Io, Timer, backoff};
+use crate::record::{FIELDS, Field, entry_key};
+
+const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+
+/// What happens to a job once a batch is committed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Waiter {
+    Accept,
+    Abort,
+    /// The job leaves the state that it entered with this transition count.
+    Advance(u32),
+    Checkpoint(Token),
+}
+
+pub(crate) type Waiters = Vec<(JobId, Waiter)>;
+
+#[derive(Debug, Default)]
+struct Batch {
+    /// Only the last change to each entry is kept, so a failing store does not make this grow without bound.
+    changes: BTreeMap<Vec<u8>, Option<Payload>>,
+    waiters: Waiters,
+}
+
+#[derive(Debug, Default)]
+enum Phase {
+    #[default]
+    Ready,
+    Writing(Batch),
+    Backoff,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    next: Batch,
+    phase: Phase,
+    failures: u32,
+    error: Option<String>,
+}
+
+impl Journal {
+    pub(crate) fn set(&mut self, job: &JobKey, field: Field, value: Option<Payload>) {
+        self.next.changes.insert(entry_key(job, field as u8), value);
+    }
+
+    pub(crate) fn delete(&mut self, job: &JobKey) {
+        self.delete_fields(job, 0..FIELDS);
+    }
+
+    /// Deletes the entries that only a newer format can have written.
+    pub(crate) fn delete_unknown(&mut self, job: &JobKey) {
+        self.delete_fields(job, FIELDS..=u8::MAX);
+    }
+
+    fn delete_fields(&mut self, job: &JobKey, fields: impl Iterator<Item = u8>) {
+        self.next
+            .changes
+            .extend(fields.map(|field| (entry_key(job, field), None)));
+    }
+
+    /// Waits for the changes made so far, of which there must be at least one.
+    pub(crate) fn wait(&mut self, job: JobId, waiter: Waiter) {
+        self.next.waiters.push((job, waiter));
+    }
+
+    pub(crate) fn error(&self) -> Option<&str> {
+        self.error.as_deref()
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.next.changes.is_empty() && !matches!(self.phase, Phase::Writing(_))
+    }
+
+    /// Starts a write if one is due.
+    pub(crate) fn flush(&mut self, io: &mut Io) {
+        if matches!(self.phase, Phase::Ready) && !self.next.changes.is_empty() {
+            let batch = std::mem::take(&mut self.next);
+            let changes = batch
+                .changes
+                .iter()
+                .map(|(key, value)| (key.clone(), value.clone()));
+            io.emit(Effect::Write(changes.collect()));
+            self.phase = Phase::Writing(batch);
+        }
+    }
+
+    pub(crate) fn committed(&mut self) -> Waiters {
+        let Phase::Writing(batch) = std::mem::take(&mut self.phase) else {
+            return Vec::new();
+        };
+        if self.error.take().is_some() {
+            tracing::warn!(failed_writes = self.failures, "the job store has recovered");
+        }
+        self.failures = 0;
+        batch.waiters
+    }
+
+    /// Schedules a retry and returns all waiters. Those that keep waiting must be registered again.
+    pub(crate) fn failed(&mut self, io: &mut Io, error: &str) -> Waiters {
+        if let Phase::Writing(mut batch) = std::mem::replace(&mut self.phase, Phase::Backoff) {
+            batch.changes.append(&mut self.next.changes);
+            batch.waiters.append(&mut self.next.waiters);
+            self.next = batch;
+        }
+        let retry_in = backoff(&mut self.failures, RETRY);
+        tracing::error!(
+            error,
+            ?retry_in,
+            "cannot write to the job store; refusing new keyed jobs"
+        );
+        io.wake_after(retry_in, Timer::StoreRetry);
+        self.error = Some(error.to_owned());
+        std::mem::take(&mut self.next.waiters)
+    }
+
+    pub(crate) fn end_backoff(&mut self) {
+        if matches!(self.phase, Phase::Backoff) {
+            self.phase = Phase::Ready;
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! What callers and operators see of jobs.
+
+use std::fmt;
+
+use nacp_proto::{AppId, MessageId, Payload};
+use serde::{Deserialize, Serialize};
+
+/// The last known status of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum JobState {
+    /// Running, or submitted with no status received yet.
+    #[doc(alias = "running")]
+    Runs,
+    /// Queued behind earlier jobs.
+    #[doc(alias = "queued")]
+    Waits {
+        /// The queue position, from 1.
+        place: u64,
+    },
+    /// Paused until it is resumed.
+    Paused,
+    /// The worker is unreachable. The job may still be running there.
+    #[doc(alias = "unreachable")]
+    Away,
+    /// Finished.
+    #[doc(alias = "finished")]
+    Ended,
+}
+
+impl fmt::Display for JobState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Runs => f.write_str("runs"),
+            Self::Waits { place } => write!(f, "waits, place {place}"),
+            Self::Paused => f.write_str("paused"),
+            Self::Away => f.write_str("away"),
+            Self::Ended => f.write_str("ended"),
+        }
+    }
+}
+
+/// An unfinished job in a worker's list.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct JobInfo {
+    /// The id of the request that started the job, by which it can be controlled.
+    pub id: MessageId,
+    /// The name of the job.
+    pub name: String,
+    /// Its idempotency key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The caller that started it.
+    pub from: AppId,
+    /// Milliseconds since it was submitted.
+    pub age_ms: u64,
+    /// Whether it is running, paused or queued.
+    #[serde(flatten)]
+    pub state: JobState,
+    /// The latest progress update, if it has at most 1 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Payload>,
+    /// Why the job is quarantined, if it is. Its state is then [`JobState::Paused`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quarantined: Option<String>,
+}
+
+/// Whether an app can do its work.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Health {
+    /// The error of the job store, from a failed write until the next successful one. New keyed jobs are refused meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store_error: Option<String>,
+}

@@ -1,0 +1,59 @@
+//! What a caller submits.
+
+use std::time::Duration;
+
+use nacp_link::Request;
+
+/// Returns whether a string is a valid idempotency key: 1 to 256 bytes.
+pub fn is_key(text: &str) -> bool {
+    (1..=256).contains(&text.len())
+}
+
+/// A request with its retry policy.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Submission {
+    /// The request. Its `limit` covers all attempts.
+    pub request: Request,
+    /// How often a failed job is retried.
+    pub retries: u32,
+    /// The delay before each retry.
+    pub retry_delay: Duration,
+    /// Whether a retry resumes from the last checkpoint.
+    pub resumes: bool,
+    /// How long the worker may be unreachable at a time.
+    pub max_away: Option<Duration>,
+    /// Whether parts that repeat after a restart are discarded.
+    pub skips_repeats: bool,
+}
+
+impl Submission {
+    /// Creates a submission without retries.
+    pub const fn new(request: Request) -> Self {
+        Self {
+            request,
+            retries: 0,
+            retry_delay: Duration::ZERO,
+            resumes: false,
+            max_away: None,
+            skips_repeats: false,
+        }
+    }
+
+    /// Returns whether it is never resubmitted to a named worker, so that its request id identifies it.
+    pub const fn is_single_request(&self) -> bool {
+        self.request.key.is_none() && self.retries == 0
+    }
+}
+
+/// How the dispatcher chooses and replaces a worker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Placement {
+    /// Whether the work may run twice, and so may fail over. A key implies it.
+    pub is_idempotent: bool,
+    /// Whether a keyed job takes any free slot instead of the worker that its key hashes to.
+    pub any_slot: bool,
+    /// Whether to fail instead of waiting for a worker.
+    pub now_or_never: bool,
+}

@@ -1,0 +1,172 @@
+//! The reserved requests of the job protocol (specification, section 15).
+
+use std::ops::Not;
+
+use nacp_link::Seen;
+use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
+use serde::{Deserialize, Serialize};
+
+use crate::status::JobState;
+
+/// Joins a keyed job, whose name is the argument, without starting it.
+pub const JOIN: &str = "NApp.join";
+/// Lists unfinished jobs as [`JobInfo`](crate::JobInfo).
+pub const JOBS: &str = "NApp.jobs";
+/// Controls a job. The argument is a [`Control`].
+pub const STEER: &str = "NApp.steer";
+/// Returns the app's [`Health`](crate::Health).
+pub const HEALTH: &str = "NApp.health";
+pub(crate) const RESUBMIT: &str = "NApp.resubmit";
+pub(crate) const LOCATE: &str = "NApp.locate";
+pub(crate) const SUPERSEDE: &str = "NApp.supersede";
+pub(crate) const DECLARE: &str = "NApp.declare";
+pub(crate) const MEMBERS: &str = "NApp.members";
+pub(crate) const LINKS: &str = "NApp.links";
+pub(crate) const HEARTBEAT: &str = "NApp.heartbeat";
+
+/// The abilities that an endpoint serves itself.
+pub const RESERVED: [&str; 8] = [
+    JOBS, STEER, HEALTH, LOCATE, SUPERSEDE, DECLARE, MEMBERS, LINKS,
+];
+
+/// The first `wire` version with marked resubmissions, key lookups and declaration updates.
+pub(crate) const MARKED: u64 = 2;
+
+/// The most keys in one [`Locate`].
+pub(crate) const MAX_LOCATE: usize = 256;
+
+/// Encodes one of this crate's own types, which cannot fail.
+pub(crate) fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
+    Payload::new(value).unwrap_or_default()
+}
+
+/// The payload of `NApp.state`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct Status {
+    pub(crate) is_accepted: bool,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_stored: bool,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_aborted: bool,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_paused: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) place: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) next_part: Option<u64>,
+}
+
+impl Status {
+    pub(crate) const fn state(&self) -> JobState {
+        match self.place {
+            _ if self.is_paused => JobState::Paused,
+            Some(place) => JobState::Waits { place },
+            None => JobState::Runs,
+        }
+    }
+}
+
+/// What a resubmission may do besides joining.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Mode {
+    Join,
+    Reattach,
+    Retry,
+    Resume,
+    Abort,
+}
+
+/// The first element of the payload of `NApp.resubmit`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Resubmit {
+    pub(crate) name: Text,
+    pub(crate) mode: Mode,
+    pub(crate) id: MessageId,
+    #[serde(default)]
+    pub(crate) retry: u32,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Locate {
+    pub(crate) name: Text,
+    pub(crate) keys: Vec<Text>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Located {
+    pub(crate) is_accepting: bool,
+    pub(crate) jobs: Vec<Holding>,
+}
+
+/// What a worker has under a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Holding {
+    Unknown,
+    Active,
+    Succeeded,
+    /// An outcome that a request may replace, and so may need a slot.
+    Ended,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Supersede {
+    pub(crate) name: Text,
+    pub(crate) key: Text,
+}
+
+/// The argument of [`STEER`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Control {
+    pub(crate) job: MessageId,
+    pub(crate) kind: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    payload: Option<Payload>,
+}
+
+impl Control {
+    /// Addresses a signal to a job.
+    pub fn new(job: &MessageId, signal: Signal) -> Self {
+        Self {
+            job: job.clone(),
+            kind: signal.kind().to_owned(),
+            payload: match signal {
+                Signal::Normal(payload) => Some(payload),
+                Signal::Pause | Signal::Resume | Signal::Abort => None,
+            },
+        }
+    }
+
+    pub(crate) fn signal(&self) -> Option<Signal> {
+        match self.kind.as_str() {
+            "pause" => Some(Signal::Pause),
+            "resume" => Some(Signal::Resume),
+            "abort" => Some(Signal::Abort),
+            "normal" => Some(Signal::Normal(self.payload.clone().unwrap_or_default())),
+            _ => None,
+        }
+    }
+}
+
+/// The response to `NApp.members`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Page {
+    pub(crate) members: Vec<PageEntry>,
+    #[serde(default, rename = "isAnew")]
+    pub(crate) is_reset: bool,
+    #[serde(default)]
+    pub(crate) has_more: bool,
+    pub(crate) read: Seen,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PageEntry {
+    pub(crate) app: AppId,
+    /// `None` if the app has left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) decl: Option<Decl>,
+}

@@ -1,0 +1,341 @@
+//! The jobs that this app owns (specification, 15.2 to 15.4).
+//!
+//! [`state`] decides each transition and [`transition`] carries it out. The other modules turn requests, handler
+//! calls and store results into its inputs.
+
+mod admission;
+mod clock;
+mod control;
+mod job;
+mod persistence;
+mod pool;
+mod readers;
+mod retention;
+mod runs;
+mod state;
+mod transition;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use hashbrown::HashMap;
+use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered, Wish};
+use nacp_proto::{AppId, Text};
+
+use crate::config::Config;
+use crate::effect::Effect;
+use crate::failure::{self, Failure};
+use crate::ids::{HandlerId, JobId, JobKey, ReaderId, RunId};
+use crate::io::{Alarm, Io, Timer};
+use crate::journal::Journal;
+use crate::mailbox::Interrupted;
+use clock::WallClock;
+pub(crate) use control::Operator;
+use control::PendingControl;
+use job::Job;
+use pool::Pool;
+use readers::Readers;
+use retention::Retention;
+use runs::Run;
+use state::{Input, State};
+
+/// The shortest time between two refreshes of one queue's positions.
+const POSITION_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Serving,
+    /// No more jobs start.
+    Draining,
+    Terminated,
+    /// Terminated, and a write has failed since.
+    Abandoned,
+}
+
+#[derive(Debug)]
+pub(crate) struct Worker {
+    config: Config,
+    phase: Phase,
+    clock: WallClock,
+    /// The latest submission time issued or restored.
+    last_since: u64,
+    jobs: BTreeMap<JobId, Box<Job>>,
+    by_key: HashMap<JobKey, JobId>,
+    /// The number of unfinished keyed jobs that each caller has started.
+    by_caller: HashMap<AppId, usize>,
+    handlers: HashMap<Text, HandlerId>,
+    pools: HashMap<HandlerId, Pool>,
+    changed_pools: BTreeSet<HandlerId>,
+    /// Crash suspects. Only the first may run.
+    suspects: BTreeSet<JobId>,
+    runs: BTreeMap<RunId, Run>,
+    /// Runs that wait for a reader.
+    streaming: BTreeSet<RunId>,
+    readers: Readers,
+    controls: HashMap<JobId, Vec<PendingControl>>,
+    retention: Retention,
+    retention_alarm: Alarm,
+    journal: Option<Journal>,
+    idle_waiters: Vec<Token>,
+}
+
+impl Worker {
+    pub(crate) fn new(config: Config, now: Instant, unix: Duration) -> Self {
+        Self {
+            config,
+            phase: Phase::Serving,
+            clock: WallClock::new(now, unix),
+            last_since: 0,
+            jobs: BTreeMap::new(),
+            by_key: HashMap::new(),
+            by_caller: HashMap::new(),
+            handlers: HashMap::new(),
+            pools: HashMap::new(),
+            changed_pools: BTreeSet::new(),
+            suspects: BTreeSet::new(),
+            runs: BTreeMap::new(),
+            streaming: BTreeSet::new(),
+            readers: Readers::default(),
+            controls: HashMap::new(),
+            retention: Retention::default(),
+            retention_alarm: Alarm::default(),
+            journal: None,
+            idle_waiters: Vec::new(),
+        }
+    }
+
+    pub(crate) fn add_handler(
+        &mut self,
+        io: &mut Io,
+        name: Text,
+        limit: Option<usize>,
+    ) -> HandlerId {
+        self.remove_handler(io, &name);
+        let handler = HandlerId(io.next_id());
+        self.pools.insert(handler, Pool::new(limit));
+        self.handlers.insert(name.clone(), handler);
+        // The new handler may decode what the old one could not.
+        for id in self.select(|job| job.name == name && !persistence::is_crashing(job)) {
+            self.release(io, id);
+        }
+        self.resume_restored(io);
+        handler
+    }
+
+    pub(crate) fn remove_handler(&mut self, io: &mut Io, name: &str) {
+        if let Some(handler) = self.handlers.remove(name) {
+            self.release_handler(io, handler);
+        }
+    }
+
+    fn release_handler(&mut self, io: &mut Io, handler: HandlerId) {
+        if let Some(pool) = self.pools.get_mut(&handler) {
+            pool.users -= 1;
+            if pool.users == 0 {
+                self.pools.remove(&handler);
+                io.emit(Effect::HandlerReleased(handler));
+            }
+        }
+    }
+
+    /// Returns the matching jobs, oldest first.
+    fn select(&self, matches: impl Fn(&Job) -> bool) -> Vec<JobId> {
+        self.jobs
+            .iter()
+            .filter(|(_, job)| matches(job))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    fn is_stored(&self, job: &Job) -> bool {
+        job.key.is_some() && self.journal.is_some()
+    }
+
+    pub(crate) fn store_error(&self) -> Option<&str> {
+        self.journal.as_ref()?.error()
+    }
+
+    /// Does the work that the inputs since the last call have made possible.
+    pub(crate) fn advance(&mut self, io: &mut Io) {
+        while let Some(handler) = self.changed_pools.pop_first() {
+            self.start_queued(io, handler);
+            self.refresh_positions(io, handler);
+        }
+        while let Some(receipt) = self.readers.poll(io) {
+            self.handle_receipt(io, receipt);
+        }
+        if let Some(journal) = &mut self.journal {
+            journal.flush(io);
+        }
+        if !self.idle_waiters.is_empty() && self.is_idle() {
+            self.idle_waiters
+                .drain(..)
+                .for_each(|token| io.settle(token, Ok(())));
+        }
+    }
+
+    fn start_queued(&mut self, io: &mut Io, handler: HandlerId) {
+        while self.phase == Phase::Serving
+            && let Some(id) = self.pools.get(&handler).and_then(Pool::next)
+        {
+            self.apply(io, id, Input::Slot);
+        }
+    }
+
+    fn refresh_positions(&mut self, io: &mut Io, handler: HandlerId) {
+        let Some(pool) = self.pools.get_mut(&handler) else {
+            return;
+        };
+        let places = pool.refresh();
+        if !places.is_empty() {
+            pool.is_throttled = true;
+            io.wake_after(POSITION_INTERVAL, Timer::Positions(handler));
+        }
+        for (id, place) in places {
+            if let Some(job) = self.jobs.get_mut(&id) {
+                job.place = place;
+            }
+            self.publish(id);
+        }
+    }
+
+    pub(crate) fn handle_positions_due(&mut self, handler: HandlerId) {
+        if let Some(pool) = self.pools.get_mut(&handler) {
+            pool.is_throttled = false;
+            self.changed_pools.insert(handler);
+        }
+    }
+
+    /// Sends a job's status to the readers that do not have it.
+    fn publish(&mut self, id: JobId) {
+        let Some(job) = self.jobs.get(&id).filter(|job| job.is_accepted) else {
+            return;
+        };
+        for reader in self.readers.ids(id) {
+            self.readers
+                .set_status(reader, job.status(self.journal.is_some()));
+        }
+    }
+
+    pub(crate) fn handle_room(&mut self, io: &mut Io, app: &AppId) {
+        self.readers.unblock(io, app);
+    }
+
+    pub(crate) fn handle_link(&mut self, io: &mut Io, app: &AppId, state: LinkState) {
+        if state == LinkState::Online {
+            return self.readers.unblock(io, app);
+        }
+        for run in self.streaming.clone() {
+            self.stream(io, run);
+        }
+    }
+
+    pub(crate) fn handle_status_settled(
+        &mut self,
+        io: &mut Io,
+        reader: ReaderId,
+        settlement: &Settlement,
+    ) {
+        self.readers.handle_status_settled(io, reader, settlement);
+    }
+
+    pub(crate) fn handle_item_settled(
+        &mut self,
+        io: &mut Io,
+        reader: ReaderId,
+        settlement: &Settlement,
+    ) {
+        self.readers.handle_item_settled(io, reader, settlement);
+    }
+
+    /// Handles the end of a request's link. Returns `false` if the request is not for a job.
+    pub(crate) fn handle_cancelled(
+        &mut self,
+        io: &mut Io,
+        request: &RunningId,
+        reason: Undelivered,
+    ) -> bool {
+        let Some((reader, id)) = self.readers.find(request) else {
+            return false;
+        };
+        self.readers.detach(reader, reason);
+        self.cancel_unkeyed(io, id, reason);
+        true
+    }
+
+    /// A job without a key ends with its request.
+    fn cancel_unkeyed(&mut self, io: &mut Io, id: JobId, reason: Undelivered) {
+        let Some(job) = self.jobs.get(&id).filter(|job| job.key.is_none()) else {
+            return;
+        };
+        if let Some(run) = job.run() {
+            self.interrupt(io, run, Interrupted::Cancelled(reason));
+        }
+        self.apply(io, id, Input::Discard);
+    }
+
+    /// Ends the requests that the permissions no longer allow.
+    pub(crate) fn revise_rights(&mut self, io: &mut Io) {
+        let mut revoked = Vec::new();
+        for (id, job) in &self.jobs {
+            let readers = self.readers.of(*id);
+            let denied =
+                readers.filter(|(_, reader)| !io.node.may(&reader.from, Wish::Run(&job.name)));
+            revoked.extend(denied.map(|(reader, _)| (*id, reader)));
+        }
+        for (id, reader) in revoked {
+            self.readers.dismiss(io, reader, failure::forbidden(), None);
+            self.cancel_unkeyed(io, id, Undelivered::Discarded);
+        }
+    }
+
+    /// Starts no more jobs.
+    pub(crate) fn close(&mut self) {
+        if self.phase == Phase::Serving {
+            self.phase = Phase::Draining;
+        }
+    }
+
+    /// Suspends stored jobs, and refuses the others that have not started.
+    pub(crate) fn drain(&mut self, io: &mut Io) {
+        self.close();
+        for id in self.select(|job| self.is_stored(job)) {
+            self.apply(io, id, Input::Suspend);
+        }
+        for id in self
+            .select(|job| !self.is_stored(job) && matches!(job.state, State::Queued | State::Held))
+        {
+            self.discard(io, id, shutting_down().rejected());
+        }
+    }
+
+    pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
+        self.drain(io);
+        self.phase = Phase::Terminated;
+        for run in self.runs.keys().copied().collect::<Vec<_>>() {
+            self.interrupt(io, run, Interrupted::Cancelled(Undelivered::Terminated));
+        }
+        for id in self.select(|_| true) {
+            self.complete_controls(io, id);
+        }
+        // No timer fires any more, so a failing store gets its last chance now.
+        self.handle_store_retry();
+    }
+
+    pub(crate) fn wait_idle(&mut self, token: Token) {
+        self.idle_waiters.push(token);
+    }
+
+    const fn has_terminated(&self) -> bool {
+        matches!(self.phase, Phase::Terminated | Phase::Abandoned)
+    }
+
+    fn is_idle(&self) -> bool {
+        let is_awaited = |run: &Run| !self.has_terminated() || run.outlives_node;
+        self.journal.as_ref().is_none_or(Journal::is_idle) && !self.runs.values().any(is_awaited)
+    }
+}
+
+fn shutting_down() -> Failure {
+    Failure::new("the worker is shutting down and starts no more jobs").unavailable()
+}

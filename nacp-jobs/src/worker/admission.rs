@@ -1,0 +1,359 @@
+//! What a request for a job does: start it, join it, or read its outcome (specification, 15.3.7).
+
+use std::time::{Duration, Instant};
+
+use nacp_link::{Answer, Requested, Wish};
+use nacp_proto::{Payload, Signal, Text};
+
+use super::job::{Job, detached, may_pin_buffer};
+use super::readers::Ending;
+use super::retention::Retained;
+use super::state::{Input, State};
+use super::{Phase, Worker, shutting_down};
+use crate::digest::Digest;
+use crate::effect::Effect;
+use crate::failure::{self, Failure};
+use crate::ids::{JobId, JobKey};
+use crate::io::{Io, after};
+use crate::record::{FORMAT, Header, SubmissionId, Unfinished, Verdict};
+use crate::submission::is_key;
+use crate::wire::{self, Holding, Locate, Located, Mode, Resubmit};
+
+/// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
+const RETURN_PERIOD: Duration = Duration::from_secs(10);
+
+/// A request for a keyed job.
+struct Keyed {
+    key: JobKey,
+    /// `None` for an unmarked request.
+    mode: Option<Mode>,
+    submission: SubmissionId,
+    argument: Payload,
+    /// `None` for `NApp.join`, which has no argument.
+    digest: Option<Digest>,
+}
+
+impl Keyed {
+    fn parse(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
+        if !is_key(&key) {
+            return Err(Answer::rejected("a key has 1 to 256 bytes"));
+        }
+        let target = request.target.clone().unwrap_or_default();
+        let unmarked = (request.id.clone(), 0);
+        let (name, mode, submission, argument) = match target.as_str() {
+            wire::JOIN => (
+                request.payload.decode().unwrap_or_default(),
+                Some(Mode::Join),
+                unmarked,
+                None,
+            ),
+            wire::RESUBMIT => {
+                let mut items = request.payload.items();
+                let (mark, argument) = (items.next().zip(items.next()))
+                    .ok_or_else(|| failure::bad_argument(&"expected an array of two items"))?;
+                let mark: Resubmit = mark
+                    .decode()
+                    .map_err(|error| failure::bad_argument(&error))?;
+                (
+                    mark.name,
+                    Some(mark.mode),
+                    (mark.id, mark.retry),
+                    Some(argument),
+                )
+            }
+            _ => (target, None, unmarked, Some(request.payload.clone())),
+        };
+        // The node has checked an unmarked request.
+        if mode.is_some() && !io.node.may(&request.from, Wish::Run(&name)) {
+            return Err(failure::forbidden());
+        }
+        Ok(Self {
+            key: JobKey { name, key },
+            mode,
+            submission,
+            digest: argument.as_ref().map(Digest::of),
+            argument: argument.unwrap_or_default(),
+        })
+    }
+
+    fn differs_from(&self, digest: Option<Digest>) -> bool {
+        self.digest
+            .zip(digest)
+            .is_some_and(|(ours, theirs)| ours != theirs)
+    }
+
+    fn check_argument(&self, digest: Option<Digest>) -> Result<(), Answer> {
+        if self.differs_from(digest) {
+            return Err(Answer::not_ok("key-in-use", Payload::empty()));
+        }
+        Ok(())
+    }
+
+    /// Returns whether this request starts a job in place of a retained outcome.
+    fn replaces(&self, outcome: &Retained, now: Instant, has_run: bool) -> bool {
+        let summary = &outcome.record.summary;
+        let differs = self.differs_from(summary.digest);
+        match (self.mode, summary.verdict) {
+            (Some(Mode::Abort), Verdict::Failed) => !differs,
+            _ if has_run || summary.submission.as_ref() == Some(&self.submission) => false,
+            (None, _) if outcome.fresh_until <= now => true,
+            (None, Verdict::Failed | Verdict::Aborted) => summary.is_reported || differs,
+            (Some(Mode::Reattach), Verdict::Failed) => differs,
+            (Some(Mode::Retry | Mode::Resume), Verdict::Failed) => true,
+            _ => false,
+        }
+    }
+}
+
+impl Worker {
+    /// Handles an event request. Returns `false`, without responding, if it names no known job.
+    pub(crate) fn handle_request(&mut self, io: &mut Io, request: &Requested) -> bool {
+        let name = request.target.clone().unwrap_or_default();
+        let key = request
+            .options
+            .as_ref()
+            .and_then(|options| options.key.clone());
+        let is_reserved = key.is_some() && matches!(name.as_str(), wire::JOIN | wire::RESUBMIT);
+        if !is_reserved && !self.handlers.contains_key(&name) {
+            return false;
+        }
+        let admitted = match key {
+            Some(key) => Keyed::parse(io, request, key)
+                .and_then(|keyed| self.admit_keyed(io, request, keyed)),
+            None => self.admit_unkeyed(io, request, name),
+        };
+        if let Err(refusal) = admitted {
+            io.respond(&request.running, refusal);
+        }
+        true
+    }
+
+    fn admit_unkeyed(
+        &mut self,
+        io: &mut Io,
+        request: &Requested,
+        name: Text,
+    ) -> Result<(), Answer> {
+        if self.phase != Phase::Serving {
+            return Err(shutting_down().rejected());
+        }
+        let mut job = Job::new(
+            name,
+            None,
+            None,
+            self.record(io, request, request.payload.clone()),
+        );
+        let limit = request
+            .options
+            .as_ref()
+            .and_then(|options| options.limit_ms);
+        job.deadline = limit.and_then(|ms| io.now.checked_add(Duration::from_millis(ms)));
+        let id = self.insert_requested(io, request, job);
+        self.apply(io, id, Input::Enqueue);
+        Ok(())
+    }
+
+    fn admit_keyed(
+        &mut self,
+        io: &mut Io,
+        request: &Requested,
+        keyed: Keyed,
+    ) -> Result<(), Answer> {
+        if let Some(id) = self.by_key.get(&keyed.key) {
+            return self.join(io, *id, request, &keyed);
+        }
+        let has_run = self.retention.has_discarded(&keyed.submission);
+        match self.retention.find(&keyed.key) {
+            Some(outcome) if !keyed.replaces(outcome, io.now, has_run) => {
+                let summary = &outcome.record.summary;
+                keyed.check_argument(summary.digest)?;
+                let reports = (summary.verdict != Verdict::Succeeded).then_some(outcome.id);
+                let reader = self.readers.attach(io, outcome.id, request, Some(true));
+                self.readers.end(
+                    reader,
+                    Ending {
+                        answer: outcome.answer(),
+                        parts: summary.parts,
+                        reports,
+                    },
+                );
+                Ok(())
+            }
+            None if keyed.digest.is_none() => {
+                let JobKey { name, key } = keyed.key;
+                Err(failure::not_found(format!(
+                    "no job `{name}` with the key `{key}` is known here"
+                )))
+            }
+            None if has_run || keyed.mode == Some(Mode::Join) => Err(failure::expired()),
+            Some(_) | None => self.create(io, request, keyed),
+        }
+    }
+
+    fn join(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        request: &Requested,
+        keyed: &Keyed,
+    ) -> Result<(), Answer> {
+        let job = self.jobs.get_mut(&id).ok_or_else(failure::expired)?;
+        keyed.check_argument(job.digest)?;
+        let reader = self.readers.attach(io, id, request, Some(true));
+        if let Some(progress) = job.progress() {
+            // This fails only if the request has been cancelled.
+            let _ = io.node.progress(io.now, &request.running, progress);
+        }
+        if let Some(item) = job
+            .run()
+            .and_then(|run| self.runs.get(&run)?.current_part())
+        {
+            self.readers.offer(io, reader, item);
+        }
+        if keyed.mode == Some(Mode::Abort) {
+            self.signal(io, id, &request.from, Signal::Abort);
+        } else if job.state == State::Quarantined {
+            let reported = job
+                .detail()
+                .quarantine
+                .as_ref()
+                .and_then(|(_, reported)| *reported);
+            if keyed.mode.is_none() && reported.is_some_and(|at| after(at, RETURN_PERIOD) <= io.now)
+            {
+                self.release(io, id);
+            }
+            self.report_quarantine(io, id);
+        }
+        self.apply(io, id, Input::Join);
+        Ok(())
+    }
+
+    fn create(&mut self, io: &mut Io, request: &Requested, keyed: Keyed) -> Result<(), Answer> {
+        self.check_capacity(request, &keyed.key.name)?;
+        let mut record = self.record(io, request, keyed.argument.clone());
+        record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
+        if let Some(failed) = self.retention.find(&keyed.key)
+            && keyed.mode == Some(Mode::Resume)
+            && !keyed.differs_from(failed.record.summary.digest)
+        {
+            record.checkpoint.clone_from(&failed.record.checkpoint);
+            record.header.parts = failed.record.summary.checkpoint_parts;
+        }
+        let job = Job::new(keyed.key.name, Some(keyed.key.key), keyed.digest, record);
+        let id = self.insert_requested(io, request, job);
+        self.store_new(io, id);
+        match keyed.mode {
+            Some(Mode::Abort) => self.signal(io, id, &request.from, Signal::Abort),
+            _ => self.apply(io, id, Input::Enqueue),
+        }
+        if self
+            .jobs
+            .get(&id)
+            .is_some_and(|job| job.state == State::Starting)
+        {
+            io.emit(Effect::Starting(request.from.clone()));
+        }
+        Ok(())
+    }
+
+    fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
+        if !self.handlers.contains_key(name) {
+            return Err(failure::not_found(format!(
+                "no job handler registered for '{name}'"
+            )));
+        }
+        if let Some(error) = self.store_error() {
+            return Err(Failure::new(format!("the job store is failing: {error}"))
+                .unavailable()
+                .rejected());
+        }
+        // A draining worker still stores a job for its next start.
+        if self.phase != Phase::Serving && self.journal.is_none() {
+            return Err(shutting_down().rejected());
+        }
+        let of_caller = self.by_caller.get(&request.from).copied().unwrap_or(0);
+        let limits = [
+            (
+                "max_jobs_per_caller",
+                of_caller,
+                self.config.max_jobs_per_caller,
+            ),
+            ("max_jobs", self.by_key.len(), self.config.max_jobs),
+        ];
+        match limits.into_iter().find(|(_, count, limit)| count >= limit) {
+            Some((option, _, limit)) => {
+                let error = format!("too many unfinished jobs: the worker's `{option}` is {limit}");
+                Err(Failure::new(error).unavailable().answer("limit-reached"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn record(&self, io: &Io, request: &Requested, argument: Payload) -> Unfinished {
+        let header = Header {
+            format: FORMAT,
+            from: request.from.clone(),
+            id: request.id.clone(),
+            since: self
+                .clock
+                .micros(io.now)
+                .max(self.last_since.saturating_add(1)),
+            starts: 0,
+            headers: request
+                .options
+                .as_ref()
+                .map(|options| options.headers.clone())
+                .unwrap_or_default(),
+            parts: 0,
+            submission: None,
+        };
+        Unfinished {
+            header,
+            argument,
+            checkpoint: None,
+            progress: None,
+            is_paused: false,
+        }
+    }
+
+    fn insert_requested(&mut self, io: &mut Io, request: &Requested, mut job: Job) -> JobId {
+        if may_pin_buffer(&job.argument) {
+            job.argument = detached(&job.argument);
+            let account = io.node.account_of(&request.from);
+            job.charge = account.map(|account| account.charge(job.argument.len() as u64));
+        }
+        let is_joined = job.key.as_ref().map(|_| false);
+        let id = self.insert(io, job);
+        self.readers.attach(io, id, request, is_joined);
+        id
+    }
+
+    /// Responds to `NApp.locate`.
+    pub(crate) fn locate(&self, io: &Io, Locate { name, keys }: Locate) -> Located {
+        let holding = |key| {
+            let key = JobKey {
+                name: name.clone(),
+                key,
+            };
+            match self.retention.find(&key) {
+                _ if self.by_key.contains_key(&key) => Holding::Active,
+                Some(outcome)
+                    if outcome.record.summary.verdict == Verdict::Succeeded
+                        && io.now < outcome.fresh_until =>
+                {
+                    Holding::Succeeded
+                }
+                Some(_) => Holding::Ended,
+                None => Holding::Unknown,
+            }
+        };
+        Located {
+            is_accepting: self.phase == Phase::Serving && self.store_error().is_none(),
+            jobs: keys
+                .into_iter()
+                .take(wire::MAX_LOCATE)
+                .map(holding)
+                .collect(),
+        }
+    }
+}

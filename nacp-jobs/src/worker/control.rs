@@ -1,0 +1,242 @@
+//! Signals, and the operator's view of jobs (specification, 15.6).
+
+use std::time::{Duration, Instant};
+
+use hashbrown::HashMap;
+use nacp_link::{Answer, RunningId, Token, Wish};
+use nacp_proto::{AppId, MessageId, Payload, Signal};
+
+use super::Worker;
+use super::job::Job;
+use super::state::{Input, State};
+use crate::effect::Effect;
+use crate::failure::{self, Failure};
+use crate::ids::{JobId, JobKey};
+use crate::io::{Io, Timer};
+use crate::journal::Waiter;
+use crate::mailbox::Mailbox;
+use crate::record::{ABORTED, Field};
+use crate::status::{JobInfo, JobState};
+
+/// How long an operator waits for a job to pause or end.
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Larger progress updates are left out of the list.
+const MAX_LISTED_PROGRESS: usize = 1024;
+
+#[derive(Debug)]
+pub(crate) enum Operator {
+    Local(Token),
+    Remote(RunningId),
+}
+
+impl Operator {
+    fn respond(self, io: &mut Io, answer: Answer) {
+        match self {
+            Self::Local(token) => io.emit(Effect::Controlled { token, answer }),
+            Self::Remote(request) => io.respond(&request, answer),
+        }
+    }
+}
+
+/// A pause or an abort that has not taken effect.
+#[derive(Debug)]
+pub(super) struct PendingControl {
+    operator: Operator,
+    is_abort: bool,
+    deadline: Instant,
+}
+
+impl PendingControl {
+    fn time_out(self, io: &mut Io) {
+        let error = match self.is_abort {
+            true => "the abort was delivered, but the job has not stopped yet",
+            false => "the job pauses at its next pause point, and has not reached one yet",
+        };
+        self.operator
+            .respond(io, Failure::new(error).answer("not-yet"));
+    }
+}
+
+impl Worker {
+    pub(crate) fn handle_signal(
+        &mut self,
+        io: &mut Io,
+        request: &RunningId,
+        from: &AppId,
+        signal: Signal,
+    ) {
+        if let Some((_, id)) = self.readers.find(request) {
+            self.signal(io, id, from, signal);
+        }
+    }
+
+    pub(super) fn signal(&mut self, io: &mut Io, id: JobId, from: &AppId, signal: Signal) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        let is_abort = signal == Signal::Abort;
+        let has_succeeded = job
+            .detail()
+            .answer
+            .as_ref()
+            .is_some_and(|answer| answer.result().is_some());
+        let is_ignored = match is_abort {
+            true => has_succeeded || job.is_aborted(),
+            false => job.state == State::Committing || job.is_unreadable(),
+        };
+        if is_ignored {
+            return;
+        }
+        let mut charge = io
+            .node
+            .account_of(from)
+            .map(|account| account.charge(Mailbox::COST));
+        if job.run().is_none() {
+            job.detail().mailbox.push(signal.clone(), charge.take());
+        }
+        let wants_pause =
+            matches!(signal, Signal::Pause | Signal::Resume).then(|| signal == Signal::Pause);
+        io.emit(Effect::Signal {
+            request: job.header.id.clone(),
+            run: job.run(),
+            signal,
+            charge,
+        });
+        if is_abort {
+            job.header.starts = ABORTED;
+            self.store_header(id);
+            self.store(id, |journal, _, _| journal.wait(id, Waiter::Abort));
+            self.apply(io, id, Input::Abort);
+        } else if let Some(wants_pause) = wants_pause {
+            self.set_paused(io, id, wants_pause);
+        }
+    }
+
+    fn set_paused(&mut self, io: &mut Io, id: JobId, wants_pause: bool) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        let is_starting = job.state == State::Starting;
+        if std::mem::replace(&mut job.wants_pause, wants_pause) != wants_pause {
+            self.store(id, |journal, key, _| {
+                journal.set(key, Field::Paused, wants_pause.then(Payload::empty))
+            });
+        }
+        if !wants_pause {
+            self.release(io, id);
+            self.apply(io, id, Input::Resume);
+        } else if is_starting {
+            self.apply(io, id, Input::Pause);
+        }
+    }
+
+    /// Stops a job that a dispatcher has moved to another worker, unless another app waits for it here.
+    pub(crate) fn supersede(&mut self, io: &mut Io, dispatcher: &AppId, key: &JobKey) {
+        if let Some(id) = self.by_key.get(key).copied()
+            && self
+                .readers
+                .of(id)
+                .all(|(_, reader)| reader.from == *dispatcher || !io.is_online(&reader.from))
+        {
+            tracing::warn!(job = %key.name, key = key.key.as_str(), %dispatcher, "stopping a job that has moved to another worker");
+            self.apply(io, id, Input::Supersede);
+        }
+    }
+
+    fn may_control(&self, io: &Io, app: &AppId, id: JobId, job: &Job) -> bool {
+        app == io.node.app_id()
+            || self.readers.of(id).any(|(_, reader)| reader.from == *app)
+            || io.node.may(app, Wish::Steer(&job.name))
+    }
+
+    pub(crate) fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
+        let (mut list, mut queued) = (Vec::new(), HashMap::new());
+        for (id, job) in &self.jobs {
+            let mut state = job.status(false).state();
+            if job.state == State::Queued {
+                let place = queued.entry(job.handler).or_insert(0);
+                *place += 1;
+                state = JobState::Waits { place: *place };
+            }
+            if self.may_control(io, app, *id, job) {
+                // One update that cannot be re-encoded must not fail the whole list.
+                let is_listed = |update: &&Payload| {
+                    update.len() <= MAX_LISTED_PROGRESS && Payload::new(&[[update]]).is_ok()
+                };
+                list.push(JobInfo {
+                    id: job.header.id.clone(),
+                    name: job.name.to_string(),
+                    key: job.key.clone().map(String::from),
+                    from: job.header.from.clone(),
+                    age_ms: self.clock.micros(io.now).saturating_sub(job.header.since) / 1000,
+                    state,
+                    progress: job.progress().filter(is_listed).cloned(),
+                    quarantined: job.quarantine_reason().map(str::to_owned),
+                });
+            }
+        }
+        list
+    }
+
+    pub(crate) fn control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        request: &MessageId,
+        signal: Signal,
+        operator: Operator,
+    ) {
+        // A caller that has joined knows the job by the id of its own request.
+        let found = self.jobs.iter().find(|(id, job)| {
+            let is_meant = job.header.id == *request
+                || self
+                    .readers
+                    .of(**id)
+                    .any(|(_, reader)| reader.request == *request);
+            is_meant && self.may_control(io, app, **id, job)
+        });
+        let Some((&id, job)) = found else {
+            return operator.respond(
+                io,
+                failure::not_found(format!("no job `{request}` runs here")),
+            );
+        };
+        let (is_abort, is_pause) = (signal == Signal::Abort, signal == Signal::Pause);
+        if let Some(reason) = job
+            .quarantine_reason()
+            .filter(|_| job.is_unreadable() && !is_abort)
+        {
+            return operator.respond(
+                io,
+                Failure::new(reason).of_kind(Failure::QUARANTINED).failed(),
+            );
+        }
+        self.signal(io, id, app, signal);
+        if !is_abort && !is_pause {
+            return operator.respond(io, Answer::ok(Payload::null()));
+        }
+        let deadline = io.after(CONTROL_TIMEOUT);
+        self.controls.entry(id).or_default().push(PendingControl {
+            operator,
+            is_abort,
+            deadline,
+        });
+        io.wake_after(CONTROL_TIMEOUT, Timer::Control(id));
+        self.complete_controls(io, id);
+    }
+
+    /// Responds to the operators of a job whose command has taken effect or timed out.
+    pub(crate) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
+        for control in self.controls.remove(&id).unwrap_or_default() {
+            let state = self.jobs.get(&id).map(|job| job.status(false).state());
+            if state.is_none_or(|state| !control.is_abort && state != JobState::Runs) {
+                control.operator.respond(io, Answer::ok(Payload::null()));
+            } else if control.deadline <= io.now || self.has_terminated() {
+                control.time_out(io);
+            } else {
+                self.controls.entry(id).or_default().push(control);
+            }
+        }
+    }
+}

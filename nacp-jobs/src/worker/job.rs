@@ -1,0 +1,166 @@
+//! An unfinished job.
+
+use std::time::Instant;
+
+use nacp_link::{Answer, Token};
+use nacp_proto::{Charge, Payload, Text};
+
+use super::state::State;
+use crate::digest::Digest;
+use crate::ids::{HandlerId, JobKey, RunId};
+use crate::mailbox::Mailbox;
+use crate::record::{ABORTED, Finished, Header, Unfinished};
+use crate::wire::Status;
+
+/// Larger payloads have a receive buffer of their own.
+const SHARED_BUFFER: usize = 64 << 10;
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) state: State,
+    /// Counts transitions, so that a commit is not credited to a later state.
+    pub(super) step: u32,
+    pub(super) name: Text,
+    pub(super) key: Option<Text>,
+    pub(super) header: Header,
+    pub(super) argument: Payload,
+    /// `None` if the job has no key, or its record is unreadable.
+    pub(super) digest: Option<Digest>,
+    pub(super) charge: Option<Charge>,
+    pub(super) deadline: Option<Instant>,
+    pub(super) handler: Option<HandlerId>,
+    /// Whether the job is committed, or needs no commit. Callers receive no status before that.
+    pub(super) is_accepted: bool,
+    pub(super) is_restored: bool,
+    pub(super) is_abort_committed: bool,
+    pub(super) wants_pause: bool,
+    /// The queue position as last refreshed.
+    pub(super) place: u64,
+    /// Allocated on first use, which keeps a queued job small.
+    detail: Option<Box<Detail>>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Detail {
+    pub(super) run: Option<RunId>,
+    pub(super) mailbox: Mailbox,
+    pub(super) checkpoint: Option<Payload>,
+    pub(super) progress: Option<Payload>,
+    pub(super) next_part: u64,
+    /// The reason while the job is quarantined, and when a caller was first given it.
+    pub(super) quarantine: Option<(String, Option<Instant>)>,
+    /// The response with which the job is about to be committed or discarded.
+    pub(super) answer: Option<Answer>,
+    pub(super) outcome: Option<Box<Finished>>,
+    /// Settles when an early response is committed or, without a key, acknowledged.
+    pub(super) on_response: Option<Token>,
+}
+
+impl Job {
+    pub(super) fn new(
+        name: Text,
+        key: Option<Text>,
+        digest: Option<Digest>,
+        record: Unfinished,
+    ) -> Self {
+        let mut job = Self {
+            state: State::AwaitingHandler,
+            step: 0,
+            name,
+            key,
+            header: record.header,
+            argument: record.argument,
+            digest,
+            charge: None,
+            deadline: None,
+            handler: None,
+            is_accepted: true,
+            is_restored: false,
+            is_abort_committed: false,
+            wants_pause: record.is_paused,
+            place: 0,
+            detail: None,
+        };
+        if record.checkpoint.is_some() {
+            let next_part = job.header.parts;
+            let detail = job.detail();
+            (detail.checkpoint, detail.progress, detail.next_part) =
+                (record.checkpoint, record.progress, next_part);
+        }
+        job
+    }
+
+    pub(super) fn detail(&mut self) -> &mut Detail {
+        self.detail.get_or_insert_default()
+    }
+
+    pub(super) fn job_key(&self) -> Option<JobKey> {
+        Some(JobKey {
+            key: self.key.clone()?,
+            name: self.name.clone(),
+        })
+    }
+
+    pub(super) fn run(&self) -> Option<RunId> {
+        self.detail.as_ref()?.run
+    }
+
+    pub(super) fn checkpoint(&self) -> Option<&Payload> {
+        self.detail.as_ref()?.checkpoint.as_ref()
+    }
+
+    pub(super) fn progress(&self) -> Option<&Payload> {
+        self.detail.as_ref()?.progress.as_ref()
+    }
+
+    pub(super) fn quarantine_reason(&self) -> Option<&str> {
+        if self.state == State::AwaitingHandler {
+            return Some("no handler is registered for this job");
+        }
+        Some(&self.detail.as_ref()?.quarantine.as_ref()?.0)
+    }
+
+    pub(super) const fn is_aborted(&self) -> bool {
+        self.header.starts == ABORTED
+    }
+
+    pub(super) const fn is_unreadable(&self) -> bool {
+        self.key.is_some() && self.digest.is_none()
+    }
+
+    /// Sets the crash counter, which also records an abort.
+    pub(super) const fn set_starts(&mut self, starts: u32) {
+        if !self.is_aborted() {
+            self.header.starts = starts;
+        }
+    }
+
+    pub(super) fn status(&self, has_store: bool) -> Status {
+        let waits = matches!(
+            self.state,
+            State::Queued | State::Isolating | State::Suspended
+        );
+        Status {
+            // A job without a key ends with its caller, which must not rely on it.
+            is_accepted: self.key.is_some(),
+            is_stored: self.key.is_some() && has_store,
+            is_aborted: self.is_abort_committed,
+            is_paused: matches!(
+                self.state,
+                State::Held | State::Paused | State::Quarantined | State::AwaitingHandler
+            ),
+            place: waits.then(|| self.place.max(1)),
+            next_part: None,
+        }
+    }
+}
+
+/// Copies a payload, so that holding it neither pins a receive buffer nor stays charged to its sender.
+pub(super) fn detached(payload: &Payload) -> Payload {
+    Payload::from_received(payload.as_cbor().to_vec()).unwrap_or_else(|_| payload.clone())
+}
+
+/// Returns whether a payload may be a small slice of a larger receive buffer.
+pub(super) fn may_pin_buffer(payload: &Payload) -> bool {
+    payload.len() < SHARED_BUFFER
+}

@@ -1,0 +1,355 @@
+//! Storing, restoring and retaining jobs (specification, 15.4).
+
+use std::time::Duration;
+
+use nacp_link::Undelivered;
+use nacp_proto::{Headers, MessageId, Payload};
+
+use super::clock::WallClock;
+use super::job::Job;
+use super::retention::Retained;
+use super::state::{Input, State};
+use super::{Phase, Worker};
+use crate::digest::Digest;
+use crate::failure::Failure;
+use crate::ids::{JobId, JobKey};
+use crate::io::{Io, Timer};
+use crate::journal::{Journal, Waiter};
+use crate::record::{self, FORMAT, Field, Finished, Header, Record, Unfinished};
+use crate::wire::encode;
+
+/// A job that was running at so many crashes, without a checkpoint between them, is quarantined.
+const MAX_STARTS: u32 = 5;
+
+/// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
+const MAX_CLOCK_STEP: u64 = 10_000_000;
+
+pub(super) const fn is_crashing(job: &Job) -> bool {
+    job.header.starts >= MAX_STARTS
+}
+
+impl Worker {
+    /// Takes over the contents of a store. Returns whether any job is unfinished.
+    pub(crate) fn restore(&mut self, io: &mut Io, entries: Vec<(Vec<u8>, Vec<u8>)>) -> bool {
+        self.journal = Some(Journal::default());
+        for (key, record) in record::read(entries) {
+            match record {
+                Record::Unfinished(record) => self.restore_job(io, key, record),
+                Record::Finished(record) => {
+                    let left = record
+                        .summary
+                        .until
+                        .saturating_sub(self.clock.micros(io.now));
+                    self.retain(io, key, record, Duration::from_micros(left));
+                }
+                Record::Unreadable(reason) => {
+                    let job = Job::new(key.name, Some(key.key), None, self.placeholder(io));
+                    let id = self.insert(io, job);
+                    self.quarantine(io, id, reason);
+                }
+            }
+        }
+        self.resume_restored(io);
+        for job in self
+            .jobs
+            .values()
+            .filter(|job| job.state == State::AwaitingHandler)
+        {
+            tracing::warn!(job = %job.name, key = job.key.as_deref(), "a stored job waits for a handler");
+        }
+        !self.jobs.is_empty()
+    }
+
+    fn restore_job(&mut self, io: &mut Io, key: JobKey, mut record: Unfinished) {
+        record.header.format = FORMAT;
+        let digest = Digest::of(&record.argument);
+        let mut job = Job::new(key.name, Some(key.key), Some(digest), record);
+        let (is_aborted, is_crashing) = (job.is_aborted(), is_crashing(&job));
+        (job.is_restored, job.is_abort_committed) = (true, is_aborted);
+        let id = self.insert(io, job);
+        if is_aborted {
+            self.apply(io, id, Input::Abort);
+        } else if is_crashing {
+            self.quarantine(
+                io,
+                id,
+                format!("started {MAX_STARTS} times without a new checkpoint"),
+            );
+        }
+    }
+
+    /// Stands in for an unreadable record, so that the job can be listed and aborted. It is never stored.
+    fn placeholder(&self, io: &mut Io) -> Unfinished {
+        let header = Header {
+            format: FORMAT,
+            from: io.node.app_id().clone(),
+            id: MessageId::sequenced(io.next_id(), self.clock.micros(io.now)),
+            since: self.clock.micros(io.now),
+            starts: 0,
+            headers: Headers::default(),
+            parts: 0,
+            submission: None,
+        };
+        Unfinished {
+            header,
+            argument: Payload::empty(),
+            checkpoint: None,
+            progress: None,
+            is_paused: false,
+        }
+    }
+
+    /// Queues the restored jobs that have a handler now.
+    pub(super) fn resume_restored(&mut self, io: &mut Io) {
+        let jobs = self.jobs.iter();
+        let ready = jobs.filter(|(_, job)| {
+            job.state == State::AwaitingHandler && self.handlers.contains_key(&job.name)
+        });
+        let ready: Vec<_> = ready
+            .map(|(id, job)| {
+                (
+                    *id,
+                    if job.wants_pause {
+                        0
+                    } else {
+                        job.header.starts
+                    },
+                )
+            })
+            .collect();
+        let isolates = ready.iter().any(|(_, starts)| *starts == MAX_STARTS - 1);
+        for (id, starts) in ready {
+            self.apply(
+                io,
+                id,
+                if isolates && starts > 0 {
+                    Input::Isolate
+                } else {
+                    Input::Enqueue
+                },
+            );
+        }
+    }
+
+    /// Runs `write` if the job is stored.
+    pub(super) fn store(&mut self, id: JobId, write: impl FnOnce(&mut Journal, &JobKey, &mut Job)) {
+        if let Some(journal) = &mut self.journal
+            && let Some(job) = self.jobs.get_mut(&id)
+            && let Some(key) = job.job_key()
+        {
+            write(journal, &key, job);
+        }
+    }
+
+    pub(super) fn store_header(&mut self, id: JobId) {
+        self.store(id, |journal, key, job| {
+            journal.set(key, Field::Header, Some(encode(&job.header)))
+        });
+    }
+
+    pub(super) fn store_new(&mut self, io: &mut Io, id: JobId) {
+        if self.journal.is_none() {
+            return self.accept(io, id);
+        }
+        self.store(id, |journal, key, job| {
+            job.is_accepted = false;
+            journal.delete(key);
+            journal.set(key, Field::Argument, Some(job.argument.clone()));
+            journal.set(key, Field::Checkpoint, job.checkpoint().cloned());
+            journal.wait(id, Waiter::Accept);
+        });
+        self.store_header(id);
+    }
+
+    /// Only an accepted job replaces the previous outcome of its key.
+    fn accept(&mut self, io: &mut Io, id: JobId) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        job.is_accepted = true;
+        if let Some(replaced) = job.job_key().and_then(|key| self.retention.find(&key)) {
+            self.retention.remove(replaced.id);
+            self.expire(io);
+        }
+    }
+
+    pub(super) fn store_outcome(&mut self, id: JobId) {
+        self.store(id, |journal, key, job| {
+            if job.is_unreadable() {
+                journal.delete_unknown(key);
+            }
+            if let Some(outcome) = &job.detail().outcome {
+                write_outcome(journal, key, outcome);
+            }
+        });
+    }
+
+    /// Deletes a discarded job, and puts back the outcome that it would have replaced.
+    pub(super) fn store_discarded(&mut self, key: &JobKey) {
+        match (&mut self.journal, self.retention.find(key)) {
+            (Some(journal), Some(outcome)) => write_outcome(journal, key, &outcome.record),
+            (Some(journal), None) => journal.delete(key),
+            (None, _) => {}
+        }
+    }
+
+    pub(crate) fn handle_committed(&mut self, io: &mut Io) {
+        for (id, waiter) in self
+            .journal
+            .as_mut()
+            .map(Journal::committed)
+            .unwrap_or_default()
+        {
+            match (waiter, self.jobs.get_mut(&id)) {
+                (Waiter::Checkpoint(token), _) => {
+                    io.settle(token, Ok(()));
+                    self.clear_suspect(io, id);
+                }
+                (Waiter::Accept, _) => self.accept(io, id),
+                (Waiter::Abort, Some(job)) => job.is_abort_committed = true,
+                (Waiter::Advance(step), Some(job)) if job.step == step => {
+                    self.apply(io, id, Input::Committed)
+                }
+                (Waiter::Abort | Waiter::Advance(_), _) => {}
+            }
+            self.publish(id);
+        }
+    }
+
+    pub(crate) fn handle_write_failed(&mut self, io: &mut Io, error: &str) {
+        let waiters = self
+            .journal
+            .as_mut()
+            .map(|journal| journal.failed(io, error));
+        for (id, waiter) in waiters.unwrap_or_default() {
+            let state = self.jobs.get(&id).map(|job| job.state);
+            match waiter {
+                Waiter::Accept => {
+                    let failure = Failure::new(format!("the job cannot be stored: {error}"));
+                    self.discard(io, id, failure.unavailable().failed());
+                }
+                // A handler that should stop is not held up by the store.
+                Waiter::Checkpoint(token)
+                    if !matches!(state, Some(State::Running | State::Paused)) =>
+                {
+                    io.settle(token, Err(Undelivered::SendFailed));
+                }
+                Waiter::Abort | Waiter::Advance(_) | Waiter::Checkpoint(_) => {
+                    self.store(id, |journal, _, _| journal.wait(id, waiter));
+                }
+            }
+        }
+        if self.phase == Phase::Terminated {
+            self.abandon_store(io);
+        }
+    }
+
+    /// Leaves the store as a crash would have. Later changes would be incomplete without those that are dropped.
+    fn abandon_store(&mut self, io: &mut Io) {
+        self.journal = None;
+        for (_, mut job) in std::mem::take(&mut self.jobs) {
+            if let Some(token) = job.detail().on_response {
+                io.settle(token, Err(Undelivered::Terminated));
+            }
+        }
+        self.phase = Phase::Abandoned;
+    }
+
+    pub(crate) fn handle_store_retry(&mut self) {
+        if let Some(journal) = &mut self.journal {
+            journal.end_backoff();
+        }
+    }
+
+    /// Retains an outcome, which answers unmarked requests for the time `fresh`.
+    pub(super) fn retain(
+        &mut self,
+        io: &mut Io,
+        key: JobKey,
+        record: Finished,
+        fresh: Duration,
+    ) -> JobId {
+        let (id, expires) = (JobId(io.next_id()), io.after(self.config.keep_results));
+        let fresh_until = io.after(fresh).min(expires);
+        self.retention.insert(Retained {
+            id,
+            key,
+            record,
+            fresh_until,
+            expires,
+        });
+        while let Some((evicted, limit)) = self.retention.excess(&self.config) {
+            if let Some(JobKey { name, key }) = self.forget(evicted) {
+                tracing::warn!(job = %name, key = key.as_str(), limit, "evicted a retained outcome early");
+            }
+        }
+        self.expire(io);
+        id
+    }
+
+    pub(crate) fn expire(&mut self, io: &mut Io) {
+        while let Some(oldest) = self
+            .retention
+            .oldest()
+            .filter(|oldest| oldest.expires <= io.now)
+        {
+            self.forget(oldest.id);
+        }
+        let next = self.retention.oldest().map(|oldest| oldest.expires);
+        io.set(&mut self.retention_alarm, Timer::Retention, next);
+    }
+
+    fn forget(&mut self, id: JobId) -> Option<JobKey> {
+        let key = self.retention.remove(id)?.key;
+        if !self.by_key.contains_key(&key) {
+            self.store_discarded(&key);
+        }
+        Some(key)
+    }
+
+    /// Notes that a caller has acknowledged a failure.
+    pub(crate) fn handle_reported(&mut self, id: JobId) {
+        if let Some(outcome) = self.retention.get_mut(id)
+            && !std::mem::replace(&mut outcome.record.summary.is_reported, true)
+            && !self.by_key.contains_key(&outcome.key)
+            && let Some(journal) = &mut self.journal
+        {
+            write_summary(journal, outcome);
+        }
+    }
+
+    pub(crate) fn set_wall_clock(&mut self, io: &Io, unix: Duration) {
+        let clock = WallClock::new(io.now, unix);
+        if clock.micros(io.now).abs_diff(self.clock.micros(io.now)) <= MAX_CLOCK_STEP {
+            return;
+        }
+        self.clock = clock;
+        for outcome in self.retention.iter_mut() {
+            outcome.record.summary.until = clock.micros(outcome.fresh_until);
+            if let Some(journal) = self
+                .journal
+                .as_mut()
+                .filter(|_| !self.by_key.contains_key(&outcome.key))
+            {
+                write_summary(journal, outcome);
+            }
+        }
+    }
+}
+
+fn write_outcome(journal: &mut Journal, key: &JobKey, outcome: &Finished) {
+    journal.delete(key);
+    journal.set(key, Field::Summary, Some(encode(&outcome.summary)));
+    journal.set(key, Field::Result, Some(outcome.payload.clone()));
+    journal.set(key, Field::Checkpoint, outcome.checkpoint.clone());
+}
+
+fn write_summary(journal: &mut Journal, outcome: &Retained) {
+    journal.set(
+        &outcome.key,
+        Field::Summary,
+        Some(encode(&outcome.record.summary)),
+    );
+    // The format 1 entry would take precedence.
+    journal.set(&outcome.key, Field::Until, None);
+}

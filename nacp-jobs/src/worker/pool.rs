@@ -1,0 +1,111 @@
+//! The concurrency limit and the queue of one handler.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use crate::ids::JobId;
+
+/// Positions refreshed each time at the front of the queue, and further back.
+const FRONT: usize = 32;
+const SWEEP: usize = 96;
+
+#[derive(Debug, Default)]
+pub(super) struct Pool {
+    limit: Option<usize>,
+    busy: usize,
+    queue: BTreeSet<JobId>,
+    /// Jobs and runs that need the handler, plus one while it is registered.
+    pub(super) users: usize,
+    /// Whether positions have changed since the current sweep began.
+    is_stale: bool,
+    /// The last job that the sweep has visited, and how many jobs are queued up to it.
+    sweep: Option<(JobId, u64)>,
+    /// Whether the last refresh was too recent for another.
+    pub(super) is_throttled: bool,
+}
+
+impl Pool {
+    pub(super) fn new(limit: Option<usize>) -> Self {
+        Self {
+            limit: limit.map(|limit| limit.max(1)),
+            users: 1,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn is_limited(&self) -> bool {
+        self.limit.is_some()
+    }
+
+    /// Queues a job by its age, and returns its position or an upper bound of it.
+    pub(super) fn push(&mut self, job: JobId) -> u64 {
+        self.queue.insert(job);
+        if self.queue.last() != Some(&job) {
+            (self.is_stale, self.sweep) = (true, None);
+        }
+        self.queue.len() as u64
+    }
+
+    pub(super) fn remove(&mut self, job: JobId) {
+        self.queue.remove(&job);
+        self.is_stale = !self.queue.is_empty();
+        if let Some((_, count)) = self.sweep.as_mut().filter(|(last, _)| job <= *last) {
+            *count = count.saturating_sub(1);
+        }
+    }
+
+    /// Returns the job that may start now.
+    pub(super) fn next(&self) -> Option<JobId> {
+        let has_slot = self.limit.is_none_or(|limit| self.busy < limit);
+        self.queue.first().copied().filter(|_| has_slot)
+    }
+
+    pub(super) const fn acquire(&mut self) {
+        self.busy += 1;
+    }
+
+    pub(super) const fn release(&mut self) {
+        self.busy -= 1;
+    }
+
+    /// Returns a bounded number of exact positions, or none if all are up to date.
+    pub(super) fn refresh(&mut self) -> Vec<(JobId, u64)> {
+        if self.is_throttled || (self.sweep.is_none() && !std::mem::take(&mut self.is_stale)) {
+            return Vec::new();
+        }
+        let mut places: Vec<_> = self.queue.iter().copied().zip(1..).take(FRONT).collect();
+        if let Some((last, count)) = self.sweep.take().max(places.last().copied()) {
+            let rest = self.queue.range((Bound::Excluded(last), Bound::Unbounded));
+            places.extend(rest.copied().zip(count + 1..).take(SWEEP));
+            self.sweep = places.get(FRONT + SWEEP - 1).copied();
+        }
+        places
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[test]
+    fn refreshes_are_bounded_and_end_with_exact_positions() {
+        let mut pool = Pool::new(Some(1));
+        let mut known: BTreeMap<_, _> =
+            (0..1000).map(|n| (JobId(n), pool.push(JobId(n)))).collect();
+        assert_eq!(pool.refresh(), []);
+        let mut removals = [0, 100, 900, 1].map(JobId).into_iter();
+        for _ in 0..22 {
+            if let Some(job) = removals.next() {
+                pool.remove(job);
+                known.remove(&job);
+            }
+            let places = pool.refresh();
+            assert!(places.len() <= 128);
+            known.extend(places);
+        }
+        assert_eq!(pool.refresh(), []);
+        assert!(known.into_values().eq(1..=996));
+    }
+}

@@ -1,0 +1,416 @@
+//! The requests that wait for jobs, and what each is still to be sent (specification, 15.2).
+//!
+//! A reader outlives its job until it has received the remaining parts and the response.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use nacp_link::{Answer, Refused, Requested, RunningId, Settlement, Tell, Token, Undelivered};
+use nacp_proto::{AppId, Charge, MessageId, Payload};
+
+use crate::ids::{JobId, ReaderId};
+use crate::io::{Io, Purpose, Timer, result_of};
+use crate::wire::{Status, encode};
+
+/// What may wait for a reader that is offline.
+const MAX_ITEMS: usize = 64;
+const MAX_BYTES: usize = 4 << 20;
+
+/// Resending an evicted message at once would evict another.
+const EVICTION_DELAY: Duration = Duration::from_millis(100);
+
+/// A part, or a progress update that its handler waits for.
+#[derive(Debug, Clone)]
+pub(super) struct Item {
+    pub(super) token: Token,
+    pub(super) payload: Payload,
+    /// The number of a part.
+    pub(super) number: Option<u64>,
+}
+
+/// The end of a job, as its readers are to see it.
+#[derive(Debug, Clone)]
+pub(super) struct Ending {
+    pub(super) answer: Answer,
+    pub(super) parts: u64,
+    /// The retained failure that counts as reported once the response is acknowledged.
+    pub(super) reports: Option<JobId>,
+}
+
+/// What became of an item at one reader.
+pub(super) type Receipt = (JobId, Token, Result<(), Undelivered>);
+
+#[derive(Debug)]
+pub(super) struct Reader {
+    pub(super) job: JobId,
+    pub(super) running: RunningId,
+    pub(super) from: AppId,
+    pub(super) request: MessageId,
+    /// `None` if the job has no key.
+    is_joined: Option<bool>,
+    status: Status,
+    is_status_due: bool,
+    is_status_in_flight: bool,
+    is_item_in_flight: bool,
+    /// The number that the caller will give the next part.
+    next_part: Option<u64>,
+    items: VecDeque<(Item, Option<Charge>)>,
+    ending: Option<Box<Ending>>,
+}
+
+impl Reader {
+    const fn is_keyed(&self) -> bool {
+        self.is_joined.is_some()
+    }
+
+    /// Returns the part number that the caller must learn before anything else is sent.
+    fn number_to_announce(&self) -> Option<u64> {
+        if self.is_item_in_flight || !self.is_keyed() {
+            return None;
+        }
+        match self.items.front() {
+            Some((item, _)) => item.number.filter(|_| item.number != self.next_part),
+            None => Some(self.ending.as_ref()?.parts)
+                .filter(|parts| *parts > self.next_part.unwrap_or(0)),
+        }
+    }
+
+    /// Returns whether the caller may not have received an announced part number yet.
+    const fn is_announcing(&self) -> bool {
+        self.is_status_in_flight && self.status.next_part.is_some()
+    }
+
+    /// Returns `false` if the link cannot take a status that is due.
+    fn send_status(&mut self, io: &mut Io, id: ReaderId) -> bool {
+        let announce = self.number_to_announce();
+        if self.is_status_in_flight || (!self.is_status_due && announce.is_none()) {
+            return true;
+        }
+        if !io.is_online(&self.from) {
+            return false;
+        }
+        self.status.next_part = announce;
+        let payload = encode(&self.status);
+        let sent = io.send(Purpose::Status(id), |node, now, token| {
+            node.tell(now, &self.running, (Tell::State, &payload), Some(token))
+        });
+        if sent == Err(Refused::Full) {
+            return false;
+        }
+        // Any other refusal is permanent: the caller is foreign, or gone.
+        (self.is_status_due, self.is_status_in_flight) = (false, sent.is_ok());
+        self.next_part = announce.or(self.next_part);
+        true
+    }
+
+    fn send_item(&mut self, io: &mut Io, id: ReaderId) -> Result<(), Refused> {
+        let Some((item, _)) = self.items.front().filter(|_| !self.is_item_in_flight) else {
+            return Ok(());
+        };
+        if self.is_keyed() && !io.is_online(&self.from) {
+            return Err(Refused::Full);
+        }
+        io.send(Purpose::Item(id), |node, now, token| match item.number {
+            Some(_) => node.tell(now, &self.running, (Tell::Part, &item.payload), Some(token)),
+            None => node.process(now, &self.running, &item.payload, Some(token)),
+        })?;
+        self.is_item_in_flight = true;
+        self.next_part = item
+            .number
+            .map(|number| number.saturating_add(1))
+            .or(self.next_part);
+        Ok(())
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Readers {
+    all: BTreeMap<ReaderId, Box<Reader>>,
+    by_job: BTreeSet<(JobId, ReaderId)>,
+    by_request: HashMap<RunningId, ReaderId>,
+    /// Readers that wait for their link to be online and to have capacity.
+    blocked: BTreeSet<(AppId, ReaderId)>,
+    due: BTreeSet<ReaderId>,
+    receipts: VecDeque<Receipt>,
+}
+
+impl Readers {
+    pub(super) fn attach(
+        &mut self,
+        io: &mut Io,
+        job: JobId,
+        request: &Requested,
+        is_joined: Option<bool>,
+    ) -> ReaderId {
+        let id = ReaderId(io.next_id());
+        let reader = Reader {
+            job,
+            running: request.running.clone(),
+            from: request.from.clone(),
+            request: request.id.clone(),
+            is_joined,
+            status: Status::default(),
+            is_status_due: false,
+            is_status_in_flight: false,
+            is_item_in_flight: false,
+            next_part: None,
+            items: VecDeque::new(),
+            ending: None,
+        };
+        self.by_job.insert((job, id));
+        self.by_request.insert(reader.running.clone(), id);
+        self.all.insert(id, Box::new(reader));
+        id
+    }
+
+    pub(super) fn detach(&mut self, id: ReaderId, reason: Undelivered) -> Option<Box<Reader>> {
+        let reader = self.all.remove(&id)?;
+        self.by_job.remove(&(reader.job, id));
+        self.by_request.remove(&reader.running);
+        self.blocked.remove(&(reader.from.clone(), id));
+        let lost = reader
+            .items
+            .iter()
+            .map(|(item, _)| (reader.job, item.token, Err(reason)));
+        self.receipts.extend(lost);
+        Some(reader)
+    }
+
+    /// Responds to one reader at once, whatever it was still to be sent.
+    pub(super) fn dismiss(
+        &mut self,
+        io: &mut Io,
+        id: ReaderId,
+        answer: Answer,
+        token: Option<Token>,
+    ) {
+        if let Some(reader) = self.detach(id, Undelivered::Discarded) {
+            io.node.respond(io.now, &reader.running, answer, token);
+        }
+    }
+
+    pub(super) fn find(&self, request: &RunningId) -> Option<(ReaderId, JobId)> {
+        let id = self.by_request.get(request)?;
+        Some((*id, self.all.get(id)?.job))
+    }
+
+    pub(super) fn of(&self, job: JobId) -> impl Iterator<Item = (ReaderId, &Reader)> {
+        let ids = self
+            .by_job
+            .range((job, ReaderId(0))..=(job, ReaderId(u64::MAX)));
+        ids.filter_map(|(_, id)| Some((*id, &**self.all.get(id)?)))
+    }
+
+    pub(super) fn ids(&self, job: JobId) -> Vec<ReaderId> {
+        self.of(job).map(|(id, _)| id).collect()
+    }
+
+    /// Returns whether the handler must still wait for a reader to consume an item.
+    pub(super) fn is_awaited(&self, io: &Io, job: JobId, token: Token) -> bool {
+        self.of(job).any(|(_, reader)| {
+            reader
+                .items
+                .back()
+                .is_some_and(|(item, _)| item.token == token)
+                && (!reader.is_keyed() || io.is_online(&reader.from))
+        })
+    }
+
+    pub(super) fn set_status(&mut self, id: ReaderId, status: Status) {
+        let Some(reader) = self.all.get_mut(&id) else {
+            return;
+        };
+        let status = Status {
+            next_part: reader.status.next_part,
+            ..status
+        };
+        if reader.status != status {
+            (reader.status, reader.is_status_due) = (status, true);
+            self.due.insert(id);
+        }
+    }
+
+    pub(super) fn offer(&mut self, io: &mut Io, id: ReaderId, item: &Item) {
+        let Some(reader) = self.all.get_mut(&id) else {
+            return;
+        };
+        let is_lagging = reader.is_keyed() && !io.is_online(&reader.from);
+        if is_lagging && item.number.is_none() {
+            // This fails only if the request has been cancelled.
+            let _ = io.node.progress(io.now, &reader.running, &item.payload);
+            return;
+        }
+        let account = io.node.account_of(&reader.from).filter(|_| is_lagging);
+        let charge = account.map(|account| account.charge(item.payload.len() as u64));
+        reader.items.push_back((item.clone(), charge));
+        let first = usize::from(reader.is_item_in_flight);
+        let bytes = |reader: &Reader| {
+            reader
+                .items
+                .iter()
+                .map(|(item, _)| item.payload.len())
+                .sum::<usize>()
+        };
+        while reader.items.len() > first + 1
+            && (reader.items.len() > MAX_ITEMS || bytes(reader) > MAX_BYTES)
+        {
+            reader.items.remove(first);
+        }
+        self.due.insert(id);
+    }
+
+    /// Takes back an item. Returns `false`, and changes nothing, if a reader is being sent it.
+    pub(super) fn retract(&mut self, job: JobId, token: Token) -> bool {
+        let is_sent = |reader: &Reader| {
+            reader.is_item_in_flight
+                && reader
+                    .items
+                    .front()
+                    .is_some_and(|(item, _)| item.token == token)
+        };
+        if self.of(job).any(|(_, reader)| is_sent(reader)) {
+            return false;
+        }
+        for id in self.ids(job) {
+            if let Some(reader) = self.all.get_mut(&id) {
+                reader.items.retain(|(item, _)| item.token != token);
+            }
+        }
+        true
+    }
+
+    pub(super) fn end(&mut self, id: ReaderId, ending: Ending) {
+        let Some(reader) = self.all.get_mut(&id) else {
+            return;
+        };
+        if ending.answer.result().is_none() {
+            // An error does not wait for a reader that has stopped reading. What it misses is announced as a gap.
+            if !reader.items.is_empty() {
+                reader.next_part = None;
+            }
+            reader.items.clear();
+            reader.is_item_in_flight = false;
+        }
+        (reader.ending, reader.is_status_due) = (Some(Box::new(ending)), false);
+        self.due.insert(id);
+    }
+
+    pub(super) fn handle_status_settled(
+        &mut self,
+        io: &mut Io,
+        id: ReaderId,
+        settlement: &Settlement,
+    ) {
+        let Some(reader) = self.all.get_mut(&id) else {
+            return;
+        };
+        reader.is_status_in_flight = false;
+        if settlement.undelivered() == Some(Undelivered::Evicted) {
+            (reader.is_status_due, reader.next_part) = (true, None);
+            return self.retry_later(io, id);
+        }
+        self.due.insert(id);
+    }
+
+    pub(super) fn handle_item_settled(
+        &mut self,
+        io: &mut Io,
+        id: ReaderId,
+        settlement: &Settlement,
+    ) {
+        let Some(reader) = self
+            .all
+            .get_mut(&id)
+            .filter(|reader| reader.is_item_in_flight)
+        else {
+            return;
+        };
+        reader.is_item_in_flight = false;
+        let is_consumed = *settlement == Settlement::Delivered || result_of(settlement).is_some();
+        match settlement.undelivered() {
+            Some(Undelivered::Evicted) if reader.is_keyed() => {
+                reader.next_part = None;
+                self.retry_later(io, id);
+            }
+            _ if is_consumed => self.complete_item(io, id, Ok(())),
+            reason => self.complete_item(io, id, Err(reason.unwrap_or(Undelivered::Discarded))),
+        }
+    }
+
+    fn complete_item(&mut self, io: &mut Io, id: ReaderId, result: Result<(), Undelivered>) {
+        let Some(reader) = self.all.get_mut(&id) else {
+            return;
+        };
+        let Some((item, _)) = reader.items.pop_front() else {
+            return;
+        };
+        self.receipts.push_back((reader.job, item.token, result));
+        self.due.insert(id);
+        match result {
+            Err(_) | Ok(()) if !reader.is_keyed() || item.number.is_none() => {}
+            // The link is closing. The caller will resubmit, so it must not receive an error.
+            Err(Undelivered::PeerGone | Undelivered::SessionLost | Undelivered::Terminated) => {
+                self.detach(id, Undelivered::Discarded);
+            }
+            Err(reason) => {
+                let error = format!("a part of the result was not delivered: {reason}");
+                self.dismiss(io, id, Answer::failed(&error), None);
+            }
+            Ok(()) => {}
+        }
+    }
+
+    fn retry_later(&mut self, io: &mut Io, id: ReaderId) {
+        if let Some(reader) = self.all.get(&id) {
+            self.blocked.insert((reader.from.clone(), id));
+            io.wake_after(EVICTION_DELAY, Timer::Readers(reader.from.clone()));
+        }
+    }
+
+    /// Serves the blocked readers of an app until its link is full again.
+    pub(super) fn unblock(&mut self, io: &mut Io, app: &AppId) {
+        let range = (app.clone(), ReaderId(0))..=(app.clone(), ReaderId(u64::MAX));
+        while let Some(entry) = self.blocked.range(range.clone()).next().cloned() {
+            self.blocked.remove(&entry);
+            self.serve(io, entry.1);
+            if self.blocked.contains(&entry) {
+                return;
+            }
+        }
+    }
+
+    /// Sends what is due, and returns the next receipt.
+    pub(super) fn poll(&mut self, io: &mut Io) -> Option<Receipt> {
+        while let Some(id) = self.due.pop_first() {
+            self.serve(io, id);
+        }
+        self.receipts.pop_front()
+    }
+
+    fn serve(&mut self, io: &mut Io, id: ReaderId) {
+        let Some(reader) = self.all.get_mut(&id) else {
+            return;
+        };
+        if !reader.send_status(io, id) {
+            self.blocked.insert((reader.from.clone(), id));
+        }
+        if reader.is_announcing() || reader.number_to_announce().is_some() {
+            return;
+        }
+        match reader.send_item(io, id) {
+            Ok(()) => {}
+            Err(Refused::Full) => drop(self.blocked.insert((reader.from.clone(), id))),
+            Err(Refused::Undelivered(reason)) => return self.complete_item(io, id, Err(reason)),
+        }
+        if reader.items.is_empty()
+            && let Some(ending) = reader.ending.take()
+        {
+            let token = ending
+                .reports
+                .map(|outcome| io.token(Purpose::Report(outcome)));
+            let answer = ending.answer.joined(reader.is_joined == Some(true));
+            self.dismiss(io, id, answer, token);
+        }
+    }
+}

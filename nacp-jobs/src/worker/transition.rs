@@ -1,0 +1,333 @@
+//! What happens when a job leaves one state and enters the next.
+
+use nacp_link::{Answer, Undelivered};
+
+use super::Worker;
+use super::job::{Job, detached};
+use super::readers::Ending;
+use super::state::{Input, State, Stop};
+use crate::effect::Effect;
+use crate::failure::{self, Failure};
+use crate::ids::JobId;
+use crate::io::Io;
+use crate::journal::Waiter;
+use crate::mailbox::Interrupted;
+use crate::record::{FORMAT, Finished, Summary, Verdict};
+
+impl Worker {
+    /// Applies an input and those that follow from it at once. This is the only place where a job's state changes.
+    pub(super) fn apply(&mut self, io: &mut Io, id: JobId, input: Input) {
+        let mut next = Some(input);
+        while let Some(input) = next
+            && let Some(job) = self.jobs.get_mut(&id)
+            && let Some(to) = job.state.on(input)
+        {
+            let from = std::mem::replace(&mut job.state, to);
+            job.step = job.step.wrapping_add(1);
+            tracing::trace!(job = %job.name, key = job.key.as_deref(), ?from, ?input, ?to, "job transition");
+            self.leave(io, id, from, to);
+            next = self.enter(io, id, from, to);
+        }
+        self.publish(id);
+        self.complete_controls(io, id);
+    }
+
+    /// Ends a job without an outcome.
+    pub(super) fn discard(&mut self, io: &mut Io, id: JobId, answer: Answer) {
+        if let Some(job) = self.jobs.get_mut(&id) {
+            let request = job.header.id.clone();
+            job.detail().answer = Some(answer.clone());
+            io.emit(Effect::Skipped { request, answer });
+            self.apply(io, id, Input::Discard);
+        }
+    }
+
+    fn leave(&mut self, io: &mut Io, id: JobId, from: State, to: State) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        if let Some(handler) = job.handler
+            && let Some(pool) = self.pools.get_mut(&handler)
+        {
+            if from == State::Queued {
+                pool.remove(id);
+            }
+            match (from.reserves_slot(), to.reserves_slot()) {
+                (false, true) => pool.acquire(),
+                (true, false) => pool.release(),
+                _ => {}
+            }
+            self.changed_pools.insert(handler);
+        }
+        if from == State::Quarantined {
+            job.detail().quarantine = None;
+        }
+        if from.has_run()
+            && !to.has_run()
+            && let Some(run) = job.detail().run.take()
+        {
+            self.fail_items(io, run);
+        }
+        if !matches!(
+            to,
+            State::Isolating | State::Queued | State::Starting | State::Running
+        ) {
+            self.clear_suspect(io, id);
+        }
+    }
+
+    /// Returns the input that follows without waiting.
+    fn enter(&mut self, io: &mut Io, id: JobId, from: State, to: State) -> Option<Input> {
+        let job = self.jobs.get_mut(&id)?;
+        match to {
+            State::AwaitingHandler => self
+                .handlers
+                .contains_key(&job.name)
+                .then_some(Input::Enqueue),
+            State::Isolating => {
+                self.bind_handler(id);
+                self.suspects.insert(id);
+                (self.suspects.len() == 1).then_some(Input::Enqueue)
+            }
+            State::Queued => self.enter_queued(id, from),
+            State::Starting => {
+                job.set_starts(job.header.starts.saturating_add(1));
+                if job.wants_pause {
+                    return Some(Input::Pause);
+                }
+                self.store_header(id);
+                self.await_commit(id)
+            }
+            State::Held | State::Suspended => {
+                // Neither a pause nor a graceful stop is evidence of a crash.
+                job.set_starts(0);
+                self.store_header(id);
+                None
+            }
+            State::Running if from == State::Starting => {
+                self.start_run(io, id);
+                None
+            }
+            State::Running | State::Paused => None,
+            State::Stopping(stop) => {
+                let run = job.run()?;
+                let reason = match stop {
+                    Stop::Abort => Interrupted::Aborted,
+                    Stop::Drain => Interrupted::Cancelled(Undelivered::Terminated),
+                    Stop::Superseded | Stop::Restart => {
+                        Interrupted::Cancelled(Undelivered::Discarded)
+                    }
+                };
+                self.interrupt(io, run, reason);
+                None
+            }
+            State::Quarantined => {
+                let (key, reason) = (job.key.as_deref(), job.quarantine_reason());
+                tracing::error!(job = %job.name, key, reason, "job quarantined; it stays in the store");
+                if let Some(handler) = job.handler.take() {
+                    self.release_handler(io, handler);
+                }
+                self.report_quarantine(io, id);
+                None
+            }
+            State::Committing => self.enter_committing(io, id, from),
+            State::Finished | State::Discarded => {
+                self.finish(io, id, to == State::Finished);
+                None
+            }
+        }
+    }
+
+    /// A job keeps its handler, even if that is removed later.
+    fn bind_handler(&mut self, id: JobId) {
+        if let Some(job) = self.jobs.get_mut(&id).filter(|job| job.handler.is_none())
+            && let Some(handler) = self.handlers.get(&job.name)
+            && let Some(pool) = self.pools.get_mut(handler)
+        {
+            job.handler = Some(*handler);
+            pool.users += 1;
+        }
+    }
+
+    fn enter_queued(&mut self, id: JobId, from: State) -> Option<Input> {
+        self.bind_handler(id);
+        let job = self.jobs.get_mut(&id)?;
+        if from.has_run() {
+            job.set_starts(0);
+        }
+        let handler = job.handler?;
+        let pool = self.pools.get_mut(&handler)?;
+        job.place = pool.push(id);
+        self.changed_pools.insert(handler);
+        // Starting here keeps jobs and abilities in the order of their requests.
+        let starts = self.phase == super::Phase::Serving && pool.next() == Some(id);
+        starts.then_some(Input::Slot)
+    }
+
+    fn await_commit(&mut self, id: JobId) -> Option<Input> {
+        let job = self.jobs.get(&id)?;
+        let Some(journal) = self.journal.as_mut().filter(|_| job.key.is_some()) else {
+            return Some(Input::Committed);
+        };
+        journal.wait(id, Waiter::Advance(job.step));
+        None
+    }
+
+    fn enter_committing(&mut self, io: &mut Io, id: JobId, from: State) -> Option<Input> {
+        let job = self.jobs.get_mut(&id)?;
+        if !from.has_run() {
+            let (request, answer) = (job.header.id.clone(), failure::aborted());
+            job.detail().answer = Some(answer.clone());
+            io.emit(Effect::Skipped { request, answer });
+        }
+        let answer = job.detail().answer.clone()?;
+        let verdict = match answer.result() {
+            Some(_) => Verdict::Succeeded,
+            None if job.is_aborted() => Verdict::Aborted,
+            None => Verdict::Failed,
+        };
+        if verdict == Verdict::Failed {
+            let error = Failure::read(answer.payload()).error;
+            tracing::warn!(job = %job.name, key = job.key.as_deref(), why = answer.why(), error, "job failed");
+        }
+        if job.key.is_some() {
+            let until = self.clock.micros(io.after(self.config.keep_results));
+            let mut outcome = outcome(job, &answer, verdict, until);
+            // Its callers have not learned of an abort that a crash interrupted.
+            outcome.summary.is_reported &= from.has_run() || !job.is_abort_committed;
+            job.detail().outcome = Some(Box::new(outcome));
+            self.store_outcome(id);
+        }
+        self.await_commit(id)
+    }
+
+    /// Removes a job and responds to its readers.
+    fn finish(&mut self, io: &mut Io, id: JobId, has_outcome: bool) {
+        let Some(mut job) = self.remove(io, id) else {
+            return;
+        };
+        let detail = std::mem::take(job.detail());
+        let answer = detail.answer.unwrap_or_else(|| {
+            Failure::new("another worker has taken over this job")
+                .unavailable()
+                .rejected()
+        });
+        let mut token = detail.on_response;
+        match (job.job_key(), detail.outcome.filter(|_| has_outcome)) {
+            (Some(key), Some(outcome)) => {
+                let (parts, is_failure) = (outcome.summary.parts, answer.result().is_none());
+                let retained = self.retain(io, key, *outcome, self.config.keep_results);
+                let ending = Ending {
+                    answer,
+                    parts,
+                    reports: is_failure.then_some(retained),
+                };
+                for reader in self.readers.ids(id) {
+                    self.readers.end(reader, ending.clone());
+                }
+            }
+            (key, _) => {
+                if let Some(key) = key {
+                    self.store_discarded(&key);
+                }
+                for reader in self.readers.ids(id) {
+                    self.readers
+                        .dismiss(io, reader, answer.clone(), token.take());
+                }
+            }
+        }
+        if let Some(token) = token {
+            io.settle(token, Ok(()));
+        }
+    }
+
+    pub(super) fn insert(&mut self, io: &mut Io, job: Job) -> JobId {
+        let id = JobId(io.next_id());
+        self.last_since = self.last_since.max(job.header.since);
+        if let Some(key) = job.job_key() {
+            self.by_key.insert(key, id);
+            *self.by_caller.entry(job.header.from.clone()).or_default() += 1;
+        }
+        self.jobs.insert(id, Box::new(job));
+        id
+    }
+
+    fn remove(&mut self, io: &mut Io, id: JobId) -> Option<Box<Job>> {
+        let job = self.jobs.remove(&id)?;
+        if let Some(key) = job.job_key() {
+            self.by_key.remove(&key);
+            let caller = self.by_caller.entry(job.header.from.clone());
+            caller.and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));
+        }
+        if let Some(handler) = job.handler {
+            self.release_handler(io, handler);
+        }
+        Some(job)
+    }
+
+    /// Lets the next crash suspect run.
+    pub(super) fn clear_suspect(&mut self, io: &mut Io, id: JobId) {
+        if self.suspects.remove(&id)
+            && let Some(next) = self.suspects.first()
+        {
+            self.apply(io, *next, Input::Enqueue);
+        }
+    }
+
+    /// Gives the readers of a quarantined job the reason.
+    pub(super) fn report_quarantine(&mut self, io: &mut Io, id: JobId) {
+        let job = self.jobs.get_mut(&id);
+        let Some((reason, reported)) = job.and_then(|job| job.detail().quarantine.as_mut()) else {
+            return;
+        };
+        let answer = Failure::new(format!("quarantined: {reason}"))
+            .of_kind(Failure::QUARANTINED)
+            .failed();
+        for reader in self.readers.ids(id) {
+            reported.get_or_insert(io.now);
+            self.readers.dismiss(io, reader, answer.clone(), None);
+        }
+    }
+
+    pub(super) fn quarantine(&mut self, io: &mut Io, id: JobId, reason: String) {
+        if let Some(job) = self.jobs.get_mut(&id) {
+            job.detail().quarantine = Some((reason, None));
+            self.apply(io, id, Input::Quarantine);
+        }
+    }
+
+    /// Tries a quarantined job again, if its record is readable.
+    pub(super) fn release(&mut self, io: &mut Io, id: JobId) {
+        let is_releasable =
+            |job: &&mut Box<Job>| job.state == State::Quarantined && !job.is_unreadable();
+        if let Some(job) = self.jobs.get_mut(&id).filter(is_releasable) {
+            job.set_starts(0);
+            self.store_header(id);
+            self.apply(io, id, Input::Release);
+        }
+    }
+}
+
+fn outcome(job: &mut Job, answer: &Answer, verdict: Verdict, until: u64) -> Finished {
+    let marked = job.header.submission.as_deref().cloned();
+    Finished {
+        summary: Summary {
+            format: FORMAT,
+            verdict,
+            why: answer.why().map(Into::into),
+            digest: job.digest,
+            from: Some(job.header.from.clone()),
+            submission: marked.or_else(|| Some((job.header.id.clone(), 0))),
+            until,
+            is_reported: verdict == Verdict::Aborted,
+            parts: job.detail().next_part,
+            checkpoint_parts: job.header.parts,
+        },
+        payload: detached(answer.payload()),
+        checkpoint: job
+            .detail()
+            .checkpoint
+            .take()
+            .filter(|_| verdict == Verdict::Failed),
+    }
+}
