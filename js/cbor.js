@@ -1,6 +1,10 @@
 // CBOR (RFC 8949), as section 3 of the specification has it: what JavaScript can hold goes out in the forms that every peer
 // reads, and whatever is well-formed is read.
 
+import { bigintFromBytes, bigintToBytes } from "./bigint.js";
+import { DecodeBudget } from "./budget.js";
+import { PROTOCOL } from "./limits.js";
+
 /** A tagged value whose tag has no meaning here. */
 export class Tagged {
   constructor(tag, value) {
@@ -9,7 +13,7 @@ export class Tagged {
   }
 }
 
-const MAX_DEPTH = 128;
+const MAX_DEPTH = PROTOCOL.maxDepth;
 const [UINT, NEGATIVE, BYTES, TEXT, ARRAY, MAP, TAG, SIMPLE] = [0, 1, 2, 3, 4, 5, 6, 7];
 const [TAG_EPOCH, TAG_BIG, TAG_NEGATIVE_BIG, TAG_BYTES, TAG_SET, TAG_MAP] = [1, 2, 3, 64, 258, 259];
 
@@ -24,8 +28,8 @@ export function encode(value) {
 }
 
 /** The value in a Uint8Array that holds one item of CBOR. Byte strings are parts of it, not copies. */
-export function decode(bytes) {
-  const reader = new Reader(bytes);
+export function decode(bytes, budget = new DecodeBudget()) {
+  const reader = new Reader(bytes, budget);
   const value = reader.item(0);
   if (reader.at !== bytes.length) throw new SyntaxError("there are bytes behind the value");
   return value;
@@ -107,12 +111,10 @@ class Writer {
 
   bigint(number) {
     const isNegative = number < 0n;
-    let rest = isNegative ? -1n - number : number;
+    const rest = isNegative ? -1n - number : number;
     if (rest < 1n << 64n) return this.head(isNegative ? NEGATIVE : UINT, rest < 1n << 32n ? Number(rest) : rest);
-    const bytes = [];
-    for (; rest > 0n; rest >>= 8n) bytes.unshift(Number(rest & 255n));
     this.head(TAG, isNegative ? TAG_NEGATIVE_BIG : TAG_BIG);
-    this.string(BYTES, bytes);
+    this.string(BYTES, bigintToBytes(rest));
   }
 
   object(value, depth) {
@@ -152,7 +154,8 @@ const BREAK = Symbol("break");
 class Reader {
   at = 0;
 
-  constructor(bytes) {
+  constructor(bytes, budget) {
+    this.budget = budget;
     this.bytes = bytes;
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
@@ -175,15 +178,16 @@ class Reader {
     const first = this.bytes[this.take(1)];
     const major = first >> 5;
     const info = first & 31;
+    this.budget.chargeItem(major);
     if (major === SIMPLE) return this.simple(info);
     const number = info === 31 ? undefined : this.number(info);
     switch (major) {
       case UINT: return given(number);
       case NEGATIVE: return typeof number === "bigint" ? toNumber(-1n - number) : -1 - given(number);
       case BYTES: return this.string(BYTES, number);
-      case TEXT: return toText(this.string(TEXT, number));
+      case TEXT: return this.text(number);
       case ARRAY: return this.list(number, depth + 1);
-      case MAP: return toObject(this.list(number === undefined ? number : 2 * Number(number), depth + 1));
+      case MAP: return this.map(number, depth + 1);
       default: return this.tagged(given(number), depth + 1);
     }
   }
@@ -209,8 +213,21 @@ class Reader {
       case 27: return this.view.getFloat64(this.take(8));
       case 31: return BREAK;
       case 24: this.take(1); return undefined;
+      case 28: case 29: case 30: throw new SyntaxError("reserved initial byte");
       default: return undefined;
     }
+  }
+
+  text(len) {
+    const bytes = this.string(TEXT, len);
+    this.budget.charge(2 * bytes.length);
+    return toText(bytes);
+  }
+
+  map(len, depth) {
+    const items = this.list(len === undefined ? len : 2 * Number(len), depth);
+    this.budget.checkKeys(items, 2);
+    return toObject(items);
   }
 
   string(major, len) {
@@ -222,6 +239,7 @@ class Reader {
     while (this.bytes[this.at] !== 0xff) {
       const first = this.bytes[this.take(1)];
       if (first >> 5 !== major || (first & 31) === 31) throw new SyntaxError("a string has a piece that is none");
+      this.budget.chargeItem(BYTES);
       pieces.push(this.string(major, this.number(first & 31)));
     }
     this.at += 1;
@@ -245,12 +263,17 @@ class Reader {
   tagged(tag, depth) {
     const value = this.item(depth);
     if (tag === TAG_BYTES && value instanceof Uint8Array) return value;
-    if (tag === TAG_EPOCH && typeof value === "number") return new Date(value * 1000);
+    if (tag === TAG_EPOCH && typeof value === "number") return new Date(Math.round(value * 1000));
     if ((tag === TAG_BIG || tag === TAG_NEGATIVE_BIG) && value instanceof Uint8Array) {
-      const big = value.reduce((sum, byte) => (sum << 8n) | BigInt(byte), 0n);
+      // The conversion makes temporary copies in hexadecimal.
+      this.budget.charge(8 * value.length);
+      const big = bigintFromBytes(value);
       return tag === TAG_BIG ? big : -1n - big;
     }
-    if (tag === TAG_SET && Array.isArray(value)) return new Set(value);
+    if (tag === TAG_SET && Array.isArray(value)) {
+      this.budget.checkKeys(value, 1);
+      return new Set(value);
+    }
     if (tag === TAG_MAP && value instanceof Map) return value;
     if (tag === TAG_MAP && value?.constructor === Object) return new Map(Object.entries(value));
     return new Tagged(tag, value);
@@ -269,8 +292,8 @@ function toNumber(big) {
 }
 
 function toText(bytes) {
-  // Most texts are names of a few letters, for which a loop is faster.
-  if (bytes.length < 24) {
+  // Most texts are names of a few letters, for which a loop is faster. From 13 characters on, V8 would keep every step of it.
+  if (bytes.length < 13) {
     let text = "";
     for (const byte of bytes) {
       if (byte > 127) return textDecoder.decode(bytes);

@@ -1,5 +1,6 @@
 /** What the reasons mean that need more than their name. */
 const MEANING = {
+  __proto__: null,
   "appId-in-use": "another app of this name is connected there",
   "key-in-use": "the job with this key has another argument",
   "no-route": "the app is not connected",
@@ -7,8 +8,13 @@ const MEANING = {
   "session-lost": "the app has restarted",
   "too-large": "the message is larger than the app takes",
   exposed: "a credential goes only over `wss://`, or to this machine",
+  malformed: "the peer rejected the message as malformed: check the types and lengths of its key and headers",
   timeout: "there was no answer in time",
 };
+
+/** Payloads of `processor-failed` for a keyed job that no handler answers. */
+export const ABORTED = Object.freeze({ error: "the job was aborted", kind: "aborted" });
+export const EXPIRED = Object.freeze({ error: "the worker no longer retains the outcome of the job", kind: "expired" });
 
 /** A request that has no good answer. */
 export class RequestError extends Error {

@@ -1,14 +1,17 @@
 // NACT frames (specification, section 2): a message goes out as frames of a header of 32 bytes and a part of it each.
 
 import { concat } from "./cbor.js";
+import { DEFAULT_LIMITS, PROTOCOL } from "./limits.js";
 
 const HEADER = 32;
 const [MAGIC, VERSION] = [0xcf, 0x01];
 
 /** The largest message taken, in bytes, and the largest from somebody who has not registered. */
-export const [MAX_MESSAGE, MAX_FIRST] = [2 ** 30, 2 ** 20];
+export const [MAX_MESSAGE, MAX_FIRST] = [DEFAULT_LIMITS.maxMessageBytes, PROTOCOL.maxUnregisteredBytes];
 /** Messages that one connection may leave unfinished. */
-const MAX_UNFINISHED = 64;
+const MAX_UNFINISHED = PROTOCOL.maxUnfinishedMessages;
+/** Estimated bytes of bookkeeping for one buffered frame or socket read. */
+export const FRAGMENT_OVERHEAD = 512;
 
 /** A peer that breaks the rules; `reason` is the specification's word for it. */
 export class FrameError extends Error {
@@ -76,25 +79,31 @@ export class Cutter {
 /** Puts frames together to messages. */
 export class Assembler {
   #unfinished = new Map();
+  /** Estimated memory of the unfinished messages, in bytes. */
+  buffered = 0;
 
   /** The message that is whole with this frame, if one is. */
   push(frame, limit = MAX_MESSAGE) {
     if (frame.length < HEADER || sizeOf(frame, limit) !== frame.length) throw new FrameError("frame-size-mismatch");
     const view = new DataView(frame.buffer, frame.byteOffset);
     const [offset, total] = [view.getUint32(16), view.getUint32(20)];
-    const body = frame.subarray(HEADER);
+    // A view of a small frame would keep the whole read buffer alive.
+    const body = frame.buffer.byteLength > 2 * frame.length ? new Uint8Array(frame.subarray(HEADER)) : frame.subarray(HEADER);
     if (offset + body.length > total) throw new FrameError("frame-out-of-bounds");
     if (total > limit) throw new FrameError("message-too-large");
     if (body.length === total) return body;
     const id = String.fromCharCode(...frame.subarray(0, 16));
     const message = this.#unfinished.get(id) ?? { total, held: 0, parts: [] };
     if (message.total !== total) throw new FrameError("total-size-changed");
+    if (body.length === 0) return undefined;
     message.parts.push({ offset, body });
+    this.buffered += body.length + FRAGMENT_OVERHEAD;
     message.held += body.length;
     this.#unfinished.set(id, message);
     if (this.#unfinished.size > MAX_UNFINISHED) throw new FrameError("limit-reached");
     if (message.held < total) return undefined;
     this.#unfinished.delete(id);
+    this.buffered -= message.held + FRAGMENT_OVERHEAD * message.parts.length;
     return join(message);
   }
 }

@@ -1,17 +1,27 @@
 // What an app does for others.
 
-import { encode } from "./cbor.js";
+import { decode, encode } from "./cbor.js";
+import { digest } from "./digest.js";
+import { ABORTED, EXPIRED } from "./error.js";
+import { KeyedJobs } from "./keyed.js";
 import { Run } from "./run.js";
+import { parsePayload } from "./validation.js";
 
-/** How long the result of a job with a key answers whoever asks again. */
-const KEEP_RESULTS = 600_000;
+/** How `NApp.locate` names the states of a keyed job. */
+const LOCATED = { active: "active", succeeded: "succeeded", failed: "ended", aborted: "ended" };
 /** How long a job may go from step to step before others have their turn. */
 const LONGEST_TURN = 20;
 
 export class Handlers {
   #tables = { ability: new Map(), event: new Map() };
   /** Jobs with a key that run, or whose answers are kept. */
-  #keyed = new Map();
+  #keyed;
+  #napp;
+
+  constructor(napp) {
+    this.#napp = napp;
+    this.#keyed = new KeyedJobs(napp.limits, (limit) => napp.warn({ name: "napp:internal:job:warning", reason: "result-evicted", limit }));
+  }
 
   add(kind, name, handler, description) {
     this.#tables[kind].set(name, { handler, description });
@@ -24,77 +34,124 @@ export class Handlers {
 
   /** Runs the handler of a request, or says that there is none. */
   serve(link, request) {
-    const { id, kind, target, key, payload } = request;
-    if (kind === "event" && key && target === "NApp.join") return this.#joinOnly(link, request);
-    const handler = this.#tables[kind]?.get(target)?.handler;
-    if (!handler) {
-      const what = kind === "event" ? "job" : "ability";
-      return notFound(link, request, `no ${what} handler registered for '${target}'`);
+    const { id, kind, target, key } = request;
+    if (kind === "event" && key) return this.#serveKeyed(link, request);
+    if (target === "NApp.health") return link.respond(id, { kind });
+    if (target === "NApp.locate") return this.#locate(link, request);
+    if (target === "NApp.supersede") return this.#supersede(link, request);
+    const handler = this.#handler(link, request, target);
+    if (handler) this.#work(new Run({ ...request, key: undefined }, link), handler, request);
+  }
+
+  /** Returns a handler, or responds that there is none. */
+  #handler(link, request, name = "") {
+    const handler = this.#tables[request.kind].get(name)?.handler;
+    if (!handler) notFound(link, request, `no ${request.kind === "event" ? "job" : "ability"} handler registered for '${shorten(name)}'`);
+    return handler;
+  }
+
+  #serveKeyed(link, request) {
+    const { id, kind, key } = request;
+    const { name, mode, submission, argument } = parseKeyed(request) ?? {};
+    if (!mode) return link.refuse(id, { kind, reason: "malformed" });
+    const handler = this.#handler(link, request, name);
+    if (!handler) return;
+    const keyed = { name, key, mode, submission, digest: mode === "watch" ? undefined : digest(argument) };
+    const job = this.#keyed.get(name, key);
+    switch (this.#keyed.decide(keyed)) {
+      case "start": {
+        if (this.#keyed.isFull) return link.refuse(id, { kind, reason: "limit-reached", limit: "maxJobs" });
+        const run = new Run(request, link);
+        return void this.#work(run, handler, { ...request, payload: argument }, this.#keyed.add(keyed, link.source, run));
+      }
+      case "join":
+        if (mode === "abort") job.run.receive("abort");
+        return job.run.join(link, id, true);
+      case "outcome":
+        return link.respond(id, { ...decode(job.outcome), kind, isJoined: true, onacked: () => (job.isReported = true) });
+      case "retain-aborted":
+        this.#keyed.finish(this.#keyed.add(keyed, link.source), "aborted", encode(failure(ABORTED)));
+        return link.respond(id, { ...failure(ABORTED), kind, isJoined: job !== undefined });
+      case "key-in-use":
+        return link.respond(id, { kind, isOk: false, whyNotOk: "key-in-use" });
+      case "expired":
+        return link.respond(id, { ...failure(EXPIRED), kind });
+      case "not-found":
+        return notFound(link, request, `no job \`${name}\` with the key \`${key}\` is known here`);
     }
-    const name = kind === "event" && key ? `${target}\n${key}` : undefined;
-    const known = this.#keyed.get(name);
-    // The handler may change what it is given.
-    const argument = name && encode(payload);
-    if (known && !isSame(argument, known.argument)) return link.respond(id, { kind, isOk: false, whyNotOk: "key-in-use" });
-    if (known) return this.#join(known, link, request);
-    const run = new Run({ ...request, key: name && key }, link);
-    run.join(link, id);
-    const work = this.#work(run, handler, payload);
-    if (name) this.#remember(name, run, argument, work);
   }
 
-  #remember(name, run, argument, work) {
-    const known = { run, argument };
-    known.forget = () => {
-      if (this.#keyed.get(name) === known) this.#keyed.delete(name);
-    };
-    this.#keyed.set(name, known);
-    work.then(({ outcome, wasHeard }) => {
-      if (outcome.isOk === false && wasHeard) return known.forget();
-      known.outcome = outcome;
-      setTimeout(known.forget, KEEP_RESULTS).unref?.();
-    });
+  #locate(link, { id, kind, target, payload }) {
+    const { name, keys } = parsePayload(target, payload) ?? {};
+    if (!keys) return link.refuse(id, { kind, reason: "malformed" });
+    const isOffered = this.#tables.event.has(name);
+    const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get(name, key)?.state]) || "unknown");
+    link.respond(id, { kind, payload: { isAccepting: !this.#napp.isClosed && !this.#keyed.isFull, jobs } });
   }
 
-  /** Somebody joins a job, and does not want it to start if there is none. */
-  #joinOnly(link, request) {
-    const { key, payload: name } = request;
-    const known = this.#keyed.get(`${name}\n${key}`);
-    return known ? this.#join(known, link, request) : notFound(link, request, `no job \`${name}\` with the key \`${key}\` is known here`);
+  /** Another worker has taken over the job. */
+  #supersede(link, { id, kind, target, payload }) {
+    const { name, key } = parsePayload(target, payload) ?? {};
+    if (!key) return link.refuse(id, { kind, reason: "malformed" });
+    const job = this.#keyed.get(name, key);
+    if (job?.run && !job.run.hasOtherCallers(link)) {
+      this.#keyed.supersede(job);
+      job.run.receive("abort");
+    }
+    link.respond(id, { kind });
   }
 
-  #join({ run, outcome, forget }, link, { id, kind }) {
-    if (!outcome) return run.join(link, id, true);
-    link.respond(id, { ...outcome, kind, isJoined: true });
-    // Somebody has heard of the failure: the next one who asks starts the job anew.
-    if (outcome.isOk === false) forget();
-  }
-
-  async #work(run, handler, argument) {
-    const answer = (outcome) => {
-      const wasHeard = run.isHeard;
-      run.answer(outcome);
-      return { outcome, wasHeard };
+  /** Runs a handler, and retains its outcome if it belongs to a keyed `job`. */
+  async #work(run, handler, { id, payload: argument, size }, job) {
+    const free = run.link.account.hold(size);
+    run.join(run.link, id);
+    const answer = (state, outcome) => {
+      if (job) this.#keyed.finish(job, state, encode(outcome).slice());
+      run.answer({ ...outcome, onacked: job && (() => (job.isReported = true)) });
     };
     try {
       const result = handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
       const payload = await (isSteps ? finish(run, result) : result);
-      return answer({ payload: payload === undefined ? null : payload });
+      answer("succeeded", { payload: payload === undefined ? null : payload });
     } catch (error) {
-      const kind = typeof error?.kind === "string" ? error.kind : undefined;
-      const payload = { error: String(error?.message ?? error), kind };
-      return answer({ isOk: false, whyNotOk: "processor-failed", payload });
+      const { aborted } = run.signal;
+      answer(aborted ? "aborted" : "failed", failure(describe(error, run.signal)));
+      if (job && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
+    } finally {
+      free();
     }
   }
 }
 
-function notFound(link, { id, kind }, error) {
-  link.respond(id, { kind, isOk: false, whyNotOk: "processor-failed", payload: { error, kind: "not-found" } });
+/** Returns what a keyed request asks for, or `undefined` if it is malformed. */
+function parseKeyed({ id, target, payload }) {
+  if (target === "NApp.join") return typeof payload === "string" ? { name: payload, mode: "watch" } : undefined;
+  if (target !== "NApp.resubmit") return { name: target, mode: "unmarked", submission: `0:${id}`, argument: payload };
+  const mark = Array.isArray(payload) && payload.length === 2 ? parsePayload(target, payload[0]) : undefined;
+  return mark && { name: mark.name, mode: mark.mode, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
 }
 
-function isSame(one, other) {
-  return one.length === other.length && one.every((byte, at) => byte === other[at]);
+/** Returns the payload for what a handler threw. After an abort that is usually an `AbortError` of some other API. */
+function describe(error, signal) {
+  const kind = typeof error?.kind === "string" ? error.kind : signal.reason?.kind;
+  try {
+    return { error: String(error?.message ?? error), kind };
+  } catch {
+    return { error: "the handler threw a value that cannot be converted to a string", kind };
+  }
+}
+
+function failure(payload) {
+  return { isOk: false, whyNotOk: "processor-failed", payload };
+}
+
+function notFound(link, { id, kind }, error) {
+  link.respond(id, { ...failure({ error, kind: "not-found" }), kind });
+}
+
+function shorten(name) {
+  return name.length > 256 ? `${name.slice(0, 256)}…` : name;
 }
 
 /** Goes through the steps of a job: each is a report of progress, and a point at which it can be paused or ended. */

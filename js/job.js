@@ -1,14 +1,18 @@
 // A job that another app does.
 
 import { call } from "./callback.js";
-import { RequestError } from "./error.js";
+import { decode, encode } from "./cbor.js";
+import { ABORTED, EXPIRED, RequestError } from "./error.js";
+import { PartCounter } from "./parts.js";
+import { MAY_COME_BACK, Signals } from "./signals.js";
 import { Stream } from "./stream.js";
+import { Submission } from "./submission.js";
 
 /** The longest time that a timer takes, in milliseconds. */
 export const MAX_TIMER = 2 ** 31 - 1;
 
-/** Why a worker may go on with a job later. */
-const MAY_COME_BACK = new Set(["peer-gone", "session-lost", "no-route"]);
+/** Milliseconds before a resubmission is repeated at a worker that is draining or overloaded. */
+const UNAVAILABLE_DELAY = 1000;
 
 /**
  * A job that another app does. `for await (const report of job)` reads its progress, `await job.response()` its result.
@@ -18,6 +22,20 @@ const MAY_COME_BACK = new Set(["peer-gone", "session-lost", "no-route"]);
 export class Job extends Stream {
   #link;
   #response;
+  #options;
+  #submission = new Submission();
+  #signals = new Signals();
+  #parts = new PartCounter();
+  /** False once a worker without part numbers has had the job. */
+  #hasPartNumbers = true;
+  /** Where the parts last resumed, until the reader has been told. */
+  #resumption;
+  /** The worker's id for the link that knows the latest request. */
+  #session;
+  /** Resolves when a store has committed an abort. */
+  #confirmAbort;
+  #abortConfirmed = new Promise((resolve) => (this.#confirmAbort = resolve));
+  #isAnswered = false;
 
   /** The id of the request. One with a key that is asked for again gets another. */
   id;
@@ -29,28 +47,80 @@ export class Job extends Stream {
   onstate;
   /** After the answer: whether the job had been started before it was asked for here. */
   isJoined;
+  /** Called with `{ expected, next }` when the reader reaches a gap or a repeat in the parts. */
+  onresume;
 
   constructor(link, name, argument, options) {
     super();
     this.#link = link;
-    this.#response = this.#follow(name, argument, options).finally(() => this.end());
+    this.#options = options;
+    this.#response = this.#follow(name, argument).then(
+      (result) => (this.#finish(), result),
+      (error) => (this.#finish(error), Promise.reject(error)),
+    );
     // Whoever does not ask for the answer need not hear that there is none.
     this.#response.catch(() => {});
   }
 
-  async #follow(name, argument, { key, headers, timeout = Infinity }) {
-    const until = Date.now() + timeout;
-    for (;;) {
+  get missedParts() {
+    return this.#hasPartNumbers ? this.#parts.missed : undefined;
+  }
+
+  get repeatedParts() {
+    return this.#hasPartNumbers ? this.#parts.repeated : undefined;
+  }
+
+  async #follow(name, argument) {
+    const { key, timeout = Infinity } = this.#options;
+    const until = performance.now() + timeout;
+    for (let isResubmission = false; ; isResubmission = true) {
       try {
-        const { payload, meta } = await this.#link.ask("event", name, argument, { key, headers, timeout: until - Date.now(), job: this });
-        this.isJoined = meta.isJoined;
-        return payload;
+        return await this.#submit(name, argument, until, isResubmission);
       } catch (error) {
-        if (!key || !MAY_COME_BACK.has(error.reason)) throw error;
-        this.#link = await this.#back(error, until);
-        this.restart();
+        const isUnavailable = isResubmission && error.payload?.isUnavailable === true;
+        if (!key || !(isUnavailable || MAY_COME_BACK.has(error.reason))) throw error;
+        this.lose(error.reason);
+        if (isUnavailable) await new Promise((resolve) => setTimeout(resolve, Math.min(UNAVAILABLE_DELAY, until - performance.now())));
+        // The form of the next request depends on the worker, which is known only while the link exists.
+        do this.#link = await this.#back(error, until);
+        while (this.#link.state === "dropped");
+        if (performance.now() >= until) throw error;
       }
     }
+  }
+
+  /** Sends one request for the job, and resolves with its result. */
+  async #submit(name, argument, until, isResubmission) {
+    const { key, headers } = this.#options;
+    const worker = this.#link.peer;
+    const mode = this.#submission.mode(worker);
+    // A foreign worker has no keys: its run ended with the session, and any request would start another.
+    if (mode === "abort" && worker.wire === 0) throw new RequestError("processor-failed", ABORTED);
+    if (mode === "abort") this.#submission.id ??= this.id;
+    const { target, payload } = name === "NApp.join" ? { target: name, payload: argument } : this.#submission.request(worker, name, argument);
+    const response = this.#link.ask("event", target, payload, { key, headers, timeout: until - performance.now(), job: this });
+    // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
+    if (!this.lost && (!isResubmission || worker.wire < 2)) this.#signals.attach(this.#link, this.id);
+    if (mode === "abort" && target === "NApp.join") this.#signals.send("abort").catch(() => {});
+    try {
+      const { payload: result, meta } = await response;
+      this.isJoined = meta.isJoined;
+      return result;
+    } catch (error) {
+      const isUnknown = error.kind === (target === "NApp.join" ? "not-found" : "expired");
+      if (isUnknown && mode === "abort") throw new RequestError("processor-failed", ABORTED);
+      if (!isUnknown || mode !== "join") throw error;
+      // The link may have replayed the request to a worker that restarted without a store.
+      throw this.#submission.mode(this.#link.peer) === "join" ? new RequestError("processor-failed", EXPIRED) : new RequestError("session-lost");
+    }
+  }
+
+  #finish(error) {
+    this.#isAnswered = !error || error.reason === "processor-failed";
+    this.#signals.close(error ?? new RequestError("session-lost", { error: "the job finished before the signal could be delivered" }));
+    this.end();
+    this.release();
+    if (this.#resumption) call(this.onresume, this.#resumption);
   }
 
   /** The worker is online again; an error if it will not be, or not in time. */
@@ -58,7 +128,7 @@ export class Job extends Stream {
     if (until === Infinity) return this.#link.online();
     let timer;
     const late = new Promise((_, reject) => {
-      timer = setTimeout(reject, Math.min(until - Date.now(), MAX_TIMER), error);
+      timer = setTimeout(reject, Math.min(until - performance.now(), MAX_TIMER), error);
     });
     return Promise.race([this.#link.online(), late]).finally(() => clearTimeout(timer));
   }
@@ -74,7 +144,7 @@ export class Job extends Stream {
     this.release();
   }
 
-  /** Gives the job some input. Completes when it is acknowledged; rejects if its worker has lost the job before. */
+  /** Gives the job some input. Completes when it is acknowledged; for a keyed job it waits for an unreachable worker. */
   signal(value) {
     return this.#steer("normal", value);
   }
@@ -87,17 +157,67 @@ export class Job extends Stream {
     return this.#steer("resume");
   }
 
-  abort() {
-    return this.#steer("abort");
+  async abort() {
+    if (!this.#options.key || this.hasEnded) return this.#steer("abort");
+    this.#submission.isAborted = true;
+    const ended = this.#response.catch((error) => {
+      if (!this.#isAnswered) throw error;
+    });
+    const confirmed = this.#signals.send("abort").then(() => this.#submission.isStored && this.#abortConfirmed, () => ended);
+    await Promise.race([confirmed, ended]);
   }
 
   async #steer(kind, value) {
+    // The value is copied, because the signal may be encoded much later.
+    if (this.#options.key && !this.hasEnded) return this.#signals.send(kind, decode(encode({ value })).value);
     if (this.lost) throw new RequestError(this.lost);
-    return this.#link.signal(this.id, kind, value);
+    // After a timeout nothing follows the job, and a new session would acknowledge the signal without delivering it.
+    if (this.hasEnded && !this.#isAnswered && this.#session && this.#session !== this.#link.peer.link) throw new RequestError("session-lost");
+    const reason = await new Promise((resolve) => this.#link.signal(this.id, kind, value, resolve));
+    if (reason) throw new RequestError(reason);
+  }
+
+  // The link calls the following methods.
+
+  requested(id) {
+    this.id = id;
+    this.lost = undefined;
+  }
+
+  transmitted(id, worker) {
+    this.#submission.id ??= id;
+    this.#session = worker.link;
+    if (worker.wire === 0) this.missed = undefined;
+    if (worker.wire < (this.#options.key ? 2 : 1)) this.#hasPartNumbers = false;
+  }
+
+  /** The request has ended without a response. */
+  lose(reason) {
+    this.lost = reason;
+    this.#signals.detach();
+    if (MAY_COME_BACK.has(reason)) this.restart();
+  }
+
+  /** Queues a partial result. `consumed` lets the worker continue. */
+  takePart(value, consumed) {
+    if (!this.#parts.count() && this.#options.skipRepeats) return consumed();
+    const resumption = this.#resumption;
+    this.#resumption = undefined;
+    this.keep(value, () => {
+      if (resumption) call(this.onresume, resumption);
+      consumed();
+    });
   }
 
   /** The worker tells how the job stands. */
-  stands(state) {
+  stands({ nextPart, ...state }) {
+    const resumption = nextPart === undefined ? undefined : this.#parts.resumeAt(nextPart);
+    if (resumption) this.#resumption = { ...(this.#resumption ?? resumption), next: nextPart };
+    if (state.isAccepted) {
+      this.#submission.accepted(this.#link.peer, state.isStored === true);
+      this.#signals.attach(this.#link, this.id);
+    }
+    if (state.isAborted) this.#confirmAbort();
     // What was accepted once is so for good.
     this.state = { ...state, isAccepted: this.state.isAccepted || state.isAccepted !== false };
     call(this.onstate, this.state);

@@ -2,15 +2,14 @@
 
 import { call } from "./callback.js";
 import { RequestError } from "./error.js";
-import { frames } from "./frames.js";
+import { FrameError, frames } from "./frames.js";
 import { Job, MAX_TIMER } from "./job.js";
+import { PROTOCOL } from "./limits.js";
+import { Listeners } from "./listeners.js";
 import { Outbox } from "./outbox.js";
-import { Subscription, matches } from "./stream.js";
+import { Subscription, matches, triggersItself } from "./stream.js";
+import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
-/** Messages of the other side that are remembered, so that none is handled twice. */
-const REMEMBERED = 4096;
-/** Events that wait for one app before more are skipped. */
-const MAX_EVENTS = 1024;
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
 const [CHUNK, FOREIGN_CHUNK] = [256 << 10, 100 << 20];
 
@@ -23,10 +22,14 @@ export class Link {
   #lost = [];
   /** What the other side runs, and listens to, here. */
   #runs = new Map();
-  #listeners = new Map();
+  #listeners;
+  /** Callbacks for unanswered status updates, by message id. */
+  #statuses = new Map();
+  /** Partial results that the peer has sent and the reader has not taken: the function that ends each charge, by request id. */
+  #parts = new Map();
   /** Jobs whose last report was skipped. */
   #behind = new Set();
-  #received = new Set();
+  #received;
   #acks = [];
   #heartbeat;
   #sentinel;
@@ -38,6 +41,10 @@ export class Link {
 
   /** `online`, `offline` (kept for a while, with all that waits), or `dropped`. */
   state = "dropped";
+  /** Whether the latest connection continued the previous session; undefined while a foreign app has not confirmed either. */
+  resumed = false;
+  /** The memory held for the peer, from its first connection on. */
+  account;
   /** Milliseconds from the last heartbeat to its answer. */
   roundTrip;
   /** What the other side declares: `{ abilities, events }`, each a list of `{ name, description }`. */
@@ -49,9 +56,18 @@ export class Link {
     this.#napp = napp;
     this.app = app;
     this.#outbox = new Outbox(napp.options.ackTimeout);
-    this.#outbox.onstalled = () => this.lose("ack-timeout");
+    this.#listeners = new Listeners(napp.limits);
+    this.#outbox.onstalled = () => {
+      this.#warn("nacp:internal:ack:warning", "timeout");
+      this.lose("ack-timeout");
+    };
     this.#outbox.onempty = () => this.#catchUp();
     this.#forget();
+  }
+
+  /** Messages that are queued or await an ACK, including responses. */
+  get waiting() {
+    return this.#outbox.pending;
   }
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. */
@@ -60,19 +76,21 @@ export class Link {
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
-  run(name, argument = {}, { key, timeout, headers } = {}) {
-    return new Job(this, name, argument, { key, timeout, headers });
+  run(name, argument = {}, { key, timeout, headers, skipRepeats } = {}) {
+    return new Job(this, name, argument, { key, timeout, headers, skipRepeats });
   }
 
   /** Joins a job with a key, or gets its result; starts none. */
-  join(name, key, { timeout } = {}) {
-    return new Job(this, "NApp.join", name, { key, timeout });
+  join(name, key, { timeout, skipRepeats } = {}) {
+    return new Job(this, "NApp.join", name, { key, timeout, skipRepeats });
   }
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
   async subscribe(pattern) {
     const subscription = new Subscription(this, pattern);
     await this.#subscribe(subscription, this.#napp.options.responseTimeout);
+    subscription.isForNative = this.isNative;
+    if (!this.isNative) subscription.missed = undefined;
     return subscription;
   }
 
@@ -111,6 +129,12 @@ export class Link {
     return this.#theirs.link !== undefined;
   }
 
+  /** What the peer announced about itself. `wire` is 0 for a foreign app. */
+  get peer() {
+    const { wire = 1, instance, link, session } = this.#theirs;
+    return { wire: this.isNative ? wire : 0, instance, link, session };
+  }
+
   /** The app is not dialled any more, for this reason. */
   giveUp(reason) {
     this.#refusal = reason;
@@ -118,8 +142,34 @@ export class Link {
     if (this.state === "dropped") this.#endLost();
   }
 
-  isBusy(limit) {
-    return this.state !== "online" || this.#outbox.waiting >= limit;
+  get source() {
+    return this.account.source;
+  }
+
+  /** Returns the limit that queueing a notify of `size` bytes would exceed, if any. An empty backlog takes any one message. */
+  exceededLimit(size) {
+    const { waiting, waitingBytes } = this.#outbox;
+    if (waiting === 0) return undefined;
+    if (waiting >= this.#napp.limits.queueMaxCount) return "queueMaxCount";
+    if (waitingBytes + size > this.#napp.limits.queueMaxBytes) return "queueMaxBytes";
+    return this.account.hasCapacity(size) ? undefined : "memoryMax";
+  }
+
+  reportDrop(limit) {
+    this.#warn("nacp:internal:backlog:warning", "notify-dropped", limit);
+  }
+
+  /** Drops the link because the peer exceeded a limit. */
+  evict(limit) {
+    this.#warn("nact:peer:error", "limit-reached", limit);
+    this.drop("peer-gone");
+  }
+
+  /** Refuses a request, or a subscribe if there is no `kind`. The response names the limit that applied. */
+  refuse(id, { kind, reason, limit }) {
+    this.#warn(`nacp:internal:${kind ? "request" : "subscribe"}:error`, reason, limit);
+    const payload = limit && { error: `the receiver's limit \`${limit}\` was reached`, isUnavailable: kind && true };
+    this.respond(id, { kind, isOk: false, whyNotOk: reason, payload });
   }
 
   /** A handler works on a request of the app. */
@@ -133,24 +183,18 @@ export class Link {
   }
 
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
-  ask(kind, target, payload, { key, timeout, headers, parentId, job } = {}) {
+  ask(kind, target, payload, { key, timeout, headers, job } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
-    const meta = { kind, target, ...(this.isNative && { limit, key, headers, parentId }) };
+    const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
     return this.#call("request", meta, { payload, timeout: limit, job });
   }
 
-  signal(parentId, kind, payload) {
-    return new Promise((resolve, reject) => {
-      const settle = (reason) => (reason ? reject(new RequestError(reason)) : resolve());
-      this.#send(this.#message("signal", { parentId, kind }, payload), { settle, steers: parentId });
-    });
+  signal(parentId, kind, payload, settle) {
+    this.#send(this.#message("signal", { parentId, kind }, payload), { settle, steers: parentId });
   }
 
-  notify(parentId, name, payload, seq, { pattern = name, isKept } = {}) {
-    const meta = { parentId, targetSubName: pattern, hitSubName: name, ...(this.isNative && { seq }) };
-    const message = this.#message("notify", meta, payload);
-    this.#send(message, { isReliable: false, isKept });
-    return message.id;
+  #notification(parentId, name, payload, seq, pattern = name) {
+    return this.#message("notify", { parentId, targetSubName: pattern, hitSubName: name, ...(this.isNative && { seq }) }, payload);
   }
 
   /**
@@ -159,25 +203,37 @@ export class Link {
    */
   report(parentId, value, seq, before) {
     this.#outbox.release(before);
-    return this.notify(parentId, `nacp:event:${parentId}:process`, value, seq, { isKept: this.isNative });
+    const message = this.#notification(parentId, `nacp:event:${parentId}:process`, value, seq);
+    this.#notify(message, parentId, this.isNative);
+    return message.id;
   }
 
-  respond(parentId, { isOk = true, whyNotOk, payload = {}, kind, seq, isJoined, report }) {
+  #notify(message, serves, isKept = false) {
+    const settle = (reason) => reason === "too-large" && this.reportDrop("maxMessageBytes");
+    this.#send(message, { isReliable: false, isKept, serves, settle });
+  }
+
+  respond(parentId, { isOk = true, whyNotOk, payload = {}, kind, seq, isJoined, report, onacked }) {
     const meta = { parentId, isOk, whyNotOk, kind, ...(this.isNative && { seq, isJoined }) };
     const message = this.#message("response", meta, payload);
     this.#runs.delete(parentId);
     const settle = (reason) => {
+      if (!reason) onacked?.();
       // Some take not even the refusal.
       if (reason !== "too-large" || whyNotOk === "processor-rejected") return this.#outbox.take(report);
       const error = "the answer is larger than its receiver takes";
       this.respond(parentId, { isOk: false, whyNotOk: "processor-rejected", payload: { error }, kind, seq, report });
     };
-    this.#send(message, { settle });
+    this.#send(message, { settle, serves: parentId, isResponse: true });
   }
 
-  /** Tells how a job stands that this app has asked for. A foreign one does not want to know. */
-  tell(parentId, state) {
-    if (this.isNative) this.ask("ability", "NApp.state", state, { parentId }).catch(() => {});
+  /** Sends the status of a job to a native caller. Returns a function that stops waiting for the response. */
+  tell(parentId, state, onanswered) {
+    if (!this.isNative) return undefined;
+    const message = this.#message("request", { kind: "ability", target: "NApp.state", parentId }, state);
+    this.#statuses.set(message.id, onanswered);
+    this.#send(message, { serves: parentId });
+    return () => this.#statuses.delete(message.id);
   }
 
   /** An event of this app's own bus. */
@@ -185,21 +241,34 @@ export class Link {
     for (const [id, listener] of this.#listeners) {
       if (!matches(listener.pattern, name)) continue;
       const seq = listener.events++;
-      if (this.#outbox.waiting < MAX_EVENTS) this.notify(id, name, payload, seq, { pattern: listener.pattern });
+      // A full backlog saves the encoding.
+      const message = this.exceededLimit(0) ? undefined : this.#notification(id, name, payload, seq, listener.pattern);
+      const limit = this.exceededLimit(message?.bytes.length ?? 0);
+      if (limit) this.reportDrop(limit);
+      else this.#notify(message, id);
     }
   }
 
   /** The app is online by this connection, and has told this of itself. `greet` says what comes before all that waits. */
   bind(channel, theirs, greet) {
     const before = this.#theirs;
-    const hasForgotten = before.link !== undefined && theirs.link !== before.link;
+    const isNew = this.state === "dropped";
+    const hasForgotten = !isNew && (theirs.link !== before.link || theirs.instance !== before.instance);
+    if (isNew) this.account = this.#napp.memory.open(theirs.source, () => this.evict("memoryMax"));
+    this.account.set("declaration", theirs.size);
     this.#channel = channel;
     this.#theirs = { ...theirs, own: before.own };
     this.#refusal = undefined;
     this.decl = theirs.decl;
     clearTimeout(this.#timers.grace);
     this.#outbox.takeAll("too-large", ({ message }) => message.length > this.#largest);
-    if (hasForgotten) this.#startAnew(theirs.instance === before.instance);
+    if (hasForgotten) {
+      // The new session may reuse message ids.
+      this.#received = this.#napp.dedupWindow();
+      this.#sentinel = undefined;
+      this.#startAnew(theirs.instance === before.instance, this.#served);
+    }
+    this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
     greet?.();
     // Whoever was dialled waits, so that the two take turns.
     this.#timers.heartbeat = setTimeout(this.#beat, greet ? this.#napp.options.heartbeatInterval / 2 : 0);
@@ -226,10 +295,12 @@ export class Link {
     this.state = "dropped";
     const channel = this.#unbind();
     this.#lost.push(...this.#subscriptions);
+    for (const subscription of this.#lost) subscription.restart();
     if (!this.#napp.keeps(this)) this.#endLost();
     this.#outbox.takeAll(reason);
     for (const call of [...this.#calls.values()]) call.lose(reason);
-    for (const run of new Set(this.#runs.values())) run.leave(this);
+    this.#stopServing(this.#served);
+    this.account.close();
     this.#forget();
     this.#become("dropped");
     channel?.close(reason);
@@ -244,24 +315,25 @@ export class Link {
   }
 
   /** Handles a message of the app. */
-  receive({ type, id, meta, payload }) {
-    meta ??= {};
-    if (type === "ack") {
-      for (const acked of [meta.parentId, ...(meta.more ?? [])]) this.#outbox.take(acked);
+  receive(message) {
+    const { type, id, payload, size } = message;
+    if (type === "ack") return this.#acknowledged(message.meta ?? {});
+    if (type !== "notify") {
+      if (this.#acks.push(id) === 1) queueMicrotask(() => this.#acknowledge());
+      if (!this.#received.insert(id)) return;
+      this.account.set("ids", this.#received.bytes);
+    }
+    const meta = parseMeta(message);
+    if (!meta) {
+      this.#warn("nacp:internal:message:error", "malformed");
+      if (type === "request") this.respond(id, { isOk: false, whyNotOk: "malformed" });
       return;
     }
-    if (type !== "notify") {
-      const isRepeat = this.#received.has(id);
-      if (this.#acks.push(id) === 1) queueMicrotask(() => this.#acknowledge());
-      if (isRepeat) return;
-      this.#received.add(id);
-      if (this.#received.size > REMEMBERED) this.#received.delete(this.#received.values().next().value);
-    }
     switch (type) {
-      case "request": return this.#requested(id, meta, payload);
+      case "request": return this.#requested(id, meta, payload, size);
       case "response": return this.#answered(meta, payload);
-      case "notify": return this.#notified(meta, payload);
-      case "signal": return this.#runs.get(meta.parentId)?.receive(meta.kind, payload);
+      case "notify": return this.#notified(meta, payload, size);
+      case "signal": return this.#signalled(meta, payload, size);
       case "subscribe": return this.#subscribed(id, payload);
       case "unsubscribe": return this.#unsubscribed(id, payload);
       case "register": return this.respond(id, { payload: this.#napp.describe(this) });
@@ -269,6 +341,22 @@ export class Link {
         this.control("response", { parentId: id, isOk: true }, {});
         return this.drop("peer-gone");
     }
+  }
+
+  #signalled({ parentId, kind }, payload, size) {
+    const run = this.#runs.get(parentId);
+    // Input cannot be refused, and a later eviction would not free it. The ACK has not been sent yet.
+    if (run && kind === "normal" && !this.account.hasCapacity(size)) return this.evict("memoryMax");
+    run?.receive(kind, payload, () => this.account.hold(size));
+  }
+
+  #acknowledged({ parentId, more }) {
+    if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
+    for (const id of [parentId, ...(more ?? [])]) this.#outbox.take(id);
+  }
+
+  #warn(name, reason, limit) {
+    this.#napp.warn({ name, reason, app: this.app, ...(limit && { limit }) });
   }
 
   #become(state) {
@@ -280,7 +368,8 @@ export class Link {
   #forget() {
     this.#theirs = { own: this.#napp.random(16) };
     this.#sentinel = undefined;
-    for (const known of [this.#calls, this.#streams, this.#runs, this.#listeners, this.#behind, this.#received]) known.clear();
+    this.#received = this.#napp.dedupWindow();
+    for (const known of [this.#calls, this.#streams, this.#behind]) known.clear();
   }
 
   /** Takes the connection away, with all that belongs to it alone. */
@@ -292,6 +381,7 @@ export class Link {
     this.#heartbeat?.answer(false);
     this.#heartbeat = undefined;
     this.#acks = [];
+    for (const gauge of ["socket", "reassembly"]) this.account.set(gauge, 0);
     return channel;
   }
 
@@ -302,13 +392,32 @@ export class Link {
 
   /** All that waits may go out. */
   #open(channel) {
-    this.#outbox.bind(channel, this.isNative ? CHUNK : FOREIGN_CHUNK);
+    // The TypeScript implementation remembers only 1024 ids for all its peers together, so a long replay would run handlers twice.
+    const window = Math.min(PROTOCOL.sendWindow, this.isNative ? Infinity : this.#napp.limits.foreignWindow);
+    this.#outbox.bind(channel, this.isNative ? CHUNK : FOREIGN_CHUNK, window, this.peer);
     this.#subscribeAgain(this.#lost.splice(0));
     if (!this.isNative) this.#setSentinel();
   }
 
-  /** The other side has forgotten everything (section 11). */
-  #startAnew(isSameInstance) {
+  /** The ids of the peer's requests and subscriptions that have any state here. */
+  get #served() {
+    return new Set([...this.#runs.keys(), ...this.#listeners.ids, ...this.#parts.keys(), ...this.#outbox.served]);
+  }
+
+  /** Ends requests and subscriptions of the peer. Their queued replies go too, or a new session could take them for its own. */
+  #stopServing(ids) {
+    const runs = new Set();
+    for (const id of ids) {
+      runs.add(this.#runs.get(id));
+      this.#parts.get(id)?.();
+      for (const table of [this.#runs, this.#listeners, this.#parts]) table.delete(id);
+    }
+    for (const run of runs) run?.leave(this, ids);
+    this.#outbox.takeAll("session-lost", ({ serves }) => ids.has(serves));
+  }
+
+  /** The other side has forgotten everything (section 11). `served` has the ids of its previous session. */
+  #startAnew(isSameInstance, served) {
     const wasHandled = ({ id }) => this.#outbox.wasSent(id);
     const subscriptions = this.#subscriptions;
     for (const [id, call] of [...this.#calls]) {
@@ -317,11 +426,7 @@ export class Link {
     if (isSameInstance) this.#outbox.takeAll("session-lost", wasHandled);
     // It would acknowledge signals for jobs that it does not know any more, and nobody would get them.
     this.#outbox.takeAll("session-lost", ({ steers }) => steers && !this.#calls.has(steers));
-    // The reports of jobs that it does not know any more.
-    this.#outbox.takeAll("session-lost", ({ isReliable, isKept }) => isKept && !isReliable);
-    for (const run of new Set(this.#runs.values())) run.leave(this);
-    this.#runs.clear();
-    this.#listeners.clear();
+    this.#stopServing(served);
     subscriptions.forEach(({ id }) => this.#streams.delete(id));
     this.#subscribeAgain(subscriptions);
   }
@@ -336,6 +441,11 @@ export class Link {
     if (this.state === "dropped") return void this.#lost.push(...subscriptions);
     for (const subscription of subscriptions.filter(({ hasEnded }) => !hasEnded)) {
       subscription.restart();
+      // A foreign app may have replaced the native one that the pattern was meant for.
+      if (subscription.isForNative && !this.isNative && triggersItself(subscription.pattern)) {
+        subscription.end();
+        continue;
+      }
       this.#subscribe(subscription).catch(({ reason }) => {
         if (reason === "peer-gone" && this.#napp.keeps(this)) this.#subscribeAgain([subscription]);
         else subscription.end();
@@ -363,11 +473,14 @@ export class Link {
     const sentinel = this.#sentinel;
     // The same question until it is answered: another one would find the subscription ended.
     sentinel.check ??= this.#message("unsubscribe", {}, { targetSubId: sentinel.id });
+    // What arrives before the answer belongs to the current session in either case.
+    sentinel.served ??= this.#served;
     const checked = (knowsUs) => {
       if (this.#channel !== channel) return;
       clearTimeout(this.#timers.sentinel);
       this.#sentinel = undefined;
-      if (!knowsUs) this.#startAnew(true);
+      this.resumed = knowsUs;
+      if (!knowsUs) this.#startAnew(true, sentinel.served);
       this.#open(channel);
     };
     sentinel.answered = checked;
@@ -382,13 +495,16 @@ export class Link {
 
   #write(bytes) {
     for (const frame of frames(bytes, CHUNK)) this.#channel?.send(frame);
+    // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
+    this.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
   }
 
   #send({ id, bytes }, { settle, ...how } = {}) {
     if (this.state === "dropped") return settle?.("no-route");
     if (bytes.length > this.#largest) return settle?.("too-large");
     this.#acknowledge();
-    this.#outbox.push(id, bytes, { settle, ...how });
+    // The peer is charged for what it asked for, not for this app's own calls.
+    this.#outbox.push(id, bytes, { settle, ...how, free: how.serves && this.account.hold(bytes.length) });
   }
 
   /** Sends what is answered by a response. `sent` is called with its id before it goes. */
@@ -404,11 +520,11 @@ export class Link {
       const call = { job, isAcked: false, resolve: over(resolve), reject: over(reject) };
       // Nobody will answer it.
       call.lose = (reason) => {
-        if (job) job.lost = reason;
+        if (this.#calls.has(id)) job?.lose(reason);
         call.reject(new RequestError(reason));
       };
       this.#calls.set(id, call);
-      if (job) Object.assign(job, { id, lost: undefined });
+      job?.requested(id);
       sent?.(id);
       if (timeout !== undefined) {
         call.timer = setTimeout(() => {
@@ -416,8 +532,9 @@ export class Link {
           call.reject(new RequestError("timeout"));
         }, timeout);
       }
-      const settle = (reason) => {
+      const settle = (reason, sentTo) => {
         call.isAcked = true;
+        if (sentTo) job?.transmitted(id, sentTo);
         if (reason) call.lose(reason);
         else if (!meta.key) job?.stands({});
       };
@@ -458,6 +575,7 @@ export class Link {
     const heartbeat = { sentAt: performance.now() };
     heartbeat.answered = new Promise((resolve) => (heartbeat.answer = resolve));
     heartbeat.id = this.control("request", { kind: "ability", target: "NApp.heartbeat" }, { from: this.#napp.app });
+    this.#outbox.expectAck(heartbeat.id);
     return (this.#heartbeat = heartbeat);
   }
 
@@ -466,9 +584,11 @@ export class Link {
       this.roundTrip = performance.now() - this.#heartbeat.sentAt;
       this.#heartbeat.answer(true);
       this.#heartbeat = undefined;
-      return;
+      return this.#outbox.take(meta.parentId);
     }
     if (meta.parentId === this.#sentinel?.check?.id) return this.#sentinel.answered(meta.isOk);
+    this.#statuses.get(meta.parentId)?.();
+    this.#statuses.delete(meta.parentId);
     const call = this.#calls.get(meta.parentId);
     if (!call) return;
     this.#outbox.take(meta.parentId);
@@ -477,13 +597,14 @@ export class Link {
     else call.reject(new RequestError(meta.whyNotOk ?? "rejected", payload));
   }
 
-  #notified({ parentId, hitSubName: name, seq, joined }, payload) {
+  #notified({ parentId, hitSubName: name, seq, joined }, payload, size) {
     const stream = this.#streams.get(parentId) ?? this.#calls.get(parentId)?.job;
     if (!stream) return;
     const items = joined === undefined ? [payload] : payload;
     items.forEach((item, index) => {
       const value = stream instanceof Subscription ? { name, payload: item } : item;
-      stream.take(value, seq === undefined ? undefined : seq + index);
+      const dropped = stream.take(value, seq === undefined ? undefined : seq + index, Math.ceil(size / items.length));
+      for (let n = 0; n < dropped; n++) this.#warn("napp:internal:notify:warning", "stream-overflow");
     });
   }
 
@@ -513,9 +634,8 @@ export class Link {
   }
 
   #subscribed(id, payload) {
-    const pattern = payload?.targetSubName;
-    if (typeof pattern !== "string") return this.respond(id, { isOk: false, whyNotOk: "bad-target-sub-name" });
-    this.#listeners.set(id, { pattern, events: 0 });
+    const refusal = this.#listeners.add(id, payload?.targetSubName, this.account);
+    if (refusal) return this.refuse(id, refusal);
     this.respond(id, { payload: { targetSubId: id } });
   }
 
@@ -524,22 +644,49 @@ export class Link {
     this.respond(id, isKnown ? {} : { isOk: false, whyNotOk: "unknown-subscription" });
   }
 
-  #requested(id, { kind, target, key, limit, headers, parentId }, payload) {
+  #requested(id, meta, payload, size) {
+    const { kind, target, parentId } = meta;
+    if (target === "NApp.heartbeat") return this.control("response", { parentId: id, isOk: true, kind }, true);
+    // A duplicate that is older than the dedup window.
+    if (this.#runs.has(id) || this.#parts.has(id)) return;
+    const open = this.#runs.size + this.#parts.size + this.#outbox.responses;
+    if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
+    if (!this.account.hasCapacity(size)) return this.refuse(id, { kind, reason: "processor-rejected", limit: "memoryMax" });
     const job = this.#calls.get(parentId)?.job;
     const answer = (result) => this.respond(id, { kind, payload: result });
     switch (target) {
-      case "NApp.heartbeat":
-        return this.control("response", { parentId: id, isOk: true, kind }, true);
       case "NApp.introduce":
         return answer(this.#napp.decl);
-      case "NApp.part":
-      case "NApp.state":
-        if (!job) return this.respond(id, { kind, isOk: false, whyNotOk: "has-no-consumer" });
-        if (target === "NApp.part") return job.keep(payload, () => answer({}));
-        job.stands(payload);
+      case "NApp.declare": {
+        const { peer, refusal } = parsePeer({ decl: payload }, this.#napp.limits.maxDeclBytes);
+        if (refusal) return this.refuse(id, { kind, reason: refusal });
+        this.decl = peer.decl;
+        this.account.set("declaration", size);
         return answer({});
+      }
+      case "NApp.part":
+      case "NApp.state": {
+        if (!job) return this.respond(id, { kind, isOk: false, whyNotOk: "has-no-consumer" });
+        if (target === "NApp.part") return job.takePart(payload, this.#holdPart(id, size));
+        const state = parsePayload(target, payload);
+        if (!state) return this.refuse(id, { kind, reason: "malformed" });
+        answer({});
+        return job.stands(state);
+      }
     }
-    return this.#napp.handlers.serve(this, { id, kind, target, key, limit, headers, payload });
+    return this.#napp.handlers.serve(this, { ...meta, id, payload, size });
+  }
+
+  /** Counts a partial result as an open request. The returned function answers it, unless its session has ended. */
+  #holdPart(id, size) {
+    const free = this.account.hold(size);
+    this.#parts.set(id, free);
+    return () => {
+      if (this.#parts.get(id) !== free) return;
+      this.#parts.delete(id);
+      free();
+      this.respond(id, { kind: "ability" });
+    };
   }
 
   #catchUp() {

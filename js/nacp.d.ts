@@ -31,7 +31,7 @@ export interface Context {
   readonly deadline?: number;
   /** What the callers send while it runs. */
   readonly inputs: AsyncIterable<unknown>;
-  /** Tells whoever asked how far the job is. What a line cannot take is skipped; the newest always arrives. */
+  /** Sends a progress update to the callers. Updates are dropped while the backlog is full; the newest always arrives. */
   progress(report: unknown): void;
   /** Completes at once, or when the job is resumed. Rejects if it should stop. */
   pausePoint(): Promise<void>;
@@ -42,7 +42,65 @@ export type Ability = (argument: any, context: Context) => unknown;
 /** An async generator yields its progress and returns the result; each `yield` is a pause point. */
 export type JobHandler = (argument: any, context: Context) => unknown | AsyncGenerator<unknown, unknown>;
 
+/** Resource limits. Each is a positive integer or `Infinity`. */
+export interface Limits {
+  /** Messages in the backlog of one link beyond which events and progress updates are dropped; 1024 by default. */
+  queueMaxCount?: number;
+  /** The same limit in bytes, applied independently; 4 GiB by default. `memoryMax` applies as well. */
+  queueMaxBytes?: number;
+  /** Unacknowledged messages towards a TypeScript (NASDK) peer; 32 by default, and 1024 at most. */
+  foreignWindow?: number;
+  /**
+   * Estimated bytes held for all peers; 2 GiB by default. A decoded value counts 48 to 512 bytes, and a string three times its
+   * length on top. A peer that holds more than remains free has its requests refused. At three quarters, the largest consumer is evicted.
+   */
+  memoryMax?: number;
+  /** Bytes in one incoming message; 1 GiB by default, and half of `memoryMax` at most. */
+  maxMessageBytes?: number;
+  /** Bytes in a peer's declaration; 64 KiB by default. */
+  maxDeclBytes?: number;
+  /** Bytes in a subscription pattern; 1024 by default. */
+  maxPatternBytes?: number;
+  /** Subscriptions of one peer; 4096 by default. */
+  maxSubscriptions?: number;
+  /** Requests of one peer without an acknowledged response; 16 384 by default. */
+  maxRequests?: number;
+  /** Accepted connections that have not registered; 256 by default. */
+  maxUnregisteredPeers?: number;
+  /** Links, including offline ones; 20 000 by default. */
+  maxLinks?: number;
+  /** Unfinished keyed jobs; 16 384 by default. */
+  maxJobs?: number;
+  /** Retained outcomes of keyed jobs; 16 384 by default. */
+  maxResults?: number;
+  /** Encoded bytes of those outcomes; 256 MiB by default. A single outcome may exceed it. */
+  maxResultBytes?: number;
+}
+
+/** A dropped message, a refusal, a timeout, an eviction, or the failure of a keyed job. */
+export interface Warning {
+  /** The event name, such as `nacp:internal:backlog:warning` or `nacp:internal:ack:warning`. */
+  name: string;
+  /** For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted` or `failed`. */
+  reason: string;
+  /** The peer concerned. */
+  app?: string;
+  /** The limit that applied. */
+  limit?: string;
+  /** The key of the job that failed, and what its handler threw. */
+  key?: string;
+  error?: unknown;
+}
+
+export interface JoinOptions {
+  /** Milliseconds to wait for the outcome, including time during which the worker is unreachable. */
+  timeout?: number;
+  /** Omits the parts that a restarted worker sends again. This is correct only for a deterministic handler. */
+  skipRepeats?: boolean;
+}
+
 export interface Options {
+  limits?: Limits;
   abilities?: Record<string, Ability>;
   jobs?: Record<string, JobHandler>;
   /** The credential for apps that are dialled by name. It goes only to this machine and over `wss:`. */
@@ -75,6 +133,8 @@ export class NApp {
   readonly app: string;
   /** Called with a link whenever its state has changed: also of an app that has come by itself. */
   onlink?: (link: Link) => void;
+  /** Called once for each warning, in a microtask. Calls are not rate-limited. */
+  onwarning?: (warning: Warning) => void;
   /** The links to other apps, by their names. */
   readonly links: ReadonlyMap<string, Link>;
   ability(name: string, handler: Ability, description?: string): void;
@@ -102,6 +162,10 @@ export class Link {
    * `connect` has dialled is dialled on, and this link is `online` again when it is back.
    */
   readonly state: "online" | "offline" | "dropped";
+  /** Whether the latest connection continued the previous session; `undefined` while a TypeScript peer has not confirmed either. */
+  readonly resumed?: boolean;
+  /** Outgoing messages that are queued or await an ACK, including responses. */
+  readonly waiting: number;
   /** Milliseconds from the last heartbeat to its answer. */
   readonly roundTrip?: number;
   readonly decl: Decl;
@@ -110,9 +174,9 @@ export class Link {
   /** Calls an ability. Without a `timeout` (milliseconds) it waits as long as the other app is remembered. */
   request<R = any>(name: string, argument?: unknown, options?: { timeout?: number; headers?: Record<string, string> }): Promise<R>;
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
-  run<R = any, P = any>(name: string, argument?: unknown, options?: { key?: string; timeout?: number; headers?: Record<string, string> }): Job<R, P>;
+  run<R = any, P = any>(name: string, argument?: unknown, options?: JoinOptions & { key?: string; headers?: Record<string, string> }): Job<R, P>;
   /** Joins a job with a key, or gets its result, which is kept for ten minutes. Starts none: then the response rejects. */
-  join<R = any, P = any>(name: string, key: string, options?: { timeout?: number }): Job<R, P>;
+  join<R = any, P = any>(name: string, key: string, options?: JoinOptions): Job<R, P>;
   /**
    * Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. A `*` stands for one part between colons. As long
    * as the app is dialled, the subscription outlives its restarts.
@@ -132,6 +196,10 @@ export interface JobState {
   /** Its place among those that wait for their turn, from 1. */
   place?: number;
   isPaused?: boolean;
+  /** The job is committed to a job store. */
+  isStored?: boolean;
+  /** So is its abort. */
+  isAborted?: boolean;
 }
 
 /** A job that another app does. `for await` reads its progress, and ends with the job, however that went: see `response`. */
@@ -143,6 +211,14 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
   onstate?: (state: JobState) => void;
   /** Reports that did not arrive; `undefined` if nobody knows: the worker does not count, or has left or restarted since. */
   readonly missed?: number;
+  /** Partial results that were skipped, and that were sent again; `undefined` if the worker does not number them. */
+  readonly missedParts?: number;
+  readonly repeatedParts?: number;
+  /**
+   * Called when the parts continue at number `next` instead of `expected`: a gap if it is greater, a repeat if it is less. The call
+   * precedes the reading of the next part. Once `response` was called or the job has ended, it does not wait for the reader.
+   */
+  onresume?: (position: { expected: number; next: number }) => void;
   /** After the answer: whether the job had been started before it was asked for here. */
   readonly isJoined?: boolean;
   /**
@@ -151,12 +227,14 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
    */
   response(): Promise<R>;
   /**
-   * Gives the job some input. Completes when it is acknowledged. Rejects if the worker has lost the job before: one that starts over
-   * has to be told again. The next three do the same.
+   * Sends input to the job, and resolves when the worker has acknowledged it. For a keyed job it waits for an unreachable worker, and
+   * rejects if sending it again could deliver it twice. For other jobs it rejects if the worker has lost the job. Acknowledged signals
+   * are not sent again to a job that starts over. `pause` and `resume` wait in the same way.
    */
   signal(value: unknown): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
+  /** Aborts the job for good. Resolves when the worker has acknowledged that, or for a stored job has committed it. */
   abort(): Promise<void>;
   [Symbol.asyncIterator](): AsyncIterator<P>;
 }
@@ -167,6 +245,7 @@ export class Subscription<P = any> implements AsyncIterable<{ name: string; payl
   readonly pattern: string;
   /** Events that did not arrive; `undefined` if nobody knows: the other side does not count, or has left or restarted since. */
   readonly missed?: number;
+  /** No event is added after this call. Events that arrived earlier can still be read. */
   unsubscribe(): Promise<void>;
   [Symbol.asyncIterator](): AsyncIterator<{ name: string; payload: P }>;
 }
@@ -175,7 +254,7 @@ export class Subscription<P = any> implements AsyncIterable<{ name: string; payl
 export class RequestError extends Error {
   /** A word of the specification: `processor-failed`, `timeout`, `peer-gone`, `session-lost`, `forbidden`, … */
   readonly reason: string;
-  /** Of a handler that has failed, how, if that is known: `aborted`, `not-found` or `panicked`. */
+  /** Of a handler that has failed, how, if that is known: `aborted`, `expired`, `not-found` or `panicked`. */
   readonly kind?: string;
   /** What the other side says about it. */
   readonly payload?: any;

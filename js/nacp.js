@@ -1,15 +1,19 @@
 // NACP for browsers and Node: calls, long jobs and events between apps that survive broken connections.
-// The protocol: https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md
+// The protocol: docs/protocol.md in the repository.
 
+import { Throttle, Unregistered } from "./admission.js";
 import { call } from "./callback.js";
 import { decode, encode } from "./cbor.js";
+import { DedupWindow } from "./collections.js";
 import { RequestError } from "./error.js";
-import { MAX_MESSAGE } from "./frames.js";
 import { Handlers } from "./handlers.js";
 import { MAX_TIMER } from "./job.js";
+import { PROTOCOL, resolveLimits } from "./limits.js";
 import { Link } from "./link.js";
+import { Memory } from "./memory.js";
 import { accept, bind, register } from "./registering.js";
 import { dial, isLocal, listen } from "./sockets.js";
+import { fits, parsePeer } from "./validation.js";
 
 export { Tagged } from "./cbor.js";
 export { RequestError } from "./error.js";
@@ -43,10 +47,12 @@ export class NApp {
   /** The apps that are to be online: `link`, `place` once one was online there, and how many `calls` are getting it online. */
   #wishes = new Map();
   #servers = [];
+  #isAnnouncing = false;
   /** Another at each start: by it the others know that this app has forgotten everything. */
   #instance = this.random(16);
 
-  handlers = new Handlers();
+  handlers;
+  throttle = new Throttle();
   /** Who waits for a link to change. */
   waiting = new Set();
   /** The apps that a register of ours is on its way to. */
@@ -54,10 +60,17 @@ export class NApp {
   isClosed = false;
   /** Called with a link whenever its state has changed: also of an app that has come by itself. */
   onlink;
+  /** Called with `{ name, reason, app, limit }` whenever something is dropped, refused at a limit, or times out. */
+  onwarning;
 
   /** `abilities` and `jobs` are functions by name; the options that are not named here are times. */
-  constructor(app, { abilities = {}, jobs = {}, auth, admit, origins = [], ...options } = {}) {
+  constructor(app, { abilities = {}, jobs = {}, auth, admit, origins = [], limits, ...options } = {}) {
     this.app = app ?? `js-${this.random(4)}`;
+    if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
+    this.limits = resolveLimits(limits);
+    this.memory = new Memory(this.limits.memoryMax);
+    this.unregistered = new Unregistered(this.limits.maxUnregisteredPeers);
+    this.handlers = new Handlers(this);
     this.auth = auth;
     this.admit = admit;
     this.origins = origins;
@@ -70,11 +83,24 @@ export class NApp {
   /** Answers calls: `async (argument, context) => result`. */
   ability(name, handler, description = name) {
     this.handlers.add("ability", name, handler, description);
+    this.#announce();
   }
 
   /** Does jobs: an async function, or an async generator that yields its progress and returns the result. */
   job(name, handler, description = name) {
     this.handlers.add("event", name, handler, description);
+    this.#announce();
+  }
+
+  /** Sends the changed declaration to the peers, once for all handlers that are added in one turn. */
+  #announce() {
+    if (this.#isAnnouncing || this.#links.size === 0) return;
+    this.#isAnnouncing = true;
+    queueMicrotask(() => {
+      this.#isAnnouncing = false;
+      // A peer that misses this receives the declaration with the next register.
+      for (const link of this.#links.values()) if (link.peer.wire >= 2) link.request("NApp.declare", this.decl).catch(() => {});
+    });
   }
 
   /** The links to other apps, by their names. */
@@ -111,7 +137,10 @@ export class NApp {
 
   /** Lets others connect, under Node. Resolves with the address. */
   async listen(address) {
-    const server = await listen(address, this.origins, (channel) => this.accept(channel));
+    const server = await listen(address, this);
+    if (!server.isLoopback && !this.admit) {
+      console.warn(`nacp: listening on ${server.address} without authentication: set \`admit\`, or bind to loopback`);
+    }
     this.#servers.push(server);
     return server.address;
   }
@@ -134,8 +163,17 @@ export class NApp {
     return encode(message);
   }
 
-  decode(bytes) {
-    return decode(bytes);
+  decode(bytes, budget) {
+    return decode(bytes, budget);
+  }
+
+  dedupWindow() {
+    return new DedupWindow(PROTOCOL.dedupWindow);
+  }
+
+  /** Deferred, so that the callback may use the app without interrupting the operation that warns. */
+  warn(warning) {
+    if (this.onwarning) queueMicrotask(() => this.onwarning?.(warning));
   }
 
   random(bytes) {
@@ -156,7 +194,7 @@ export class NApp {
 
   /** What this app tells of itself when it registers. */
   describe(link) {
-    const native = { instance: this.#instance, link: link.id, wire: 1, maxMessageBytes: MAX_MESSAGE };
+    const native = { instance: this.#instance, link: link.id, wire: 2, maxMessageBytes: this.limits.maxMessageBytes };
     return { isGateway: false, decl: this.decl, ...native };
   }
 
@@ -241,18 +279,22 @@ export class NApp {
     if (link.state === "online") return false;
     if (!this.keeps(link)) throw new RequestError(this.isClosed ? "terminated" : "no-route");
     const { id, app } = link;
-    const payload = { ...this.describe(link), auth };
+    // Version 0.1 of the Rust crates ends a session unless the register names it.
+    const { session } = link.peer;
+    const payload = { ...this.describe(link), auth, ...(session && { holds: [session] }) };
     const sent = () => this.dialling.add(app);
     try {
       const { answer, early, channel } = await register(this, { address, to: app, payload, limit, sent });
       const { isOk, whyNotOk } = answer.meta;
+      const { peer, refusal } = parsePeer(answer.payload ?? {}, this.limits.maxDeclBytes);
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
-      if (isOk && this.keeps(link) && link.state !== "online" && link.id === id) {
-        bind(this, channel, link, answer.payload, [answer, ...early]);
+      if (isOk && peer && this.keeps(link) && link.state !== "online" && link.id === id) {
+        bind(this, channel, link, { ...peer, size: answer.size }, early);
         return true;
       }
       channel.close();
-      throw new RequestError(isOk ? "session-lost" : (whyNotOk ?? "refused"));
+      if (isOk) throw new RequestError(refusal ?? "session-lost");
+      throw new RequestError(typeof whyNotOk === "string" ? whyNotOk : "refused");
     } catch (error) {
       if (link.state === "online") return false;
       throw error;

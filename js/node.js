@@ -1,11 +1,10 @@
 // What Node has and browsers have not: TCP, and servers.
 
+import { createServer as createHttpServer } from "node:http";
 import { createServer, connect } from "node:net";
+import { sourceOf } from "./admission.js";
 import { Cutter, MAX_MESSAGE } from "./frames.js";
-import { WebChannel, isLocal, unreachable } from "./sockets.js";
-
-/** How long a connection may take to end when this side has said goodbye, in milliseconds. */
-const LONGEST_END = 1000;
+import { LONGEST_END, WebChannel, isLocal, unreachable } from "./sockets.js";
 
 const ws = await import("ws").catch(() => undefined);
 
@@ -34,31 +33,53 @@ export function dialTcp(address, signal) {
   });
 }
 
-/** Returns `{ address, close() }`. Of pages, those of this machine and of `origins` may connect. */
-export async function listen(address, origins, accept) {
+/** Accepts connections for an app. Returns `{ address, isLoopback, close() }`. */
+export async function listen(address, napp) {
   const isWeb = address.startsWith("ws://");
   const { host, port } = parts(isWeb ? address.slice(5) : address);
-  // A browser lets every page try, at addresses that only its user can reach.
-  const verifyClient = ({ origin }) => origin === undefined || isLocal(origin) || origins.includes(origin) || origins.includes("*");
-  const server = isWeb
-    ? new (fromWs("WebSocketServer"))({ host, port, verifyClient })
-    : createServer({ noDelay: true }).listen(port, host);
-  server.on("connection", (socket, request) => {
-    const channel = isWeb ? new WebChannel(socket) : new TcpChannel(socket);
-    const stream = request?.socket ?? socket;
+  const accepted = new WeakMap();
+  const accept = (channel, stream) => {
     // Bytes count as they come, and not when their message is whole.
     stream.on("data", ({ length }) => {
       channel.allowance -= length;
       if (channel.allowance < 0) stream.destroy();
     });
-    accept(channel);
+    napp.accept(Object.assign(channel, accepted.get(stream)));
+  };
+  const server = isWeb ? createWebServer(napp, accept) : createServer({ noDelay: true }, (socket) => accept(new TcpChannel(socket), socket));
+  server.prependListener("connection", (socket) => {
+    const source = sourceOf(socket.remoteAddress ?? "");
+    const remove = napp.unregistered.add(source, () => socket.destroy());
+    socket.once("close", remove);
+    accepted.set(socket, { source, onregistered: remove });
   });
+  server.listen(port, host);
   await new Promise((resolve, reject) => server.once("listening", resolve).once("error", reject));
   const shown = host.includes(":") ? `[${host}]` : host;
   return {
     address: `${isWeb ? "ws://" : ""}${shown}:${server.address().port}`,
+    isLoopback: isLocal(sourceOf(server.address().address)),
     close: () => server.close(),
   };
+}
+
+/** Creates an HTTP server that only upgrades to WebSocket, within the handshake timeout. Pages need a local or listed origin. */
+function createWebServer({ origins, options }, accept) {
+  // A browser lets every page try, at addresses that only its user can reach.
+  const verifyClient = ({ origin }) => origin === undefined || isLocal(origin) || origins.includes(origin) || origins.includes("*");
+  const upgrader = new (fromWs("WebSocketServer"))({ noServer: true, clientTracking: false, verifyClient });
+  const timers = new WeakMap();
+  return createHttpServer((_, response) => response.writeHead(426, { upgrade: "websocket", connection: "close" }).end("Upgrade Required"))
+    .on("connection", (stream) => {
+      timers.set(stream, setTimeout(() => stream.destroy(), options.handshakeTimeout));
+      stream.once("close", () => clearTimeout(timers.get(stream)));
+    })
+    .on("upgrade", (request, stream, head) => upgrader.handleUpgrade(request, stream, head, (socket) => {
+      clearTimeout(timers.get(stream));
+      const channel = new WebChannel(socket);
+      stream.prependListener("data", ({ length }) => channel.onbytes?.(length));
+      accept(channel, stream);
+    }));
 }
 
 export class TcpChannel {
@@ -72,6 +93,7 @@ export class TcpChannel {
     socket.on("close", () => this.onclose?.("transport-closed"));
     socket.on("data", ({ buffer, byteOffset, length }) => {
       if (!this.onframe) return;
+      this.onbytes?.(length);
       try {
         const bytes = new Uint8Array(buffer, byteOffset, length);
         for (const frame of this.#cutter.push(bytes, this.limit)) this.onframe?.(frame);

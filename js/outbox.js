@@ -4,9 +4,6 @@
 import { frames } from "./frames.js";
 import { FULL } from "./sockets.js";
 
-/** Messages that may be out without having been acknowledged: the other side remembers as many. */
-const WINDOW = 1024;
-
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
   #records = new Map();
@@ -16,9 +13,18 @@ export class Outbox {
   #out = new Map();
   #channel;
   #chunk;
+  #window;
+  #peer;
+  /** The heartbeat that awaits its ACK, as `{ id, sentAt }`. It is timed like a record, but never replayed. */
+  #probe;
   /** The connection, while it takes no more. */
   #full;
   #watch;
+
+  /** Bytes of the messages that wait to go out. */
+  waitingBytes = 0;
+  /** Responses that have not been acknowledged. */
+  responses = 0;
 
   /** Called when nothing was acknowledged for `ackTimeout` milliseconds. */
   onstalled;
@@ -34,6 +40,22 @@ export class Outbox {
     return this.#waiting.size;
   }
 
+  /** Messages that are queued or await an ACK. */
+  get pending() {
+    return this.#waiting.size + this.#out.size;
+  }
+
+  /** The ids of the peer's requests and subscriptions that queued messages belong to. */
+  get served() {
+    return Array.from(this.#records.values(), ({ serves }) => serves).filter(Boolean);
+  }
+
+  /** Applies the ACK timeout to a heartbeat that was written directly to the connection. */
+  expectAck(id) {
+    this.#probe = { id, sentAt: performance.now() };
+    this.#startWatch();
+  }
+
   /** Whether a message is neither acknowledged nor taken out. */
   has(id) {
     return this.#records.has(id);
@@ -41,15 +63,19 @@ export class Outbox {
 
   /** Whether a message was given to a transport, over this connection or the last. */
   wasSent(id) {
-    return this.#records.get(id)?.wasSent ?? false;
+    return this.#records.get(id)?.sentTo !== undefined;
   }
 
   /**
    * `settle` is called with nothing when it is acknowledged, or with the reason why it will never be. What nobody acknowledges may
    * be kept all the same, to go out again by the next connection. `steers` is the id of the request that a signal is for.
+   * The second argument of `settle` is the last `peer` that the message was transmitted to, if any.
+   * `serves` is the id of the peer's request or subscription that the message belongs to. `free` is called when the record is removed.
    */
-  push(id, message, { isReliable = true, isKept = isReliable, settle, steers } = {}) {
-    const record = { id, message, isReliable, isKept, settle, steers, wasSent: false, isWanted: true };
+  push(id, message, { isReliable = true, isKept = isReliable, isResponse = false, settle, steers, serves, free } = {}) {
+    const record = { id, message, isReliable, isKept, isResponse, settle, steers, serves, free, sentTo: undefined, isWanted: true };
+    this.waitingBytes += message.length;
+    if (isResponse) this.responses += 1;
     this.#records.set(id, record);
     this.#waiting.add(record);
     this.#pump();
@@ -57,12 +83,11 @@ export class Outbox {
 
   /** It has been acknowledged, or will never be for this reason. */
   take(id, reason) {
+    if (id === this.#probe?.id) this.#probe = undefined;
     const record = this.#records.get(id);
     if (!record) return;
-    this.#records.delete(id);
-    this.#waiting.delete(record);
-    this.#out.delete(record);
-    record.settle?.(reason);
+    this.#remove(record);
+    record.settle?.(reason, record.sentTo);
     this.#pump();
   }
 
@@ -71,7 +96,7 @@ export class Outbox {
     const record = this.#records.get(id);
     if (!record) return;
     record.isKept = false;
-    if (!this.#waiting.has(record)) this.#records.delete(id);
+    if (!this.#waiting.has(record)) this.#remove(record);
   }
 
   /** Takes out whatever `isOver` says, for this reason. */
@@ -82,36 +107,54 @@ export class Outbox {
   /** Nobody waits for it any more. What is out waits for its acknowledgement, and does not go out again. */
   giveUp(id) {
     const record = this.#records.get(id);
-    if (record?.wasSent) record.isWanted = false;
+    if (record?.sentTo) record.isWanted = false;
     else this.take(id, "timeout");
   }
 
-  /** Goes out over this connection from the start, in frames of at most `chunk` bytes. */
-  bind(channel, chunk) {
+  /** Goes out over this connection from the start, in frames of at most `chunk` bytes, with at most `window` unacknowledged. */
+  bind(channel, chunk, window, peer) {
     this.unbind();
+    this.#window = window;
+    this.#peer = peer;
     this.#channel = channel;
     this.#chunk = chunk;
     this.#pump();
   }
 
   unbind() {
-    this.#channel = this.#full = undefined;
+    this.#channel = this.#full = this.#probe = undefined;
     clearTimeout(this.#watch);
     this.#watch = undefined;
     this.#out.clear();
-    for (const { id, isWanted } of [...this.#records.values()]) if (!isWanted) this.#records.delete(id);
+    for (const record of this.#records.values()) if (!record.isWanted) this.#remove(record);
     this.#waiting = new Set(this.#records.values());
-    for (const record of this.#waiting) record.frames = undefined;
+    this.waitingBytes = 0;
+    for (const record of this.#waiting) {
+      record.frames = undefined;
+      this.waitingBytes += record.message.length;
+    }
+  }
+
+  #remove(record) {
+    this.#records.delete(record.id);
+    this.#dequeue(record);
+    this.#out.delete(record);
+    if (record.isResponse) this.responses -= 1;
+    record.free?.();
+  }
+
+  #dequeue(record) {
+    if (this.#waiting.delete(record)) this.waitingBytes -= record.message.length;
   }
 
   #pump = () => {
     if (this.#full) return;
     for (const record of this.#waiting) {
-      if (!this.#channel || (record.isReliable && this.#out.size >= WINDOW)) return;
+      if (!this.#channel || (record.isReliable && this.#out.size >= this.#window)) return;
       record.frames ??= frames(record.message, this.#chunk);
       for (let next = record.frames.next(); !next.done; next = record.frames.next()) {
         this.#channel.send(next.value);
-        record.wasSent = true;
+        record.sentTo = this.#peer;
         if (this.#channel.unsent >= FULL) return this.#pause();
       }
       this.#sent(record);
@@ -130,28 +173,35 @@ export class Outbox {
   }
 
   #sent(record) {
-    this.#waiting.delete(record);
+    this.#dequeue(record);
     if (!record.isReliable) {
-      if (!record.isKept) this.#records.delete(record.id);
+      if (!record.isKept) this.#remove(record);
       record.settle?.();
       return;
     }
-    this.#out.set(record, Date.now());
-    this.#watch ??= setTimeout(this.#look, this.ackTimeout, Date.now() + this.ackTimeout);
+    this.#out.set(record, performance.now());
+    this.#startWatch();
+  }
+
+  #startWatch() {
+    this.#watch ??= setTimeout(this.#look, this.ackTimeout, performance.now() + this.ackTimeout);
   }
 
   /** Whether the oldest has been out for too long. */
-  #look = (due, unsent) => {
+  #look = (due, unsent, buffered) => {
     this.#watch = undefined;
-    const [oldest] = this.#out.values();
-    if (oldest === undefined || !this.#channel) return;
-    const left = oldest + this.ackTimeout - Date.now();
+    const [first = Infinity] = this.#out.values();
+    const oldest = Math.min(first, this.#probe?.sentAt ?? Infinity);
+    if (oldest === Infinity || !this.#channel) return;
+    const left = oldest + this.ackTimeout - performance.now();
     // This process may have slept, and the answers lie there; or the line is slow and moves.
-    const wasAsleep = Date.now() > due + 50;
+    const wasAsleep = performance.now() > due + 50;
     const isMoving = this.#channel.unsent > 0 && this.#channel.unsent !== unsent;
-    if (left > 0 || wasAsleep || isMoving) {
+    // The ACK may be queued behind a large message that is still arriving.
+    const isReceiving = this.#channel.buffered > 0 && this.#channel.buffered !== buffered;
+    if (left > 0 || wasAsleep || isMoving || isReceiving) {
       const next = Math.max(left, 1000);
-      this.#watch = setTimeout(this.#look, next, Date.now() + next, this.#channel.unsent);
+      this.#watch = setTimeout(this.#look, next, performance.now() + next, this.#channel.unsent, this.#channel.buffered);
     } else {
       this.onstalled?.();
     }

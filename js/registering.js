@@ -1,43 +1,72 @@
 // How two apps meet (specification, sections 4.1 and 4.2).
 
+import { DecodeBudget } from "./budget.js";
+import { ofLargestSource } from "./collections.js";
 import { RequestError } from "./error.js";
-import { Assembler, FrameError, MAX_FIRST, MAX_MESSAGE, frames } from "./frames.js";
+import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, MAX_MESSAGE, frames } from "./frames.js";
+import { LimitError } from "./limits.js";
+import { isLocal } from "./sockets.js";
+import { hasEnvelope, parsePeer } from "./validation.js";
 
 /** How long an old connection may take to prove that it lives when its app comes by another. */
 const TAKEOVER_PROBE = 2000;
+/** Estimated memory that a register may take when decoded, beyond what its declaration may, and the entries of a map in it. */
+const [REGISTER_MEMORY, REGISTER_ENTRIES] = [4 << 20, 1024];
 
-/** Hands on what comes by a connection, after what came `early`. One that brings what cannot be handled is closed. */
-export function read(napp, channel, receive, early = []) {
+/**
+ * Passes each encoded message of a connection to `receive`, starting with the `early` ones, and closes the connection if that throws.
+ * Unfinished messages are charged to `link`. Without a link they are capped.
+ */
+function read(channel, receive, { early = [], link } = {}) {
   channel.assembler ??= new Assembler();
   const guard = (handle) => (value) => {
     try {
       handle(value);
     } catch (error) {
-      channel.close(error.reason ?? "decode-failed");
+      // If the link survived, the peer would replay the same message after reconnecting.
+      if (link && error instanceof LimitError) link.evict(error.limit);
+      else channel.close(error.reason ?? "decode-failed");
     }
   };
-  channel.onframe = guard((frame) => {
-    const message = channel.assembler.push(frame, channel.limit);
-    if (message) receive(checked(napp.decode(message)));
+  let unframed = 0;
+  const account = () => {
+    channel.buffered = unframed + channel.assembler.buffered;
+    if (link) link.account.set("reassembly", channel.buffered);
+    else if (channel.buffered > 2 * channel.limit) throw new FrameError("limit-reached");
+  };
+  channel.onbytes = guard((length) => {
+    unframed += length + FRAGMENT_OVERHEAD;
+    account();
   });
-  for (const message of early) if (channel.onframe) guard(receive)(message);
+  channel.onframe = guard((frame) => {
+    const bytes = channel.assembler.push(frame, channel.limit);
+    unframed = 0;
+    account();
+    if (bytes) receive(bytes);
+  });
+  for (const bytes of early.splice(0)) if (channel.onframe) guard(receive)(bytes);
 }
 
-/** A message that can be answered, whatever else it holds. */
-function checked(message) {
-  const names = [message?.type, message?.id, message?.from, message?.to];
-  if (names.every((name) => typeof name === "string" && name !== "")) return message;
-  throw new FrameError("decode-failed");
+/** Decodes a message that can be answered. Its `size` is an estimate of the memory that it takes. */
+function parse(napp, bytes, budget = new DecodeBudget(napp.limits.memoryMax)) {
+  const message = napp.decode(bytes, budget);
+  if (!hasEnvelope(message)) throw new FrameError("decode-failed");
+  message.size = bytes.length + budget.used;
+  return message;
 }
 
 function write(napp, channel, message) {
   for (const frame of frames(napp.encode(message), MAX_MESSAGE)) channel.send(frame);
 }
 
-/** Keeps what comes until somebody reads it. */
-function keep(napp, channel, early = []) {
-  read(napp, channel, (message) => early.push(message));
-  return early;
+/** Returns a function that appends encoded messages to `early`, up to an estimated `max` bytes of memory. */
+function buffer(early, max) {
+  let held = 0;
+  return (bytes) => {
+    held += bytes.length + FRAGMENT_OVERHEAD;
+    if (held > max) throw new FrameError("limit-reached");
+    early.push(bytes);
+  };
 }
 
 /**
@@ -67,10 +96,13 @@ export function register(napp, { address, to, payload, limit, sent }) {
       channel.onclose = fail;
       const request = napp.message("register", to, {}, payload);
       const early = [];
-      read(napp, channel, (message) => {
-        if (message.type !== "response" || message.meta?.parentId !== request.id) return early.push(message);
+      const keep = buffer(early, napp.limits.memoryMax);
+      read(channel, (bytes) => {
+        const message = parse(napp, bytes);
+        if (message.type !== "response" || message.meta?.parentId !== request.id) return keep(bytes);
         channel.onclose = null;
-        keep(napp, channel, early);
+        early.unshift(bytes);
+        read(channel, keep);
         end(resolve, { answer: message, early, channel });
       });
       write(napp, channel, request);
@@ -89,18 +121,21 @@ export function accept(napp, channel) {
     clearTimeout(timer);
   };
   channel.limit = channel.allowance = MAX_FIRST;
-  read(napp, channel, (register) => {
+  read(channel, (bytes) => {
+    const register = parse(napp, bytes, new DecodeBudget(REGISTER_MEMORY + 32 * napp.limits.maxDeclBytes, REGISTER_ENTRIES));
     if (register.type !== "register") return;
     clearTimeout(timer);
-    const early = keep(napp, channel);
-    decide(napp, register, (refusal) => hasGone || answer(napp, channel, register, early, refusal));
+    Object.assign(register, { peer: undefined, refusal: undefined }, parsePeer(register.payload, napp.limits.maxDeclBytes));
+    const early = [];
+    read(channel, buffer(early, 4 * MAX_FIRST));
+    decide(napp, channel.source, register, (refusal) => hasGone || answer(napp, channel, register, early, refusal));
   });
 }
 
 /** Calls `answer` with why an app may not come in, or with nothing: in the same turn in which that was seen. */
-async function decide(napp, register, answer) {
+async function decide(napp, source, register, answer) {
   const { from, payload } = register;
-  const refusal = await judge(napp, register);
+  const refusal = await judge(napp, source, register);
   if (refusal) return answer(refusal);
   for (;;) {
     // Both dial each other, and one of the two connections is enough.
@@ -112,17 +147,23 @@ async function decide(napp, register, answer) {
 }
 
 /** Why an app may not come in, whether or not it is here already. */
-async function judge(napp, { from, to, v, payload }) {
-  if (from === "*" || from === napp.app || typeof payload !== "object" || payload === null) return "malformed";
+async function judge(napp, source, { from, to, v, payload, refusal }) {
+  if (from === "*" || from === napp.app || refusal === "malformed") return "malformed";
   if (to !== napp.app) return "expect-mismatch";
   if (v?.major !== 2) return "version-mismatch";
-  try {
-    if (!napp.admit || (await napp.admit(from, payload.auth))) return undefined;
-  } catch (error) {
-    // What the user's own check throws is no reason to let anybody in.
-    console.error(error);
-  }
-  return "unauthorized";
+  if (refusal || !napp.admit) return refusal;
+  return napp.throttle.check(source, () => napp.admit(from, payload.auth));
+}
+
+/** Returns whether `app` may have a link. At the limit, evicts a link of the source with the most, or else an offline link. */
+function reserveLink(napp, app) {
+  if (napp.links.has(app) || napp.links.size < napp.limits.maxLinks) return true;
+  const accepted = [...napp.links.values()].filter((link) => link.state !== "dropped" && !napp.keeps(link));
+  const largest = ofLargestSource(accepted);
+  const isOffline = (link) => link.state === "offline";
+  const victim = largest.length > 1 ? (largest.find(isOffline) ?? largest[0]) : accepted.find(isOffline);
+  victim?.evict("maxLinks");
+  return victim !== undefined;
 }
 
 function answer(napp, channel, register, early, refusal) {
@@ -130,24 +171,29 @@ function answer(napp, channel, register, early, refusal) {
   const parentId = register.id;
   const say = (type, meta, payload) => write(napp, channel, napp.message(type, register.from, meta, payload));
   say("ack", { parentId });
+  if (!refusal && !reserveLink(napp, register.from)) refusal = "limit-reached";
   if (refusal) {
     say("response", { parentId, isOk: false, whyNotOk: refusal }, {});
     return channel.close();
   }
-  channel.limit = MAX_MESSAGE;
+  channel.onregistered?.();
   channel.allowance = Infinity;
   const link = napp.link(register.from);
   const greet = () => say("response", { parentId, isOk: true }, napp.describe(link));
-  return bind(napp, channel, link, register.payload, early, greet);
+  return bind(napp, channel, link, { ...register.peer, size: register.size }, early, greet);
 }
 
 /** The app is online by this connection. */
 export function bind(napp, channel, link, theirs, early, greet) {
   channel.onclose = (reason) => link.lose(reason);
-  link.bind(channel, { ...theirs, decl: theirs?.decl ?? { abilities: [], events: [] } }, greet);
-  const receive = (message) => {
+  channel.limit = napp.limits.maxMessageBytes;
+  // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
+  const isAnonymous = channel.source !== undefined && !napp.admit && !isLocal(channel.source);
+  link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : `app ${link.app}` }, greet);
+  const receive = (bytes) => {
+    const message = parse(napp, bytes);
     // This app is no gateway: it hears what one app tells it, and nothing else.
     if (message.from === link.app && message.to === napp.app) link.receive(message);
   };
-  read(napp, channel, receive, early);
+  read(channel, receive, { early, link });
 }

@@ -3,15 +3,12 @@
 import { decode, encode } from "./cbor.js";
 import { Stream } from "./stream.js";
 
-/** Reports that may wait before progress is skipped. */
-const BUSY = 512;
-
 /** What a handler knows beside its argument. */
 export class Run {
   #callers = new Set();
   #abort = new AbortController();
   #inputs = new Stream();
-  /** The newest report, as `{ value }`. */
+  /** The newest report, as `{ value, size }`. */
   #latest;
   /** How it stands, as its callers were told. */
   #state;
@@ -31,9 +28,9 @@ export class Run {
     this.deadline = limit === undefined || key ? undefined : Date.now() + limit;
   }
 
-  /** Whether anybody waits for the answer. */
-  get isHeard() {
-    return this.#callers.size > 0;
+  /** Whether an online app other than that of `link` waits for the response. */
+  hasOtherCallers(link) {
+    return [...this.#callers].some((caller) => caller.link !== link && caller.link.state === "online");
   }
 
   /** Fires when the handler should stop: it was told to, or nobody waits for it any more. */
@@ -46,10 +43,11 @@ export class Run {
     return this.#inputs;
   }
 
-  /** Tells whoever asked how far the job is. What a line cannot take is skipped; the newest always arrives. */
+  /** Tells whoever asked how far the job is. Updates are dropped only while the backlog is full; the newest always arrives. */
   progress(value) {
     // A copy, which the handler does not change. What cannot be sent is his error, and not that of whoever asks later.
-    this.#latest = decode(encode({ value }));
+    const bytes = encode({ value });
+    this.#latest = { value: decode(bytes).value, size: bytes.length };
     for (const caller of this.#callers) this.#report(caller);
   }
 
@@ -66,26 +64,32 @@ export class Run {
 
   /** Somebody asks for it. */
   join(link, id, isJoined = false) {
-    const caller = { link, id, isJoined, items: 0, isBehind: false };
+    // `heldBy` names the limit that holds back the newest progress update.
+    const caller = { link, id, isJoined, items: 0, heldBy: undefined };
     this.#callers.add(caller);
     link.runs(id, this);
-    if (this.key) link.tell(id, this.#state);
+    if (this.key) this.#sendStatus(caller);
     if (this.#latest) this.#report(caller);
   }
 
-  /** A link has ended. The handler goes on if somebody else waits, or if it has a key. */
-  leave(link) {
-    for (const caller of this.#callers) if (caller.link === link) this.#callers.delete(caller);
+  /** These requests of a link have ended. The handler goes on if somebody else waits, or if it has a key. */
+  leave(link, ids) {
+    for (const caller of this.#callers) {
+      if (caller.link !== link || !ids.has(caller.id)) continue;
+      this.#callers.delete(caller);
+      caller.cancelStatus?.();
+    }
     if (this.#callers.size === 0 && !this.key) this.#stop("cancelled");
   }
 
   /** There is room again: the newest report goes out if it was skipped. */
   catchUp(link) {
-    for (const caller of this.#callers) if (caller.link === link && caller.isBehind) this.#send(caller);
+    for (const caller of this.#callers) if (caller.link === link && caller.heldBy) this.#send(caller);
   }
 
-  receive(kind, payload) {
-    if (kind === "normal") this.#inputs.keep(payload);
+  /** Handles a signal. `hold` charges an input to its sender, and returns the function that ends the charge. */
+  receive(kind, payload, hold) {
+    if (kind === "normal") this.#inputs.keep(payload, hold());
     if (kind === "pause" && !this.signal.aborted) this.#pause ??= gate();
     if (kind === "resume") this.#resume();
     if (kind === "abort") this.#stop("aborted");
@@ -94,9 +98,11 @@ export class Run {
   /** Gives everybody who waits the answer, and before it the report that he has not had yet. */
   answer(outcome) {
     this.#inputs.end();
+    this.#inputs.release();
     for (const caller of this.#callers) {
       const { link, id, isJoined, items } = caller;
-      if (caller.isBehind) this.#send(caller);
+      if (caller.heldBy) this.#send(caller);
+      caller.cancelStatus?.();
       const told = this.kind === "event" && { seq: items, isJoined: this.key && isJoined };
       link.respond(id, { ...outcome, ...told, kind: this.kind, report: caller.report });
     }
@@ -118,18 +124,30 @@ export class Run {
 
   #tell(state) {
     this.#state = state;
-    for (const { link, id } of this.#callers) link.tell(id, state);
+    for (const caller of this.#callers) this.#sendStatus(caller);
+  }
+
+  /** At most one status is unanswered for each caller. Changes in the meantime are merged into the next. */
+  #sendStatus(caller) {
+    if (caller.cancelStatus || caller.status === this.#state) return;
+    caller.status = this.#state;
+    caller.cancelStatus = caller.link.tell(caller.id, this.#state, () => {
+      caller.cancelStatus = undefined;
+      this.#sendStatus(caller);
+    });
   }
 
   #report(caller) {
     caller.items += 1;
-    if (!caller.link.isBusy(BUSY)) return this.#send(caller);
-    caller.isBehind = true;
+    // The update that was held back is lost only now that a newer one replaces it.
+    if (caller.heldBy) caller.link.reportDrop(caller.heldBy);
+    caller.heldBy = caller.link.exceededLimit(this.#latest.size);
+    if (!caller.heldBy) return this.#send(caller);
     caller.link.fallsBehind(this);
   }
 
   #send(caller) {
-    caller.isBehind = false;
+    caller.heldBy = undefined;
     caller.report = caller.link.report(caller.id, this.#latest.value, caller.items - 1, caller.report);
   }
 }

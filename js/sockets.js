@@ -1,6 +1,6 @@
 // Connections that carry frames. Each has `send(frame)`, `unsent` (bytes that wait here), `drained(callback)`, `close()`, `limit`
 // (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that was accepted has an `allowance`, too:
-// how many bytes may still come.
+// how many bytes may still come, and a `source` and `onregistered()`. Where single reads are visible, `onbytes(length)` precedes them.
 
 import { RequestError } from "./error.js";
 import { MAX_MESSAGE } from "./frames.js";
@@ -11,10 +11,14 @@ export const FULL = 1 << 20;
 /** How often a WebSocket is asked whether it has room again: it does not tell by itself. */
 const LOOK_AGAIN = 5;
 
+/** Milliseconds that a closing connection waits for its peer before it is aborted. */
+export const LONGEST_END = 1000;
+
 const isNode = globalThis.process?.versions?.node !== undefined;
 
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT`. The signal ends that. */
 export async function dial(address, signal) {
+  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
   const isWeb = /^wss?:\/\//.test(address);
   if (!isWeb && (!isNode || address.includes("://"))) {
     throw new TypeError(`\`${address}\` is no address: write ws://HOST:PORT${isNode ? " or HOST:PORT" : ""}`);
@@ -41,8 +45,8 @@ export function isLocal(url) {
 }
 
 /** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */
-export async function listen(address, origins, accept) {
-  return (await import("./node.js")).listen(address, origins, accept);
+export async function listen(address, napp) {
+  return (await import("./node.js")).listen(address, napp);
 }
 
 /** One binary message is one frame. */
@@ -82,8 +86,10 @@ export class WebChannel {
   /** Says goodbye; nothing more comes. */
   close(reason = "closed") {
     const tell = this.onclose;
-    this.onframe = this.onclose = null;
+    this.onframe = this.onbytes = this.onclose = null;
     this.#socket.close();
+    // The package `ws` would keep the socket and its buffers for 30 seconds.
+    if (this.#socket.terminate) setTimeout(() => this.#socket.terminate(), LONGEST_END).unref?.();
     tell?.(reason);
   }
 }

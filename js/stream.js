@@ -1,10 +1,16 @@
 // What comes bit by bit and is read by `for await`.
 
-/** Items that wait for their reader. The oldest make room. */
-const MAX_ITEMS = 1024;
+import { Queue } from "./collections.js";
+
+/** Droppable items that may wait for their reader, and their estimated bytes. Beyond either, the oldest are dropped. */
+const [MAX_ITEMS, MAX_BYTES] = [1024, 256 << 20];
 
 export class Stream {
-  #items = [];
+  /** Items that may be dropped, and items that may not. Their `order` merges the two queues. */
+  #droppable = new Queue();
+  #kept = new Queue();
+  #pushed = 0;
+  #bytes = 0;
   #readers = [];
   /** Nothing more comes. */
   hasEnded = false;
@@ -14,20 +20,20 @@ export class Stream {
   /** How many items did not arrive, or had to make room; undefined if nobody knows. */
   missed = 0;
 
-  /** Takes an item with its number: one that came before is dropped, and the oldest if too many wait. */
-  take(value, seq) {
+  /** Takes an item with its number: one that came before is dropped, and the oldest if too many wait. Returns how many overflowed. */
+  take(value, seq, size = 0) {
     if (seq === undefined) {
       this.missed = undefined;
     } else {
-      if (seq < this.#next) return;
+      if (seq < this.#next) return 0;
       this.#miss(seq - this.#next);
       this.#next = seq + 1;
     }
-    this.push(value);
-    if (this.#items.length <= MAX_ITEMS) return;
-    const oldest = this.#items.findIndex((item) => !item.taken);
-    this.#items.splice(oldest, 1);
-    this.#miss(1);
+    this.push(value, undefined, size);
+    let dropped = 0;
+    for (; this.#droppable.length > (this.#bytes > MAX_BYTES ? 1 : MAX_ITEMS); dropped++) this.#bytes -= this.#droppable.shift().size;
+    this.#miss(dropped);
+    return dropped;
   }
 
   /** Takes an item that is never dropped; `taken` is called when it has been read. */
@@ -39,10 +45,13 @@ export class Stream {
     this.push(value, taken);
   }
 
-  push(value, taken) {
+  push(value, taken, size = 0) {
     if (this.hasEnded) return;
     const reader = this.#readers.shift();
-    if (!reader) return this.#items.push({ value, taken });
+    if (!reader) {
+      this.#bytes += size;
+      return (taken ? this.#kept : this.#droppable).push({ value, taken, size, order: this.#pushed++ });
+    }
     taken?.();
     reader({ value, done: false });
   }
@@ -69,8 +78,10 @@ export class Stream {
   }
 
   next() {
-    const item = this.#items.shift();
+    const isKeptNext = this.#kept.first?.order < (this.#droppable.first?.order ?? Infinity);
+    const item = (isKeptNext ? this.#kept : this.#droppable).shift();
     if (item) {
+      this.#bytes -= item.size;
       item.taken?.();
       return Promise.resolve({ value: item.value, done: false });
     }
@@ -81,7 +92,7 @@ export class Stream {
   /** Whoever sends does not wait for the reader any more. */
   release() {
     this.#isReleased = true;
-    for (const item of this.#items) {
+    for (const item of this.#kept) {
       item.taken?.();
       item.taken &&= () => {};
     }
@@ -106,4 +117,9 @@ export class Subscription extends Stream {
 export function matches(pattern, name) {
   const [known, parts] = [pattern.split(":"), name.split(":")];
   return known.length === parts.length && known.every((part, at) => part === "*" || part === parts[at]);
+}
+
+/** Returns whether a pattern freezes a TypeScript app, which emits each outgoing notify on its bus without a recursion guard. */
+export function triggersItself(pattern) {
+  return matches(pattern, "nacp:outbound:notify");
 }

@@ -8,6 +8,7 @@ import { chromium } from "playwright-core";
 
 import { NApp } from "../nacp.js";
 import { killAll, start } from "./cli.js";
+import { FieldApp } from "./field.js";
 
 const executablePath = process.env.CHROMIUM ?? "/usr/bin/chromium";
 
@@ -107,6 +108,44 @@ test("a lost app is told, and found again", async () => {
   await offer("echo").getByRole("textbox").fill('{"again": true}');
   await offer("echo").getByRole("button", { name: "Call" }).click();
   await shows(offer("echo").getByRole("status"), /"again": true/);
+});
+
+test("the number of events that a restart lost is shown as unknown", async () => {
+  await shows(page.locator("#events .count"), /unknown number missed/);
+});
+
+test("large integers are exact in JSON and in form fields", async () => {
+  await offer("echo").getByRole("textbox").fill("[1234567890123456789, -18446744073709551617]");
+  await offer("echo").getByRole("button", { name: "Call" }).click();
+  await shows(offer("echo").getByRole("status"), /\[\s+1234567890123456789,\s+-18446744073709551617\s+\]/);
+  await offer("countdown").getByLabel("from").fill("1234567890123456789");
+  await offer("countdown").getByLabel("ms").fill("100000");
+  await offer("countdown").getByRole("button", { name: "Run" }).click();
+  await shows(offer("countdown").getByRole("status"), /"left":1234567890123456789/);
+});
+
+test("the page does not freeze a TypeScript app, by default or by a typed pattern", async (t) => {
+  const field = new FieldApp("field");
+  const { line } = await start("console", `field@${await field.listen("127.0.0.1:0")}`, "--no-open");
+  const other = await browser.newPage();
+  const emitting = setInterval(() => ["a:b:c", "a:b:c:last"].forEach((name) => field.emit(name)), 50);
+  t.after(async () => {
+    clearInterval(emitting);
+    await other.close();
+    field.stop();
+    await field.close();
+  });
+  await other.goto(line);
+  await shows(other.locator("#events .name"), "a:b:c:last");
+  const listen = async (pattern) => {
+    await other.getByLabel("Pattern").fill(pattern);
+    await other.getByRole("button", { name: "Listen" }).click();
+  };
+  await listen("*:*:*");
+  assert.match(await other.getByLabel("Pattern").evaluate((input) => input.validationMessage), /would freeze/);
+  await listen("a:*:*");
+  await shows(other.locator("#events .name"), /^a:b:c$/);
+  assert.equal(field.isFrozen, false);
 });
 
 const pictures = process.env.NACP_SCREENSHOTS;

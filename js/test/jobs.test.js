@@ -113,26 +113,17 @@ test("a job that never went out was not accepted", async () => {
   await (await caller.dials()).admit(native("1"));
 });
 
-test("a signal for a job that its worker has forgotten is rejected, until the job runs again", async () => {
+test("a signal for a job without a key is rejected once its worker has forgotten the job", async () => {
   const { caller, wire: first, link } = await dialled();
-  const job = link.run("film", {}, { key: "k" });
-  const isAsked = ({ meta }) => meta.target === "film";
-  const acknowledge = (wire, { id }) => wire.say("ack", { meta: { parentId: id } });
-  acknowledge(first, await first.hears(isAsked));
+  const job = link.run("film");
+  first.say("ack", { meta: { parentId: job.id } });
   first.cut();
 
   const isLost = (value) => assert.rejects(job.signal(value), { reason: "session-lost" });
   const whileAway = isLost(1);
-  let onReturn;
-  link.onstate = () => (onReturn ??= isLost(2));
-  const second = await caller.dials();
-  await second.admit(native("2", { instance: "2" }));
-  const { id } = await second.hears(isAsked);
-  const isHeard = job.signal(3);
-  const signal = await second.hearsType("signal");
-  assert.deepEqual([signal.meta.parentId, signal.payload], [id, 3]);
-  acknowledge(second, signal);
-  await Promise.all([whileAway, onReturn, isHeard]);
+  await (await caller.dials()).admit(native("2", { instance: "2" }));
+  await whileAway;
+  await isLost(2);
 });
 
 test("a very long time to wait for a worker is not a short one", async () => {

@@ -46,7 +46,7 @@ test("whoever waits to be let in may not send more than a mebibyte", async () =>
   const [register] = frames(encode(message), 1000);
   const flood = async (connection, write) => {
     const isAsked = new Promise((resolve) => (asked = resolve));
-    const closed = once(connection.on("error", () => {}), "close");
+    const closed = new Promise((resolve) => connection.on("error", () => {}).on("close", resolve));
     write(register);
     await isAsked;
     for (let n = 0; n < 11; n++) for (const frame of frames(new Uint8Array(100_000), 1 << 20)) write(frame);

@@ -3,6 +3,7 @@
 import { NApp, RequestError, type Link } from "nacp";
 
 const app = new NApp("page", {
+  limits: { maxRequests: 100 },
   origins: ["https://example.org"],
   abilities: { add: ({ a, b }: { a: number; b: number }) => a + b },
   jobs: {
@@ -15,7 +16,9 @@ const app = new NApp("page", {
 
 async function main() {
   const worker: Link = await app.connect("ws://127.0.0.1:7420");
-  const job = worker.run<string, { done: number }>("render", { frames: 24 }, { key: "film" });
+  const job = worker.run<string, { done: number }>("render", { frames: 24 }, { key: "film", skipRepeats: true });
+  job.onresume = ({ expected, next }) => console.log(next - expected, job.missedParts, worker.resumed, worker.waiting);
+  app.onwarning = ({ reason, limit }) => console.log(reason, limit);
   for await (const { done } of job) console.log(done.toFixed(2));
   const file: string = await job.response();
   for await (const { name, payload } of await worker.subscribe<number>("clock:*")) console.log(name, payload + 1, file);

@@ -1,6 +1,9 @@
 // What a running app looks like to its owner. It talks to the app itself: `nacp-cli console` only passes the bytes on.
 
+import { defaultPatterns, missedLabel } from "./events.mjs";
+import { parse, parseNumber, print as shown } from "./json.mjs";
 import { NApp } from "./nacp.js";
+import { triggersItself } from "./stream.js";
 
 /** Milliseconds from one look at links and jobs to the next, and how many looks a plot has: five minutes. */
 const LOOK = 1000;
@@ -8,8 +11,6 @@ const LOOKS = 300;
 /** Events on the page, and those that one picture adds at most. */
 const MAX_EVENTS = 500;
 const MAX_NEW = 100;
-/** Names have parts, and no pattern matches several numbers of them. */
-const ALL = ["*", "*:*", "*:*:*", "*:*:*:*"];
 
 const about = await (await fetch("about.json")).json();
 const $ = (selector, from = document) => from.querySelector(selector);
@@ -20,18 +21,6 @@ function h(tag, properties = {}, ...children) {
   for (const [name, value] of Object.entries(properties.data ?? {})) element.dataset[name] = value;
   element.append(...children.filter((child) => child !== undefined && child !== false));
   return element;
-}
-
-/** A value as text, also what JSON does not know. */
-function shown(value, space) {
-  const known = (_, value) => {
-    if (typeof value === "bigint") return String(value);
-    if (value instanceof Uint8Array) return `${value.length} bytes`;
-    if (value instanceof Map) return Object.fromEntries(value);
-    if (value instanceof Set) return [...value];
-    return value;
-  };
-  return JSON.stringify(value, known, space) ?? "nothing";
 }
 
 function millis(time) {
@@ -222,15 +211,16 @@ function showJobs(list) {
 /** An input for a property that a JSON Schema describes; undefined if that takes more than one line. */
 function field(name, schema, isRequired) {
   const types = [schema.type].flat().filter((type) => type !== "null");
-  const read = { integer: Number, number: Number, string: String, boolean: Boolean }[types[0]];
+  const read = { integer: parseNumber, number: Number, string: String, boolean: Boolean }[types[0]];
   if (types.length !== 1 || !read) return undefined;
   if (types[0] === "boolean") {
     const input = h("input", { type: "checkbox" });
     return { label: h("label", { className: "check" }, input, name), value: () => input.checked };
   }
+  const isNumeric = types[0] !== "string";
   const input = schema.enum
     ? h("select", {}, ...schema.enum.map((value) => h("option", {}, value)))
-    : h("input", { type: read === Number ? "number" : "text", required: isRequired && read === Number, step: types[0] === "integer" ? 1 : "any" });
+    : h("input", { type: isNumeric ? "number" : "text", required: isRequired && isNumeric, step: types[0] === "integer" ? 1 : "any" });
   if (schema.minimum !== undefined) input.min = schema.minimum;
   const label = h("label", {}, schema.description ? `${name}: ${schema.description}` : name, input);
   return { label, value: () => (input.value === "" && !isRequired ? undefined : read(input.value)) };
@@ -247,20 +237,20 @@ function inputs(schema) {
     };
   }
   const text = h("textarea", { spellcheck: false, placeholder: "{}" });
-  const hint = schema ? h("details", {}, h("summary", {}, "What it takes"), h("pre", {}, shown(schema, 1))) : undefined;
+  const hint = schema ? h("details", {}, h("summary", {}, "Argument schema"), h("pre", {}, shown(schema, 1))) : undefined;
   return {
     elements: [h("label", {}, "Argument, as JSON", text), hint],
-    read: () => (text.value.trim() === "" ? undefined : JSON.parse(text.value)),
+    read: () => (text.value.trim() === "" ? undefined : parse(text.value)),
   };
 }
 
 function offer({ name, description, argument }, isJob) {
-  const { elements, read } = inputs(argument && JSON.parse(argument));
+  const { elements, read } = inputs(argument && parse(argument));
   const key = h("input", { autocomplete: "off" });
   const result = h("pre", { role: "status" });
   const form = h("form", {},
     ...elements.filter(Boolean),
-    isJob && h("label", {}, "Key: with one it goes on when this page is closed", key),
+    isJob && h("label", {}, "Idempotency key: a keyed job continues when this page is closed", key),
     h("div", {}, h("button", {}, isJob ? "Run" : "Call")),
     result);
   form.onsubmit = async (event) => {
@@ -294,7 +284,7 @@ let offered;
 
 async function showOffers() {
   const decl = await link.introduce().catch(() => link.decl);
-  const told = JSON.stringify(decl);
+  const told = shown(decl);
   if (told === offered) return;
   offered = told;
   const offers = [...decl.abilities.map((entry) => offer(entry, false)), ...decl.events.map((entry) => offer(entry, true))];
@@ -307,8 +297,12 @@ async function showOffers() {
 const events = { fresh: [], total: 0, before: 0, isHeld: false, subscriptions: [] };
 
 async function listen(pattern) {
+  if (!link.isNative && triggersItself(pattern)) {
+    throw new Error("This pattern matches nacp:outbound:notify and would freeze a TypeScript app. Name its first segment, as in clock:*:*.");
+  }
+  $("#events form").pattern.placeholder = link.isNative ? "all events" : "all but three-segment names";
   for (const subscription of events.subscriptions.splice(0)) subscription.unsubscribe();
-  const patterns = pattern ? [pattern] : ALL;
+  const patterns = pattern ? [pattern] : defaultPatterns(link.isNative);
   const refusals = await Promise.all(patterns.map((wanted) => hear(wanted).then(() => undefined, (error) => error)));
   // Of all names, it is enough to hear some.
   if (refusals.every(Boolean)) throw refusals[0];
@@ -342,10 +336,9 @@ function showEvents() {
 }
 
 function showRate() {
-  const missed = events.subscriptions.reduce((sum, { missed }) => sum + (missed ?? 0), 0);
   const rate = events.total - events.before;
   events.before = events.total;
-  if (events.total > 0) count("events", `${events.total}, ${rate}/s${missed > 0 ? `, ${missed} missed` : ""}`);
+  if (events.total > 0) count("events", `${events.total}, ${rate}/s${missedLabel(events.subscriptions)}`);
 }
 
 function listenTo(pattern) {
@@ -361,6 +354,9 @@ $("#events form").onsubmit = (event) => {
   event.preventDefault();
   listenTo(event.target.pattern.value.trim());
 };
+
+// A form with a validation message cannot be submitted.
+$("#events form").pattern.oninput = ({ target }) => target.setCustomValidity("");
 
 $("#events [name=hold]").onclick = ({ target }) => {
   events.isHeld = !events.isHeld;

@@ -1,6 +1,6 @@
 //! Apps in JavaScript: the package of this repository, and one as they are in the field.
 //!
-//! They take Node and what `npm ci` installs in `js`: `cargo nextest run -p nacp --test facade --run-ignored only javascript`.
+//! They take Node and what `npm ci` installs in `js`: `cargo test -p nacp --test facade -- --ignored javascript`.
 
 use std::future::IntoFuture as _;
 use std::process::Stdio;
@@ -165,19 +165,19 @@ macro_rules! with_each {
                 async fn body($kind: Kind) -> Outcome $body
 
                 #[tokio::test]
-                #[ignore = "takes node"]
+                #[ignore = "needs node"]
                 async fn over_tcp() -> Outcome {
                     body(Kind::Tcp).await
                 }
 
                 #[tokio::test]
-                #[ignore = "takes node"]
+                #[ignore = "needs node"]
                 async fn over_websocket() -> Outcome {
                     body(Kind::Web).await
                 }
 
                 #[tokio::test]
-                #[ignore = "takes node"]
+                #[ignore = "needs node"]
                 async fn as_in_the_field() -> Outcome {
                     body(Kind::Field).await
                 }
@@ -407,7 +407,7 @@ with_each! {
 /// An app in the field writes a frame in two parts, and waits for our TCP between them: without an acknowledgement at once
 /// each call would take 40 ms.
 #[tokio::test]
-#[ignore = "takes node"]
+#[ignore = "needs node"]
 async fn calls_from_the_field_do_not_wait_for_delayed_acknowledgements() -> Outcome {
     let arguments = json!({"name": JS, "isForeign": true, "listen": "127.0.0.1:0"});
     let (_child, address) = start(&arguments).await;
@@ -418,6 +418,33 @@ async fn calls_from_the_field_do_not_wait_for_delayed_acknowledgements() -> Outc
     assert_eq!(within("their calls", calls.into_future()).await?, 50);
     let took = began.elapsed();
     assert!(took < Duration::from_secs(1), "50 calls took {took:?}");
+    Ok(())
+}
+
+/// Runs the table that `js/test/limits.test.js` runs against the JavaScript package.
+#[tokio::test]
+#[ignore = "needs node"]
+async fn the_shared_limits_hold_at_their_exact_boundaries() -> Outcome {
+    let rust = NApp::builder("rust")
+        .listen("127.0.0.1:0")
+        .handshake_timeout(Duration::MAX)
+        .ability_raw("done", async |_, _| Ok(Payload::empty()))
+        .ability_raw("hang", async |_, _| std::future::pending().await)
+        .job("done", async |_: JobContext, (): ()| {
+            Ok::<_, HandlerError>(())
+        })
+        .start()
+        .await?;
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/js/test/conformance.js");
+    let output = Command::new("node")
+        .args([script, &format!("rust@{}", rust.listen_addrs()[0])])
+        .stderr(Stdio::inherit())
+        .kill_on_drop(true)
+        .output();
+    let output = tokio::time::timeout(Duration::from_secs(300), output).await??;
+    let report = String::from_utf8(output.stdout)?;
+    assert!(output.status.success(), "{report}");
+    assert!(report.contains("ok maxRequests"), "{report}");
     Ok(())
 }
 
@@ -486,7 +513,7 @@ macro_rules! with_ours {
     ($($name:ident: $body:ident, $kind:expr;)+) => {
         $(
             #[tokio::test]
-            #[ignore = "takes node"]
+            #[ignore = "needs node"]
             async fn $name() -> Outcome {
                 $body($kind).await
             }

@@ -1,0 +1,35 @@
+// Paths are relative to the repository root, from which `npm run lint` also checks the console page.
+
+import js from "@eslint/js";
+import globals from "globals";
+
+/** Files that predate the linter. Do not add to this list. */
+const UNCHECKED = [
+  "js/{callback,cbor,error,frames,handlers,job,link,nacp,node,outbox,registering,run,sockets,stream}.js",
+  "js/test/{apps,cli,field,page,peer}.js",
+  "js/test/{cbor,console,frames,guide,jobs,links,mcp,meeting,readme}.test.js",
+  // `console.js` and symbolic links into `js/`. The page's other modules are named `*.mjs`.
+  "nacp-cli/console/*.js",
+];
+
+/** @type {import("eslint").Rule.RuleModule} */
+const requireTsCheck = {
+  create: (context) => ({
+    Program(node) {
+      if (!context.sourceCode.text.startsWith("// @ts-check")) context.report({ node, message: "Start the file with `// @ts-check`." });
+    },
+  }),
+};
+
+export default [
+  { ignores: UNCHECKED },
+  js.configs.recommended,
+  { rules: { eqeqeq: "error", "no-var": "error", "prefer-const": "error" } },
+  {
+    files: ["js/*.js", "nacp-cli/console/*.mjs"],
+    languageOptions: { globals: globals["shared-node-browser"] },
+    plugins: { local: { rules: { "ts-check": requireTsCheck } } },
+    rules: { "local/ts-check": "error" },
+  },
+  { files: ["js/test/**"], languageOptions: { globals: globals.nodeBuiltin } },
+];

@@ -1,0 +1,143 @@
+// @ts-check
+// Accounts for the memory that an app holds on behalf of its peers (specification, section 6).
+
+import { maxBy, ofLargestSource } from "./collections.js";
+
+/** Estimated bytes of bookkeeping for one queued message, request or subscription. */
+const OVERHEAD = 1024;
+
+/** The budget that all links of an app share. */
+export class Memory {
+  /** @type {Set<Account>} */
+  #open = new Set();
+  /** @type {Map<string, number>} Includes closed accounts, because a handler can outlive its link. */
+  #bySource = new Map();
+  #total = 0;
+  /** The part of the total that evicting links can free. */
+  #evictable = 0;
+  #isEvicting = false;
+  #max;
+  /** Eviction starts below the maximum, or a peer that stays just under it would get all others refused. */
+  #threshold;
+
+  /** @param {number} max In bytes. */
+  constructor(max) {
+    this.#max = max;
+    this.#threshold = 0.75 * max;
+  }
+
+  /** Bytes charged to all accounts. */
+  get total() {
+    return this.#total;
+  }
+
+  /**
+   * Opens an account. Accounts with the same source count as one consumer.
+   * @param {string} source
+   * @param {() => void} evict Drops the account's link.
+   */
+  open(source, evict) {
+    const account = new Account(this, source, evict);
+    this.#open.add(account);
+    return account;
+  }
+
+  /** @param {Account} account */
+  close(account) {
+    if (this.#open.delete(account)) this.#evictable -= account.bytes;
+  }
+
+  /**
+   * Returns whether `bytes` more would leave as much free as the source already holds, so that no source can fill the budget.
+   * @param {string} source
+   * @param {number} bytes
+   */
+  hasCapacity(source, bytes) {
+    const held = this.#bySource.get(source) ?? 0;
+    return held + bytes <= this.#threshold && this.#total + bytes + held <= this.#max;
+  }
+
+  /**
+   * @param {Account} account
+   * @param {number} bytes Negative to release.
+   */
+  charge(account, bytes) {
+    if (bytes === 0) return;
+    account.bytes += bytes;
+    this.#total += bytes;
+    if (this.#open.has(account)) this.#evictable += bytes;
+    const held = (this.#bySource.get(account.source) ?? 0) + bytes;
+    if (held === 0) this.#bySource.delete(account.source);
+    else this.#bySource.set(account.source, held);
+    if (this.#evictable <= this.#threshold || this.#isEvicting) return;
+    // Deferred, because the link to evict may be the one that is charging.
+    this.#isEvicting = true;
+    queueMicrotask(() => this.#evict());
+  }
+
+  #evict() {
+    /** @param {Account} account */
+    const size = (account) => account.bytes;
+    while (this.#evictable > this.#threshold) {
+      const largest = /** @type {Account} */ (maxBy(ofLargestSource(this.#open, size), size));
+      largest.close();
+      largest.evict();
+    }
+    this.#isEvicting = false;
+  }
+}
+
+/** The memory held for one link. */
+export class Account {
+  bytes = 0;
+  /** @type {Map<string, number> | undefined} Absent once the account is closed. */
+  #gauges = new Map();
+  #memory;
+
+  /**
+   * @param {Memory} memory
+   * @param {string} source
+   * @param {() => void} evict
+   */
+  constructor(memory, source, evict) {
+    this.#memory = memory;
+    this.source = source;
+    this.evict = evict;
+  }
+
+  /** @param {number} bytes */
+  hasCapacity(bytes) {
+    return this.#memory.hasCapacity(this.source, bytes);
+  }
+
+  /**
+   * Charges `bytes` until the returned function is first called, even if the account is closed before that.
+   * @param {number} bytes
+   * @returns {() => void}
+   */
+  hold(bytes) {
+    let held = bytes + OVERHEAD;
+    this.#memory.charge(this, held);
+    return () => {
+      this.#memory.charge(this, -held);
+      held = 0;
+    };
+  }
+
+  /**
+   * Sets the current size of a buffer that ends with the link.
+   * @param {string} gauge
+   * @param {number} bytes
+   */
+  set(gauge, bytes) {
+    if (!this.#gauges) return;
+    this.#memory.charge(this, bytes - (this.#gauges.get(gauge) ?? 0));
+    this.#gauges.set(gauge, bytes);
+  }
+
+  close() {
+    for (const gauge of this.#gauges?.keys() ?? []) this.set(gauge, 0);
+    this.#gauges = undefined;
+    this.#memory.close(this);
+  }
+}

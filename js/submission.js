@@ -1,0 +1,46 @@
+// @ts-check
+// What a caller knows about its keyed job, and how it therefore resubmits it (specification, section 15.3).
+
+/** @typedef {{ wire: number, instance?: string }} Worker `wire` is 0 for a foreign app. */
+
+export class Submission {
+  /** @type {string | undefined} The id of the first request that was transmitted. */
+  id;
+  isAborted = false;
+  isStored = false;
+  /** @type {string | undefined} The worker instance that accepted the job. */
+  #acceptedBy;
+
+  /**
+   * @param {Worker} worker
+   * @param {boolean} isStored
+   */
+  accepted(worker, isStored) {
+    this.#acceptedBy = worker.instance;
+    this.isStored ||= isStored;
+  }
+
+  /**
+   * Returns the mode of the next request, or `undefined` if it is unmarked.
+   * @param {Worker} worker
+   * @returns {"abort" | "join" | "reattach" | undefined}
+   */
+  mode({ wire, instance }) {
+    if (this.isAborted) return "abort";
+    if (this.id === undefined || wire === 0) return undefined;
+    return this.isStored || (instance !== undefined && instance === this.#acceptedBy) ? "join" : "reattach";
+  }
+
+  /**
+   * Returns the next request in a form that the worker understands.
+   * @param {Worker} worker
+   * @param {string} name
+   * @param {unknown} argument
+   * @returns {{ target: string, payload: unknown }}
+   */
+  request(worker, name, argument) {
+    const mode = this.mode(worker);
+    if (mode && worker.wire >= 2) return { target: "NApp.resubmit", payload: [{ name, mode, id: this.id, retry: 0 }, argument] };
+    return mode === "join" || mode === "abort" ? { target: "NApp.join", payload: name } : { target: name, payload: argument };
+  }
+}

@@ -1,0 +1,125 @@
+// Keyed jobs at the worker (specification, section 15.3).
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { native, never, pair } from "./apps.js";
+import { ack, range, request, requestsTo, responseTo, scenario, settled, virtualTime } from "./scenario.js";
+
+const KEYED = { kind: "event", key: "k" };
+
+/** A worker whose job `film` is in `state`, after a request with the id `first`. */
+async function worker(t, state, argument = 1) {
+  const runs = [];
+  const film = (_, { signal }) => new Promise((resolve, reject) => {
+    runs.push({ resolve, reject, signal });
+    signal.onabort = () => reject(new Error("interrupted"));
+  });
+  const { connect, warnings } = scenario(t, { jobs: { film }, heartbeatInterval: Infinity, ackTimeout: Infinity });
+  const wire = await connect();
+  if (state !== "unknown") request(wire, "film", argument, { ...KEYED, id: "first" });
+  if (state === "succeeded") runs[0].resolve();
+  if (state === "failed" || state === "reported") runs[0].reject(new Error("broken"));
+  if (state === "aborted") wire.say("signal", { meta: { parentId: "first", kind: "abort" } });
+  if (state === "reported") ack(wire, (await responseTo(wire, "first")).id);
+  await settled();
+  /** Sends a request, and returns what it led to. */
+  const submit = async (mode, { argument = 1, id = "other", retry = 0 } = {}) => {
+    const before = runs.length;
+    const plain = { unmarked: ["film", argument], watch: ["NApp.join", "film"] };
+    const sent = request(wire, ...(plain[mode] ?? ["NApp.resubmit", [{ name: "film", mode, id, retry }, argument]]), KEYED);
+    await settled();
+    const response = wire.heard.find(({ type, meta }) => type === "response" && meta.parentId === sent);
+    if (runs.length > before) return "start";
+    if (!response) return "join";
+    return response.meta.isOk ? "result" : (response.payload.kind ?? response.payload.error ?? response.meta.whyNotOk);
+  };
+  return { submit, wire, runs, connect, warnings };
+}
+
+const STATES = ["unknown", "active", "succeeded", "failed", "reported", "aborted"];
+for (const [mode, argument, expected] of [
+  ["unmarked", 1, "start join result broken start start"],
+  ["unmarked", 2, "start key-in-use key-in-use start start start"],
+  ["watch", 1, "not-found join result broken broken aborted"],
+  ["join", 1, "expired join result broken broken aborted"],
+  ["reattach", 1, "start join result broken broken aborted"],
+  ["reattach", 2, "start key-in-use key-in-use start start aborted"],
+  ["retry", 1, "start join result start start aborted"],
+  ["resume", 1, "start join result start start aborted"],
+  ["abort", 1, "aborted aborted result aborted aborted aborted"],
+]) {
+  test(`decision table: ${mode} with ${argument === 1 ? "the same" : "another"} argument`, async (t) => {
+    const results = [];
+    for (const state of STATES) results.push(await (await worker(t, state)).submit(mode, { argument }));
+    assert.equal(results.join(" "), expected);
+  });
+}
+
+test("an abort of an unknown or failed job stops later resubmissions", async (t) => {
+  for (const state of ["unknown", "failed"]) {
+    const { submit } = await worker(t, state);
+    assert.deepEqual([await submit("abort"), await submit("reattach"), await submit("retry", { retry: 1 })], Array(3).fill("aborted"));
+  }
+});
+
+test("a submission never starts a job twice, even after its outcome has expired", async (t) => {
+  const advance = virtualTime(t);
+  const { submit } = await worker(t, "failed");
+  await advance(599_999);
+  assert.equal(await submit("retry", { id: "first" }), "broken");
+  await advance(1);
+  assert.equal(await submit("reattach", { id: "first" }), "expired");
+  assert.equal(await submit("retry", { id: "first", retry: 1 }), "start");
+});
+
+test("a failure is reported as a warning, and can be read repeatedly", async (t) => {
+  const { submit, warnings } = await worker(t, "reported");
+  assert.deepEqual([await submit("watch"), await submit("watch")], ["broken", "broken"]);
+  assert.deepEqual(warnings.map(({ reason, key, error }) => [reason, key, error.message]), [["failed", "k", "broken"]]);
+});
+
+test("equal values are the same argument", async (t) => {
+  const entries = range(1000).map((n) => [`key-${n}`, n]);
+  const { submit } = await worker(t, "active", [new Map(entries), 2 ** 60, null]);
+  assert.equal(await submit("unmarked", { argument: [new Map(entries.toReversed()), 2n ** 60n, undefined] }), "join");
+  assert.equal(await submit("unmarked", { argument: [new Map(entries), 2n ** 60n + 1n, null] }), "key-in-use");
+});
+
+test("a superseded job is stopped and forgotten, unless another online app waits for it", async (t) => {
+  const { submit, wire, runs, connect } = await worker(t, "active");
+  const other = await connect(native("1"), "other");
+  request(other, "NApp.join", "film", KEYED);
+  const supersede = () => (request(wire, "NApp.supersede", { name: "film", key: "k" }), runs[0].signal.aborted);
+  assert.equal(supersede(), false);
+  other.cut();
+  assert.equal(supersede(), true);
+  await settled();
+  assert.equal(await submit("watch"), "not-found");
+});
+
+test("locate reports the state of each key, and health reports no fault", async (t) => {
+  for (const [state, located] of [["active", "active"], ["succeeded", "succeeded"], ["failed", "ended"], ["aborted", "ended"]]) {
+    const { wire } = await worker(t, state);
+    const call = async (...message) => (await responseTo(wire, request(wire, ...message))).payload;
+    assert.deepEqual(await call("NApp.locate", { name: "film", keys: ["k", "x"] }), { isAccepting: true, jobs: [located, "unknown"] });
+    assert.deepEqual(await call("NApp.health"), {});
+  }
+});
+
+test("at most one status is unanswered", async (t) => {
+  const wire = await scenario(t, { jobs: { film: async (_, context) => (await null, context.pausePoint()) } }).connect();
+  wire.say("signal", { meta: { parentId: request(wire, "film", {}, KEYED), kind: "pause" } });
+  await settled();
+  const statuses = () => requestsTo(wire, "NApp.state");
+  assert.equal(statuses().length, 1);
+  wire.answer(statuses()[0]);
+  assert.deepEqual(statuses().map(({ payload }) => payload), [{ isAccepted: true }, { isAccepted: true, isPaused: true }]);
+});
+
+test("a handler that is added later reaches connected peers", async () => {
+  const { worker: app, link } = await pair();
+  app.job("late", never);
+  await link.introduce();
+  assert.deepEqual(link.decl.events, [{ name: "late", description: "late" }]);
+});

@@ -1,0 +1,166 @@
+// Keyed jobs at the caller (specification, sections 15.2 and 15.3).
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { native } from "./apps.js";
+import { ack, ofType, range, request, scenario, settled, virtualTime, watch } from "./scenario.js";
+
+const FAILED = { isOk: false, whyNotOk: "processor-failed" };
+
+/** A caller whose keyed job the worker has acknowledged, and has reported as `status` unless that is null. */
+async function caller(t, { wire: version = 2, status = {}, ...options } = {}) {
+  const { app, connect } = scenario(t);
+  const info = (instance) => native(crypto.randomUUID(), { instance, wire: version });
+  const session = { wire: await connect(info("1")) };
+  const job = app.links.get("peer").run("film", 7, { key: "k", ...options });
+  Object.assign(session, {
+    job,
+    firstId: job.id,
+    report: (state) => request(session.wire, "NApp.state", { isAccepted: true, ...state }, { parentId: job.id }),
+    part: (value) => request(session.wire, "NApp.part", value, { parentId: job.id }),
+    requests: () => session.wire.heard.filter(({ meta }) => meta.key).map(({ meta, payload }) => [meta.target, payload]),
+    signals: () => ofType(session.wire, "signal").map(({ meta, payload }) => payload ?? meta.kind),
+    ackSignals: () => (ofType(session.wire, "signal").forEach(({ id }) => ack(session.wire, id)), settled()),
+    /** The worker returns as `instance`, without its previous session. */
+    async reconnect(instance) {
+      session.wire.cut();
+      session.wire = await connect(info(instance));
+      await settled();
+    },
+  });
+  ack(session.wire, job.id);
+  if (status) session.report(status);
+  return session;
+}
+
+for (const [situation, status, instance, mode] of [
+  ["was not accepted", null, "1", "reattach"],
+  ["was accepted by the same instance", {}, "1", "join"],
+  ["was accepted by an instance without a store", {}, "2", "reattach"],
+  ["was stored", { isStored: true }, "2", "join"],
+]) {
+  test(`a job that ${situation} is resubmitted as ${mode}`, async (t) => {
+    const [current, older] = [await caller(t, { status }), await caller(t, { status, wire: 1 })];
+    for (const session of [current, older]) await session.reconnect(instance);
+    assert.deepEqual(current.requests(), [["NApp.resubmit", [{ name: "film", mode, id: current.firstId, retry: 0 }, 7]]]);
+    assert.deepEqual(older.requests(), [mode === "join" ? ["NApp.join", "film"] : ["film", 7]]);
+  });
+}
+
+test("an outcome that the worker no longer retains is an error, not a second run", async (t) => {
+  for (const [wire, kind] of [[1, "not-found"], [2, "expired"]]) {
+    const session = await caller(t, { wire });
+    await session.reconnect("1");
+    session.wire.answer(session.job, { kind }, FAILED);
+    await assert.rejects(session.job.response(), { kind: "expired" });
+  }
+});
+
+test("a join that is replayed to a worker that restarted without a store starts the job again", async (t) => {
+  const session = await caller(t);
+  await session.reconnect("1");
+  await session.reconnect("2");
+  session.wire.answer(session.job, { kind: "expired" }, FAILED);
+  await settled();
+  assert.deepEqual(session.requests().map(([, [{ mode }]]) => mode), ["join", "reattach"]);
+});
+
+test("an acknowledged abort is not undone by a worker restart", async (t) => {
+  for (const wire of [1, 2]) {
+    const session = await caller(t, { wire });
+    await Promise.all([session.job.abort(), session.ackSignals()]);
+    await session.reconnect("2");
+    const marked = ["NApp.resubmit", [{ name: "film", mode: "abort", id: session.firstId, retry: 0 }, 7]];
+    assert.deepEqual([session.requests(), session.signals()], wire === 1 ? [[["NApp.join", "film"]], ["abort"]] : [[marked], []]);
+    session.wire.answer(session.job, { kind: wire === 1 ? "not-found" : "aborted" }, FAILED);
+    await assert.rejects(session.job.response(), { kind: "aborted" });
+  }
+});
+
+test("an abort waits for an unreachable worker, and fails if the worker refuses it", async (t) => {
+  for (const [payload, meta, state] of [[{ kind: "aborted" }, FAILED, "resolved"], [{}, { isOk: false, whyNotOk: "forbidden" }, "forbidden"]]) {
+    const session = await caller(t);
+    session.wire.say("unregister");
+    const abort = watch(session.job.abort());
+    await session.reconnect("2");
+    assert.equal(abort.state, "pending");
+    session.wire.answer(session.job, payload, meta);
+    await settled();
+    assert.equal(abort.state, state);
+  }
+});
+
+test("the abort of a stored job completes when it is committed", async (t) => {
+  const session = await caller(t, { status: { isStored: true } });
+  const abort = watch(session.job.abort());
+  await session.ackSignals();
+  assert.equal(abort.state, "pending");
+  session.report({ isStored: true, isAborted: true });
+  await settled();
+  assert.equal(abort.state, "resolved");
+});
+
+test("signals follow the next request in order, except input that the same instance may have received", async (t) => {
+  for (const [instance, delivered, state] of [["2", [1, "pause", 2, 3], "resolved"], ["1", ["pause", 2, 3], "session-lost"]]) {
+    const session = await caller(t);
+    const signals = [watch(session.job.signal(1)), watch(session.job.pause())];
+    session.wire.cut();
+    signals.push(watch(session.job.signal(2)));
+    await session.reconnect(instance);
+    signals.push(watch(session.job.signal(3)));
+    session.report();
+    await session.ackSignals();
+    assert.deepEqual(session.signals(), delivered);
+    assert.deepEqual(signals.map((signal) => signal.state), [state, "resolved", "resolved", "resolved"]);
+  }
+});
+
+test("a timeout rejects the waiting signals, and nothing is resubmitted", async (t) => {
+  const advance = virtualTime(t);
+  const session = await caller(t, { timeout: 500 });
+  session.wire.say("unregister");
+  const watched = [session.job.signal(1), session.job.abort(), session.job.response()].map(watch);
+  await advance(500);
+  await session.reconnect("2");
+  assert.deepEqual([watched.map(({ state }) => state), session.requests()], [Array(3).fill("peer-gone"), []]);
+});
+
+test("a resubmission to an unavailable worker is repeated after a second", async (t) => {
+  const advance = virtualTime(t);
+  const session = await caller(t);
+  await session.reconnect("2");
+  session.wire.answer(session.job, { isUnavailable: true }, { isOk: false, whyNotOk: "processor-rejected" });
+  await advance(999);
+  assert.equal(session.requests().length, 1);
+  await advance(1);
+  assert.equal(session.requests().length, 2);
+});
+
+for (const [what, next, skipRepeats, expected, counts] of [
+  ["nothing if no part is lost", 3, false, [0, 1, 2, 3, 4], [0, 0]],
+  ["a gap", 4, false, [0, 1, 2, { expected: 3, next: 4 }, 4], [1, 0]],
+  ["a gap at the end", 5, false, [0, 1, 2, { expected: 3, next: 5 }], [2, 0]],
+  ["repeats", 1, false, [0, 1, 2, { expected: 3, next: 1 }, 1, 2, 3, 4], [0, 2]],
+  ["skipped repeats", 1, true, [0, 1, 2, { expected: 3, next: 1 }, 3, 4], [0, 2]],
+]) {
+  test(`after a worker restart the reader of parts learns of ${what}`, async (t) => {
+    const session = await caller(t, { skipRepeats });
+    const { job } = session;
+    const read = [];
+    job.onresume = (resumption) => read.push(resumption);
+    session.report({ nextPart: 0 });
+    range(3).forEach(session.part);
+    await session.reconnect("2");
+    session.report({ nextPart: next });
+    range(5).slice(next).forEach(session.part);
+    settled().then(() => session.wire.answer(job));
+    for await (const part of job) read.push(part);
+    assert.deepEqual([read, [job.missedParts, job.repeatedParts]], [expected, counts]);
+  });
+}
+
+test("gaps are unknown with a worker that does not number its parts", async (t) => {
+  const { job } = await caller(t, { wire: 1 });
+  assert.deepEqual([job.missedParts, job.repeatedParts], [undefined, undefined]);
+});

@@ -1,0 +1,1 @@
+../../js/bigint.js

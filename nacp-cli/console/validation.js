@@ -1,0 +1,1 @@
+../../js/validation.js
