@@ -8,7 +8,7 @@ const MEANING = {
   "session-lost": "the app has restarted",
   "too-large": "the message is larger than the app takes",
   exposed: "a credential goes only over `wss://`, or to this machine",
-  malformed: "the peer rejected the message as malformed: check the types and lengths of its key and headers",
+  malformed: "the peer rejected the message as malformed: keys and headers must be strings, and headers at most 8 KiB",
   timeout: "there was no answer in time",
 };
 

@@ -4,8 +4,9 @@ import { decode, encode } from "./cbor.js";
 import { digest } from "./digest.js";
 import { ABORTED, EXPIRED } from "./error.js";
 import { KeyedJobs } from "./keyed.js";
+import { PROTOCOL } from "./limits.js";
 import { Run } from "./run.js";
-import { parsePayload } from "./validation.js";
+import { fits, parsePayload } from "./validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
 const LOCATED = { active: "active", succeeded: "succeeded", failed: "ended", aborted: "ended" };
@@ -52,6 +53,10 @@ export class Handlers {
 
   #serveKeyed(link, request) {
     const { id, kind, key } = request;
+    if (!fits(key, PROTOCOL.maxKeyBytes)) {
+      const error = `a job key may have at most ${PROTOCOL.maxKeyBytes} bytes`;
+      return link.respond(id, { kind, isOk: false, whyNotOk: "processor-rejected", payload: { error } });
+    }
     const { name, mode, submission, argument } = parseKeyed(request) ?? {};
     if (!mode) return link.refuse(id, { kind, reason: "malformed" });
     const handler = this.#handler(link, request, name);

@@ -1,7 +1,7 @@
 // @ts-check
 // The table of limits. `test/conformance.js` checks the shared ones against this package and against the Rust implementation.
 
-/** Limits that the protocol fixes. Lengths are in bytes of UTF-8. */
+/** Limits that the protocol fixes. Lengths are in bytes of UTF-8, or of CBOR for headers. */
 export const PROTOCOL = Object.freeze({
   maxNameBytes: 255,
   maxIdBytes: 255,

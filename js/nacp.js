@@ -1,6 +1,7 @@
 // NACP for browsers and Node: calls, long jobs and events between apps that survive broken connections.
 // The protocol: docs/protocol.md in the repository.
 
+import { normalizeAddress, parseTarget } from "./address.js";
 import { Throttle, Unregistered } from "./admission.js";
 import { call } from "./callback.js";
 import { decode, encode } from "./cbor.js";
@@ -110,13 +111,12 @@ export class NApp {
 
   /** Gets an app online, and keeps it so: `[APP@]ADDRESS`. Resolves with its `Link`. */
   async connect(target) {
-    const at = target.lastIndexOf("@");
-    const address = target.slice(at + 1);
+    const { app: named, address } = parseTarget(target);
     // Whoever answers at an address alone has only said who it is.
-    const auth = at < 0 ? undefined : this.auth;
+    const auth = named === undefined ? undefined : this.auth;
     if (auth !== undefined && !address.startsWith("wss:") && !isLocal(address)) throw new RequestError("exposed");
     const until = Date.now() + this.options.connectTimeout;
-    const app = at < 0 ? await this.#try(until, (limit) => this.#ask(address, limit)) : target.slice(0, at);
+    const app = named ?? (await this.#try(until, (limit) => this.#ask(address, limit)));
     const place = { address, auth };
     const wish = this.#wishes.get(app) ?? { link: this.link(app), calls: 0 };
     this.#wishes.set(app, wish);
@@ -137,7 +137,7 @@ export class NApp {
 
   /** Lets others connect, under Node. Resolves with the address. */
   async listen(address) {
-    const server = await listen(address, this);
+    const server = await listen(normalizeAddress(address), this);
     if (!server.isLoopback && !this.admit) {
       console.warn(`nacp: listening on ${server.address} without authentication: set \`admit\`, or bind to loopback`);
     }

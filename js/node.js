@@ -20,7 +20,7 @@ export function dialWeb(address) {
 
 /** Host and port of `HOST:PORT`, `[IPv6]:PORT`. */
 function parts(address) {
-  const [, host, port] = /^(.+):(\d+)$/.exec(address) ?? [];
+  const [, host, port] = /^(.+):(\d+)\/?$/.exec(address) ?? [];
   if (!host) throw new TypeError(`\`${address}\` is no address: write HOST:PORT, or ws://HOST:PORT`);
   return { host: host.replace(/^\[(.*)\]$/, "$1"), port: Number(port) };
 }

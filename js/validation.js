@@ -44,15 +44,7 @@ const isCount = (value) => Number.isInteger(value) && Number(value) >= 0;
 
 /** @type {Check} */
 function isHeaders(value) {
-  if (!isRecord(value)) return false;
-  let left = PROTOCOL.maxHeaderBytes;
-  for (const text of Object.entries(value).flat()) {
-    // Each string counts with the longest CBOR head that it could have.
-    left -= 5;
-    if (!fits(text, left)) return false;
-    left -= encoder.encode(text).length;
-  }
-  return true;
+  return isRecord(value) && Object.values(value).every(isString) && isWithin(value, PROTOCOL.maxHeaderBytes);
 }
 
 /**
@@ -69,7 +61,7 @@ const oneOf = (...values) => (value) => values.includes(value);
 const META = new Map(Object.entries({
   request: schema({ kind: oneOf("ability", "event") }, {
     target: isString,
-    key: isKey,
+    key: isString,
     limit: isCount,
     headers: isHeaders,
     parentId: isId,

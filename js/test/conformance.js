@@ -26,9 +26,9 @@ function declaration(bytes) {
 export const TABLE = {
   maxNameBytes: ["closed", (n, { dial }) => dial(text(n)).register()],
   maxIdBytes: ["closed", (n, { client }) => client.request({}, { id: text(n) })],
-  maxKeyBytes: ["malformed", (n, { client }) => client.request({ kind: "event", key: text(n) })],
-  // Each string counts 5 bytes more than its length.
-  maxHeaderBytes: ["malformed", (n, { client }) => client.request({ headers: { h: text(n - 11) } })],
+  maxKeyBytes: ["processor-rejected", (n, { client }) => client.request({ kind: "event", key: text(n) })],
+  // The name and the CBOR heads take 6 bytes.
+  maxHeaderBytes: ["malformed", (n, { client }) => client.request({ headers: { h: text(n - 6) } })],
   // The message itself is the first level.
   maxDepth: ["closed", (n, { client }) => client.request({}, { raw: new Uint8Array(n).fill(0x81, 0, n - 1) })],
   maxDeclBytes: ["limit-reached", (n, { dial }) => dial().register({ decl: declaration(n) })],

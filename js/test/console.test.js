@@ -72,11 +72,12 @@ test("a job shows its progress, is paused, goes on, and is aborted", async () =>
   await job("countdown").waitFor({ state: "detached" });
 });
 
-test("ten thousand events arrive while the page stays awake", async () => {
+test("ten thousand events arrive while the page stays awake", async (t) => {
   await page.getByLabel("Pattern").fill("flood:*");
   await page.getByRole("button", { name: "Listen" }).click();
   await page.locator("#events li", { hasText: "clock:tick" }).first().waitFor();
   const app = new NApp("flooder");
+  t.after(() => app.close());
   const flood = (await app.connect(studio.line)).run("flood", { size: 32 });
   // The longest time in which the page could not have drawn anything.
   const awake = page.evaluate(async () => {
@@ -95,7 +96,6 @@ test("ten thousand events arrive while the page stays awake", async () => {
   const longest = await awake;
   assert.ok(longest < 250, `${longest} ms`);
   assert.doesNotMatch(await page.locator("#events .count").textContent(), /missed/);
-  await app.close();
 });
 
 test("a lost app is told, and found again", async () => {

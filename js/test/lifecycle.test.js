@@ -206,7 +206,3 @@ test("a register names the session that a 0.1 app announced", async () => {
   await second.admit({ session: "ab" });
   assert.deepEqual(second.heard[0].payload.holds, ["ab"]);
 });
-
-test("an HTTP address is refused as an unsupported transport", async () => {
-  await assert.rejects(made(NApp).connect("http://127.0.0.1:0"), /the HTTP transport is not supported/);
-});

@@ -7,6 +7,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 
 import { parse, print } from "../../nacp-cli/console/json.mjs";
+import { parseTarget } from "../address.js";
 import { Tagged, decode, encode } from "../cbor.js";
 import { digest } from "../digest.js";
 import { Assembler, Cutter, FrameError, frames } from "../frames.js";
@@ -163,7 +164,7 @@ for (const [shape, run] of Object.entries({
   "one-byte frames in reverse": () => reassemble(Buffer.concat([...frames(new Uint8Array(SIZE / 16), 33)].reverse()), SIZE),
   "a frame in tiny reads": () => reassemble(frames(new Uint8Array(SIZE), 2 * SIZE).next().value, 4),
   "JSON escapes and numbers": (unit) => parse(`[${fill("1,")}${JSON.stringify(fill(`\\"${unit}`))}]`),
-  "addresses and patterns": (unit) => [unit, "a", "1:", "*:"].map((part) => [isLocal(`${fill(part)}\n`), matches(fill(part), fill(part))]),
+  "addresses and patterns": (unit) => [unit, "a", "1:", "*:"].map((part) => [parseTarget(`${fill(part)}@a`), isLocal(`${fill(part)}\n`), matches(fill(part), fill(part))]),
   "progress behind unread parts": () => {
     const stream = new Stream();
     for (const n of range(SIZE / 4)) stream.keep(n);
