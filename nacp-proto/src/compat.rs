@@ -15,6 +15,7 @@ pub type SmolStr = Text;
 #[doc(hidden)]
 #[deprecated(note = "use `nacp::Proof`")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[expect(clippy::exhaustive_enums, reason = "it was exhaustive in 0.1")]
 pub enum Trust {
     Unproven,
     /// The peer is on loopback or has presented a verified certificate.

@@ -190,7 +190,7 @@ impl Payload {
         let cbor = cbor.into();
         let mut scanner = Scanner::new(&cbor);
         // The enclosing message takes one level.
-        scanner.skip_item(crate::scan::MAX_DEPTH - 1)?;
+        scanner.skip_item(MAX_DEPTH - 1)?;
         scanner.finish()?;
         Ok(Self::from_scanned(cbor))
     }
