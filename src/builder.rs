@@ -1,20 +1,26 @@
+mod jobs;
+
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
+use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights, Wish};
 use nacp_proto::{AppId, AppIdError, Payload, PayloadError, ReassemblyLimits};
+use nacp_runtime::{Driver, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
 use thiserror::Error;
 
-use crate::driver::{Core, Journal, Parts, now};
+use crate::closures::Raw;
+use crate::handlers::{entry, handlers_of};
 use crate::name::Name;
 use crate::{
-    DuplicateHandler, Fabric, Handlers, JobStorage, Listener, NApp, Reconnect, RegisterPolicy,
-    Sockets, StorageError, Transport, TransportError, operator,
+    AbilityContext, AbilityHandler, DuplicateHandler, Fabric, HandlerError, Handlers, IntoAbility,
+    IntoAppId, IntoJob, JobContext, JobHandler, JobStorage, Listener, NApp, Reconnect,
+    RegisterPolicy, Sockets, StorageError, Transport, TransportError,
 };
 
 /// Why an app could not be started.
@@ -122,7 +128,7 @@ pub struct Builder {
     auth: Option<Payload>,
     exposes_auth: bool,
     stream_capacity: usize,
-    keep_results: Duration,
+    jobs: nacp_jobs::Config,
     storage: Option<Arc<dyn JobStorage>>,
     names: Option<PathBuf>,
     pub(crate) seed: Option<[u8; 32]>,
@@ -166,8 +172,21 @@ forwarded! {
     overflow: OverflowPolicy;
 }
 
+impl NApp {
+    /// Begins to build an app of this name. One that ends with `/*` is a kind: the app gets a name of its own that begins so,
+    /// `render/7f3a9c0144d2e6b1`, which no other app has that runs on this machine, and which is there again for the next one when it
+    /// has ended.
+    ///
+    /// A name that is none is told by [`Builder::start`].
+    pub fn builder(app: impl IntoAppId) -> Builder {
+        Builder::new(app.into_app_id())
+    }
+}
+
+handlers_of!(Builder);
+
 impl Builder {
-    pub(crate) fn new(app: Result<AppId, AppIdError>) -> Self {
+    fn new(app: Result<AppId, AppIdError>) -> Self {
         Self {
             config: app.map(started_with).map_err(StartError::from),
             listens: Vec::new(),
@@ -182,7 +201,7 @@ impl Builder {
             auth: None,
             exposes_auth: false,
             stream_capacity: 1024,
-            keep_results: Duration::from_secs(600),
+            jobs: nacp_jobs::Config::default(),
             storage: None,
             names: None,
             seed: None,
@@ -233,10 +252,8 @@ impl Builder {
     }
 
     /// Takes handlers over that were put together elsewhere.
-    pub fn handlers(mut self, mut handlers: Handlers) -> Self {
-        if let Err(duplicate) = self.handlers.add(&mut handlers) {
-            self = self.fail(duplicate.into());
-        }
+    pub fn handlers(mut self, handlers: Handlers) -> Self {
+        self.handlers.append(handlers);
         self
     }
 
@@ -311,14 +328,6 @@ impl Builder {
         self.config(|config| config.queue_max_count(count))
     }
 
-    /// Stores jobs with a key, such as in a `JobStore` (of the feature `store`). After a restart those that had not ended start
-    /// again, each with its argument and its last [checkpoint](crate::JobContext::checkpoint), and whoever waits for them joins.
-    /// One that has crashed the app five times without a new checkpoint is set aside until it is asked for again.
-    pub fn jobs(mut self, storage: impl JobStorage) -> Self {
-        self.storage = Some(Arc::new(storage));
-        self
-    }
-
     /// The folder where names are kept that are drawn for a kind of apps. By default that of the service (`STATE_DIRECTORY`), or
     /// one for the user's state.
     ///
@@ -326,14 +335,6 @@ impl Builder {
     /// give it a folder of its own.
     pub fn names_in(mut self, folder: impl Into<PathBuf>) -> Self {
         self.names = Some(folder.into());
-        self
-    }
-
-    /// How long the result of a job with a key is kept, and answers whoever asks for it again. Default 10 minutes. The oldest go
-    /// sooner when there are 16 384 jobs and results, or results of 256 MiB.
-    pub fn keep_results(mut self, time: Duration) -> Self {
-        // For ever, and still a time that a clock can reach.
-        self.keep_results = time.min(Duration::from_secs(100 * 365 * 24 * 3600));
         self
     }
 
@@ -370,9 +371,8 @@ impl Builder {
     /// # Cancel safety
     ///
     /// Dropping the future leaves nothing behind.
-    pub async fn start(mut self) -> Result<NApp, StartError> {
-        let mut handlers = operator::handlers();
-        handlers.add(&mut self.handlers)?;
+    pub async fn start(self) -> Result<NApp, StartError> {
+        let (decl, handlers) = (self.handlers.decl(), self.handlers.checked()?);
         let config = self.config?;
         let (config, name) = match config.app_id() {
             kind if kind.is_kind() => {
@@ -385,7 +385,7 @@ impl Builder {
             }
             _ => (config, None),
         };
-        let mut config = config.decl(handlers.decl().clone());
+        let mut config = config.decl(decl);
         if self.policy.is_some() {
             config = config.admittance(Admittance::Ask);
         }
@@ -394,48 +394,40 @@ impl Builder {
             sockets = sockets.options(|options| limited(options, bytes));
         }
         let transport = self.transport.unwrap_or_else(|| Arc::new(sockets));
-        let app = config.app_id().clone();
+
         let seed = self.seed.map_or_else(random_seed, Ok)?;
-        let node = Node::new(config, now(), unix_ms(), seed)?;
-        let (journal, stored) = match self.storage {
-            Some(storage) => {
-                let opened = Journal::open(storage, unix_ms() as u64 * 1000).await;
-                let (journal, stored) = opened.map_err(StartError::Jobs)?;
-                (Some(Arc::new(journal)), stored)
-            }
-            None => (None, Vec::new()),
+        let node = Node::new(config, now(), wall_clock().as_millis() as f64, seed)?;
+        let stored = match &self.storage {
+            Some(storage) => Some(storage.load().await.map_err(StartError::Jobs)?),
+            None => None,
         };
         let listeners = bind(&*transport, self.listens).await?;
         if self.policy.is_none() && !self.admits_everybody {
             refuse_open(&listeners)?;
         }
-        let core = Core::start(
-            (node, handlers),
-            Parts {
-                app,
-                _name: name,
-                policy: self.policy,
-                transport,
-                fabric: self.fabric,
-                reconnect: self.reconnect,
-                auth: self.auth,
-                exposes_auth: self.exposes_auth,
-                stream_capacity: self.stream_capacity,
-                keep_results: self.keep_results,
-                journal,
-                listens: listeners
-                    .iter()
-                    .map(|listener| (listener.local_address(), listener.local_addr()))
-                    .collect(),
-            },
+        let mut options = nacp_runtime::Options::new(transport, &listeners);
+        options.policy = self.policy;
+        options.fabric = self.fabric;
+        options.storage = self.storage;
+        options.reconnect = self.reconnect;
+        options.auth = self.auth;
+        options.exposes_auth = self.exposes_auth;
+        options.stream_capacity = self.stream_capacity;
+        options.guard = Some(Box::new(name));
+        let driver = Driver::start(
+            Endpoint::new(node, self.jobs, now(), wall_clock()),
+            handlers,
+            options,
         );
-        let napp = NApp::new(Arc::clone(&core));
+        let napp = NApp::new(Arc::clone(&driver));
         if let Some(on_start) = self.on_start {
             on_start(&napp);
         }
-        core.restore(stored);
+        if let Some(entries) = stored {
+            driver.restore(entries);
+        }
         for listener in listeners {
-            core.accept_from(listener);
+            driver.accept_from(listener);
         }
         Ok(napp)
     }
@@ -479,17 +471,6 @@ fn random_seed() -> Result<[u8; 32], StartError> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).map_err(|why| StartError::Random(why.into()))?;
     Ok(seed)
-}
-
-/// The wall clock; 0 if it stands before 1970.
-fn unix_ms() -> f64 {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the one place that reads the wall clock"
-    )]
-    let now = SystemTime::now();
-    now.duration_since(UNIX_EPOCH)
-        .map_or(0.0, |elapsed| elapsed.as_millis() as f64)
 }
 
 impl fmt::Debug for Builder {

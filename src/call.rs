@@ -7,18 +7,15 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use nacp_link::{Settlement, Undelivered};
+use nacp_jobs::{Failure, FailureClass, is_key};
+use nacp_link::{Answer, Settlement, Undelivered};
 use nacp_proto::{
-    AppId, AppIdError, Headers, MAX_HEADERS, MessageId, Outcome as Answered, Payload, PayloadError,
+    AppId, AppIdError, Headers, MAX_HEADERS, Outcome as Answered, Payload, PayloadError,
     PayloadReadError, RequestKind, Response, Text, headers_len,
 };
+use nacp_runtime::Driver;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
-use tokio::time::{Instant, timeout_at};
-
-use crate::HandlerError;
-use crate::driver::{Core, Outcome, WaitsFor, is_key};
-use crate::handler::Failure;
 
 /// Why a request has no result.
 #[derive(Debug, Clone, PartialEq, Error)]
@@ -69,6 +66,10 @@ pub enum RequestError {
     /// The result is not of the type asked for.
     #[error("cannot read the result: {0}")]
     Decode(PayloadReadError),
+    /// The worker accepted the job and no longer has it: its outcome expired before this caller returned, or the store was
+    /// replaced. The job was not run again.
+    #[error("expired: {0}")]
+    Expired(Rejection),
 }
 
 /// What the other side said when it said no. Shown as its text, or its reason if it gave none.
@@ -97,7 +98,8 @@ impl RequestError {
             | Self::Refused(rejection)
             | Self::Failed(rejection)
             | Self::Panicked(rejection)
-            | Self::Aborted(rejection) => Some(rejection),
+            | Self::Aborted(rejection)
+            | Self::Expired(rejection) => Some(rejection),
             Self::App(_)
             | Self::Encode(_)
             | Self::Key
@@ -137,6 +139,7 @@ impl RequestError {
             | Self::Failed(_)
             | Self::Panicked(_)
             | Self::Aborted(_)
+            | Self::Expired(_)
             | Self::Decode(_) => None,
         }
     }
@@ -172,34 +175,23 @@ impl From<PayloadReadError> for RequestError {
 
 impl From<Rejection> for RequestError {
     fn from(rejection: Rejection) -> Self {
-        match rejection.why.as_deref() {
-            Some("processor-failed") => match rejection.failure().and_then(|told| told.kind) {
-                Some(kind) if kind == Failure::NOT_FOUND => Self::NotFound(rejection),
-                Some(kind) if kind == Failure::PANICKED => Self::Panicked(rejection),
-                Some(kind) if kind == Failure::ABORTED => Self::Aborted(rejection),
-                _ => Self::Failed(rejection),
-            },
-            Some("no-processor") => Self::NotFound(rejection),
-            Some("processor-rejected" | "key-in-use" | "limit-reached" | "forbidden") => {
-                Self::Refused(rejection)
-            }
-            _ => Self::Failed(rejection),
+        match FailureClass::of(rejection.why.as_deref(), &rejection.payload) {
+            FailureClass::NotFound => Self::NotFound(rejection),
+            FailureClass::Expired => Self::Expired(rejection),
+            FailureClass::Refused => Self::Refused(rejection),
+            FailureClass::Panicked => Self::Panicked(rejection),
+            FailureClass::Aborted => Self::Aborted(rejection),
+            FailureClass::Failed | _ => Self::Failed(rejection),
         }
     }
 }
 
-impl From<HandlerError> for Rejection {
-    fn from(error: HandlerError) -> Self {
-        let why = Some(error.why().into());
-        let payload = error.into_answer().into_payload();
-        Self { why, payload }
-    }
-}
-
 impl Rejection {
-    /// What kind of failure it was, if the other side says so.
-    pub(crate) fn kind(&self) -> Option<Text> {
-        self.failure()?.kind
+    pub(crate) fn of(answer: Answer) -> Self {
+        Self {
+            why: answer.why().map(Text::new),
+            payload: answer.into_payload(),
+        }
     }
 
     fn failure(&self) -> Option<Failure> {
@@ -241,20 +233,20 @@ pub struct Request<R> {
 }
 
 enum Stage {
-    New(Arc<Core>, Result<nacp_link::Request, RequestError>),
+    New(Arc<Driver>, Result<nacp_link::Request, RequestError>),
     /// The mutex is never locked: it only makes the request `Sync`.
     Sent(Mutex<BoxFuture<'static, Result<Payload, RequestError>>>),
 }
 
 impl<R> Request<R> {
     pub(crate) fn new(
-        core: Arc<Core>,
+        driver: Arc<Driver>,
         to: Result<AppId, AppIdError>,
         name: &str,
         payload: Result<Payload, PayloadError>,
     ) -> Self {
         Self {
-            stage: Stage::New(core, call(RequestKind::Ability, to, name, payload)),
+            stage: Stage::New(driver, call(RequestKind::Ability, to, name, payload)),
             result: PhantomData,
         }
     }
@@ -278,11 +270,15 @@ impl<R> Request<R> {
     }
 
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Payload, RequestError>> {
-        if let Stage::New(core, request) = &mut self.stage {
-            let core = Arc::clone(core);
+        if let Stage::New(driver, request) = &mut self.stage {
+            let driver = Arc::clone(driver);
             let given = Err(RequestError::Undelivered(Undelivered::Discarded));
             let request = std::mem::replace(request, given);
-            let answer = Box::pin(async move { core.request(request?).await });
+            let answer = Box::pin(async move {
+                let request = request?;
+                let to = request.to.clone();
+                answer(&to, driver.request(request).await)
+            });
             self.stage = Stage::Sent(Mutex::new(answer));
         }
         match &mut self.stage {
@@ -378,54 +374,14 @@ pub(crate) fn call(
     })
 }
 
-impl Core {
-    async fn request(
-        self: &Arc<Self>,
-        request: nacp_link::Request,
-    ) -> Result<Payload, RequestError> {
-        let to = request.to.clone();
-        let sent = self.send_request(request, || WaitsFor::Nothing).await;
-        let sent = sent.map_err(|reason| RequestError::unanswered(&to, reason))?;
-        answer(&to, self.settled_or_given_up(&to, sent).await)
-    }
-
-    /// Sends a request when there is room for it, if that is within its limit.
-    pub(crate) async fn send_request(
-        self: &Arc<Self>,
-        mut request: nacp_link::Request,
-        waits_for: impl Fn() -> WaitsFor,
-    ) -> Result<(MessageId, Outcome), Undelivered> {
-        let to = request.to.clone();
-        let deadline = request
-            .limit
-            .and_then(|limit| Instant::now().checked_add(limit));
-        let sending = self.send(&to, |state, now| {
-            request.limit =
-                deadline.map(|deadline| deadline.into_std().saturating_duration_since(now));
-            state.wait_if_sent(waits_for(), |state, token| {
-                state.node.request(now, &request, token)
-            })
-        });
-        match deadline {
-            Some(deadline) => {
-                (timeout_at(deadline, sending).await).unwrap_or(Err(Undelivered::Timeout))
-            }
-            None => sending.await,
-        }
-    }
-}
-
 /// What a settlement means for a request to this app.
-pub(crate) fn answer(app: &AppId, settlement: Settlement) -> Result<Payload, RequestError> {
+fn answer(app: &AppId, settlement: Settlement) -> Result<Payload, RequestError> {
     match settlement {
         Settlement::Answered(answered) => {
             let Response {
                 outcome, payload, ..
             } = answered.response;
-            match outcome {
-                Answered::Ok => Ok(payload),
-                Answered::NotOk { why } => Err(Rejection { why, payload }.into()),
-            }
+            result(outcome, payload)
         }
         Settlement::Undelivered(reason) | Settlement::Unanswered(reason) => {
             Err(RequestError::unanswered(app, reason))
@@ -434,5 +390,12 @@ pub(crate) fn answer(app: &AppId, settlement: Settlement) -> Result<Payload, Req
         Settlement::Delivered | Settlement::Connected(_) | Settlement::DialFailed(_) | _ => {
             Err(RequestError::Undelivered(Undelivered::Terminated))
         }
+    }
+}
+
+pub(crate) fn result(outcome: Answered, payload: Payload) -> Result<Payload, RequestError> {
+    match outcome {
+        Answered::Ok => Ok(payload),
+        Answered::NotOk { why } => Err(Rejection { why, payload }.into()),
     }
 }

@@ -2,25 +2,25 @@
 #![expect(deprecated, reason = "deprecated items refer to each other")]
 
 use std::fmt;
-use std::io::ErrorKind;
+
 use std::pin::Pin;
-use std::sync::Mutex;
+
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use nacp_proto::{AppId, Payload, PayloadError, Signal};
-use nacp_transport_tcp::AddressError;
+
 use serde::Serialize;
 use subtle::ConstantTimeEq;
 
 use crate::{
-    Applicant, Builder, Channel, Connect, ConnectError, Decision, DialError, HandlerError, IntoJob,
-    Job, JobContext, JobResponse, NApp, Reconnect, RegisterPolicy, RequestError, SendError,
-    Sockets, StartError, Subscription, TransportError,
+    Applicant, Builder, Channel, Connect, Decision, HandlerError, IntoJob, Job, JobContext,
+    JobResponse, NApp, RegisterPolicy, RequestError, SendError, Sockets, StartError, Subscription,
 };
 
 pub use nacp_link::NodeSnapshot;
+pub use nacp_runtime::Jitter;
 
 // Rust can neither alias a trait nor deprecate a re-export, so this name causes no warning.
 pub use crate::JobHandler as EventHandler;
@@ -108,7 +108,9 @@ fn forward_reports(app: &NApp) {
             let value = event.payload();
             // Forwarding a report about a notify would cause the next one.
             if value.report().is_some_and(|report| !report.is_of_notify()) {
-                unowned.core().forward(event.name(), || value.to_payload());
+                unowned
+                    .driver()
+                    .forward(event.name(), || value.to_payload());
             }
         });
         listening.expect("the patterns are valid");
@@ -126,7 +128,7 @@ impl NApp {
     #[doc(hidden)]
     #[deprecated(note = "use `info`")]
     pub fn snapshot(&self) -> NodeSnapshot {
-        let mut snapshot = self.core().lock().node.snapshot();
+        let mut snapshot = self.driver().snapshot();
         snapshot.blocked = self.links().iter().map(|link| link.blocked).sum();
         snapshot
     }
@@ -191,92 +193,7 @@ impl Connect {
     #[doc(hidden)]
     #[deprecated(note = "implement `Transport`")]
     pub fn over(mut self, channel: impl Into<Channel>) -> Self {
-        self.channel = Mutex::new(Some(channel.into()));
-        self
-    }
-}
-
-impl ConnectError {
-    #[doc(hidden)]
-    #[deprecated(note = "match on the error")]
-    pub fn is_timeout(&self) -> bool {
-        match self {
-            Self::Transport(TransportError::Connect(error)) => error.is_timeout(),
-            Self::Transport(TransportError::Io(error)) => error.kind() == ErrorKind::TimedOut,
-            Self::Register(error) => *error == DialError::ResponseTimeout,
-            Self::Target(_) | Self::Transport(_) | Self::Exposed | Self::Fault { .. } => false,
-        }
-    }
-
-    #[doc(hidden)]
-    #[deprecated(note = "match on `TransportError::Address`")]
-    pub fn address_error(&self) -> Option<&AddressError> {
-        let Self::Transport(TransportError::Address { why, .. }) = self else {
-            return None;
-        };
-        Some(why)
-    }
-}
-
-#[doc(hidden)]
-#[deprecated(note = "`Reconnect::after` always uses full jitter")]
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-#[non_exhaustive]
-pub enum Jitter {
-    #[default]
-    Full,
-    None,
-}
-
-impl Reconnect {
-    #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::OFF`")]
-    pub fn off() -> Self {
-        Self::OFF
-    }
-
-    /// Sets the first delay.
-    #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
-    #[must_use]
-    pub const fn shortest(mut self, wait: Duration) -> Self {
-        self.shortest = wait;
-        self
-    }
-
-    /// Caps the delay.
-    #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
-    #[must_use]
-    pub const fn longest(mut self, wait: Duration) -> Self {
-        self.longest = Some(wait);
-        self
-    }
-
-    /// Sets the growth of the delay per attempt, at least 1.
-    #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
-    #[must_use]
-    pub const fn factor(mut self, factor: f64) -> Self {
-        self.factor_bits = factor.max(1.0).to_bits();
-        self
-    }
-
-    /// Sets how long a connection must last to reset the delay.
-    #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
-    #[must_use]
-    pub const fn stable_after(mut self, time: Duration) -> Self {
-        self.stable_after = time;
-        self
-    }
-
-    /// Sets whether delays are randomised.
-    #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
-    #[must_use]
-    pub const fn jitter(mut self, jitter: Jitter) -> Self {
-        self.has_jitter = matches!(jitter, Jitter::Full);
+        self.dial.set_channel(channel.into());
         self
     }
 }

@@ -1,16 +1,12 @@
 use std::sync::Arc;
 
-use nacp_link::{Answer, RunningId, Settlement, Tell, Undelivered};
 use nacp_proto::{AppId, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal};
+use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use thiserror::Error;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
-use crate::driver::{Core, WaitsFor};
-use crate::run::{Caller, Run};
-use crate::send::delivered;
-use crate::{CheckpointError, NApp, SendError};
+use crate::{CheckpointError, Interrupted, NApp, SendError};
 
 /// What the handler of an ability knows beside its argument. Clones are the same context.
 ///
@@ -39,8 +35,7 @@ use crate::{CheckpointError, NApp, SendError};
 /// ```
 #[derive(Debug, Clone)]
 pub struct AbilityContext {
-    core: Arc<Core>,
-    run: Arc<Run>,
+    pub(crate) invocation: Invocation,
 }
 
 /// What the handler of a job knows beside its argument, and its way to whoever asked. Clones are
@@ -76,47 +71,30 @@ pub struct AbilityContext {
 /// ```
 #[derive(Debug, Clone)]
 pub struct JobContext {
-    core: Arc<Core>,
-    run: Arc<Run>,
-}
-
-/// Why a handler should stop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum Interrupted {
-    /// The caller sent an abort, or whoever [steers](crate::NApp::steer) the app's jobs.
-    #[error("told to end")]
-    Aborted,
-    /// Nobody waits for the answer any more.
-    #[error("cancelled: {0}")]
-    Cancelled(Undelivered),
+    pub(crate) invocation: Invocation,
 }
 
 macro_rules! common {
     ($context:ident) => {
         impl $context {
-            pub(crate) const fn new(core: Arc<Core>, run: Arc<Run>) -> Self {
-                Self { core, run }
-            }
-
             /// The app that asks.
             pub fn caller(&self) -> &AppId {
-                &self.run.from
+                self.invocation.caller()
             }
 
             /// The request's message id.
             pub fn request_id(&self) -> &MessageId {
-                &self.run.id
+                self.invocation.request_id()
             }
 
             /// Small texts that whoever asks has sent beside the argument.
             pub fn headers(&self) -> &Headers {
-                &self.run.headers
+                self.invocation.headers()
             }
 
             /// The node that the handler belongs to. This handle does not keep it alive.
             pub fn napp(&self) -> NApp {
-                NApp::unowned(Arc::clone(&self.core))
+                NApp::unowned(Arc::clone(self.invocation.driver()))
             }
 
             /// Whether the handler should stop.
@@ -126,7 +104,7 @@ macro_rules! common {
             /// [`Interrupted`] if it should, and why: the caller aborted it, its link was dropped,
             /// or the node ends.
             pub fn check(&self) -> Result<(), Interrupted> {
-                self.run.interrupted().map_or(Ok(()), Err)
+                self.invocation.interruption().map_or(Ok(()), Err)
             }
 
             /// Completes when the handler should stop, at once if it should already. Use it in a
@@ -136,13 +114,13 @@ macro_rules! common {
             ///
             /// Dropping the future loses nothing.
             pub async fn interrupted(&self) -> Interrupted {
-                self.run.wait_interrupted().await
+                self.invocation.interrupted().await
             }
 
             /// Until when whoever asks waits for the answer; `None` if he has told no limit, as a foreign peer, or if he
             /// asks for a job with a key, which does not end with his patience.
             pub fn deadline(&self) -> Option<Instant> {
-                self.run.deadline.map(Instant::from_std)
+                self.invocation.deadline().map(Instant::from_std)
             }
 
             /// Completes when nobody waits for the answer any more: at the deadline, or when the handler should stop.
@@ -152,10 +130,7 @@ macro_rules! common {
             ///
             /// Dropping the future loses nothing.
             pub async fn given_up(&self) {
-                match self.deadline() {
-                    Some(deadline) => drop(timeout_at(deadline, self.run.wait_interrupted()).await),
-                    None => drop(self.run.wait_interrupted().await),
-                }
+                self.invocation.abandoned().await;
             }
 
             /// Answers before the handler is through; what it returns later counts for nothing.
@@ -171,26 +146,7 @@ macro_rules! common {
             ///
             /// An answer that was polled once is on its way.
             pub async fn respond<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-                let payload = Payload::new(value)?;
-                let discarded = SendError::Undelivered(Undelivered::Discarded);
-                if self.run.shared().is_some() {
-                    // It is kept, whoever gets it now.
-                    let is_first = self.core.answer_job(&self.run, payload).await;
-                    return if is_first { Ok(()) } else { Err(discarded) };
-                }
-                let Some(answer) = self.core.first_answer(&self.run, Ok(payload)) else {
-                    return Err(discarded);
-                };
-                let sending = self.core.settle(|state, now, token| {
-                    state.respond(now, &self.run, answer, Some(token));
-                });
-                match (sending.await, self.run.interrupted()) {
-                    // The node has forgotten a cancelled request, and with it the reason.
-                    (Err(error), Some(Interrupted::Cancelled(reason))) if error == discarded => {
-                        Err(reason.into())
-                    }
-                    (sent, _) => sent,
-                }
+                Ok(self.invocation.respond(Payload::new(value)?).await?)
             }
         }
     };
@@ -202,7 +158,7 @@ common!(JobContext);
 impl JobContext {
     /// The key of the job, if it has one: then it belongs to everybody who asks for the same, and goes on without them.
     pub fn key(&self) -> Option<&str> {
-        Some(&self.run.shared()?.key.1)
+        self.invocation.key()
     }
 
     /// Sends a progress update without waiting. While the caller is offline, updates are queued and then replayed. If the
@@ -213,14 +169,7 @@ impl JobContext {
     ///
     /// [`PayloadError`] if the value is none for the wire.
     pub fn progress<T: Serialize + ?Sized>(&self, report: &T) -> Result<(), PayloadError> {
-        let payload = Payload::new(report)?;
-        self.emit(&payload);
-        self.core.leave(|state, now| {
-            self.run.report(&payload, |running| {
-                // Nobody hears of a job that has ended.
-                let _ = state.node.progress(now, running, &payload);
-            });
-        });
+        self.invocation.progress(&Payload::new(report)?);
         Ok(())
     }
 
@@ -244,20 +193,7 @@ impl JobContext {
     }
 
     pub(crate) async fn send_progress(&self, payload: Payload) -> Result<(), SendError> {
-        self.emit(&payload);
-        let callers = {
-            // Who joins at this moment gets it once.
-            let _state = self.core.lock();
-            self.run.keep_report(&payload);
-            self.run.callers()
-        };
-        if self.run.shared().is_none() {
-            return Ok(self.tell_all(callers, None, &payload).await?);
-        }
-        for caller in callers {
-            self.tell_if_there(&caller, &payload).await;
-        }
-        Ok(())
+        Ok(self.invocation.send_progress(payload).await?)
     }
 
     /// Hands over a part of the result. Parts are acknowledged, sent again after a cut, never skipped, and come in their
@@ -277,16 +213,7 @@ impl JobContext {
     ///
     /// A part that waits for room when its future is dropped is not sent; later it arrives all the same.
     pub async fn part<T: Serialize + ?Sized>(&self, part: &T) -> Result<(), SendError> {
-        let payload = Payload::new(part)?;
-        loop {
-            let callers = self.run.callers();
-            let told = self.tell_all(callers, Some(Tell::Part), &payload).await;
-            let is_over = told == Err(Undelivered::Terminated) || self.run.shared().is_none();
-            if told.is_ok() || is_over {
-                return Ok(told?);
-            }
-            self.run.wait_asked().await?;
-        }
+        Ok(self.invocation.send_part(Payload::new(part)?).await?)
     }
 
     /// Keeps how far a job with a key is, in place of what was kept before. If the app stores its jobs, this is what the
@@ -304,7 +231,10 @@ impl JobContext {
         &self,
         state: &T,
     ) -> Result<(), CheckpointError> {
-        self.core.checkpoint(&self.run, Payload::new(state)?).await
+        self.invocation
+            .checkpoint(Payload::new(state)?)
+            .await
+            .map_err(|error| CheckpointError::Storage(error.into()))
     }
 
     /// How far the job was when its last process ended; `None` if it had kept nothing, or this is its first start.
@@ -315,61 +245,11 @@ impl JobContext {
     /// the job fails instead of starting from zero.
     pub fn last_checkpoint<T: DeserializeOwned>(&self) -> Result<Option<T>, PayloadReadError> {
         let checkpoint = self
-            .run
-            .shared()
-            .and_then(|shared| shared.checkpoint.as_ref());
-        checkpoint.map(Payload::decode).transpose()
-    }
-
-    /// The bus hears of it, too.
-    fn emit(&self, payload: &Payload) {
-        let run = &self.run;
-        self.core
-            .emit_of_request(&run.id, run.kind, "process", || payload.clone());
-    }
-
-    /// Tells one of several callers how far the job is. It does not wait for whoever is away: he gets the newest report when
-    /// he is back.
-    async fn tell_if_there(&self, caller: &Caller, payload: &Payload) {
-        let core = &self.core;
-        if !core.is_online(&caller.from) {
-            return core.leave(|state, now| {
-                // Nobody hears of a job that has ended.
-                let _ = state.node.progress(now, &caller.running, payload);
-            });
-        }
-        tokio::select! {
-            biased;
-            heard = core.tell_caller(caller, None, payload) => {
-                if let Err(reason) = heard && has_given_up(reason) {
-                    core.drop_caller(&self.run, &caller.running, reason);
-                }
-            }
-            // The report is among what waits for him.
-            () = core.wait_link(&caller.from, false) => {}
-        }
-    }
-
-    /// Tells everybody who waits for the job, one after another. An error if none has heard it. Whoever does not take it waits
-    /// no more for a job with a key.
-    async fn tell_all(
-        &self,
-        callers: Vec<Caller>,
-        what: Option<Tell>,
-        payload: &Payload,
-    ) -> Result<(), Undelivered> {
-        let mut told = Err(Undelivered::Discarded);
-        for caller in callers {
-            let heard = self.core.tell_caller(&caller, what, payload).await;
-            if let Err(reason) = heard {
-                if reason == Undelivered::Terminated {
-                    return heard;
-                }
-                self.core.drop_caller(&self.run, &caller.running, reason);
-            }
-            told = told.or(heard);
-        }
-        told
+            .invocation
+            .last_checkpoint()
+            .map(Payload::decode)
+            .transpose();
+        checkpoint.inspect_err(|error| self.invocation.reject_checkpoint(&error.to_string()))
     }
 
     /// The next signal that the caller sends, pauses and aborts included; `None` once the handler is
@@ -393,7 +273,7 @@ impl JobContext {
     ///
     /// Dropping the future loses no signal.
     pub async fn next_signal(&self) -> Option<Signal> {
-        self.run.next_signal().await
+        self.invocation.next_signal().await
     }
 
     /// A point at which the handler may be paused: completes at once, or when it is resumed. Whoever asked hears that it
@@ -407,53 +287,6 @@ impl JobContext {
     ///
     /// Dropping the future loses nothing.
     pub async fn pause_point(&self) -> Result<(), Interrupted> {
-        self.core.pause_point(&self.run).await
-    }
-}
-
-/// Whether a caller of whom this is heard waits no more, or will ask again.
-const fn has_given_up(reason: Undelivered) -> bool {
-    matches!(
-        reason,
-        Undelivered::Discarded
-            | Undelivered::PeerGone
-            | Undelivered::NoRoute
-            | Undelivered::SessionLost
-    )
-}
-
-impl Core {
-    /// One request for a job with a key is over; the job goes on.
-    fn drop_caller(self: &Arc<Self>, run: &Run, request: &RunningId, reason: Undelivered) {
-        if run.shared().is_some() {
-            let answer = Answer::failed(&format!("something of the job did not arrive: {reason}"));
-            self.turn(|state, now| state.turn_away(now, (request, run), answer));
-        }
-    }
-
-    /// Tells one caller of a job something that must arrive, or gives him an item of its process stream.
-    pub(crate) async fn tell_caller(
-        self: &Arc<Self>,
-        caller: &Caller,
-        what: Option<Tell>,
-        payload: &Payload,
-    ) -> Result<(), Undelivered> {
-        let sending = self.send(&caller.from, |state, now| {
-            state.wait_if_sent(WaitsFor::Nothing, |state, token| {
-                let (node, running, token) = (&mut state.node, &caller.running, Some(token));
-                match what {
-                    Some(what) => node.tell(now, running, (what, payload), token),
-                    None => node.process(now, running, payload, token),
-                }
-            })
-        });
-        let ((), mut outcome) = sending.await?;
-        let settlement = outcome.settled().await;
-        if let Settlement::Answered(answered) = &settlement
-            && !answered.response.outcome.is_ok()
-        {
-            return Err(Undelivered::Discarded);
-        }
-        delivered(settlement)
+        self.invocation.pause_point().await
     }
 }

@@ -1,9 +1,10 @@
 use async_trait::async_trait;
+use nacp_jobs::Failure;
 use nacp_link::{ANSWER_LOST, Answer};
 use nacp_proto::{Payload, PayloadError, PayloadReadError, Text};
-use serde::{Deserialize, Serialize};
+use nacp_runtime::{Handler, Invocation};
 
-use crate::{AbilityContext, JobContext};
+use crate::{AbilityContext, JobContext, Rejection};
 
 /// Answers the requests for one ability.
 ///
@@ -54,115 +55,46 @@ pub trait JobHandler: Send + Sync + 'static {
 ///
 /// `?` in a handler makes it from every [`std::error::Error`], from a text, and from the errors of `anyhow`; for the same
 /// reason it is no error itself. The caller gets the error's text with the causes behind it, so keep secrets out.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct HandlerError {
-    kind: Kind,
-}
-
-#[derive(Debug, Clone)]
-enum Kind {
-    Failed(Failure),
-    Rejected(Failure),
-    Custom { why: Text, payload: Payload },
-}
-
-/// What goes with `processor-failed` and `processor-rejected` (specification, section 8).
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Failure {
-    pub(crate) error: String,
-    /// One of the below, if it is known how it came about.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) kind: Option<Text>,
-}
-
-impl Failure {
-    pub(crate) const NOT_FOUND: Text = Text::from_static("not-found");
-    pub(crate) const PANICKED: Text = Text::from_static("panicked");
-    pub(crate) const ABORTED: Text = Text::from_static("aborted");
-    pub(crate) const BAD_ARGUMENT: Text = Text::from_static("bad-argument");
-
-    fn to_payload(&self) -> Payload {
-        Payload::new(self).unwrap_or_default()
-    }
+    answer: Answer,
 }
 
 impl HandlerError {
     /// `processor-failed`, with this text.
     pub fn failed(error: impl Into<String>) -> Self {
-        Self::of_kind(error.into(), None)
-    }
-
-    pub(crate) fn not_found(error: String) -> Self {
-        Self::of_kind(error, Some(Failure::NOT_FOUND))
-    }
-
-    pub(crate) fn panicked(error: String) -> Self {
-        Self::of_kind(error, Some(Failure::PANICKED))
-    }
-
-    const fn of_kind(error: String, kind: Option<Text>) -> Self {
-        let kind = Kind::Failed(Failure { error, kind });
-        Self { kind }
-    }
-
-    /// The same of a handler that was aborted: it failed for that.
-    pub(crate) fn aborted(mut self) -> Self {
-        if let Kind::Failed(failure) = &mut self.kind {
-            failure.kind = Some(Failure::ABORTED);
+        Self {
+            answer: Failure::new(error).failed(),
         }
-        self
     }
 
     /// `processor-rejected`, with this text: the request was refused before anything was done.
     pub fn rejected(error: impl Into<String>) -> Self {
-        Self::refused(error.into(), None)
+        Self {
+            answer: Failure::new(error).rejected(),
+        }
     }
 
     /// The same: nobody else who does this could read the argument.
     pub(crate) fn bad_argument(error: &PayloadReadError) -> Self {
         let text = format!("cannot read the argument: {error}");
-        Self::refused(text, Some(Failure::BAD_ARGUMENT))
+        Self {
+            answer: Failure::new(text).of_kind(Failure::BAD_ARGUMENT).rejected(),
+        }
     }
 
     /// The same in the place of an answer: what was asked for has been done.
     pub(crate) fn answer_lost(error: &PayloadError) -> Self {
         let text = format!("cannot encode the answer: {error}");
-        Self::refused(text, Some(Text::from_static(ANSWER_LOST)))
-    }
-
-    const fn refused(error: String, kind: Option<Text>) -> Self {
-        let kind = Kind::Rejected(Failure { error, kind });
-        Self { kind }
+        Self {
+            answer: Failure::new(text).of_kind(ANSWER_LOST).rejected(),
+        }
     }
 
     /// A reason of the handler's own, with a payload.
     pub fn custom(why: impl Into<Text>, payload: Payload) -> Self {
-        let why = why.into();
         Self {
-            kind: Kind::Custom { why, payload },
-        }
-    }
-
-    /// A reason of our own, with a text.
-    pub(crate) fn told(why: &'static str, error: &str) -> Self {
-        let (error, kind) = (error.to_owned(), None);
-        Self::custom(why, Failure { error, kind }.to_payload())
-    }
-
-    pub(crate) fn into_answer(self) -> Answer {
-        match self.kind {
-            Kind::Failed(failure) => Answer::not_ok("processor-failed", failure.to_payload()),
-            Kind::Rejected(failure) => Answer::not_ok("processor-rejected", failure.to_payload()),
-            Kind::Custom { why, payload } => Answer::not_ok(why, payload),
-        }
-    }
-
-    /// The `whyNotOk` that the caller sees.
-    pub(crate) fn why(&self) -> &str {
-        match &self.kind {
-            Kind::Failed(_) => "processor-failed",
-            Kind::Rejected(_) => "processor-rejected",
-            Kind::Custom { why, .. } => why,
+            answer: Answer::not_ok(why, payload),
         }
     }
 }
@@ -182,5 +114,38 @@ impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for HandlerError
             source = cause.source();
         }
         Self::failed(text)
+    }
+}
+
+impl std::fmt::Debug for HandlerError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HandlerError")
+            .field("why", &self.answer.why())
+            .field("error", &Rejection::from(self.clone()).to_string())
+            .finish()
+    }
+}
+
+impl From<HandlerError> for Rejection {
+    fn from(error: HandlerError) -> Self {
+        Self::of(error.answer)
+    }
+}
+
+// The driver's side of a handler is instantiated for these two only, which keeps it out of users' builds.
+pub(crate) struct BoxedAbility(pub(crate) Box<dyn AbilityHandler>);
+pub(crate) struct BoxedJob(pub(crate) Box<dyn JobHandler>);
+
+impl Handler for BoxedAbility {
+    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
+        let result = self.0.handle(AbilityContext { invocation }, argument).await;
+        result.map_or_else(|error| error.answer, Answer::ok)
+    }
+}
+
+impl Handler for BoxedJob {
+    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
+        let result = self.0.run(JobContext { invocation }, argument).await;
+        result.map_or_else(|error| error.answer, Answer::ok)
     }
 }

@@ -1,21 +1,19 @@
-use std::fmt;
-use std::sync::Arc;
+use std::collections::HashSet;
 
-use hashbrown::HashMap;
-use nacp_link::Requested;
-use nacp_proto::{Decl, Entry, Payload, RequestKind, Text};
+use nacp_jobs::wire::RESERVED;
+use nacp_proto::{Decl, Entry, Payload, RequestKind};
+use nacp_runtime::Registration;
 use thiserror::Error;
 
 use crate::closures::Raw;
-use crate::driver::{Handler, Served};
-use crate::run::Run;
+use crate::handler::{BoxedAbility, BoxedJob};
 use crate::{
-    AbilityContext, AbilityHandler, Builder, HandlerError, IntoAbility, IntoJob, JobContext,
-    JobHandler,
+    AbilityContext, AbilityHandler, HandlerError, IntoAbility, IntoJob, JobContext, JobHandler,
+    NApp,
 };
 
 /// Handlers for abilities and jobs, put together apart from an app: by a module that brings its own, or
-/// [for an app that runs](crate::NApp::add_handlers). A [`Builder`] has the same methods.
+/// [for an app that runs](crate::NApp::add_handlers). A [`Builder`](crate::Builder) has the same methods.
 ///
 /// ```
 /// use nacp::{HandlerError, Handlers, NApp};
@@ -28,13 +26,10 @@ use crate::{
 ///
 /// let builder = NApp::builder("calculator").handlers(sums());
 /// ```
-#[derive(Default)]
+#[derive(Debug, Default)]
 #[must_use = "they answer nothing before an app has them"]
 pub struct Handlers {
-    abilities: HashMap<Text, Arc<Served>>,
-    jobs: HashMap<Text, Arc<Served>>,
-    decl: Decl,
-    duplicate: Option<DuplicateHandler>,
+    registrations: Vec<Registration>,
 }
 
 /// Two handlers have one name.
@@ -55,8 +50,8 @@ macro_rules! handlers_of {
             pub fn ability<Shape>(self, name: &str, closure: impl IntoAbility<Shape>) -> Self {
                 let mut entry = entry(name);
                 closure.declare(&mut entry);
-                let handler = Handler::Ability(Box::new(closure.into_ability()));
-                self.with(|handlers| handlers.insert(entry, handler))
+                let handler = Box::new(closure.into_ability());
+                self.with(|handlers| handlers.insert_ability(entry, handler))
             }
 
             /// Has an ability, answered by a closure over payloads as they are.
@@ -70,16 +65,16 @@ macro_rules! handlers_of {
 
             /// Has an ability, answered by this handler.
             pub fn ability_with(self, name: &str, handler: impl AbilityHandler) -> Self {
-                let handler = Handler::Ability(Box::new(handler));
-                self.with(|handlers| handlers.insert(entry(name), handler))
+                let handler = Box::new(handler);
+                self.with(|handlers| handlers.insert_ability(entry(name), handler))
             }
 
             /// Can run a job, by an async closure over serde types: see [`IntoJob`].
             pub fn job<Shape>(self, name: &str, closure: impl IntoJob<Shape>) -> Self {
                 let mut entry = entry(name);
                 closure.declare(&mut entry);
-                let handler = Handler::Job(Box::new(closure.into_job()));
-                self.with(|handlers| handlers.insert(entry, handler))
+                let handler = Box::new(closure.into_job());
+                self.with(|handlers| handlers.insert_job(entry, handler))
             }
 
             /// Can run a job, by a closure over payloads as they are.
@@ -93,8 +88,8 @@ macro_rules! handlers_of {
 
             /// Can run a job, by this handler.
             pub fn job_with(self, name: &str, handler: impl JobHandler) -> Self {
-                let handler = Handler::Job(Box::new(handler));
-                self.with(|handlers| handlers.insert(entry(name), handler))
+                let handler = Box::new(handler);
+                self.with(|handlers| handlers.insert_job(entry(name), handler))
             }
 
             /// What peers are told of the ability or job of that name. Without it a description is the name.
@@ -106,14 +101,14 @@ macro_rules! handlers_of {
             /// which they were asked for, and [are told](crate::Job::watch) their place. What
             /// [`run_any`](crate::NApp::run_any) gives away does not wait here while others are free.
             pub fn at_most(self, runs: usize) -> Self {
-                self.with(|handlers| handlers.set_turns(runs))
+                self.with(|handlers| handlers.set_limit(runs))
             }
         }
     };
 }
 
 handlers_of!(Handlers);
-handlers_of!(Builder);
+pub(crate) use handlers_of;
 
 impl Handlers {
     fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
@@ -121,136 +116,118 @@ impl Handlers {
         self
     }
 
-    /// What is told to peers.
-    pub(crate) const fn decl(&self) -> &Decl {
-        &self.decl
+    pub(crate) fn insert_ability(&mut self, entry: Entry, handler: Box<dyn AbilityHandler>) {
+        self.registrations.push(Registration::new(
+            RequestKind::Ability,
+            entry,
+            BoxedAbility(handler),
+        ));
     }
 
-    /// They are there, and peers are not told of them.
-    pub(crate) fn undeclared(self) -> Self {
-        Self {
-            decl: Decl::default(),
-            ..self
-        }
+    pub(crate) fn insert_job(&mut self, entry: Entry, handler: Box<dyn JobHandler>) {
+        self.registrations.push(Registration::new(
+            RequestKind::Event,
+            entry,
+            BoxedJob(handler),
+        ));
     }
 
-    fn insert(&mut self, entry: Entry, handler: Handler) {
-        let (kind, table, declared) = match &handler {
-            Handler::Ability(_) => ("ability", &mut self.abilities, &mut self.decl.abilities),
-            Handler::Job(_) => ("job", &mut self.jobs, &mut self.decl.events),
-        };
-        let name = entry.name.clone();
-        declared.push(entry);
-        let served = Arc::new(Served::new(handler));
-        if table.insert(name.clone(), served).is_some() {
-            self.duplicate.get_or_insert_with(|| duplicate(kind, &name));
-        }
-    }
-
-    fn set_description(&mut self, name: &str, description: &str) {
-        let entries = self.decl.abilities.iter_mut().chain(&mut self.decl.events);
-        for entry in entries.filter(|entry| entry.name == name) {
-            entry.description = description.into();
-        }
-    }
-
-    fn set_turns(&mut self, runs: usize) {
-        if let Some(entry) = self.decl.events.last_mut()
-            && let Some(job) = self.jobs.get_mut(&entry.name).and_then(Arc::get_mut)
+    pub(crate) fn set_description(&mut self, name: &str, description: &str) {
+        for handler in self
+            .registrations
+            .iter_mut()
+            .filter(|handler| handler.entry.name == name)
         {
-            job.at_most(runs);
-            entry.at_most = Some(runs.max(1) as u64);
+            handler.entry.description = description.into();
         }
     }
 
-    /// The jobs that wait for their turn.
-    pub(crate) fn waiting(&self) -> Vec<Arc<Run>> {
-        let turns = self.jobs.values().filter_map(|job| job.turns.as_ref());
-        turns.flat_map(|turns| turns.waiting()).collect()
-    }
-
-    /// Takes others over, all or none. What is not taken stays with the caller, who may hold a lock that its end needs.
-    pub(crate) fn add(&mut self, others: &mut Self) -> Result<(), DuplicateHandler> {
-        if let Some(duplicate) = others.duplicate.take() {
-            return Err(duplicate);
+    pub(crate) fn set_limit(&mut self, runs: usize) {
+        if let Some(job) = self
+            .registrations
+            .iter_mut()
+            .rfind(|handler| handler.kind == RequestKind::Event)
+        {
+            job.entry.at_most = Some(runs.max(1) as u64);
         }
-        let tables = [
-            ("ability", &self.abilities, &others.abilities),
-            ("job", &self.jobs, &others.jobs),
-        ];
-        for (kind, ours, new) in tables {
-            if let Some(name) = new.keys().find(|name| ours.contains_key(*name)) {
-                return Err(duplicate(kind, name));
-            }
+    }
+
+    pub(crate) fn append(&mut self, others: Self) {
+        self.registrations.extend(others.registrations);
+    }
+
+    pub(crate) fn decl(&self) -> Decl {
+        let mut decl = Decl::default();
+        self.registrations
+            .iter()
+            .for_each(|handler| handler.declare(&mut decl));
+        decl
+    }
+
+    /// Returns the handlers if their names are distinct and not reserved.
+    pub(crate) fn checked(self) -> Result<Vec<Registration>, DuplicateHandler> {
+        let mut names = HashSet::from(RESERVED.map(|name| (RequestKind::Ability, name)));
+        match self
+            .registrations
+            .iter()
+            .find(|handler| !names.insert((handler.kind, &handler.entry.name)))
+        {
+            Some(handler) => Err(duplicate(handler.kind, &handler.entry.name)),
+            None => Ok(self.registrations),
         }
-        self.abilities.extend(others.abilities.drain());
-        self.jobs.extend(others.jobs.drain());
-        self.decl.abilities.append(&mut others.decl.abilities);
-        self.decl.events.append(&mut others.decl.events);
-        Ok(())
-    }
-
-    /// `None` if there is none of that name. Not to be dropped while a lock is held: what it owns may need that.
-    pub(crate) fn remove(&mut self, kind: RequestKind, name: &str) -> Option<Arc<Served>> {
-        let (table, declared) = match kind {
-            RequestKind::Ability => (&mut self.abilities, &mut self.decl.abilities),
-            RequestKind::Event => (&mut self.jobs, &mut self.decl.events),
-        };
-        declared.retain(|entry| entry.name != name);
-        table.remove(name)
-    }
-
-    /// Who answers a request.
-    pub(crate) fn find(&self, requested: &Requested) -> Option<Arc<Served>> {
-        let table = match requested.kind {
-            RequestKind::Ability => &self.abilities,
-            RequestKind::Event => &self.jobs,
-        };
-        table.get(requested.target.as_deref()?).cloned()
-    }
-
-    pub(crate) fn find_job(&self, name: &str) -> Option<Arc<Served>> {
-        self.jobs.get(name).cloned()
-    }
-
-    /// What whoever asks for something is told that is not there.
-    pub(crate) fn refuse(&self, requested: &Requested) -> HandlerError {
-        let kind = match requested.kind {
-            RequestKind::Ability => "ability",
-            RequestKind::Event if self.jobs.is_empty() => {
-                return HandlerError::custom("no-processor", Payload::empty());
-            }
-            RequestKind::Event => "job",
-        };
-        let name = requested.target.as_deref().unwrap_or_default();
-        let instead = match requested.kind {
-            RequestKind::Ability if self.jobs.contains_key(name) => ": it is a job",
-            RequestKind::Event if self.abilities.contains_key(name) => ": it is an ability",
-            RequestKind::Ability | RequestKind::Event => "",
-        };
-        HandlerError::not_found(format!(
-            "no {kind} handler registered for '{name}'{instead}"
-        ))
     }
 }
 
-fn duplicate(kind: &'static str, name: &str) -> DuplicateHandler {
-    let name = name.to_owned();
-    DuplicateHandler { kind, name }
+impl NApp {
+    /// Has more abilities and jobs from now on, all or none. Stored jobs that nothing has run since the last restart go on.
+    /// Who [asks](Self::introduce) what this app declares hears of them.
+    ///
+    /// ```
+    /// # async fn example(app: nacp::NApp) -> Result<(), nacp::DuplicateHandler> {
+    /// use nacp::{HandlerError, Handlers};
+    ///
+    /// let double = async |n: i64| Ok::<_, HandlerError>(2 * n);
+    /// app.add_handlers(Handlers::default().ability("double", double))?;
+    /// assert!(app.remove_ability("double"));
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`DuplicateHandler`] if there is one of a name already.
+    pub fn add_handlers(&self, handlers: Handlers) -> Result<(), DuplicateHandler> {
+        self.driver()
+            .add_handlers(handlers.checked()?)
+            .map_err(|(kind, name)| duplicate(kind, &name))
+    }
+
+    /// Has this ability no more; `false` if it had none of that name. Requests that are being answered go on.
+    pub fn remove_ability(&self, name: &str) -> bool {
+        self.driver().remove_handler(RequestKind::Ability, name)
+    }
+
+    /// Can run this job no more; `false` if it could run none of that name. Those that run or wait go on.
+    pub fn remove_job(&self, name: &str) -> bool {
+        self.driver().remove_handler(RequestKind::Event, name)
+    }
 }
 
-fn entry(name: &str) -> Entry {
+fn duplicate(kind: RequestKind, name: &str) -> DuplicateHandler {
+    let kind = match kind {
+        RequestKind::Ability => "ability",
+        RequestKind::Event => "job",
+    };
+    DuplicateHandler {
+        kind,
+        name: name.to_owned(),
+    }
+}
+
+pub(crate) fn entry(name: &str) -> Entry {
     Entry {
         name: name.into(),
         description: name.into(),
         ..Entry::default()
-    }
-}
-
-impl fmt::Debug for Handlers {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handlers")
-            .field("decl", &self.decl)
-            .finish_non_exhaustive()
     }
 }

@@ -1,35 +1,23 @@
-mod follow;
-mod queue;
-mod standing;
-
 use std::fmt;
-use std::future::{Future, IntoFuture, poll_fn};
-use std::iter;
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
-use nacp_link::{Answer, RunningId, Settlement, Undelivered};
+use nacp_jobs::{Outcome, Submission};
+use nacp_link::Undelivered;
 use nacp_proto::{
     AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
     Signal, Text,
 };
+use nacp_runtime::{Call, Driver, Item};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::Instant;
 
-use crate::call::{answer, call, set_headers, set_key};
-use crate::driver::{Core, Outcome, State, WaitsFor};
-use crate::{RequestError, SendError};
-
-use follow::{Followed, Latest, Patience};
-use queue::Taken;
-
-pub(crate) use queue::JobQueue;
-pub(crate) use standing::Standing;
-pub use standing::{JobState, JobWatch};
+use crate::call::{call, result, set_headers, set_key};
+use crate::{JobState, RequestError, SendError};
 
 /// What a job has sent: a report of its progress, or a part of its result.
 #[derive(Debug, Clone, PartialEq)]
@@ -45,6 +33,12 @@ pub struct JobItem {
     /// Whether it is a part of the result. None that is read as it comes is ever missing; a foreign peer sends them as
     /// reports.
     pub is_part: bool,
+    /// The number of a part, from 0, stable across restarts of the worker. `None` for progress, and from workers up to 0.2.0.
+    ///
+    /// For a part, [`missed`](Self::missed) counts the parts directly before it that this reader did not receive.
+    pub part_number: Option<u64>,
+    /// Whether the stream had already passed this part before the job resumed from an earlier point.
+    pub is_repeat: bool,
 }
 
 impl JobItem {
@@ -65,22 +59,30 @@ impl JobItem {
 /// Dropped before it has completed, it is not sent.
 #[must_use = "nothing is sent before it is awaited"]
 pub struct JobRequest {
-    core: Arc<Core>,
+    driver: Arc<Driver>,
     request: Result<nacp_link::Request, RequestError>,
-    patience: Patience,
+    retries: u32,
+    retry_delay: Duration,
+    resumes: bool,
+    max_away: Option<Duration>,
+    skips_repeats: bool,
 }
 
 impl JobRequest {
     pub(crate) fn new(
-        core: Arc<Core>,
+        driver: Arc<Driver>,
         to: Result<AppId, AppIdError>,
         name: &str,
         payload: Result<Payload, PayloadError>,
     ) -> Self {
         Self {
-            core,
+            driver,
             request: call(RequestKind::Event, to, name, payload),
-            patience: Patience::default(),
+            retries: 0,
+            retry_delay: Duration::ZERO,
+            resumes: false,
+            max_away: None,
+            skips_repeats: false,
         }
     }
 
@@ -115,62 +117,41 @@ impl JobRequest {
     /// Asks again if the job fails: so many times at most, and so long after each failure. A job that was refused or aborted
     /// is not asked for again. Default never.
     pub const fn retry(mut self, times: u32, pause: Duration) -> Self {
-        self.patience.retries = times;
-        self.patience.pause = pause;
+        self.retries = times;
+        self.retry_delay = pause;
         self
     }
 
     /// How long the worker may be out of reach at one time; then the job ends here with [`RequestError::Gone`]. Without it
     /// a job with a key waits for ever, and another one as long as its link is kept, which no limit makes longer.
     pub const fn max_away(mut self, limit: Duration) -> Self {
-        self.patience.away = Some(limit);
+        self.max_away = Some(limit);
+        self
+    }
+
+    /// Makes each [`retry`](Self::retry) of a keyed job resume from its last checkpoint instead of the start.
+    pub const fn retry_from_checkpoint(mut self) -> Self {
+        self.resumes = true;
+        self
+    }
+
+    /// Discards [repeated](JobItem::is_repeat) parts. This is correct only if the handler produces the same parts each time.
+    pub const fn skip_repeated_parts(mut self) -> Self {
+        self.skips_repeats = true;
         self
     }
 
     async fn send(self) -> Result<Job, RequestError> {
-        let (core, request) = (self.core, self.request?);
-        let (app, name) = (request.to.clone(), request.target.clone());
-        let queue = Arc::new(JobQueue::new(app.clone(), name, core.parts.stream_capacity));
-        let is_followed = request.key.is_some() || self.patience != Patience::default();
-        let followed = is_followed.then(|| request.clone());
-        let deadline = (request.limit).and_then(|limit| Instant::now().checked_add(limit));
-        let sending = core.send_request(request, || match &followed {
-            Some(_) => WaitsFor::Followed(Arc::clone(&queue)),
-            None => WaitsFor::Items(Arc::clone(&queue)),
-        });
-        let sent = sending.await;
-        let (id, outcome) = sent.map_err(|reason| RequestError::unanswered(&app, reason))?;
-        let latest = Latest::new(id);
-        let outcome = match followed {
-            Some(request) => {
-                let followed = Followed {
-                    core: Arc::clone(&core),
-                    request,
-                    patience: self.patience,
-                    deadline,
-                    queue: Arc::clone(&queue),
-                    latest: latest.clone(),
-                };
-                let (answered, answer) = Outcome::told();
-                core.spawn(followed.follow(outcome, answered));
-                answer
-            }
-            None => outcome,
-        };
-        Ok(Job {
-            items: JobItems {
-                core: Arc::clone(&core),
-                queue: Arc::clone(&queue),
-            },
-            response: JobResponse {
-                core,
-                queue,
-                latest,
-                outcome: Some(outcome),
-                missed: None,
-                is_joined: None,
-            },
-        })
+        let mut submission = Submission::new(self.request?);
+        submission.retries = self.retries;
+        submission.retry_delay = self.retry_delay;
+        submission.resumes = self.resumes;
+        submission.max_away = self.max_away;
+        submission.skips_repeats = self.skips_repeats;
+        let worker = submission.request.to.clone();
+        let sent = self.driver.submit(submission).await;
+        sent.map(Job::new)
+            .map_err(|reason| RequestError::unanswered(&worker, reason))
     }
 }
 
@@ -230,23 +211,44 @@ pub struct Job {
 /// The reports of a [`Job`], and the parts of its result.
 #[derive(Debug)]
 pub struct JobItems {
-    core: Arc<Core>,
-    queue: Arc<JobQueue>,
+    call: Arc<Call>,
 }
 
 /// The answer of a [`Job`], and the way to signal it.
 #[derive(Debug)]
 pub struct JobResponse {
-    core: Arc<Core>,
-    queue: Arc<JobQueue>,
-    latest: Latest,
-    /// `None` when the answer has been given to the user.
-    outcome: Option<Outcome>,
+    call: Arc<Call>,
     missed: Option<u64>,
+    missed_parts: Option<u64>,
     is_joined: Option<bool>,
 }
 
 impl Job {
+    pub(crate) fn new(call: Call) -> Self {
+        let call = Arc::new(call);
+        Self {
+            items: JobItems {
+                call: Arc::clone(&call),
+            },
+            response: JobResponse {
+                call,
+                missed: None,
+                missed_parts: None,
+                is_joined: None,
+            },
+        }
+    }
+
+    /// Returns the worker of the latest request; `None` while [`run_any`](crate::NApp::run_any) has not chosen one.
+    pub fn worker(&self) -> Option<AppId> {
+        Some(self.response.call.status().request?.0)
+    }
+
+    /// Returns how many parts did not arrive, as [`JobResponse::missed_parts`] does.
+    pub const fn missed_parts(&self) -> Option<u64> {
+        self.response.missed_parts
+    }
+
     /// The request's message id. A job with a key that is asked for again gets another one.
     pub fn id(&self) -> MessageId {
         self.response.id()
@@ -304,11 +306,7 @@ impl Job {
     }
 
     pub(crate) async fn result(&mut self) -> Result<Payload, RequestError> {
-        let queue = &self.items.queue;
-        self.items.core.turn(|state, now| {
-            let parts = queue.await_answer();
-            state.taken(now, parts);
-        });
+        self.items.call.buffer_items();
         self.response.response_raw().await
     }
 
@@ -380,22 +378,24 @@ impl JobItems {
     }
 
     fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<JobItem>> {
-        Poll::Ready(match ready!(self.queue.poll(cx)) {
-            Some(Taken::Report(report, missed)) => Some(JobItem {
-                payload: report.payload,
-                missed,
-                is_part: report.is_part,
-            }),
-            Some(Taken::Part((running, payload))) => {
-                self.core.taken(iter::once(running));
-                Some(JobItem {
+        Poll::Ready(
+            ready!(self.call.poll_item(cx)).map(|(item, missed)| match item {
+                Item::Progress(payload) => JobItem {
                     payload,
-                    missed: Some(0),
+                    missed,
+                    is_part: false,
+                    part_number: None,
+                    is_repeat: false,
+                },
+                Item::Part(part) => JobItem {
+                    payload: part.payload,
+                    missed,
                     is_part: true,
-                })
-            }
-            None => None,
-        })
+                    part_number: part.number,
+                    is_repeat: part.is_repeat,
+                },
+            }),
+        )
     }
 }
 
@@ -409,14 +409,24 @@ impl Stream for JobItems {
 
 impl Drop for JobItems {
     fn drop(&mut self) {
-        self.core.taken(self.queue.abandon());
+        self.call.discard_items();
     }
 }
 
 impl JobResponse {
+    /// Returns how many parts did not arrive, including those after the last one that did.
+    ///
+    /// Returns `None` before the response, and if the worker does not number its parts.
+    pub const fn missed_parts(&self) -> Option<u64> {
+        self.missed_parts
+    }
+
     /// The request's message id. A job with a key that is asked for again gets another one.
     pub fn id(&self) -> MessageId {
-        self.latest.get()
+        self.call
+            .status()
+            .request
+            .map_or_else(|| MessageId::from_uuid_bytes([0; 16]), |(_, id)| id)
     }
 
     /// Completes when the worker has a job with a key; if it stores its jobs, when this one would survive a power cut.
@@ -430,16 +440,19 @@ impl JobResponse {
     ///
     /// Dropping the future loses nothing.
     pub async fn accepted(&self) -> Result<(), Undelivered> {
-        let mut standing = self.queue.standing();
-        let is_known = |standing: &Standing| standing.is_accepted || standing.has_ended;
-        let known = standing.wait_for(is_known).await;
-        let is_accepted = known.is_ok_and(|standing| standing.is_accepted);
-        is_accepted.then_some(()).ok_or(Undelivered::Discarded)
+        let status = self.call.wait_for(|status| status.is_accepted).await;
+        status
+            .is_accepted
+            .then_some(())
+            .ok_or(Undelivered::Discarded)
     }
 
     /// Watches how the job stands: whether it waits for its turn, and whether its worker can be reached.
     pub fn watch(&self) -> JobWatch {
-        JobWatch::new(Arc::clone(&self.core), Arc::clone(&self.queue))
+        JobWatch {
+            call: Arc::clone(&self.call),
+            last: None,
+        }
     }
 
     /// The answer of the job.
@@ -460,16 +473,26 @@ impl JobResponse {
     ///
     /// Errors and cancel safety are those of [`response`](Self::response).
     pub async fn response_raw(&mut self) -> Result<Payload, RequestError> {
-        let Some(outcome) = &mut self.outcome else {
-            return Err(RequestError::Undelivered(Undelivered::Discarded));
-        };
-        let settlement = outcome.settled().await;
-        self.outcome = None;
-        if let Settlement::Answered(answered) = &settlement {
-            self.missed = answered.missed.filter(|_| !self.queue.had_gap());
-            self.is_joined = answered.response.is_joined;
+        match self.call.outcome().await {
+            Some(Outcome::Response {
+                outcome,
+                payload,
+                is_joined,
+                missed,
+                missed_parts,
+                ..
+            }) => {
+                (self.is_joined, self.missed, self.missed_parts) =
+                    (is_joined, missed, missed_parts);
+                result(outcome, payload)
+            }
+            Some(Outcome::Unanswered(reason)) => Err(match self.call.status().request {
+                Some((worker, _)) => RequestError::unanswered(&worker, reason),
+                None => reason.into(),
+            }),
+            Some(Outcome::NoWorker) => Err(RequestError::NoWorker),
+            Some(_) | None => Err(RequestError::Undelivered(Undelivered::Discarded)),
         }
-        answer(self.queue.app(), settlement)
     }
 
     /// Tells the job something: input, pause, resume or abort. Completes when it is
@@ -483,27 +506,35 @@ impl JobResponse {
     ///
     /// Dropped before it has gone out, it is not sent.
     pub async fn send(&self, signal: Signal) -> Result<(), SendError> {
-        self.core
-            .signal(self.queue.app(), &self.id(), &signal)
-            .await
+        Ok(self.call.signal(signal).await?)
     }
 }
 
-impl Core {
-    /// Somebody has taken parts of a job's result, or nobody wants them.
-    fn taken(self: &Arc<Self>, parts: impl Iterator<Item = RunningId>) {
-        let mut parts = parts.peekable();
-        if parts.peek().is_some() {
-            self.turn(|state, now| state.taken(now, parts));
-        }
-    }
+/// The status changes of a job, returned by [`Job::watch`].
+#[derive(Debug)]
+#[must_use = "a watch does nothing unless it is read"]
+pub struct JobWatch {
+    call: Arc<Call>,
+    last: Option<JobState>,
 }
 
-impl State {
-    fn taken(&mut self, now: std::time::Instant, parts: impl IntoIterator<Item = RunningId>) {
-        for part in parts {
-            let taken = Answer::ok(Payload::empty());
-            self.node.respond(now, &part, taken, None);
+impl JobWatch {
+    /// Returns the current status at the first call, and then each change. Brief states may be skipped. Returns `None`
+    /// after [`JobState::Ended`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn next(&mut self) -> Option<JobState> {
+        if self.last == Some(JobState::Ended) {
+            return None;
         }
+        self.last = Some(
+            self.call
+                .wait_for(|status| Some(status.state) != self.last)
+                .await
+                .state,
+        );
+        self.last
     }
 }

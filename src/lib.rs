@@ -10,16 +10,12 @@ mod closures;
 mod compat;
 mod connect;
 mod context;
-mod driver;
 mod emit;
-mod events;
-mod fabric;
 mod grants;
 mod group;
 mod handler;
 mod handlers;
 mod job;
-mod links;
 mod machine;
 mod members;
 #[cfg(feature = "metrics")]
@@ -28,10 +24,6 @@ mod name;
 mod napp;
 mod operator;
 mod policy;
-mod queue;
-mod reconnect;
-mod report;
-mod run;
 #[cfg(feature = "schema")]
 mod schema;
 mod send;
@@ -47,6 +39,7 @@ pub use nacp_transport_tcp as transport;
 pub use nacp_transport_ws as websocket;
 
 pub use nacp_bus::ListenerId;
+pub use nacp_jobs::{Health, Interrupted, JobInfo, JobState, Member, MemberChange};
 pub use nacp_link::{
     Cause, Config, ConfigError, DialError, LinkChange, LinkInfo, LinkState, NodeInfo,
     OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered, Verdict as Decision, Wish,
@@ -59,6 +52,10 @@ pub use nacp_net::{
 pub use nacp_net::{Tls, TlsError};
 pub use nacp_proto::{
     AppId, AppIdError, Decl, Entry, Headers, MessageId, Payload, PeerInfo, RequestKind, Signal,
+};
+pub use nacp_runtime::{
+    Applicant, Arrivals, ConnectError, Events, Fabric, LinkWatch, NodeEvent, Reconnect,
+    RegisterPolicy, Value,
 };
 pub use nacp_store::{Change, Entries, JobStorage, StorageError};
 #[cfg(feature = "store")]
@@ -74,22 +71,17 @@ pub use compat::{
     EventContext, EventHandler, IntoEvent, Jitter, NodeSnapshot, Sending, SharedSecret,
     TcpTransport,
 };
-pub use connect::{Connect, ConnectError};
-pub use context::{AbilityContext, Interrupted, JobContext};
+pub use connect::Connect;
+pub use context::{AbilityContext, JobContext};
 pub use emit::{EmitError, ListenError, NotifyError};
-pub use events::{Events, NodeEvent, Value};
-pub use fabric::{Arrivals, Fabric};
 pub use grants::{Allowed, Grants};
 pub use group::AnyRequest;
 pub use handler::{AbilityHandler, HandlerError, JobHandler};
 pub use handlers::{DuplicateHandler, Handlers};
-pub use job::{Job, JobItem, JobItems, JobRequest, JobResponse, JobState, JobWatch};
-pub use links::LinkWatch;
-pub use members::{Member, MemberChange, MemberWatch};
+pub use job::{Job, JobItem, JobItems, JobRequest, JobResponse, JobWatch};
+pub use members::MemberWatch;
 pub use napp::NApp;
-pub use operator::JobInfo;
-pub use policy::{Allowlist, Applicant, Certificates, RegisterPolicy, Secrets, Users};
-pub use reconnect::Reconnect;
+pub use policy::{Allowlist, Certificates, Secrets, Users};
 #[cfg(feature = "schema")]
 pub use schema::{WithSchema, with_schema};
 #[cfg(feature = "schema")]

@@ -4,21 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_bus::{Event, ListenerId, Pattern};
+use nacp_jobs::wire::JOIN;
 use nacp_link::{LinkInfo, NodeInfo, Totals, Undelivered};
-use nacp_proto::{AppId, Decl, MessageId, Payload, RequestKind, Signal, Text};
+use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
+use nacp_runtime::{Driver, now};
 use serde::Serialize;
-use tokio::time::timeout;
 
-use crate::driver::{Core, JOIN, WaitsFor};
-use crate::send::delivered;
 use crate::{
-    Builder, Channel, Connect, DuplicateHandler, EmitError, Events, Handlers, IntoAppId,
-    JobRequest, LinkWatch, ListenError, NotifyError, RawRequest, Request, RequestError, SendError,
-    SubscribeError, Subscription, Target, TargetError, Value,
+    Channel, Connect, EmitError, Events, IntoAppId, JobRequest, LinkWatch, ListenError,
+    NotifyError, RawRequest, Request, RequestError, SendError, SubscribeError, Subscription,
+    Target, TargetError, Value,
 };
-
-/// How long the end of an app waits for its jobs.
-const FAREWELL: Duration = Duration::from_secs(10);
 
 /// A running app: dials and is dialled, calls and is called.
 ///
@@ -46,113 +42,68 @@ const FAREWELL: Duration = Duration::from_secs(10);
 /// keep the app alive.
 #[derive(Clone)]
 pub struct NApp {
-    core: Arc<Core>,
+    driver: Arc<Driver>,
     _owner: Option<Arc<Owner>>,
 }
 
 /// Ends the node when the last handle is dropped.
-struct Owner(Arc<Core>);
+struct Owner(Arc<Driver>);
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        self.0.turn(|state, now| state.node.terminate_now(now));
+        self.0.terminate_now();
     }
 }
 
 impl NApp {
-    /// Begins to build an app of this name. One that ends with `/*` is a kind: the app gets a name of its own that begins so,
-    /// `render/7f3a9c0144d2e6b1`, which no other app has that runs on this machine, and which is there again for the next one when it
-    /// has ended.
-    ///
-    /// A name that is none is told by [`Builder::start`].
-    pub fn builder(app: impl IntoAppId) -> Builder {
-        Builder::new(app.into_app_id())
-    }
-
-    pub(crate) fn new(core: Arc<Core>) -> Self {
+    pub(crate) fn new(driver: Arc<Driver>) -> Self {
         Self {
-            _owner: Some(Arc::new(Owner(Arc::clone(&core)))),
-            core,
+            _owner: Some(Arc::new(Owner(Arc::clone(&driver)))),
+            driver,
         }
     }
 
-    pub(crate) const fn unowned(core: Arc<Core>) -> Self {
-        Self { core, _owner: None }
+    pub(crate) const fn unowned(driver: Arc<Driver>) -> Self {
+        Self {
+            driver,
+            _owner: None,
+        }
     }
 
-    pub(crate) const fn core(&self) -> &Arc<Core> {
-        &self.core
+    pub(crate) const fn driver(&self) -> &Arc<Driver> {
+        &self.driver
     }
 
     /// A handle that does not keep the app alive. When the app has ended, every call by it fails as
     /// `terminated`.
     #[must_use]
     pub fn to_unowned(&self) -> Self {
-        Self::unowned(Arc::clone(&self.core))
+        Self::unowned(Arc::clone(&self.driver))
     }
 
     /// The app's name.
     pub fn app_id(&self) -> &AppId {
-        &self.core.parts.app
+        self.driver.app_id()
     }
 
     /// Where it listens, with the real ports: each can be dialled. Empty for a transport without
     /// addresses of the internet.
     pub fn listen_addrs(&self) -> Vec<SocketAddr> {
-        let listens = self.core.parts.listens.iter();
+        let listens = self.driver.listening().iter();
         listens.filter_map(|(_, addr)| *addr).collect()
     }
 
     /// Where it listens, in the transport's form: each can be dialled.
     pub fn listen_addresses(&self) -> Vec<String> {
-        let listens = self.core.parts.listens.iter();
+        let listens = self.driver.listening().iter();
         listens.map(|(address, _)| address.clone()).collect()
-    }
-
-    /// Has more abilities and jobs from now on, all or none. Stored jobs that nothing has run since the last restart go on.
-    /// Who [asks](Self::introduce) what this app declares hears of them.
-    ///
-    /// ```
-    /// # async fn example(app: nacp::NApp) -> Result<(), nacp::DuplicateHandler> {
-    /// use nacp::{HandlerError, Handlers};
-    ///
-    /// let double = async |n: i64| Ok::<_, HandlerError>(2 * n);
-    /// app.add_handlers(Handlers::default().ability("double", double))?;
-    /// assert!(app.remove_ability("double"));
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// [`DuplicateHandler`] if there is one of a name already.
-    pub fn add_handlers(&self, handlers: Handlers) -> Result<(), DuplicateHandler> {
-        self.core.add_handlers(handlers)
-    }
-
-    /// Has this ability no more; `false` if it had none of that name. Requests that are being answered go on.
-    pub fn remove_ability(&self, name: &str) -> bool {
-        self.remove(RequestKind::Ability, name)
-    }
-
-    /// Can run this job no more; `false` if it could run none of that name. Those that run or wait go on.
-    pub fn remove_job(&self, name: &str) -> bool {
-        self.remove(RequestKind::Event, name)
     }
 
     /// Ends what the [rights](crate::Builder::rights) allow no more: jobs and requests of apps that may not ask for them now are
     /// answered `forbidden`. A job with a key goes on without them. New calls and events are judged by the rights as they
     /// are, without this.
     pub fn revise_rights(&self) {
-        self.core.revise_rights();
-    }
-
-    fn remove(&self, kind: RequestKind, name: &str) -> bool {
-        let mut state = self.core.lock();
-        let removed = state.handlers.remove(kind, name);
-        state.declare();
-        drop(state);
-        removed.is_some()
+        self.driver.revise_rights();
     }
 
     /// Wants an app online: `[APP@]ADDRESS`, or whatever else is a [`Target`].
@@ -167,7 +118,7 @@ impl NApp {
         T::Error: Into<TargetError>,
     {
         let target = target.try_into().map_err(Into::into);
-        Connect::new(Arc::clone(&self.core), target)
+        Connect::new(Arc::clone(&self.driver), target)
     }
 
     /// Takes a connection over that was accepted elsewhere, such as by an HTTP server that shares its port. Who may come in
@@ -185,7 +136,7 @@ impl NApp {
     /// # }
     /// ```
     pub fn accept(&self, channel: Channel) {
-        self.core.accept(channel);
+        self.driver.accept(channel);
     }
 
     /// Completes when an app is online, at once if it is.
@@ -198,8 +149,7 @@ impl NApp {
     ///
     /// Dropping the future leaves nothing behind.
     pub async fn wait_online(&self, app: &AppId) -> Result<(), Undelivered> {
-        let is_online = self.core.has_link(app, true).await;
-        is_online.then_some(()).ok_or(Undelivered::Terminated)
+        self.driver.wait_online(app).await
     }
 
     /// Calls an ability of another app, with its argument and result as serde types.
@@ -213,8 +163,8 @@ impl NApp {
         name: &str,
         args: &(impl Serialize + ?Sized),
     ) -> Request<R> {
-        let core = Arc::clone(&self.core);
-        Request::new(core, to.into_app_id(), name, Payload::new(args))
+        let driver = Arc::clone(&self.driver);
+        Request::new(driver, to.into_app_id(), name, Payload::new(args))
     }
 
     /// Calls an ability of another app, with payloads as they are.
@@ -223,8 +173,8 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     pub fn request_raw(&self, to: impl IntoAppId, name: &str, payload: Payload) -> RawRequest {
-        let core = Arc::clone(&self.core);
-        RawRequest(Request::new(core, to.into_app_id(), name, Ok(payload)))
+        let driver = Arc::clone(&self.driver);
+        RawRequest(Request::new(driver, to.into_app_id(), name, Ok(payload)))
     }
 
     /// Has a job done by another app.
@@ -239,8 +189,8 @@ impl NApp {
         name: &str,
         args: &(impl Serialize + ?Sized),
     ) -> JobRequest {
-        let core = Arc::clone(&self.core);
-        JobRequest::new(core, to.into_app_id(), name, Payload::new(args))
+        let driver = Arc::clone(&self.driver);
+        JobRequest::new(driver, to.into_app_id(), name, Payload::new(args))
     }
 
     /// [`run`](Self::run) with a payload as it is.
@@ -249,8 +199,8 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     pub fn run_raw(&self, to: impl IntoAppId, name: &str, payload: Payload) -> JobRequest {
-        let core = Arc::clone(&self.core);
-        JobRequest::new(core, to.into_app_id(), name, Ok(payload))
+        let driver = Arc::clone(&self.driver);
+        JobRequest::new(driver, to.into_app_id(), name, Ok(payload))
     }
 
     /// Joins a job with a [key](JobRequest::key) that another app does, or gets the result that it keeps; no job starts if
@@ -279,7 +229,7 @@ impl NApp {
         to: impl IntoAppId,
         pattern: &str,
     ) -> Result<Subscription, SubscribeError> {
-        Subscription::make(&self.core, to.into_app_id()?, pattern).await
+        Subscription::make(&self.driver, to.into_app_id()?, pattern).await
     }
 
     /// Emits an event on this app's bus: to its listeners, one after another, and to the apps that
@@ -294,7 +244,7 @@ impl NApp {
 
     /// [`emit`](Self::emit) with a payload as it is.
     pub fn emit_raw(&self, name: &str, payload: Payload) -> usize {
-        self.core.emit(name, || payload)
+        self.driver.emit(name, payload)
     }
 
     /// Sends an event to one app alone, if it has subscribed to that name. Completes when there is room for it among what
@@ -315,7 +265,14 @@ impl NApp {
         value: &(impl Serialize + ?Sized),
     ) -> Result<usize, NotifyError> {
         let payload = Payload::new(value)?;
-        self.core.notify(&to.into_app_id()?, name, &payload).await
+        match self
+            .driver
+            .notify(&to.into_app_id()?, name, &payload)
+            .await?
+        {
+            0 => Err(NotifyError::NotSubscribed),
+            hits => Ok(hits),
+        }
     }
 
     /// Tells a job that another app does something. Completes when the other side has
@@ -334,9 +291,10 @@ impl NApp {
         request: MessageId,
         signal: Signal,
     ) -> Result<(), SendError> {
-        self.core
+        Ok(self
+            .driver
             .signal(&to.into_app_id()?, &request, &signal)
-            .await
+            .await?)
     }
 
     /// Calls `callback` with each event on this app's bus whose name a pattern matches: its own
@@ -352,7 +310,10 @@ impl NApp {
     where
         F: Fn(&Event<'_, Value>) + Send + Sync + 'static,
     {
-        Ok(self.core.bus.listen(&Pattern::parse(pattern)?, callback))
+        Ok(self
+            .driver
+            .bus()
+            .listen(&Pattern::parse(pattern)?, callback))
     }
 
     /// [`listen`](Self::listen) for the next event alone.
@@ -365,8 +326,8 @@ impl NApp {
         F: FnOnce(&Event<'_, Value>) + Send + 'static,
     {
         Ok(self
-            .core
-            .bus
+            .driver
+            .bus()
             .listen_once(&Pattern::parse(pattern)?, callback))
     }
 
@@ -374,45 +335,37 @@ impl NApp {
     ///
     /// An emit in progress on another thread may still call the listener once; see [`nacp_bus::EventBus::off`].
     pub fn off(&self, listener: ListenerId) -> bool {
-        self.core.bus.off(listener)
+        self.driver.bus().off(listener)
     }
 
     /// [Everything that the node reports](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#13-what-is-reported), as a stream.
     pub fn events(&self) -> Events {
-        let mut events = Events::new(&self.core.bus, self.core.parts.stream_capacity);
-        if self.core.ended.is_cancelled() {
-            events.end();
-        }
-        events
+        self.driver.events()
     }
 
     /// The links now, in no particular order.
     pub fn links(&self) -> Vec<LinkInfo> {
-        let state = self.core.lock();
-        let links = state.node.links();
-        links.map(|link| state.with_blocked(link)).collect()
+        self.driver.links()
     }
 
     /// The link to one app.
     pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
-        let state = self.core.lock();
-        state.node.link(app).map(|link| state.with_blocked(link))
+        self.driver.link(app)
     }
 
     /// The changes of all links from now on.
     pub fn watch_links(&self) -> LinkWatch {
-        let queue = self.core.lock().watch();
-        LinkWatch { queue }
+        self.driver.watch_links()
     }
 
     /// What the node holds now.
     pub fn info(&self) -> NodeInfo {
-        self.core.lock().node.info()
+        self.driver.info()
     }
 
     /// What the node has done since it was started.
     pub fn totals(&self) -> Totals {
-        *self.core.lock().node.totals()
+        self.driver.totals()
     }
 
     /// Asks another app what it declares.
@@ -448,9 +401,9 @@ impl NApp {
         let heartbeat = Payload::new(&Heartbeat {
             from: self.app_id().as_str(),
         })?;
-        let sent = crate::driver::now();
+        let sent = now();
         self.request_raw(app, "NApp.heartbeat", heartbeat).await?;
-        Ok(crate::driver::now().saturating_duration_since(sent))
+        Ok(now().saturating_duration_since(sent))
     }
 
     /// Unregisters at an app: what was sent to it before goes first, new sends settle `peer-gone`.
@@ -465,12 +418,7 @@ impl NApp {
     ///
     /// Once polled, it goes on.
     pub async fn disconnect(&self, app: impl IntoAppId) -> Result<(), SendError> {
-        let app = app.into_app_id()?;
-        let settling = self.core.settle(|state, now, token| {
-            state.give_up(&app);
-            state.node.disconnect(now, &app, Some(token));
-        });
-        settling.await
+        Ok(self.driver.disconnect(&app.into_app_id()?).await?)
     }
 
     /// Ends the app politely: no more calls are taken, what waits for offline apps settles, online
@@ -483,17 +431,7 @@ impl NApp {
     ///
     /// Once polled, the app ends.
     pub async fn terminate(&self) {
-        let settling = self.core.settle(|state, now, token| {
-            // Whoever asks for a job now is to ask another app.
-            state.is_draining = true;
-            state.give_up_all();
-            state.node.terminate(now, Some(token));
-        });
-        // A termination cannot fail.
-        let _ = settling.await;
-        self.core.tasks.wait().await;
-        // Jobs that go on after a restart may keep how far they are.
-        let _ = timeout(FAREWELL, self.core.jobs.wait()).await;
+        self.driver.terminate().await;
     }
 
     /// Ends the app when its jobs are through, at the latest after `limit`: for a worker that is to be replaced. No more
@@ -505,31 +443,14 @@ impl NApp {
     ///
     /// Once polled, no more jobs begin.
     pub async fn drain(&self, limit: Duration) {
-        self.core.drain(limit).await;
+        self.driver.drain(limit).await;
         self.terminate().await;
     }
 
     /// Ends the app at once: every call settles `terminated`, every peer is closed without a word.
     /// Again it does nothing.
     pub fn terminate_now(&self) {
-        self.core.turn(|state, now| state.node.terminate_now(now));
-    }
-}
-
-impl Core {
-    pub(crate) async fn signal(
-        self: &Arc<Self>,
-        to: &AppId,
-        request: &MessageId,
-        signal: &Signal,
-    ) -> Result<(), SendError> {
-        let sending = self.send(to, |state, now| {
-            state.wait_if_sent(WaitsFor::Nothing, |state, token| {
-                (state.node).signal(now, to, request, signal, Some(token))
-            })
-        });
-        let sent = sending.await?;
-        Ok(delivered(self.settled_or_given_up(to, sent).await)?)
+        self.driver.terminate_now();
     }
 }
 
@@ -537,7 +458,7 @@ impl fmt::Debug for NApp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NApp")
             .field("app_id", self.app_id())
-            .field("listens", &self.core.parts.listens)
+            .field("listens", &self.driver.listening())
             .finish_non_exhaustive()
     }
 }

@@ -1,15 +1,13 @@
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use nacp_link::{Settlement, StreamEnd, StreamId, Undelivered};
+use nacp_link::{Settlement, StreamEnd, Undelivered};
 use nacp_proto::{AppId, AppIdError, Outcome, Payload, PayloadReadError, Text};
+use nacp_runtime::{Driver, EventStream};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
-
-use crate::driver::{Core, Notices, Overflow, WaitsFor};
-use crate::queue::{Counted, ItemQueue, Pushed};
 
 /// Why a subscription was not made.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -50,7 +48,7 @@ pub struct Notification {
 type Hit = (AppId, Text, Payload);
 
 impl Notification {
-    fn new(((from, name, payload), missed): Counted<Hit>) -> Self {
+    fn new(((from, name, payload), missed): (Hit, Option<u64>)) -> Self {
         Self {
             from,
             name,
@@ -66,33 +64,6 @@ impl Notification {
     /// [`PayloadReadError`] if it is no such value.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         self.payload.decode()
-    }
-}
-
-/// What the driver fills and the subscription reads.
-#[derive(Debug)]
-pub(crate) struct StreamState {
-    app: AppId,
-    pattern: Text,
-    items: ItemQueue<Hit, StreamEnd>,
-}
-
-impl StreamState {
-    pub(crate) fn push(&self, hit: Hit, missed: Option<u64>, notices: &mut Notices) -> Pushed {
-        let pushed = self.items.push(hit, missed);
-        if let Some(dropped) = pushed.overflowed {
-            notices.overflow(Overflow {
-                app: self.app.clone(),
-                sub_id: Text::default(),
-                name: self.pattern.clone(),
-                dropped,
-            });
-        }
-        pushed
-    }
-
-    pub(crate) fn end(&self, reason: StreamEnd) -> Option<Waker> {
-        self.items.end(reason)
     }
 }
 
@@ -123,44 +94,23 @@ impl StreamState {
 #[derive(Debug)]
 #[must_use = "dropping the subscription ends it"]
 pub struct Subscription {
-    core: Arc<Core>,
-    id: StreamId,
-    state: Arc<StreamState>,
+    stream: EventStream,
 }
 
 impl Subscription {
     /// Subscribes. Dropping the future ends the subscription again.
     pub(crate) async fn make(
-        core: &Arc<Core>,
+        driver: &Arc<Driver>,
         to: AppId,
         pattern: &str,
     ) -> Result<Self, SubscribeError> {
-        let pattern = Text::new(pattern);
-        let state = Arc::new(StreamState {
-            app: to.clone(),
-            pattern: pattern.clone(),
-            items: ItemQueue::new(core.parts.stream_capacity),
-        });
-        let sending = core.send(&to, |known, now| {
-            let (id, outcome) = known.wait_if_sent(WaitsFor::Nothing, |known, token| {
-                known.node.subscribe(now, &to, &pattern, token)
-            })?;
-            known.streams.insert(id, Arc::clone(&state));
-            Ok((id, outcome))
-        });
-        let (id, mut outcome) = sending.await?;
-        let subscription = Self {
-            core: Arc::clone(core),
-            id,
-            state,
-        };
-        granted(outcome.settled().await)?;
-        Ok(subscription)
+        let (stream, response) = driver.subscribe(to, pattern.into()).await?;
+        granted(response).map(|()| Self { stream })
     }
 
     /// Returns the publishing app and the pattern.
     pub(crate) fn source(&self) -> (&AppId, &str) {
-        (&self.state.app, &self.state.pattern)
+        self.stream.source()
     }
 
     /// The next event; `None` when the subscription has ended, and [`ended`](Self::ended) says why.
@@ -169,12 +119,14 @@ impl Subscription {
     ///
     /// Dropping the future loses no event.
     pub async fn next(&mut self) -> Option<Notification> {
-        self.state.items.recv().await.map(Notification::new)
+        std::future::poll_fn(|cx| self.stream.poll_event(cx))
+            .await
+            .map(Notification::new)
     }
 
     /// Why the subscription has ended; `None` while it has not. Events may still be there to read.
     pub fn ended(&self) -> Option<StreamEnd> {
-        self.state.items.ended()
+        self.stream.ended()
     }
 
     /// Unsubscribes, and completes with the other side's answer.
@@ -187,13 +139,7 @@ impl Subscription {
     ///
     /// Once polled, the subscription has ended.
     pub async fn unsubscribe(self) -> Result<(), SubscribeError> {
-        let mut outcome = self.core.turn(|state, now| {
-            let outcome = state.waiters.wait(WaitsFor::Nothing);
-            state.streams.remove(&self.id);
-            state.node.unsubscribe(now, self.id, Some(outcome.token));
-            outcome
-        });
-        granted(outcome.settled().await)
+        granted(self.stream.unsubscribe().await)
     }
 }
 
@@ -201,18 +147,8 @@ impl Stream for Subscription {
     type Item = Notification;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Notification>> {
-        let item = ready!(self.state.items.poll(cx));
+        let item = ready!(self.stream.poll_event(cx));
         Poll::Ready(item.map(Notification::new))
-    }
-}
-
-impl Drop for Subscription {
-    fn drop(&mut self) {
-        self.core.turn(|state, now| {
-            if state.streams.remove(&self.id).is_some() {
-                state.node.unsubscribe(now, self.id, None);
-            }
-        });
     }
 }
 

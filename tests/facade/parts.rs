@@ -68,7 +68,7 @@ over_both! {
         small.connect(target(&worker)).await?;
         let mut job = small.run("worker", "large", &()).key("a").await?;
         let error = within("the end", job.response::<()>()).await.unwrap_err();
-        assert_eq!(error.remote_error().unwrap(), "something of the job did not arrive: too-large");
+        assert_eq!(error.remote_error().unwrap(), "a part of the result was not delivered: too-large");
         let large = net.node("large").start().await?;
         large.connect(target(&worker)).await?;
         let mut job = large.run("worker", "large", &()).key("a").await?;

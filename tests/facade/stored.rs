@@ -213,7 +213,7 @@ over_both! {
         let mut job = client.run("worker6", "hang", &7).key("a").await?;
         let failed = within("the answer", job.response::<()>()).await.unwrap_err();
         let told = failed.remote_error().unwrap();
-        assert_eq!(told, "set aside after 5 starts without a new checkpoint");
+        assert_eq!(told, "quarantined: started 5 times without a new checkpoint");
         assert_eq!(steps.done.len(), 5);
         let aside = client.jobs("worker6").await?;
         assert_eq!(aside[0].state, JobState::Paused);

@@ -23,10 +23,25 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["nacp-proto", "nacp-transport-tcp", "nacp-transport-ws"],
     ),
     ("nacp-store", &[]),
+    ("nacp-jobs", &["nacp-link", "nacp-proto"]),
+    (
+        "nacp-runtime",
+        &[
+            "nacp-bus",
+            "nacp-jobs",
+            "nacp-link",
+            "nacp-net",
+            "nacp-proto",
+            "nacp-store",
+            "nacp-transport-tcp",
+        ],
+    ),
     (
         "nacp",
         &[
             "nacp-bus",
+            "nacp-jobs",
+            "nacp-runtime",
             "nacp-link",
             "nacp-net",
             "nacp-proto",
@@ -43,6 +58,9 @@ const ARROWS: &[(&str, &[&str])] = &[
 
 /// Crates whose modules do not import each other in a cycle.
 const ACYCLIC: &[&str] = &[
+    "nacp",
+    "nacp-jobs",
+    "nacp-runtime",
     "nacp-fabric-nats",
     "nacp-link",
     "nacp-net",
@@ -53,6 +71,8 @@ const ACYCLIC: &[&str] = &[
 
 /// Crates that spawn no task and arm no timer.
 const PASSIVE: &[&str] = &[
+    "nacp",
+    "nacp-jobs",
     "nacp-bus",
     "nacp-link",
     "nacp-proto",
@@ -62,7 +82,10 @@ const PASSIVE: &[&str] = &[
 
 /// The most lines that a crate may have, with comments and without tests. Raising a budget is a design decision.
 const LINE_BUDGETS: &[(&str, usize)] = &[
+    ("nacp", 5_000),
     ("nacp-bus", 2_000),
+    ("nacp-jobs", 9_000),
+    ("nacp-runtime", 6_000),
     ("nacp-fabric-nats", 900),
     ("nacp-link", 12_000),
     ("nacp-net", 3_200),

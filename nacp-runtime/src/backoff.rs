@@ -1,0 +1,72 @@
+//! The delays between connection attempts.
+
+use std::time::Duration;
+
+use nacp_link::DialError;
+use tokio::time::sleep;
+
+use crate::connect_error::ConnectError;
+use crate::reconnect::Reconnect;
+
+/// The wait while the other side thinks that our old connection lives.
+const IN_USE: Duration = Duration::from_secs(1);
+
+/// The waits before attempts: each up to twice as long as the one before, and drawn anew, so that many nodes that lost the
+/// same peer do not come back at one moment.
+pub(crate) struct Backoff {
+    policy: Reconnect,
+    next: Duration,
+    pub(crate) is_in_use: bool,
+}
+
+impl Backoff {
+    pub(crate) fn new(policy: Reconnect) -> Self {
+        Self {
+            policy,
+            next: policy.first_delay(),
+            is_in_use: false,
+        }
+    }
+
+    /// A link has lasted so long.
+    pub(crate) fn lasted(&mut self, time: Duration) {
+        if self.policy.is_stable(time, self.next) {
+            self.next = self.policy.first_delay();
+        }
+    }
+
+    pub(crate) async fn wait(&mut self) {
+        let drawn = self.policy.jittered(self.next, random());
+        sleep(if self.is_in_use { IN_USE } else { drawn }).await;
+        self.next = self.policy.next_delay(self.next);
+    }
+
+    /// An attempt has failed. Whether another one may succeed.
+    pub(crate) fn may_heal(&mut self, error: &ConnectError) -> bool {
+        let why = refusal(error);
+        self.is_in_use = why == Some("appId-in-use");
+        let is_final = matches!(
+            why,
+            Some("version-mismatch" | "unauthorized" | "dual-gateway")
+        );
+        !is_final
+    }
+}
+
+/// Why the other side said no, if it did.
+fn refusal(error: &ConnectError) -> Option<&str> {
+    match error {
+        ConnectError::Register(DialError::Refused { why }) => Some(why),
+        ConnectError::Target(_)
+        | ConnectError::Transport(_)
+        | ConnectError::Exposed
+        | ConnectError::Fault { .. }
+        | ConnectError::Register(_) => None,
+    }
+}
+
+/// From 0 to 1.
+pub(crate) fn random() -> f64 {
+    // Without a source of randomness the whole wait is the safe one.
+    getrandom::u64().map_or(1.0, |bits| (bits >> 11) as f64 / (1u64 << 53) as f64)
+}

@@ -1,0 +1,328 @@
+//! Runs an [`Endpoint`] on tokio.
+//!
+//! One mutex guards the endpoint and the tables from its ids to futures and connections. Each operation locks, feeds the
+//! endpoint, collects its effects, unlocks, and then executes them. Permission checks are the only user code that runs
+//! under the lock.
+//!
+//! A connection's reader task handles a batch, yields to the tasks that it woke, and writes once for all of them. Any other
+//! sender writes at once if the connection is idle, and otherwise leaves that to its writer task, so that more can be
+//! batched. Bus events and progress, which no future waits for, are sent by the timer task.
+
+mod accept;
+mod call;
+mod connection;
+mod deferred;
+mod dial;
+mod effects;
+mod emit;
+mod fabric;
+mod handlers;
+mod inspect;
+mod invocation;
+#[cfg(feature = "metrics")]
+mod metrics;
+mod send;
+mod serve;
+mod shutdown;
+mod store;
+mod subscribe;
+mod timer;
+
+use std::any::Any;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Instant;
+
+use hashbrown::HashMap;
+use nacp_bus::EventBus;
+use nacp_jobs::{CallId, Endpoint, RunId};
+use nacp_link::{Answer, DialId, Node, PeerId, RunningId, StreamId, Token};
+use nacp_net::{Listener, Transport};
+use nacp_proto::{AppId, Instance, Payload};
+use nacp_store::JobStorage;
+use slotmap::SecondaryMap;
+use tokio::runtime::Handle;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::attempt::Attempt;
+use crate::clock::now;
+use crate::events::Value;
+use crate::inbox::Inbox;
+use crate::links::WatchQueue;
+use crate::notices::Notices;
+use crate::peer::Peer;
+use crate::policy::RegisterPolicy;
+use crate::reconnect::Reconnect;
+use crate::refusals::Refusals;
+use crate::remotes::Remotes;
+use crate::reservations::Reservations;
+use crate::run::Run;
+use crate::sequencer::Sequencer;
+use crate::wait_queue::WaitQueues;
+use crate::waiters::Waiters;
+pub use call::Call;
+use deferred::Deferred;
+use dial::Reconnector;
+pub use fabric::{Arrivals, Fabric};
+use handlers::Handlers;
+pub use handlers::{Handler, Registration};
+pub use invocation::Invocation;
+pub use subscribe::EventStream;
+use subscribe::Subscribed;
+
+/// Events that may wait for the timer task. The emitter of the next one sends them itself.
+const MAX_UNSENT: usize = 1024;
+
+/// What a [`Driver`] uses beside its endpoint.
+#[non_exhaustive]
+pub struct Options {
+    /// Makes outgoing connections.
+    pub transport: Arc<dyn Transport>,
+    /// Decides on registrations, if the node is configured to ask.
+    pub policy: Option<Arc<dyn RegisterPolicy>>,
+    /// Connects a gateway to other gateways.
+    pub fabric: Option<Arc<dyn Fabric>>,
+    /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`].
+    pub storage: Option<Arc<dyn JobStorage>>,
+    /// The default reconnect policy.
+    pub reconnect: Reconnect,
+    /// The default credential.
+    pub auth: Option<Payload>,
+    /// Whether credentials may be sent over connections that others can read.
+    pub exposes_auth: bool,
+    /// The items that a stream buffers for its reader. Default 1024.
+    pub stream_capacity: usize,
+    /// A value that must live as long as the driver, such as a file lock.
+    pub guard: Option<Box<dyn Any + Send + Sync>>,
+    listening: Vec<(String, Option<SocketAddr>)>,
+}
+
+impl Options {
+    /// Creates the default options. `listeners` are those that will be passed to [`Driver::accept_from`].
+    pub fn new(transport: Arc<dyn Transport>, listeners: &[Box<dyn Listener>]) -> Self {
+        Self {
+            transport,
+            policy: None,
+            fabric: None,
+            storage: None,
+            reconnect: Reconnect::default(),
+            auth: None,
+            exposes_auth: false,
+            stream_capacity: 1024,
+            guard: None,
+            listening: listeners
+                .iter()
+                .map(|listener| (listener.local_address(), listener.local_addr()))
+                .collect(),
+        }
+    }
+}
+
+/// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate).
+pub struct Driver {
+    state: Mutex<State>,
+    app: AppId,
+    instance: Instance,
+    options: Options,
+    bus: EventBus<Value>,
+    /// The number of subscriptions that remote apps hold here.
+    remotes: Arc<AtomicUsize>,
+    refusals: Refusals,
+    sequencer: Sequencer,
+    #[cfg(feature = "metrics")]
+    published: metrics::Published,
+    timer: Notify,
+    members_changed: Notify,
+    runtime: Handle,
+    /// The tasks that end with the node.
+    tasks: TaskTracker,
+    ended: CancellationToken,
+}
+
+/// What the lock guards.
+struct State {
+    endpoint: Endpoint,
+    handlers: Handlers,
+    peers: SecondaryMap<PeerId, Peer>,
+    dials: SecondaryMap<DialId, Weak<Attempt>>,
+    reconnectors: HashMap<AppId, Reconnector>,
+    waiters: Waiters,
+    wait_queues: WaitQueues,
+    streams: HashMap<StreamId, Arc<Subscribed>>,
+    calls: HashMap<CallId, Arc<Inbox>>,
+    abilities: HashMap<RunningId, Arc<Run>>,
+    jobs: HashMap<RunId, Arc<Run>>,
+    /// The responses to local control commands, until their futures read them.
+    controlled: HashMap<Token, Arc<std::sync::OnceLock<Answer>>>,
+    reservations: Reservations,
+    remotes: Remotes,
+    watches: Vec<Weak<WatchQueue>>,
+    notices: Notices,
+    /// When the timer task wakes next.
+    armed: Option<Instant>,
+    unsent: usize,
+    bus_version: Option<u64>,
+}
+
+impl State {
+    const fn node(&mut self) -> &mut Node {
+        self.endpoint.node_mut()
+    }
+}
+
+impl Driver {
+    /// Starts the tasks of an endpoint. Its declaration should list `handlers`, whose names must be distinct.
+    ///
+    /// # Panics
+    ///
+    /// Panics outside a tokio runtime with timers enabled.
+    pub fn start(
+        mut endpoint: Endpoint,
+        handlers: Vec<Registration>,
+        options: Options,
+    ) -> Arc<Self> {
+        let (notices, pending_notices) = Notices::new();
+        let (remotes, mut table) = (Arc::default(), Handlers::default());
+        table.extend(&mut endpoint, now(), handlers);
+        let driver = Arc::new(Self {
+            app: endpoint.node().app_id().clone(),
+            instance: endpoint.node().instance(),
+            state: Mutex::new(State {
+                endpoint,
+                handlers: table,
+                peers: SecondaryMap::new(),
+                dials: SecondaryMap::new(),
+                reconnectors: HashMap::new(),
+                waiters: Waiters::default(),
+                wait_queues: WaitQueues::default(),
+                streams: HashMap::new(),
+                calls: HashMap::new(),
+                abilities: HashMap::new(),
+                jobs: HashMap::new(),
+                controlled: HashMap::new(),
+                reservations: Reservations::default(),
+                remotes: Remotes::new(&remotes),
+                watches: Vec::new(),
+                notices,
+                armed: None,
+                unsent: 0,
+                bus_version: None,
+            }),
+            options,
+            bus: EventBus::new(),
+            remotes,
+            refusals: Refusals::default(),
+            sequencer: Sequencer::new(Handle::current()),
+            #[cfg(feature = "metrics")]
+            published: metrics::Published::default(),
+            timer: Notify::new(),
+            members_changed: Notify::new(),
+            runtime: Handle::current(),
+            tasks: TaskTracker::new(),
+            ended: CancellationToken::new(),
+        });
+        driver.spawn(timer::run(Arc::clone(&driver)));
+        driver.spawn(timer::cover_blocked_worker(Arc::clone(&driver)));
+        #[cfg(feature = "metrics")]
+        driver.spawn(metrics::publish(Arc::clone(&driver)));
+        driver
+            .tasks
+            .spawn(emit::publish_notices(Arc::clone(&driver), pending_notices));
+        if let Some(fabric) = &driver.options.fabric {
+            fabric.join(driver.instance, Arrivals::new(&driver));
+        }
+        driver
+    }
+
+    /// Spawns a task that is cancelled when the node ends.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.spawn_on(
+            self.ended.clone().run_until_cancelled_owned(task),
+            &self.runtime,
+        );
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks, and informs the node if the reports that listeners want have changed.
+    fn lock_for_input(&self) -> MutexGuard<'_, State> {
+        let (mut state, version) = (self.lock(), Some(self.bus.version()));
+        if state.bus_version != version {
+            state.bus_version = version;
+            state
+                .node()
+                .set_interest(crate::report::interest(&self.bus));
+        }
+        state
+    }
+
+    /// Feeds the endpoint and executes the effects.
+    fn drive<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
+        // A caller outside the runtime must not depend on a task being scheduled.
+        self.drive_with(tokio::task::try_id().is_some(), input)
+    }
+
+    fn drive_with<R>(
+        self: &Arc<Self>,
+        may_batch: bool,
+        input: impl FnOnce(&mut State, Instant) -> R,
+    ) -> R {
+        let mut deferred = Deferred {
+            may_batch,
+            ..Deferred::default()
+        };
+        let result = self.feed(&mut deferred, input);
+        self.finish(&mut deferred);
+        result
+    }
+
+    /// Feeds the endpoint, and leaves the effects to the timer task, which batches them with later ones.
+    fn drive_later<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
+        let mut state = self.lock_for_input();
+        let result = input(&mut state, now());
+        state.unsent += 1;
+        let is_full = state.unsent > MAX_UNSENT;
+        drop(state);
+        if is_full {
+            self.drive_with(false, |_, _| {});
+        } else {
+            self.timer.notify_one();
+        }
+        result
+    }
+
+    /// Feeds the endpoint, and collects what must be done after unlocking.
+    fn feed<R>(
+        self: &Arc<Self>,
+        deferred: &mut Deferred,
+        input: impl FnOnce(&mut State, Instant) -> R,
+    ) -> R {
+        let mut state = self.lock_for_input();
+        let now = now();
+        let result = input(&mut state, now);
+        state.drain(now, self, deferred);
+        result
+    }
+}
+
+impl fmt::Debug for Driver {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Driver")
+            .field("app", &self.app)
+            .finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Options")
+            .field("listening", &self.listening)
+            .finish_non_exhaustive()
+    }
+}

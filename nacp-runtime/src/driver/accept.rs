@@ -1,0 +1,114 @@
+//! Incoming connections and the register policy (specification, section 10).
+
+use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use nacp_link::{Authorize, Origin, Source, Verdict};
+use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError};
+use tokio::time::timeout;
+
+use super::Driver;
+use crate::peer::Peer;
+use crate::policy::Applicant;
+
+/// How long a policy may think (specification, section 10).
+const POLICY_LIMIT: Duration = Duration::from_secs(10);
+
+/// Under this name it is logged who does not come in.
+const REFUSED: &str = "nacp::refused";
+
+impl Driver {
+    /// Accepts connections until the node ends.
+    pub fn accept_from(self: &Arc<Self>, mut listener: Box<dyn Listener>) {
+        let driver = Arc::clone(self);
+        let told = Arc::downgrade(self);
+        listener.on_refused(OnRefused::new(move |from, why| {
+            if let Some(driver) = told.upgrade() {
+                driver.refused_by_listener(from, why);
+            }
+        }));
+        self.spawn(async move {
+            while let Some(channel) = listener.accept().await {
+                driver.accept(channel);
+            }
+        });
+    }
+
+    /// Takes over a connection that was accepted elsewhere.
+    pub fn accept(self: &Arc<Self>, channel: Channel) {
+        let source = source_of(channel.peer_address(), channel.peer_proof());
+        self.attach(channel, Origin::Accepted(source), Weak::new());
+    }
+
+    /// Somebody was refused before he could say which app he is.
+    fn refused_by_listener(&self, from: SocketAddr, why: &TransportError) {
+        #[cfg(feature = "metrics")]
+        self.count_failed_handshake();
+        let door = self.refusals.door(Source::address(from.ip()));
+        if door.is_some_and(|door| door.is_news(&why.to_string())) {
+            tracing::warn!(target: REFUSED, %from, %why, "refused");
+        }
+    }
+
+    /// Asks the policy about an app, in a task of its own.
+    pub(super) fn ask_policy(self: &Arc<Self>, authorize: Authorize, known: Option<&Peer>) {
+        let remote = known.and_then(|known| known.remote.clone());
+        let proof = known.map(|known| known.proof.clone());
+        let is_proven = known.is_some_and(|known| known.is_proven);
+        let driver = Arc::clone(self);
+        self.spawn(async move {
+            let id = authorize.id;
+            let applicant = Applicant::new(authorize, remote, proof.unwrap_or_default(), is_proven);
+            let verdict = driver.judge(&applicant).await;
+            driver.drive(|state, now| state.node().handle_authorized(now, id, verdict));
+        });
+    }
+
+    /// Asks the policy, and takes its time where guessing would be worth it.
+    async fn judge(&self, applicant: &Applicant) -> Verdict {
+        let source = source_of(applicant.remote.as_deref(), &applicant.proof);
+        // Apps behind a gateway show no credential that could be guessed, and share its address.
+        if source == Source::Unknown || applicant.gateway.is_some() {
+            return self.decide(applicant).await;
+        }
+        let Some(door) = self.refusals.door(source) else {
+            return Verdict::Later;
+        };
+        door.enter().await;
+        let verdict = self.decide(applicant).await;
+        if verdict == Verdict::Refuse {
+            if door.is_news(applicant.app.as_str()) {
+                let from = applicant.remote.as_deref().map(tracing::field::display);
+                let (app, user) = (&applicant.app, applicant.proof.user);
+                tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
+            }
+            door.refuse().await;
+        }
+        verdict
+    }
+
+    async fn decide(&self, applicant: &Applicant) -> Verdict {
+        let Some(policy) = &self.options.policy else {
+            return Verdict::Admit;
+        };
+        let deciding = AssertUnwindSafe(policy.decide(applicant)).catch_unwind();
+        let failure = match timeout(POLICY_LIMIT, deciding).await {
+            Ok(Ok(decision)) => return decision,
+            Ok(Err(_)) => "the register policy panicked",
+            Err(_) => "the register policy did not decide",
+        };
+        tracing::error!(app = %applicant.app, "{failure}");
+        Verdict::Later
+    }
+}
+
+/// Where a connection comes from: a user of this machine, or an address.
+fn source_of(remote: Option<&str>, proof: &Proof) -> Source {
+    let addr = || remote?.parse::<SocketAddr>().ok();
+    let address = || Some(Source::address(addr()?.ip()));
+    let user = proof.user.map(Source::User);
+    user.or_else(address).unwrap_or_default()
+}

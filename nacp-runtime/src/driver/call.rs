@@ -1,0 +1,187 @@
+//! The handle of a submitted job.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Instant;
+
+use nacp_jobs::{CallId, JobState, Outcome, Placement, Submission};
+use nacp_link::{RunningId, Undelivered};
+use nacp_proto::Signal;
+
+use super::{Driver, State};
+use crate::inbox::{CallStatus, Inbox, Item};
+use crate::waiters::delivered;
+
+/// A submitted job, or a dispatched ability call. Dropping it lets the job run.
+#[derive(Debug)]
+pub struct Call {
+    driver: Arc<Driver>,
+    id: CallId,
+    inbox: Arc<Inbox>,
+    /// Whether its signals can go straight to its one request.
+    is_single_request: bool,
+    cancels_on_drop: bool,
+}
+
+impl Driver {
+    /// Submits a job to a named worker, waiting for capacity first. Cancelling before that sends nothing.
+    ///
+    /// # Errors
+    ///
+    /// Returns why the request could not be queued.
+    pub async fn submit(self: &Arc<Self>, mut submission: Submission) -> Result<Call, Undelivered> {
+        let (to, inbox) = (submission.request.to.clone(), self.inbox(&submission));
+        let sending = self.send_within(&to, submission.request.limit, |state, now, limit| {
+            submission.request.limit = limit;
+            let id = state.endpoint.submit(now, &submission)?;
+            state.calls.insert(id, Arc::clone(&inbox));
+            Ok(id)
+        });
+        let id = sending.await?;
+        Ok(Call {
+            driver: Arc::clone(self),
+            id,
+            inbox,
+            is_single_request: submission.is_single_request(),
+            cancels_on_drop: false,
+        })
+    }
+
+    /// Queues a job or an ability call for any worker that declares it.
+    pub fn dispatch(self: &Arc<Self>, submission: Submission, placement: Placement) -> Call {
+        let inbox = self.inbox(&submission);
+        let id = self.drive(|state, now| {
+            let id = state.endpoint.dispatch(now, submission, placement);
+            state.calls.insert(id, Arc::clone(&inbox));
+            id
+        });
+        Call {
+            driver: Arc::clone(self),
+            id,
+            inbox,
+            is_single_request: false,
+            cancels_on_drop: false,
+        }
+    }
+
+    fn inbox(&self, submission: &Submission) -> Arc<Inbox> {
+        Arc::new(Inbox::new(
+            submission.request.target.clone(),
+            self.options.stream_capacity,
+        ))
+    }
+}
+
+impl Call {
+    /// Makes dropping the handle withdraw the request, unless it has been transmitted.
+    pub const fn cancel_on_drop(&mut self) {
+        self.cancels_on_drop = true;
+    }
+
+    /// Returns the current status.
+    pub fn status(&self) -> CallStatus {
+        self.inbox.status.lock().clone()
+    }
+
+    /// Waits until `is_reached` holds or the call has finished. Cancel safe.
+    pub async fn wait_for(&self, is_reached: impl Fn(&CallStatus) -> bool) -> CallStatus {
+        let check = |status: &mut CallStatus| {
+            (status.state == JobState::Ended || is_reached(status)).then(|| status.clone())
+        };
+        self.inbox.status.wait_for(check).await
+    }
+
+    /// Waits for the outcome. Returns `None` if it has been taken before. Cancel safe.
+    pub async fn outcome(&self) -> Option<Outcome> {
+        self.inbox
+            .status
+            .wait_for(|status| (status.state == JobState::Ended).then(|| status.outcome.take()))
+            .await
+    }
+
+    /// Returns the next item, with the number missed before it if that is known.
+    pub fn poll_item(&self, cx: &mut Context<'_>) -> Poll<Option<(Item, Option<u64>)>> {
+        Poll::Ready(ready!(self.inbox.poll(cx)).map(|(item, missed, receipt)| {
+            if receipt.is_some() {
+                self.driver
+                    .drive(|state, now| state.consume_parts(now, receipt));
+            }
+            (item, missed)
+        }))
+    }
+
+    /// Buffers parts like progress until the next [`poll_item`](Self::poll_item), so that the handler does not wait.
+    pub fn buffer_items(&self) {
+        self.driver.drive(|state, now| {
+            let receipts = self.inbox.buffer(&mut state.notices);
+            state.consume_parts(now, receipts);
+        });
+    }
+
+    /// Discards all items from now on.
+    pub fn discard_items(&self) {
+        let receipts = self.inbox.close();
+        if !receipts.is_empty() {
+            self.driver
+                .drive(|state, now| state.consume_parts(now, receipts));
+        }
+    }
+
+    /// Signals the job and waits for delivery. Cancelling withdraws an untransmitted signal, but may not undo an abort.
+    ///
+    /// # Errors
+    ///
+    /// Returns why the signal was not acknowledged.
+    pub async fn signal(&self, signal: Signal) -> Result<(), Undelivered> {
+        if !self.is_single_request {
+            let pending = self.driver.drive(|state, now| {
+                let pending = state.waiters.insert(None);
+                if state
+                    .endpoint
+                    .signal(now, self.id, signal.clone(), pending.token)
+                {
+                    return Some(pending);
+                }
+                state.waiters.remove(pending.token);
+                None
+            });
+            if let Some(pending) = pending {
+                let settling = self
+                    .driver
+                    .settle_or_cancel(pending, |endpoint, now, token| {
+                        endpoint.cancel_signal(now, self.id, token)
+                    });
+                return delivered(&settling.await);
+            }
+        }
+        let request = self.inbox.status.lock().request.clone();
+        let (worker, request) = request.ok_or(Undelivered::Discarded)?;
+        self.driver.signal(&worker, &request, &signal).await
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        self.driver.drive(|state, now| {
+            state.calls.remove(&self.id);
+            state.consume_parts(now, self.inbox.close());
+            if self.cancels_on_drop {
+                state.endpoint.cancel(now, self.id);
+            } else {
+                state.endpoint.release(now, self.id);
+            }
+        });
+    }
+}
+
+impl State {
+    pub(super) fn consume_parts(
+        &mut self,
+        now: Instant,
+        receipts: impl IntoIterator<Item = RunningId>,
+    ) {
+        for receipt in receipts {
+            self.endpoint.consume_part(now, &receipt);
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The work that waits until the lock is released.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::task::Waker;
+
+use nacp_link::{Answer, PeerId, Settlement};
+use nacp_proto::{Close, Encoded, Instance, Payload};
+use tokio::sync::oneshot;
+
+use super::Driver;
+use super::handlers::SharedHandler;
+use crate::inbox::Inbox;
+use crate::peer::PeerIo;
+use crate::queue::{Pace, Pushed};
+use crate::run::Run;
+use crate::sequencer::Ticket;
+use crate::wait_queue::WaitQueue;
+
+/// Rounds of writing after which a new task takes over, so that no caller writes for others indefinitely.
+const MAX_ROUNDS: usize = 4;
+
+#[derive(Default)]
+pub(super) struct Deferred {
+    pub(super) flushes: Vec<(PeerId, Arc<PeerIo>)>,
+    pub(super) closes: Vec<(Arc<PeerIo>, Close)>,
+    /// Messages for other gateways.
+    pub(super) carried: Vec<(Option<Instance>, Encoded)>,
+    pub(super) starts: Vec<Launch>,
+    pub(super) wakes: Vec<Wake>,
+    /// Streams that are filled faster than they are read.
+    pub(super) congested: Vec<Arc<Pace>>,
+    /// Whether writing may be left to the writer tasks.
+    pub(super) may_batch: bool,
+}
+
+/// A handler to start.
+pub(super) struct Launch {
+    pub(super) run: Arc<Run>,
+    pub(super) argument: Payload,
+    /// The handler with its place in the start order, or the response if there is none.
+    pub(super) handler: Result<(SharedHandler, Ticket), Box<Answer>>,
+}
+
+pub(super) enum Wake {
+    Settled(oneshot::Sender<Settlement>, Settlement),
+    Reader(Waker),
+    Handler(Arc<Run>),
+    Sender(Arc<WaitQueue>),
+    Call(Arc<Inbox>),
+    Members,
+    /// A value whose destructor may run user code.
+    Drop(Box<dyn Any + Send>),
+}
+
+impl Deferred {
+    /// Checks only the last entry, since nearly everything in one batch goes to one peer.
+    pub(super) fn flush(&mut self, peer: PeerId, io: &Arc<PeerIo>) {
+        if self.flushes.last().is_none_or(|(last, _)| *last != peer) {
+            self.flushes.push((peer, Arc::clone(io)));
+        }
+    }
+
+    pub(super) fn wake(&mut self, reader: Option<Waker>) {
+        self.wakes.extend(reader.map(Wake::Reader));
+    }
+
+    pub(super) fn pushed(&mut self, pushed: Pushed) {
+        self.wake(pushed.reader);
+        self.congested.extend(pushed.tight);
+    }
+
+    pub(super) fn wake_all(&mut self, driver: &Driver) {
+        for wake in self.wakes.drain(..) {
+            match wake {
+                // The future may have been dropped.
+                Wake::Settled(sender, settlement) => drop(sender.send(settlement)),
+                Wake::Reader(waker) => waker.wake(),
+                Wake::Handler(run) => run.input.wake(),
+                Wake::Sender(queue) => queue.changed.notify_one(),
+                Wake::Call(inbox) => inbox.status.wake(),
+                Wake::Members => driver.members_changed.notify_waiters(),
+                Wake::Drop(value) => drop(value),
+            }
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.flushes.is_empty()
+            && self.closes.is_empty()
+            && self.carried.is_empty()
+            && self.starts.is_empty()
+            && self.wakes.is_empty()
+    }
+}
+
+impl Driver {
+    pub(super) fn finish(self: &Arc<Self>, deferred: &mut Deferred) {
+        for _ in 0..MAX_ROUNDS {
+            if deferred.is_empty() {
+                return;
+            }
+            deferred.wake_all(self);
+            deferred
+                .starts
+                .drain(..)
+                .for_each(|launch| self.spawn_handler(launch));
+            self.write(deferred);
+        }
+        if !deferred.is_empty() {
+            let (driver, mut deferred) = (Arc::clone(self), std::mem::take(deferred));
+            self.runtime
+                .spawn(async move { driver.finish(&mut deferred) });
+        }
+    }
+
+    /// Writes what is queued, and reports to the node what the transports have accepted.
+    fn write(self: &Arc<Self>, deferred: &mut Deferred) {
+        for (to, message) in deferred.carried.drain(..) {
+            // The apps at both ends replay what the fabric drops.
+            if !self
+                .options
+                .fabric
+                .as_ref()
+                .is_some_and(|fabric| fabric.send(self.instance, to, message))
+            {
+                self.lock().node().handle_not_carried();
+            }
+        }
+        let flushes = std::mem::take(&mut deferred.flushes);
+        let written = flushes
+            .iter()
+            .filter_map(|(peer, io)| Some((*peer, io.flush(deferred.may_batch)?)));
+        let written: Vec<_> = written.collect();
+        for (io, how) in deferred.closes.drain(..) {
+            io.sender.close(how);
+        }
+        if !written.is_empty() {
+            self.feed(deferred, |state, now| {
+                for (peer, accepted) in written {
+                    state.accepted(now, peer, accepted);
+                }
+            });
+        }
+    }
+}

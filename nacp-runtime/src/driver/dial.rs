@@ -1,0 +1,256 @@
+//! Outgoing connections, and reconnecting (specification, section 4.1).
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use nacp_link::{DialError, DialId, Origin, Settlement};
+use nacp_net::{ConnectStage, Target};
+use nacp_proto::AppId;
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::{Driver, State};
+use crate::attempt::{Attempt, Dial};
+use crate::backoff::{Backoff, random};
+use crate::clock::now;
+use crate::connect_error::ConnectError;
+use crate::reconnect::Reconnect;
+
+/// The most distinct errors that one `connect` logs while it keeps trying.
+const MAX_LOGGED: usize = 16;
+
+/// How long an address may take if there are others to try: a gateway needs 3 s to find that an older connection of the app, at
+/// another gateway, is no more.
+const ADDRESS_TIMEOUT: Duration = Duration::from_secs(4);
+
+impl Driver {
+    /// Returns the default options for [`connect`](Self::connect).
+    pub fn dial_options(&self) -> Dial {
+        let mut dial = Dial::default();
+        (dial.auth, dial.reconnect) = (self.options.auth.clone(), self.options.reconnect);
+        dial
+    }
+
+    /// Brings an app online, and returns its id. If the future is dropped, the current attempt continues.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of the last attempt.
+    pub async fn connect(
+        self: &Arc<Self>,
+        mut target: Target,
+        dial: Dial,
+    ) -> Result<AppId, ConnectError> {
+        let _connecting = Connecting::new(self);
+        let (mut backoff, mut logged) = (Backoff::new(Reconnect::default()), Vec::new());
+        loop {
+            let error = match self.try_addresses(&mut target, &dial).await {
+                Err(error)
+                    if dial.keeps_trying && !error.is_wrong() && backoff.may_heal(&error) =>
+                {
+                    error
+                }
+                ended => return ended,
+            };
+            if target.addresses().len() == 1 && error.is_permanent() {
+                return Err(error);
+            }
+            let text = error.to_string();
+            if logged.len() < MAX_LOGGED && !logged.contains(&text) {
+                tracing::warn!(%target, %error, "cannot connect yet");
+                logged.push(text);
+            }
+            backoff.wait().await;
+            target.rotate(1);
+        }
+    }
+
+    /// Tries each address in turn. Afterwards the one tried last is the target's first.
+    async fn try_addresses(
+        self: &Arc<Self>,
+        target: &mut Target,
+        dial: &Dial,
+    ) -> Result<AppId, ConnectError> {
+        for _ in 1..target.addresses().len() {
+            match self
+                .try_address(Attempt::new(target, dial), Some(ADDRESS_TIMEOUT))
+                .await
+            {
+                Err(error) if !error.is_wrong() => target.rotate(1),
+                ended => return ended,
+            }
+        }
+        self.try_address(Attempt::new(target, dial), None).await
+    }
+
+    async fn try_address(
+        self: &Arc<Self>,
+        attempt: Attempt,
+        limit: Option<Duration>,
+    ) -> Result<AppId, ConnectError> {
+        let attempt = Arc::new(attempt);
+        loop {
+            let (mut outcome, dial) = self.drive(|state, now| {
+                let outcome = state.waiters.insert(Some(Arc::clone(&attempt)));
+                let (app, auth) = (attempt.target.app().cloned(), attempt.auth.clone());
+                let dial = state.node().connect(now, app, auth, Some(outcome.token));
+                if let Some(dial) = dial {
+                    state.dials.insert(dial, Arc::downgrade(&attempt));
+                }
+                (outcome, dial)
+            });
+            let is_elsewhere = dial.is_none() && !self.is_tried(&attempt);
+            let own = limit.zip(dial);
+            let settled = match own {
+                Some((limit, _)) => timeout(limit, outcome.settled()).await.ok(),
+                None => None,
+            };
+            if let (None, Some((_, dial))) = (&settled, own) {
+                self.drive(|state, now| state.node().handle_dial_failed(now, dial));
+            }
+            let settlement = match settled {
+                Some(settlement) => settlement,
+                None => outcome.settled().await,
+            };
+            return match settlement {
+                Settlement::Connected(app) => Ok(app),
+                // It says nothing of this address.
+                Settlement::DialFailed(error) if is_elsewhere && error != DialError::Terminated => {
+                    continue;
+                }
+                Settlement::DialFailed(error) => Err(attempt.error(error)),
+                Settlement::Delivered | Settlement::Answered(_) | _ => {
+                    Err(ConnectError::Register(DialError::Terminated))
+                }
+            };
+        }
+    }
+
+    /// Whether an attempt is under way that is like this one.
+    fn is_tried(&self, attempt: &Attempt) -> bool {
+        // Not dropped under the lock: a listener to stages may own what needs it.
+        let others: Vec<_> = (self.lock().dials.values())
+            .filter_map(Weak::upgrade)
+            .collect();
+        others.iter().any(|other| other.is_like(attempt))
+    }
+
+    /// Makes a connection for an attempt, as long as that goes on.
+    pub(super) fn spawn_dial(self: &Arc<Self>, dial: DialId, attempt: &Arc<Attempt>) {
+        let (driver, settled) = (Arc::clone(self), attempt.settled.clone());
+        let (target, stages) = (attempt.target.clone(), attempt.stages.clone());
+        let established = attempt.take_channel();
+        let attempt = Arc::downgrade(attempt);
+        self.spawn(async move {
+            stages.tell(|| ConnectStage::Dialling);
+            let dialling = match established {
+                Some(channel) => Box::pin(std::future::ready(Ok(channel))),
+                None => driver.options.transport.dial(&target, &stages),
+            };
+            let Some(dialled) = settled.run_until_cancelled(dialling).await else {
+                return;
+            };
+            let has_auth = attempt
+                .upgrade()
+                .is_some_and(|attempt| attempt.auth.is_some());
+            let fault = match dialled {
+                Ok(channel) if !has_auth || channel.is_private() || driver.options.exposes_auth => {
+                    return driver.attach(channel, Origin::Dialled(dial), attempt);
+                }
+                Ok(_) => ConnectError::Exposed,
+                Err(fault) => ConnectError::Transport(fault),
+            };
+            tracing::debug!(%target, %fault, "dial failed");
+            if let Some(attempt) = attempt.upgrade() {
+                attempt.failed(fault);
+            }
+            driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
+        });
+    }
+}
+
+/// Informs the endpoint of a `connect` for as long as it lasts.
+struct Connecting<'a>(&'a Arc<Driver>);
+
+impl<'a> Connecting<'a> {
+    fn new(driver: &'a Arc<Driver>) -> Self {
+        driver.drive(|state, now| state.endpoint.handle_connecting(now, true));
+        Self(driver)
+    }
+}
+
+impl Drop for Connecting<'_> {
+    fn drop(&mut self) {
+        self.0
+            .drive(|state, now| state.endpoint.handle_connecting(now, false));
+    }
+}
+
+/// The task that keeps one dialled app online. Dropping this stops it.
+pub(super) struct Reconnector {
+    pub(super) link_changed: Arc<Notify>,
+    _task: AbortOnDropHandle<()>,
+}
+
+impl State {
+    pub(super) fn keep_online(&mut self, driver: &Arc<Driver>, app: &AppId, attempt: &Attempt) {
+        if !attempt.reconnect.is_enabled {
+            return;
+        }
+        let (link_changed, target) = (
+            Arc::new(Notify::new()),
+            attempt.target.clone().expect(app.clone()),
+        );
+        let redial = Box::new(Redial {
+            app: app.clone(),
+            target,
+            dial: attempt.redial(),
+            backoff: Backoff::new(attempt.reconnect),
+        });
+        let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
+        let _task = AbortOnDropHandle::new(driver.tasks.spawn_on(task, &driver.runtime));
+        self.reconnectors.insert(
+            app.clone(),
+            Reconnector {
+                link_changed,
+                _task,
+            },
+        );
+    }
+}
+
+struct Redial {
+    app: AppId,
+    target: Target,
+    dial: Dial,
+    backoff: Backoff,
+}
+
+impl Redial {
+    async fn run(mut self: Box<Self>, driver: Arc<Driver>, link_changed: Arc<Notify>) {
+        let others = self.target.addresses().len() - 1;
+        loop {
+            let since = now();
+            while driver.lock().node().here(&self.app).is_some() {
+                link_changed.notified().await;
+            }
+            self.backoff.lasted(now().saturating_duration_since(since));
+            self.backoff.wait().await;
+            // Apps that have lost one address must not all move to the same next one.
+            self.target.rotate(1 + (random() * others as f64) as usize);
+            // Boxed, because there is one such task for each link and it is usually idle.
+            let Err(error) = Box::pin(driver.try_addresses(&mut self.target, &self.dial)).await
+            else {
+                self.backoff.is_in_use = false;
+                continue;
+            };
+            tracing::debug!(app = %self.app, %error, "cannot reconnect");
+            if !self.backoff.may_heal(&error) {
+                tracing::warn!(app = %self.app, %error, "giving up reconnecting");
+                driver.lock().reconnectors.remove(&self.app);
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Events for local listeners and remote subscribers.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use nacp_bus::{EventBus, escape_segment};
+use nacp_link::{Answer, LinkState, Refused, Undelivered};
+use nacp_proto::{AppId, MessageId, Payload, RequestKind, Text};
+use tokio::sync::mpsc;
+
+use super::Driver;
+use crate::events::{Events, Value};
+use crate::notices::{Notice, Overflow, response_payload, signal_payload};
+use crate::waiters::delivered;
+
+impl Driver {
+    /// Returns the bus of local listeners.
+    pub const fn bus(&self) -> &EventBus<Value> {
+        &self.bus
+    }
+
+    /// Returns everything that the node reports from now on.
+    pub fn events(&self) -> Events {
+        let mut events = Events::new(&self.bus, self.options.stream_capacity);
+        if self.ended.is_cancelled() {
+            events.end();
+        }
+        events
+    }
+
+    fn has_remotes(&self) -> bool {
+        self.remotes.load(Ordering::Acquire) > 0
+    }
+
+    pub(super) fn has_audience(&self) -> bool {
+        self.has_remotes() || !self.bus.is_empty()
+    }
+
+    /// Emits an event to the local listeners, then to the remote subscribers. Returns their number.
+    pub fn emit(self: &Arc<Self>, name: &str, payload: Payload) -> usize {
+        if !self.has_audience() {
+            return 0;
+        }
+        self.bus.emit(name, &payload.clone().into()).called() + self.forward(name, || payload)
+    }
+
+    /// Sends an event to the remote subscribers only. Returns their number.
+    pub fn forward(self: &Arc<Self>, name: &str, payload: impl FnOnce() -> Payload) -> usize {
+        if !self.has_remotes() {
+            return 0;
+        }
+        let (name, payload) = (Text::new(name), payload());
+        self.drive_later(|state, now| {
+            let node = state.endpoint.node_mut();
+            state.remotes.each_hit(&name, |subscription, _| {
+                if node.notify(now, subscription, &name, &payload, None) == Err(Refused::Full) {
+                    node.miss(subscription);
+                }
+            })
+        })
+    }
+
+    /// Sends an event to one app's matching subscriptions, with backpressure. Returns their number.
+    ///
+    /// Cancelling skips the subscriptions that still wait for capacity.
+    ///
+    /// # Errors
+    ///
+    /// Returns why the event was not sent to one of them.
+    pub async fn notify(
+        self: &Arc<Self>,
+        app: &AppId,
+        name: &str,
+        payload: &Payload,
+    ) -> Result<usize, Undelivered> {
+        // A loop of notifies that never waits must still yield.
+        tokio::task::coop::consume_budget().await;
+        let name = Text::new(name);
+        let (mut hits, mut waiting, mut result) = (0, Vec::new(), Ok(()));
+        self.drive_later(|state, now| {
+            let node = state.endpoint.node_mut();
+            let must_wait =
+                node.link_state(app) != Some(LinkState::Online) || state.wait_queues.len(app) > 0;
+            state.remotes.each_hit(&name, |subscription, subscriber| {
+                if subscriber != app {
+                    return;
+                }
+                hits += 1;
+                let sent = if must_wait {
+                    Err(Refused::Full)
+                } else {
+                    node.notify(now, subscription, &name, payload, None)
+                };
+                match sent {
+                    Ok(()) => {}
+                    Err(Refused::Full) => waiting.push(subscription.clone()),
+                    Err(Refused::Undelivered(reason)) => result = Err(reason),
+                }
+            });
+        });
+        for subscription in waiting {
+            let sending = self.send(app, |state, now| {
+                state.send_awaited(|node, token| {
+                    node.notify(now, &subscription, &name, payload, Some(token))
+                })
+            });
+            result = result.and(match sending.await {
+                Ok(((), mut pending)) => delivered(&pending.settled().await),
+                Err(reason) => Err(reason),
+            });
+        }
+        result.map(|()| hits)
+    }
+
+    pub(super) fn emit_of_request(
+        self: &Arc<Self>,
+        id: &MessageId,
+        kind: RequestKind,
+        what: &str,
+        payload: impl FnOnce() -> Payload,
+    ) {
+        if self.has_audience() {
+            self.emit(
+                &format!("nacp:{kind}:{}:{what}", escape_segment(&id.to_text())),
+                payload(),
+            );
+        }
+    }
+
+    pub(super) fn emit_response(
+        self: &Arc<Self>,
+        id: &MessageId,
+        kind: RequestKind,
+        answer: &Answer,
+    ) {
+        self.emit_of_request(id, kind, "response", || response_payload(answer));
+    }
+}
+
+/// Emits notices in order until the node has ended, and then removes all listeners.
+pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Receiver<Notice>) {
+    while let Some(notice) = notices.recv().await {
+        match notice {
+            Notice::Report(report) => drop(
+                driver
+                    .bus
+                    .emit(&report.name(), &Value::from(Arc::new(report))),
+            ),
+            Notice::Signal(id, signal) => {
+                driver.emit_of_request(&id, RequestKind::Event, "signal", || signal_payload(signal))
+            }
+            Notice::Response(id, answer) => driver.emit_response(&id, RequestKind::Event, &answer),
+            Notice::Overflow(overflow) => {
+                let Overflow {
+                    app, name, dropped, ..
+                } = &overflow;
+                tracing::warn!(%app, %name, dropped, "stream-overflow");
+                driver.bus.emit_with("napp:internal:notify:warning", || {
+                    overflow.to_payload().into()
+                });
+            }
+        }
+    }
+    driver.bus.clear();
+}

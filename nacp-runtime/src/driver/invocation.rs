@@ -1,0 +1,238 @@
+//! A handler's view of its request.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use nacp_jobs::{Endpoint, Interrupted, RunId};
+use nacp_link::{Answer, Token, Undelivered};
+use nacp_proto::{AppId, Headers, MessageId, Payload, Signal};
+use tokio::time::timeout_at;
+
+use super::Driver;
+use crate::run::{Owner, Run};
+use crate::waiters::delivered;
+
+/// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
+///
+/// For an ability, the methods that concern jobs do nothing or fail with [`Undelivered::Discarded`].
+#[derive(Debug, Clone)]
+pub struct Invocation {
+    driver: Arc<Driver>,
+    pub(super) run: Arc<Run>,
+}
+
+impl Invocation {
+    pub(super) fn new(driver: &Arc<Driver>, run: &Arc<Run>) -> Self {
+        Self {
+            driver: Arc::clone(driver),
+            run: Arc::clone(run),
+        }
+    }
+
+    /// Returns the driver that runs the handler.
+    pub const fn driver(&self) -> &Arc<Driver> {
+        &self.driver
+    }
+
+    /// Returns the app that sent the request.
+    pub fn caller(&self) -> &AppId {
+        &self.run.from
+    }
+
+    /// Returns the id of the request.
+    pub fn request_id(&self) -> &MessageId {
+        &self.run.id
+    }
+
+    /// Returns the headers of the request.
+    pub fn headers(&self) -> &Headers {
+        &self.run.headers
+    }
+
+    /// Returns when the caller stops waiting, if it has said so.
+    pub fn deadline(&self) -> Option<Instant> {
+        self.run.deadline
+    }
+
+    /// Returns the job's idempotency key.
+    pub fn key(&self) -> Option<&str> {
+        self.run.job()?.key.as_deref()
+    }
+
+    /// Returns why the handler should stop, if it should.
+    pub fn interruption(&self) -> Option<Interrupted> {
+        self.run.interrupted()
+    }
+
+    /// Waits until the handler should stop. Cancel safe.
+    pub async fn interrupted(&self) -> Interrupted {
+        self.run.input.wait_for(|input| input.interrupted).await
+    }
+
+    /// Waits until the handler should stop or the deadline has passed. Cancel safe.
+    pub async fn abandoned(&self) {
+        match self.deadline() {
+            Some(deadline) => drop(timeout_at(deadline.into(), self.interrupted()).await),
+            None => drop(self.interrupted().await),
+        }
+    }
+
+    /// Responds before the handler returns. Once polled, the response is on its way.
+    ///
+    /// # Errors
+    ///
+    /// Fails if there has been a response already, or this one is not delivered.
+    pub async fn respond(&self, result: Payload) -> Result<(), Undelivered> {
+        let answer = Answer::ok(result);
+        if !self.driver.claim_response(&self.run, &answer) {
+            return Err(Undelivered::Discarded);
+        }
+        let sending = self
+            .driver
+            .command(|state, now, token| match &self.run.owner {
+                Owner::Node(request) => {
+                    state.abilities.remove(request);
+                    state.node().respond(now, request, answer, Some(token));
+                }
+                Owner::Worker(job) => {
+                    state
+                        .endpoint
+                        .respond(now, job.run, answer.into_payload(), token)
+                }
+            });
+        match (sending.await, self.interruption()) {
+            // The endpoint has forgotten a cancelled request, and with it the reason.
+            (Err(Undelivered::Discarded), Some(Interrupted::Cancelled(reason))) => Err(reason),
+            (sent, _) => sent,
+        }
+    }
+
+    fn job(&self) -> Result<RunId, Undelivered> {
+        self.run
+            .job()
+            .map(|job| job.run)
+            .ok_or(Undelivered::Discarded)
+    }
+
+    fn emit_progress(&self, update: &Payload) {
+        self.driver
+            .emit_of_request(&self.run.id, self.run.kind, "process", || update.clone());
+    }
+
+    /// Sends a progress update without waiting.
+    pub fn progress(&self, update: &Payload) {
+        if let Ok(run) = self.job() {
+            self.emit_progress(update);
+            self.driver
+                .drive_later(|state, now| state.endpoint.progress(now, run, update));
+        }
+    }
+
+    /// Sends a progress update with backpressure. Cancelling withdraws it unless a link has taken it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a job without a key has lost its caller or has responded.
+    pub async fn send_progress(&self, update: Payload) -> Result<(), Undelivered> {
+        self.emit_progress(&update);
+        let sent = self.send_item(Endpoint::send_progress, update).await;
+        if self.key().is_some() { Ok(()) } else { sent }
+    }
+
+    /// Sends a partial result and waits until it is consumed. Cancelling withdraws it unless a link has taken it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no caller can receive it any more.
+    pub async fn send_part(&self, part: Payload) -> Result<(), Undelivered> {
+        self.send_item(Endpoint::send_part, part).await
+    }
+
+    async fn send_item(
+        &self,
+        send: fn(&mut Endpoint, Instant, RunId, Payload, Token),
+        item: Payload,
+    ) -> Result<(), Undelivered> {
+        let run = self.job()?;
+        let pending = self
+            .driver
+            .begin(|state, now, token| send(&mut state.endpoint, now, run, item, token));
+        delivered(
+            &self
+                .driver
+                .settle_or_cancel(pending, |endpoint, now, token| {
+                    endpoint.cancel_item(now, run, token)
+                })
+                .await,
+        )
+    }
+
+    /// Records a checkpoint and waits until it is committed. Once polled, it may be committed.
+    ///
+    /// # Errors
+    ///
+    /// Returns the store's error if a write fails while the job is stopping.
+    pub async fn checkpoint(&self, checkpoint: Payload) -> Result<(), String> {
+        let Ok(run) = self.job() else {
+            return Ok(());
+        };
+        let storing = self
+            .driver
+            .command(|state, now, token| state.endpoint.checkpoint(now, run, checkpoint, token));
+        storing.await.map_err(|_| {
+            self.driver
+                .health()
+                .store_error
+                .unwrap_or_else(|| "a write failed while the job was stopping".to_owned())
+        })
+    }
+
+    /// Returns the checkpoint that the job resumes from.
+    pub fn last_checkpoint(&self) -> Option<&Payload> {
+        self.run.job()?.checkpoint.as_ref()
+    }
+
+    /// Reports that the checkpoint cannot be decoded, so that a failure quarantines the job instead of ending it.
+    pub fn reject_checkpoint(&self, error: &str) {
+        if let Ok(run) = self.job() {
+            self.driver
+                .lock()
+                .endpoint
+                .handle_bad_checkpoint(run, error);
+        }
+    }
+
+    /// Returns the next signal, or `None` once the handler is interrupted and has read them all. Cancel safe.
+    pub async fn next_signal(&self) -> Option<Signal> {
+        let next = self.run.input.wait_for(|input| {
+            let signal = input.mailbox.pop();
+            (signal.is_some() || input.interrupted.is_some()).then_some(signal)
+        });
+        next.await
+    }
+
+    /// Waits while the job is paused. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the handler should stop.
+    pub async fn pause_point(&self) -> Result<(), Interrupted> {
+        let pause = || {
+            let input = self.run.input.lock();
+            input
+                .interrupted
+                .map_or_else(|| Ok(input.is_paused.then_some(input.resumes)), Err)
+        };
+        while let Some((resumes, run)) = pause()?.zip(self.job().ok()) {
+            self.driver
+                .drive(|state, now| state.endpoint.handle_paused(now, run));
+            self.run
+                .input
+                .wait_for(|input| {
+                    (input.resumes != resumes || input.interrupted.is_some()).then_some(())
+                })
+                .await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,174 @@
+//! What the recorder of the crate `metrics` is told of a node.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use metrics::{
+    Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+};
+use nacp_jobs::Interrupted;
+use nacp_link::{Answer, LinkState, Times};
+use nacp_proto::{MessageType, RequestKind};
+use tokio::time::interval;
+
+use super::Driver;
+use crate::clock::now;
+use crate::run::Run;
+
+/// How often a node tells by itself.
+const EVERY: Duration = Duration::from_secs(5);
+
+/// The times that the recorder has been told.
+#[derive(Debug, Default)]
+pub(crate) struct Published(Mutex<Times>);
+
+impl Driver {
+    /// Publishes the metrics now, beside every 5 s.
+    pub fn publish_metrics(&self) {
+        let app = self.app.to_string();
+        let (info, totals, links) = {
+            let mut state = self.lock();
+            let links: Vec<_> = state.node().links().map(|link| link.state).collect();
+            (state.node().info(), *state.node().totals(), links)
+        };
+        let set = |name: &'static str, value: f64| gauge!(name, "app" => app.clone()).set(value);
+        set(
+            "nacp_store_failing",
+            f64::from(self.health().store_error.is_some()),
+        );
+        set("nacp_connections", info.peers as f64);
+        set("nacp_memory_bytes", info.memory as f64);
+        for state in [LinkState::Online, LinkState::Offline] {
+            let count = links.iter().filter(|link| **link == state).count();
+            let links = gauge!("nacp_links", "app" => app.clone(), "state" => state.as_str());
+            links.set(count as f64);
+        }
+        let stages = [
+            ("backlog", info.backlog),
+            ("in-flight", info.in_flight),
+            ("ack-pending", info.ack_pending),
+        ];
+        for (stage, load) in stages {
+            let labels = [("app", app.clone()), ("stage", stage.to_owned())];
+            gauge!("nacp_queue_messages", &labels).set(load.count as f64);
+            gauge!("nacp_queue_bytes", &labels).set(load.bytes as f64);
+        }
+        for of in MessageType::ALL.map(Some).into_iter().chain([None]) {
+            let known = of.map(MessageType::as_str);
+            let count = |name: &'static str, other: &'static str, value: u64| {
+                let kind = known.unwrap_or(other);
+                counter!(name, "app" => app.clone(), "type" => kind).absolute(value);
+            };
+            count("nacp_received_total", "unknown", totals.received_of(of));
+            count("nacp_sent_total", "relayed", totals.sent_of(of));
+        }
+        counter!("nacp_replayed_total", "app" => app.clone()).absolute(totals.replayed());
+        for (reason, times) in totals.reasons() {
+            let reason = reason.as_str();
+            counter!("nacp_reports_total", "app" => app.clone(), "reason" => reason)
+                .absolute(times);
+        }
+        let mut told = self
+            .published
+            .0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let acks = histogram!("nacp_ack_seconds", "app" => app);
+        for ((took, times), (_, before)) in totals.ack_times().iter().zip(told.iter()) {
+            let new = usize::try_from(times.saturating_sub(before)).unwrap_or(usize::MAX);
+            if new > 0 {
+                acks.record_many(took.as_secs_f64(), new);
+            }
+        }
+        *told = *totals.ack_times();
+    }
+
+    /// Somebody was refused before NACP was spoken.
+    pub(crate) fn count_failed_handshake(&self) {
+        let app = self.app.to_string();
+        counter!("nacp_reports_total", "app" => app, "reason" => "handshake-failed").increment(1);
+    }
+
+    pub(super) fn record_handler(&self, run: &Run, began: Instant, answer: &Answer) {
+        let labels = [
+            ("app", self.app.to_string()),
+            ("kind", kind_of(run.kind).to_owned()),
+            ("name", run.name.to_string()),
+            (
+                "outcome",
+                outcome(answer.result().is_some(), run.interrupted()).to_owned(),
+            ),
+        ];
+        let took = now().saturating_duration_since(began);
+        histogram!("nacp_handler_seconds", &labels).record(took.as_secs_f64());
+    }
+}
+
+/// Whoever ends early because he was told to has not failed.
+const fn outcome(is_ok: bool, interrupted: Option<Interrupted>) -> &'static str {
+    match (is_ok, interrupted) {
+        (true, _) => "ok",
+        (false, None) => "failed",
+        (false, Some(Interrupted::Aborted)) => "aborted",
+        (false, Some(_)) => "given-up",
+    }
+}
+
+const fn kind_of(kind: RequestKind) -> &'static str {
+    match kind {
+        RequestKind::Ability => "ability",
+        RequestKind::Event => "job",
+    }
+}
+
+/// Tells the recorder again and again.
+pub(crate) async fn publish(driver: Arc<Driver>) {
+    describe();
+    let mut clock = interval(EVERY);
+    loop {
+        clock.tick().await;
+        driver.publish_metrics();
+    }
+}
+
+fn describe() {
+    describe_gauge!("nacp_connections", "Connections, also without an app.");
+    describe_gauge!(
+        "nacp_store_failing",
+        "1 while the job store cannot be written, otherwise 0."
+    );
+    describe_gauge!("nacp_links", "Apps that are known.");
+    describe_gauge!(
+        "nacp_memory_bytes",
+        Unit::Bytes,
+        "What others make it keep."
+    );
+    let queue = "Its own messages, until they are acknowledged.";
+    describe_gauge!("nacp_queue_messages", queue);
+    describe_gauge!("nacp_queue_bytes", Unit::Bytes, queue);
+    describe_counter!("nacp_received_total", "Messages that have come.");
+    describe_counter!("nacp_sent_total", "Messages that have gone out.");
+    let replayed = "Messages that went out again after a lost connection.";
+    describe_counter!("nacp_replayed_total", replayed);
+    let reports = "What became of messages and registers; `nacp-cli explain REASON` tells more.";
+    describe_counter!("nacp_reports_total", reports);
+    let acks = "From sending a message until its ACK came.";
+    describe_histogram!("nacp_ack_seconds", Unit::Seconds, acks);
+    let handlers = "How long abilities and jobs run here.";
+    describe_histogram!("nacp_handler_seconds", Unit::Seconds, handlers);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use nacp_link::Undelivered;
+
+    #[test]
+    fn only_what_goes_wrong_by_itself_has_failed() {
+        let given_up = Some(Interrupted::Cancelled(Undelivered::Timeout));
+        assert_eq!(outcome(true, given_up), "ok");
+        assert_eq!(outcome(false, given_up), "given-up");
+        assert_eq!(outcome(false, Some(Interrupted::Aborted)), "aborted");
+        assert_eq!(outcome(false, None), "failed");
+    }
+}

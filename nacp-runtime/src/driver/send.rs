@@ -1,0 +1,203 @@
+//! Sends with backpressure, and the futures that wait for their outcome.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use nacp_jobs::Endpoint;
+use nacp_link::{LinkState, Node, Refused, Request, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, MessageId, Signal};
+use tokio::time::timeout_at;
+
+use super::{Driver, State};
+use crate::clock::now;
+use crate::waiters::{Pending, delivered};
+
+impl Driver {
+    /// Calls an ability, waiting for capacity first. The request's limit covers both.
+    ///
+    /// Cancelling withdraws the request unless it has been transmitted.
+    pub async fn request(self: &Arc<Self>, mut request: Request) -> Settlement {
+        let to = request.to.clone();
+        let sending = self.send_within(&to, request.limit, move |state, now, limit| {
+            request.limit = limit;
+            state.send_awaited(|node, token| node.request(now, &request, token))
+        });
+        match sending.await {
+            Ok(sent) => self.settle_or_abandon(&to, sent).await,
+            Err(reason) => Settlement::Undelivered(reason),
+        }
+    }
+
+    /// Signals a request and waits for the ACK. Cancelling withdraws the signal unless it has been transmitted.
+    ///
+    /// # Errors
+    ///
+    /// Returns why the signal was not acknowledged.
+    pub async fn signal(
+        self: &Arc<Self>,
+        to: &AppId,
+        request: &MessageId,
+        signal: &Signal,
+    ) -> Result<(), Undelivered> {
+        let sending = self.send(to, |state, now| {
+            state.send_awaited(|node, token| node.signal(now, to, request, signal, Some(token)))
+        });
+        let sent = sending.await?;
+        delivered(&self.settle_or_abandon(to, sent).await)
+    }
+
+    /// Sends at once, or when the link has capacity, in the order of calls. Cancelling leaves nothing behind.
+    pub(super) async fn send<T>(
+        self: &Arc<Self>,
+        to: &AppId,
+        mut send: impl FnMut(&mut State, Instant) -> Result<T, Refused>,
+    ) -> Result<T, Undelivered> {
+        let mut attempt = |state: &mut State, now| match send(state, now) {
+            Ok(sent) => Some(Ok(sent)),
+            Err(Refused::Full) => None,
+            Err(Refused::Undelivered(Undelivered::NoRoute)) if state.endpoint.awaits_routes() => {
+                None
+            }
+            Err(Refused::Undelivered(reason)) => Some(Err(reason)),
+        };
+        let first = self.drive(|state, now| {
+            let result = if state.wait_queues.len(to) == 0 {
+                attempt(state, now)
+            } else {
+                None
+            };
+            result.ok_or_else(|| state.wait_queues.enter(to))
+        });
+        let queue = match first {
+            Ok(result) => return result,
+            Err(queue) => queue,
+        };
+        let _queued = Queued { driver: self, to };
+        let _front = queue.front.lock().await;
+        loop {
+            let result = self.drive(|state, now| {
+                // On an offline link it would evict a message that was sent before it.
+                let is_offline = state.node().link_state(to) == Some(LinkState::Offline);
+                if is_offline {
+                    None
+                } else {
+                    attempt(state, now)
+                }
+            });
+            match result {
+                Some(result) => return result,
+                None => queue.changed.notified().await,
+            }
+        }
+    }
+
+    /// As [`send`](Self::send), within a time limit, of which `send` is given what remains.
+    pub(super) async fn send_within<T>(
+        self: &Arc<Self>,
+        to: &AppId,
+        limit: Option<Duration>,
+        mut send: impl FnMut(&mut State, Instant, Option<Duration>) -> Result<T, Refused>,
+    ) -> Result<T, Undelivered> {
+        let deadline = limit.and_then(|limit| now().checked_add(limit));
+        let sending = self.send(to, |state, now| {
+            send(
+                state,
+                now,
+                deadline.map(|at| at.saturating_duration_since(now)),
+            )
+        });
+        match deadline {
+            Some(deadline) => timeout_at(deadline.into(), sending)
+                .await
+                .unwrap_or(Err(Undelivered::Timeout)),
+            None => sending.await,
+        }
+    }
+
+    /// Issues a command whose token always settles.
+    pub(super) fn begin(
+        self: &Arc<Self>,
+        command: impl FnOnce(&mut State, Instant, Token),
+    ) -> Pending {
+        self.drive(|state, now| {
+            let pending = state.waiters.insert(None);
+            command(state, now, pending.token);
+            pending
+        })
+    }
+
+    pub(super) async fn command(
+        self: &Arc<Self>,
+        command: impl FnOnce(&mut State, Instant, Token),
+    ) -> Result<(), Undelivered> {
+        delivered(&self.begin(command).settled().await)
+    }
+
+    fn settle_or_abandon(
+        self: &Arc<Self>,
+        to: &AppId,
+        (id, pending): (MessageId, Pending),
+    ) -> impl Future<Output = Settlement> {
+        self.settle_or_cancel(pending, move |endpoint, now, _| {
+            endpoint.node_mut().abandon(now, to, &id)
+        })
+    }
+
+    /// Waits for a token, and calls `cancel` if the future is dropped first.
+    pub(super) async fn settle_or_cancel(
+        self: &Arc<Self>,
+        pending: Pending,
+        cancel: impl Fn(&mut Endpoint, Instant, Token),
+    ) -> Settlement {
+        let mut guard = CancelOnDrop {
+            driver: self,
+            pending,
+            cancel,
+        };
+        guard.pending.settled().await
+    }
+}
+
+impl State {
+    /// Sends a message whose token settles only if the node accepts it.
+    pub(super) fn send_awaited<T>(
+        &mut self,
+        send: impl FnOnce(&mut Node, Token) -> Result<T, Refused>,
+    ) -> Result<(T, Pending), Refused> {
+        let pending = self.waiters.insert(None);
+        let sent = send(self.node(), pending.token)
+            .inspect_err(|_| drop(self.waiters.remove(pending.token)))?;
+        Ok((sent, pending))
+    }
+}
+
+struct Queued<'a> {
+    driver: &'a Driver,
+    to: &'a AppId,
+}
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        self.driver.lock().wait_queues.leave(self.to);
+    }
+}
+
+struct CancelOnDrop<'a, F: Fn(&mut Endpoint, Instant, Token)> {
+    driver: &'a Arc<Driver>,
+    pending: Pending,
+    cancel: F,
+}
+
+impl<F: Fn(&mut Endpoint, Instant, Token)> Drop for CancelOnDrop<'_, F> {
+    fn drop(&mut self) {
+        if !self.pending.is_settled() {
+            let token = self.pending.token;
+            self.driver.drive(|state, now| {
+                state
+                    .waiters
+                    .remove(token)
+                    .inspect(|_| (self.cancel)(&mut state.endpoint, now, token))
+            });
+        }
+    }
+}

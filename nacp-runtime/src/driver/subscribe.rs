@@ -1,0 +1,119 @@
+//! Subscriptions to the events of other apps.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use nacp_link::{Settlement, StreamEnd, StreamId, Undelivered};
+use nacp_proto::{AppId, Payload, Text};
+
+use super::Driver;
+use crate::notices::{Notices, Overflow};
+use crate::queue::{ItemQueue, Pushed};
+
+/// The publisher, the name and the value of an event.
+type Published = (AppId, Text, Payload);
+
+#[derive(Debug)]
+pub(super) struct Subscribed {
+    app: AppId,
+    pattern: Text,
+    pub(super) events: ItemQueue<Published, StreamEnd>,
+}
+
+impl Subscribed {
+    pub(super) fn push(
+        &self,
+        event: Published,
+        missed: Option<u64>,
+        notices: &mut Notices,
+    ) -> Pushed {
+        let pushed = self.events.push(event, missed);
+        if let Some(dropped) = pushed.overflowed {
+            notices.overflow(Overflow {
+                app: self.app.clone(),
+                sub_id: Text::default(),
+                name: self.pattern.clone(),
+                dropped,
+            });
+        }
+        pushed
+    }
+}
+
+/// The events of one subscription. Dropping it unsubscribes.
+#[derive(Debug)]
+pub struct EventStream {
+    driver: Arc<Driver>,
+    id: StreamId,
+    shared: Arc<Subscribed>,
+}
+
+impl Driver {
+    /// Subscribes, and returns the stream with the publisher's response. Cancelling unsubscribes.
+    ///
+    /// # Errors
+    ///
+    /// Returns why the request could not be queued.
+    pub async fn subscribe(
+        self: &Arc<Self>,
+        app: AppId,
+        pattern: Text,
+    ) -> Result<(EventStream, Settlement), Undelivered> {
+        let shared = Arc::new(Subscribed {
+            app,
+            pattern,
+            events: ItemQueue::new(self.options.stream_capacity),
+        });
+        let sending = self.send(&shared.app, |state, now| {
+            let (id, pending) = state.send_awaited(|node, token| {
+                node.subscribe(now, &shared.app, &shared.pattern, token)
+            })?;
+            state.streams.insert(id, Arc::clone(&shared));
+            Ok((id, pending))
+        });
+        let (id, mut pending) = sending.await?;
+        let stream = EventStream {
+            driver: Arc::clone(self),
+            id,
+            shared,
+        };
+        Ok((stream, pending.settled().await))
+    }
+}
+
+impl EventStream {
+    /// Returns the publisher and the pattern.
+    pub fn source(&self) -> (&AppId, &str) {
+        (&self.shared.app, &self.shared.pattern)
+    }
+
+    /// Returns the publisher, name and value of the next event, with the number missed before it if that is known.
+    #[inline]
+    pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Option<(Published, Option<u64>)>> {
+        self.shared.events.poll(cx)
+    }
+
+    /// Returns why the subscription has ended, if it has.
+    pub fn ended(&self) -> Option<StreamEnd> {
+        self.shared.events.ended()
+    }
+
+    /// Unsubscribes, and returns the publisher's response. Cancelling still unsubscribes.
+    pub async fn unsubscribe(self) -> Settlement {
+        let mut pending = self.driver.begin(|state, now, token| {
+            state.streams.remove(&self.id);
+            state.node().unsubscribe(now, self.id, Some(token));
+        });
+        pending.settled().await
+    }
+}
+
+impl Drop for EventStream {
+    fn drop(&mut self) {
+        self.driver.drive(|state, now| {
+            if state.streams.remove(&self.id).is_some() {
+                state.node().unsubscribe(now, self.id, None);
+            }
+        });
+    }
+}

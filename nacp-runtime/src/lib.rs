@@ -1,0 +1,41 @@
+#![doc = include_str!("../README.md")]
+#![warn(missing_docs)]
+
+mod attempt;
+mod backoff;
+mod clock;
+mod compat;
+mod connect_error;
+mod driver;
+mod events;
+mod inbox;
+mod links;
+mod notices;
+mod peer;
+mod policy;
+mod queue;
+mod reconnect;
+mod refusals;
+mod remotes;
+mod report;
+mod reservations;
+mod run;
+mod sequencer;
+mod wait_queue;
+mod waiters;
+mod watched;
+
+pub use attempt::Dial;
+pub use clock::{now, wall_clock};
+#[doc(hidden)]
+#[expect(deprecated, reason = "the API of 0.1")]
+pub use compat::Jitter;
+pub use connect_error::ConnectError;
+pub use driver::{
+    Arrivals, Call, Driver, EventStream, Fabric, Handler, Invocation, Options, Registration,
+};
+pub use events::{Events, NodeEvent, Value};
+pub use inbox::{CallStatus, Item};
+pub use links::LinkWatch;
+pub use policy::{Applicant, RegisterPolicy};
+pub use reconnect::Reconnect;

@@ -1,0 +1,132 @@
+//! Events that arise under the lock, and are emitted on the bus by a task.
+
+use nacp_link::{Answer, Report};
+use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
+use serde::Serialize;
+use tokio::sync::mpsc;
+
+/// What the bus is to be told, by a task of its own that holds no lock.
+#[derive(Debug)]
+pub(crate) struct Notices {
+    queue: Option<mpsc::Sender<Notice>>,
+    is_full: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Notice {
+    Report(Report),
+    Signal(MessageId, Signal),
+    Response(MessageId, Answer),
+    Overflow(Overflow),
+}
+
+/// A stream whose reader is too slow has dropped items.
+#[derive(Debug)]
+pub(crate) struct Overflow {
+    /// The app that they came from.
+    pub(crate) app: AppId,
+    /// What they are of: the request's id, or empty for a subscription.
+    pub(crate) sub_id: Text,
+    pub(crate) name: Text,
+    /// How many this stream has dropped in all.
+    pub(crate) dropped: u64,
+}
+
+/// How many notices wait for slow listeners before new ones are dropped.
+const MAX_NOTICES: usize = 1 << 16;
+
+impl Notices {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<Notice>) {
+        let (queue, told) = mpsc::channel(MAX_NOTICES);
+        let notices = Self {
+            queue: Some(queue),
+            is_full: false,
+        };
+        (notices, told)
+    }
+
+    pub(crate) fn report(&mut self, report: Report) {
+        self.push(Notice::Report(report));
+    }
+
+    pub(crate) fn signal(&mut self, id: &MessageId, signal: &Signal) {
+        self.push(Notice::Signal(id.clone(), signal.clone()));
+    }
+
+    pub(crate) fn response(&mut self, id: MessageId, answer: Answer) {
+        self.push(Notice::Response(id, answer));
+    }
+
+    pub(crate) fn overflow(&mut self, overflow: Overflow) {
+        self.push(Notice::Overflow(overflow));
+    }
+
+    /// Nothing more comes.
+    pub(crate) fn end(&mut self) {
+        self.queue = None;
+    }
+
+    fn push(&mut self, notice: Notice) {
+        let Some(queue) = &self.queue else {
+            return;
+        };
+        let was_full = std::mem::replace(&mut self.is_full, queue.try_send(notice).is_err());
+        if self.is_full && !was_full {
+            tracing::warn!("listeners are too slow for the node's reports: some are dropped");
+        }
+    }
+}
+
+impl Overflow {
+    pub(crate) fn to_payload(&self) -> Payload {
+        #[derive(Serialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Told<'a> {
+            app_id: &'a str,
+            sub_id: &'a str,
+            target_sub_name: &'a str,
+            dropped: u64,
+            reason: &'a str,
+        }
+        let told = Told {
+            app_id: self.app.as_str(),
+            sub_id: &self.sub_id,
+            target_sub_name: &self.name,
+            dropped: self.dropped,
+            reason: "stream-overflow",
+        };
+        Payload::new(&told).unwrap_or_default()
+    }
+}
+
+pub(crate) fn signal_payload(signal: Signal) -> Payload {
+    #[derive(Serialize)]
+    struct Kind {
+        kind: &'static str,
+    }
+    match signal {
+        Signal::Normal(payload) => payload,
+        Signal::Pause | Signal::Resume | Signal::Abort => Payload::new(&Kind {
+            kind: signal.kind(),
+        })
+        .unwrap_or_default(),
+    }
+}
+
+pub(crate) fn response_payload(answer: &Answer) -> Payload {
+    #[derive(Serialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Response<'a> {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        result: Option<ciborium::Value>,
+        is_ok: bool,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        why_not_ok: Option<&'a str>,
+    }
+    let response = Response {
+        result: answer.result().and_then(|result| result.to_value().ok()),
+        is_ok: answer.result().is_some(),
+        why_not_ok: answer.why(),
+    };
+    Payload::new(&response).unwrap_or_default()
+}

@@ -1,0 +1,90 @@
+//! The driver's record of one connection.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+
+use nacp_net::Proof;
+use nacp_proto::{Accepted, Account, Encoded, Lane};
+use nacp_transport_tcp::{Refusal, Sender};
+use tokio::sync::mpsc;
+
+use crate::attempt::Attempt;
+
+/// What is known of one peer under the lock.
+pub(crate) struct Peer {
+    pub(crate) io: Arc<PeerIo>,
+    /// Where it is, for policies.
+    pub(crate) remote: Option<String>,
+    pub(crate) proof: Proof,
+    pub(crate) is_proven: bool,
+    /// The attempt that it was dialled for.
+    pub(crate) attempt: Weak<Attempt>,
+    /// Bulk messages given to it so far, and how many of them its transport has refused.
+    pub(crate) sent: u64,
+    pub(crate) refused: u64,
+}
+
+/// What the driver and the tasks of one peer share.
+pub(crate) struct PeerIo {
+    pub(crate) sender: Sender,
+    pub(crate) orders: mpsc::UnboundedSender<Order>,
+    /// The reader's task writes soon: nobody else needs to.
+    pub(crate) is_gathering: AtomicBool,
+}
+
+/// What the task that reads a peer is told.
+#[derive(Debug, Clone)]
+pub(crate) enum Order {
+    /// Its app is known: it may send larger messages and pays for them, and a foreign one needs its TCP acknowledgements at
+    /// once.
+    Registered {
+        native: bool,
+        account: Option<Account>,
+    },
+    Pause,
+    Resume,
+    /// Nothing can be written any more. What has come before may say why.
+    ReadOut,
+    Close,
+}
+
+impl Peer {
+    /// Fails with the message's place in its lane if it can never be sent.
+    pub(crate) fn queue(&mut self, lane: Lane, encoded: Encoded) -> Result<(), u64> {
+        let index = self.sent;
+        self.sent += u64::from(lane == Lane::Bulk);
+        match self.io.sender.queue(lane, encoded) {
+            Err(error) if error.refusal == Refusal::Oversized => {
+                self.refused += 1;
+                Err(index)
+            }
+            // A connection that is closing ends; what was given to it goes back then.
+            Err(_) | Ok(()) => Ok(()),
+        }
+    }
+
+    /// The node counts what was never queued, too.
+    pub(crate) const fn with_refused(&self, mut accepted: Accepted) -> Accepted {
+        accepted.bulk += self.refused;
+        accepted
+    }
+}
+
+impl PeerIo {
+    pub(crate) fn order(&self, order: Order) {
+        // A reader that has ended needs no orders.
+        let _ = self.orders.send(order);
+    }
+
+    /// Writes what is queued, and returns what has been accepted; `None` if another task does it.
+    pub(crate) fn flush(&self, leaves: bool) -> Option<Accepted> {
+        if self.is_gathering.load(Ordering::SeqCst) {
+            // Whoever reads `true` here has queued before the reader writes.
+            None
+        } else if leaves {
+            self.sender.flush_soon()
+        } else {
+            Some(self.sender.flush())
+        }
+    }
+}

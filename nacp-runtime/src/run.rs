@@ -1,0 +1,123 @@
+//! What a running handler shares with the driver.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
+use nacp_link::{Requested, RunningId};
+use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
+
+use crate::watched::Watched;
+
+#[derive(Debug)]
+pub(crate) struct Run {
+    pub(crate) from: AppId,
+    pub(crate) id: MessageId,
+    pub(crate) kind: RequestKind,
+    pub(crate) name: Text,
+    pub(crate) deadline: Option<Instant>,
+    pub(crate) headers: Headers,
+    pub(crate) owner: Owner,
+    has_responded: AtomicBool,
+    pub(crate) input: Watched<Input>,
+}
+
+/// Where a handler's response goes.
+#[derive(Debug)]
+pub(crate) enum Owner {
+    Node(RunningId),
+    Worker(Box<Job>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Job {
+    pub(crate) run: RunId,
+    pub(crate) key: Option<Text>,
+    pub(crate) checkpoint: Option<Payload>,
+}
+
+/// What has been delivered to a handler.
+#[derive(Debug, Default)]
+pub(crate) struct Input {
+    pub(crate) interrupted: Option<Interrupted>,
+    pub(crate) is_paused: bool,
+    /// Counts resumes, so that a pause which follows one at once is recognised as new.
+    pub(crate) resumes: u64,
+    pub(crate) mailbox: Mailbox,
+}
+
+impl Run {
+    /// Returns the run of a request, and its argument.
+    pub(crate) fn of_request(request: Requested, now: Instant) -> (Self, Payload) {
+        let limit = request
+            .options
+            .as_ref()
+            .and_then(|options| options.limit_ms);
+        let run = Self {
+            from: request.from,
+            id: request.id,
+            kind: request.kind,
+            name: request.target.unwrap_or_default(),
+            deadline: limit.and_then(|ms| now.checked_add(Duration::from_millis(ms))),
+            headers: request
+                .options
+                .map(|options| options.headers)
+                .unwrap_or_default(),
+            owner: Owner::Node(request.running),
+            has_responded: AtomicBool::new(false),
+            input: Watched::new(Input::default()),
+        };
+        (run, request.payload)
+    }
+
+    /// Returns the run of a job, and its argument.
+    pub(crate) fn of_job(start: Start) -> (Self, Payload) {
+        let run = Self {
+            from: start.from,
+            id: start.request,
+            kind: RequestKind::Event,
+            name: start.name,
+            deadline: start.deadline,
+            headers: start.headers,
+            owner: Owner::Worker(Box::new(Job {
+                run: start.run,
+                key: start.key,
+                checkpoint: start.checkpoint,
+            })),
+            has_responded: AtomicBool::new(false),
+            input: Watched::new(Input {
+                mailbox: start.mailbox,
+                ..Input::default()
+            }),
+        };
+        (run, start.argument)
+    }
+
+    pub(crate) fn job(&self) -> Option<&Job> {
+        match &self.owner {
+            Owner::Worker(job) => Some(job),
+            Owner::Node(_) => None,
+        }
+    }
+
+    pub(crate) fn deliver(&self, signal: Signal, charge: Option<Charge>) {
+        let mut input = self.input.lock();
+        match signal {
+            Signal::Pause => input.is_paused = true,
+            Signal::Resume => (input.is_paused, input.resumes) = (false, input.resumes + 1),
+            // A handler on another thread may read the signal before the interrupt is applied.
+            Signal::Abort => input.interrupted = Some(Interrupted::Aborted),
+            Signal::Normal(_) => {}
+        }
+        input.mailbox.push(signal, charge);
+    }
+
+    pub(crate) fn interrupted(&self) -> Option<Interrupted> {
+        self.input.lock().interrupted
+    }
+
+    /// Returns `true` the first time that it is called.
+    pub(crate) fn claim_response(&self) -> bool {
+        !self.has_responded.swap(true, Ordering::AcqRel)
+    }
+}

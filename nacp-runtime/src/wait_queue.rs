@@ -1,0 +1,43 @@
+//! The senders that wait for capacity on each link.
+
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use nacp_proto::AppId;
+use tokio::sync::{Mutex, Notify};
+
+/// The first sender holds `front` and retries on each notification. Tokio's mutex keeps the others in order.
+#[derive(Debug, Default)]
+pub(crate) struct WaitQueue {
+    pub(crate) front: Mutex<()>,
+    pub(crate) changed: Notify,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct WaitQueues(HashMap<AppId, (Arc<WaitQueue>, usize)>);
+
+impl WaitQueues {
+    pub(crate) fn len(&self, app: &AppId) -> usize {
+        self.0.get(app).map_or(0, |(_, len)| *len)
+    }
+
+    pub(crate) fn get(&self, app: &AppId) -> Option<Arc<WaitQueue>> {
+        self.0.get(app).map(|(queue, _)| Arc::clone(queue))
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = Arc<WaitQueue>> {
+        self.0.values().map(|(queue, _)| Arc::clone(queue))
+    }
+
+    pub(crate) fn enter(&mut self, app: &AppId) -> Arc<WaitQueue> {
+        let (queue, len) = self.0.entry(app.clone()).or_default();
+        *len += 1;
+        Arc::clone(queue)
+    }
+
+    pub(crate) fn leave(&mut self, app: &AppId) {
+        self.0
+            .entry(app.clone())
+            .and_replace_entry_with(|_, (queue, len)| (len > 1).then(|| (queue, len - 1)));
+    }
+}

@@ -1,0 +1,73 @@
+//! The builder's options for storing, limiting and dispatching jobs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Builder;
+use crate::JobStorage;
+
+impl Builder {
+    /// Makes keyed jobs durable, for example in a `JobStore` (feature `store`).
+    ///
+    /// After a restart, unfinished jobs resume from their last [checkpoint](crate::JobContext::checkpoint) and their callers
+    /// rejoin them. A job is [quarantined](crate::JobInfo::quarantined) if it cannot be decoded, or if it has crashed the
+    /// process five times without a new checkpoint. Failed writes are retried; see [`NApp::health`](crate::NApp::health).
+    pub fn jobs(mut self, storage: impl JobStorage) -> Self {
+        self.storage = Some(Arc::new(storage));
+        self
+    }
+
+    /// Sets how long the outcome of a keyed job is retained. Default 10 minutes.
+    ///
+    /// A caller that returns later gets [`RequestError::Expired`](crate::RequestError::Expired). After a restart, stored
+    /// outcomes can be joined for another full period.
+    pub const fn keep_results(mut self, time: Duration) -> Self {
+        self.jobs.keep_results = time;
+        self
+    }
+
+    /// Limits the number of retained outcomes. Default 65,536.
+    ///
+    /// Beyond it, the oldest outcome of the caller that has the most is evicted and logged.
+    pub const fn max_results(mut self, count: usize) -> Self {
+        self.jobs.max_results = count;
+        self
+    }
+
+    /// Limits the bytes of retained outcomes, as [`max_results`](Self::max_results) does their number. Default 256 MiB.
+    pub const fn max_result_bytes(mut self, bytes: usize) -> Self {
+        self.jobs.max_result_bytes = bytes;
+        self
+    }
+
+    /// Limits the number of unfinished keyed jobs. More are refused with `limit-reached`. Default 65,536.
+    pub const fn max_jobs(mut self, count: usize) -> Self {
+        self.jobs.max_jobs = count;
+        self
+    }
+
+    /// Limits the number of unfinished keyed jobs that one caller has started. Default 16,384.
+    ///
+    /// To let a caller wait for more than that at once, also raise [`Config::max_requests`](crate::Config::max_requests).
+    pub const fn max_jobs_per_caller(mut self, count: usize) -> Self {
+        self.jobs.max_jobs_per_caller = count;
+        self
+    }
+
+    /// Sets how long [`run_any`](crate::NApp::run_any) and [`request_any`](crate::NApp::request_any) wait for an unreachable
+    /// worker before keyed or idempotent work fails over. Default 3 s.
+    ///
+    /// Set it above the time that a worker takes to restart: a longer absence can cause a second run. New keys also wait this
+    /// long after this app has started or reconnected, in case a worker that holds one has not appeared yet.
+    pub const fn failover_delay(mut self, delay: Duration) -> Self {
+        self.jobs.failover_delay = delay;
+        self
+    }
+
+    /// Sets how often dispatched work may lose its worker before it fails, since it may be the cause. A graceful shutdown
+    /// does not count. Default 5; 0 counts as 1.
+    pub const fn max_attempts(mut self, attempts: u32) -> Self {
+        self.jobs.max_attempts = attempts;
+        self
+    }
+}
