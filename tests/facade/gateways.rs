@@ -225,6 +225,10 @@ async fn what_goes_through_a_gateway_survives_the_cut_behind_it() -> Outcome {
         within("an acknowledgement", job.signal(&n)).await?;
     }
     assert_eq!(*heard.lock().unwrap(), (0..10).collect::<Vec<_>>());
+    for state in [LinkState::Offline, LinkState::Online] {
+        let change = within("the gateway's notice", watch.next()).await.unwrap();
+        assert_eq!((change.app, change.state), (app("b"), state));
+    }
     assert!(
         futures_util::poll!(Box::pin(watch.next())).is_pending(),
         "the gateway stayed online"

@@ -44,7 +44,7 @@ over_lines! {
         // Connect and register.
         a.connect(line.target()).await?;
         for watch in [&mut ours, &mut theirs] {
-            let bound = (LinkState::Online, Cause::Registered, Some(true));
+            let bound = (LinkState::Online, Cause::Registered, Some(false));
             assert_eq!(change(watch).await, bound);
         }
 
@@ -120,7 +120,7 @@ over_lines! {
         line.refuse(false);
         a.connect(line.target()).await?;
         for watch in [&mut ours, &mut theirs] {
-            assert_eq!(change(watch).await, (LinkState::Online, Cause::Registered, Some(true)));
+            assert_eq!(change(watch).await, (LinkState::Online, Cause::Registered, Some(false)));
         }
         within("the disconnect", a.disconnect("b")).await?;
         assert_eq!(change(&mut ours).await.1, Cause::Disconnecting);

@@ -1,0 +1,122 @@
+//! What is queued, counted and reported while a peer is offline or slow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use nacp::{HandlerError, JobContext, LinkState, OverflowPolicy};
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use crate::faults::Flow;
+use crate::support::{Clock, Heard, Net, Outcome, app, quick, sees, target, until, within};
+use crate::wire::Wire;
+
+#[tokio::test(start_paused = true)]
+async fn all_progress_arrives_across_a_disconnect() -> Outcome {
+    let (net, clock) = (Net::Wire(Wire::default()), Clock::start());
+    let count = move |ctx: JobContext, (): ()| async move {
+        for n in 0..10_u32 {
+            clock.reach(n.into()).await;
+            ctx.progress(&n)?;
+        }
+        Ok::<_, HandlerError>(())
+    };
+    let worker = net.server("worker").job("count", count).start().await?;
+    let line = net.line_to(&worker).await;
+    let caller = net.node("caller").reconnect(quick()).start().await?;
+    caller.connect(line.target()).await?;
+    let mut job = caller.run("worker", "count", &()).await?;
+    clock.reach(2.5).await;
+    line.refuse(true);
+    line.cut();
+    clock.reach(7.5).await;
+    line.refuse(false);
+    let mut updates = Vec::new();
+    while let Some(item) = within("progress", job.next()).await {
+        updates.push(item.decode::<u32>()?);
+    }
+    assert_eq!(updates, Vec::from_iter(0..10));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn responses_for_an_offline_caller_show_as_waiting() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let gate = Arc::new(Semaphore::new(0));
+    let opened = Arc::clone(&gate);
+    let large = move |(): ()| {
+        let opened = Arc::clone(&opened);
+        async move {
+            drop(opened.acquire().await);
+            Ok::<_, HandlerError>("x".repeat(1_000_000))
+        }
+    };
+    let worker = net.server("worker").ability("large", large).start().await?;
+    let line = net.line_to(&worker).await;
+    let caller = net.node("caller").start().await?;
+    caller.connect(line.target()).await?;
+    for _ in 0..10 {
+        tokio::spawn(
+            caller
+                .request::<String>("worker", "large", &())
+                .into_future(),
+        );
+    }
+    until("the handlers", || worker.info().running == 10).await;
+    line.refuse(true);
+    line.cut();
+    sees(&worker, "caller", LinkState::Offline).await;
+    gate.add_permits(1);
+    until("the responses", || worker.info().running == 0).await;
+    let backlog = worker.link(&app("caller")).unwrap().backlog;
+    assert_eq!((backlog.count, backlog.bytes / 1_000_000), (10, 10));
+    assert_eq!(worker.info().backlog, backlog);
+    let operator = net.node("operator").start().await?;
+    operator.connect(target(&worker)).await?;
+    let links: Value = operator.request("worker", "NApp.links", &()).await?;
+    let mut links = links["links"].as_array().unwrap().iter();
+    assert_eq!(
+        links.find(|link| link["app"] == "caller").unwrap()["waiting"],
+        10
+    );
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_event_dropped_for_a_stalled_subscriber_raises_a_warning() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let source = net.server("source").start().await?;
+    let line = net.line_to(&source).await;
+    let reader = net.node("reader").queue_max_count(3000).start().await?;
+    reader.connect(line.target()).await?;
+    let mut events = reader.subscribe("source", "tick").await?;
+    let warnings = Heard::default();
+    let seen = warnings.clone();
+    source.listen("nacp:internal:backlog:warning", move |_| seen.push(0))?;
+    line.down(Flow::Hold);
+    for _ in 0..3000 {
+        source.emit("tick", &"x".repeat(10_000))?;
+    }
+    line.down(Flow::Pass);
+    let mut received = 0;
+    while let Ok(Some(_)) = tokio::time::timeout(Duration::from_secs(1), events.next()).await {
+        received += 1;
+    }
+    assert!(received < 2000, "{received}");
+    assert_eq!(warnings.len(), 3000 - received);
+    Ok(())
+}
+
+over_both! {
+    async fn the_strict_policy_answers_5000_concurrent_calls(net: Net) -> Outcome {
+        let echo = async |n: u32| Ok::<_, HandlerError>(n);
+        let worker = net.server("worker").overflow(OverflowPolicy::Strict).ability("echo", echo).start().await?;
+        let caller = net.node("caller").overflow(OverflowPolicy::Strict).start().await?;
+        caller.connect(target(&worker)).await?;
+        let calls = (0..5000_u32).map(|n| caller.request::<u32>("worker", "echo", &n).into_future());
+        let results = within("the responses", join_all(calls)).await;
+        assert_eq!(results, Vec::from_iter((0..5000).map(Ok)));
+        Ok(())
+    }
+}
