@@ -72,7 +72,7 @@ impl Options {
     ///
     /// Nothing overtakes these bytes (specification, section 7): fewer let a heartbeat through
     /// sooner on a slow line. What is on its way is not counted, so a fast line stays full. Only
-    /// some systems know this (Linux, Android, the BSDs of Apple); on others, see
+    /// Linux and Android apply this limit; on other systems, see
     /// [`Self::send_buffer`].
     #[must_use]
     pub const fn unsent_bytes(mut self, bytes: Option<u32>) -> Self {

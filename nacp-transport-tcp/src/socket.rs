@@ -52,12 +52,12 @@ pub(crate) fn acknowledge(stream: &TcpStream) {
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 pub(crate) fn acknowledge(_: &TcpStream) {}
 
-#[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
+#[cfg(any(target_os = "linux", target_os = "android"))]
 fn limit_unsent(socket: &SockRef<'_>, bytes: u32) -> io::Result<()> {
     socket.set_tcp_notsent_lowat(bytes)
 }
 
-#[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple")))]
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
 fn limit_unsent(_: &SockRef<'_>, _: u32) -> io::Result<()> {
     Ok(())
 }
