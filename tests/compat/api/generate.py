@@ -1,0 +1,233 @@
+#!/usr/bin/env python3
+"""Prints a Rust file that compiles only while the public API of a release is intact.
+
+Usage: generate.py VERSION > v0_2.rs
+"""
+
+import json
+import re
+import subprocess
+import sys
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from syntax import Json, Printer, Unnameable, angled, variant
+
+# The library crates that `nacp` re-exports, and where.
+CRATES = {
+    "nacp_proto": "nacp::proto",
+    "nacp_bus": "nacp::bus",
+    "nacp_link": "nacp::link",
+    "nacp_transport_tcp": "nacp::transport",
+    "nacp_transport_ws": "nacp::websocket",
+    "nacp": "nacp",
+}
+UNSTABLE_TRAITS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
+PRELUDE = re.compile(
+    r"std::(?:(?:option|result|string|vec|boxed|clone|default|convert|future|cmp)::(?!Infallible|Ordering)"
+    r"|marker::(?!Phantom)|ops::(?=Fn|Drop))"
+)
+Generics = tuple[list[str], list[str]]
+
+
+def function(generics: Generics, signature: str, body: str, head: str = "fn f") -> str:
+    names, predicates = generics
+    names = sorted(names, key=lambda name: not name.startswith("'"))
+    where = f" where {', '.join(predicates)}" if predicates else ""
+    return f"{head}{angled(names)}{signature}{where} {{ {body} }}"
+
+
+def is_public(item: Json) -> bool:
+    return item["visibility"] in ("public", "default") and "doc(hidden)" not in str(item["attrs"])
+
+
+def items(crate: Json, ids: list[int]) -> list[Json]:
+    return [crate["index"][str(each)] for each in ids]
+
+
+def exports(crate: Json, module: int, prefix: str) -> Iterator[tuple[str, int]]:
+    """Yields each public path below a module, with the id of the item that it names."""
+    for item in filter(is_public, items(crate, crate["index"][str(module)]["inner"]["module"]["items"])):
+        kind, inner = variant(item["inner"])
+        named = inner if kind == "use" else item
+        path = f"{prefix}::{named['name']}"
+        yield path, named["id"]
+        if kind == "module":
+            yield from exports(crate, item["id"], path)
+
+
+def calls(printer: Printer, path: str, callee: Json, *outer: Json) -> Iterator[str]:
+    """Forwards to a function from one with its released signature."""
+    names, predicates = printer.generics(*outer, callee["generics"])
+    inputs = callee["sig"]["inputs"]
+    types = [printer.type(each) for _, each in inputs]
+    if inputs and inputs[0][0] == "self" and re.match("&[^']", types[0]):
+        # Elided lifetimes of the result are those of the receiver.
+        types[0], printer = f"&'s {types[0][1:]}", replace(printer, elided="'s")
+        names.append("'s")
+    own = angled([name for name in printer.generics(callee["generics"])[0] if name[0] != "'"])
+    call = f"{path}{own and '::'}{own}({', '.join(f'a{n}' for n in range(len(types)))})"
+    parameters = f"({', '.join(f'a{n}: {each}' for n, each in enumerate(types))})"
+    signature = parameters + printer.returns(callee["sig"]["output"])
+    if not callee["header"]["is_async"]:
+        yield function((names, predicates), signature, call, "const " * callee["header"]["is_const"] + "fn f")
+        return
+    yield function((names, predicates), signature, f"{call}.await", "async fn f")
+    if "AsyncFn" in parameters + "".join(predicates):
+        return  # No stable bound makes the future of an async closure `Send`.
+    # Rustdoc does not record that a future is `Send`, but `tokio::spawn` depends on it.
+    predicates += [f"{name}: Send + Sync" for name in names if name[0] != "'"]
+    yield function(
+        (names, predicates), parameters.replace("impl ", "impl Send + Sync + "), f"is_send({call})"
+    )
+
+
+def match_arm(printer: Printer, path: str, item: Json) -> str:
+    """Destructures a struct or variant, without `..` if it is exhaustive."""
+    kind, shape = variant(variant(item["inner"])[1]["kind"])
+    fields = items(printer.crate, shape["fields"] if isinstance(shape, dict) else shape or [])
+    public = list(filter(is_public, fields))
+    bindings = [f"{field['name']}: f{n}" for n, field in enumerate(public)]
+    if public != fields or "non_exhaustive" in item["attrs"]:
+        pattern = f" {{ {', '.join([*bindings, '..'])} }}"
+    elif kind == "tuple":
+        pattern = f"({', '.join(f'f{n}' for n in range(len(public)))})"
+    else:
+        pattern = f" {{ {', '.join(bindings)} }}" if shape else ""
+    # A pointer, because a reference would also accept a type that dereferences to the released one.
+    types = (printer.type(field["inner"]["struct_field"]) for field in public)
+    body = "".join(f" let _: *const {each} = f{n};" for n, each in enumerate(types))
+    return f"{path}{pattern} => {{{body} }}"
+
+
+def impls(printer: Printer, ids: list[int]) -> Iterator[str]:
+    """Calls each inherent method and requires each trait, auto traits included."""
+    traits: dict[tuple[str, tuple[str, ...], tuple[str, ...]], list[str]] = defaultdict(list)
+    for item in filter(is_public, items(printer.crate, ids)):
+        impl = item["inner"]["impl"]
+        trait = impl["trait"]
+        if impl["blanket_impl"] or impl["is_negative"] or (trait and trait["path"] in UNSTABLE_TRAITS):
+            continue
+        members = list(filter(is_public, items(printer.crate, impl["items"])))
+        named = replace(printer, elided="'e")
+        try:
+            owner = named.type(impl["for"])
+            if trait:
+                named = replace(named, self_type=owner)
+                associated = tuple(
+                    f"{each['name']} = {named.type(each['inner']['assoc_type']['type'])}"
+                    for each in members
+                    if "assoc_type" in each["inner"]
+                )
+                names, predicates = named.generics(impl["generics"])
+                bound = named.path(trait, associated)
+                traits[owner, tuple(names), tuple(predicates)].append(bound)
+                continue
+        except Unnameable as private:
+            print(f"skipped an impl that mentions {private}", file=sys.stderr)
+            continue
+        owner = printer.type(impl["for"])
+        for member in members:
+            yield from checks(
+                replace(printer, self_type=owner), f"<{owner}>::{member['name']}", member, impl["generics"]
+            )
+    for (owner, parameters, where), bounds in traits.items():
+        signature = f"(x: Box<{owner}>) -> Box<impl ?Sized + {' + '.join(bounds)}>"
+        yield function((["'e", *parameters], list(where)), signature, "x")
+
+
+def implementations(printer: Printer, path: str, trait: Json) -> Iterator[str]:
+    """Implements a trait for a forwarding wrapper: with its required items, and with all of them."""
+    if trait["is_dyn_compatible"] and not trait["generics"]["params"]:
+        yield f"fn f(_: &dyn {path}) {{}}"
+    members = items(printer.crate, trait["items"])
+    required, provided = [], []
+    for member in members:
+        if "assoc_type" in member["inner"]:
+            required.append(f"type {member['name']} = W::{member['name']};")
+            continue
+        method = member["inner"]["function"]
+        forwarded = ", ".join(name for name, _ in method["sig"]["inputs"][1:])
+        body = f"self.0.{member['name']}({forwarded})"
+        inputs = ", ".join(f"{name}: {printer.type(each)}" for name, each in method["sig"]["inputs"])
+        signature = f"({inputs}){printer.returns(method['sig']['output'])}"
+        text = function(printer.generics(method["generics"]), signature, body, f"fn {member['name']}")
+        if method["has_body"]:
+            provided.append(text)
+        else:
+            required.append(text)
+    derive = "#[derive(Debug)] " * ("Debug" in printer.bounds(trait["bounds"]))
+    names, _ = printer.generics(trait["generics"])
+    path += angled(names)
+    header = f"{derive}struct S<W>(W); impl{angled([*names, f'W: {path}'])} {path} for S<W>"
+    for methods in [required, required + provided] if provided else [required]:
+        yield f"{header} {{ {' '.join(methods)} }}"
+
+
+def checks(printer: Printer, path: str, item: Json, *outer: Json) -> Iterator[str]:
+    kind, inner = variant(item["inner"])
+    match kind:
+        case "function":
+            yield from calls(printer, path, inner, *outer)
+        case "constant" | "assoc_const":
+            yield f"const C: {printer.type(inner['type'])} = {path};"
+        case "type_alias":
+            generics = printer.generics(inner["generics"])
+            yield function(generics, f"(x: {path}{angled(generics[0])}){printer.returns(inner['type'])}", "x")
+        case "struct" | "enum":
+            generics = printer.generics(inner["generics"])
+            printer = replace(printer, self_type=path + angled(generics[0]))
+            if kind == "struct":
+                arms = [match_arm(printer, path, item)]
+            else:
+                variants = items(printer.crate, inner["variants"])
+                arms = [match_arm(printer, f"{path}::{each['name']}", each) for each in variants]
+                arms += ["_ => {}"] * ("non_exhaustive" in item["attrs"])
+            yield function(generics, f"(x: &{printer.self_type})", f"match x {{ {' '.join(arms)} }}")
+            yield from impls(printer, inner["impls"])
+        case "trait":
+            yield from implementations(printer, path, inner)
+            yield from impls(printer, inner["implementations"])
+        case "module":
+            yield f"use {path};"
+        case _:
+            raise NotImplementedError(f"{kind} {path}")
+
+
+def main(version: str) -> None:
+    script = Path(__file__).with_name("rustdoc-json")
+    directory = Path(subprocess.check_output([script, version], text=True).strip())
+    crates = {name: json.loads((directory / f"{name}.json").read_text()) for name in CRATES}
+    exported = [
+        (crate, path, str(item_id))
+        for name, crate in crates.items()
+        for path, item_id in sorted(exports(crate, crate["root"], CRATES[name]))
+    ]
+    public: dict[tuple[str, ...], str] = {}
+    for crate, path, item_id in exported:
+        public.setdefault(tuple(crate["paths"][item_id]["path"]), path)
+
+    print(f"// @generated by generate.py from release {version}. An error in this file is a breaking change.")
+    print('#![allow(warnings, reason = "generated code that is never called and may use deprecated items")]')
+    print("fn is_send(_: impl Send) {}")
+    for crate, path, item_id in exported:
+        printer = Printer(crate, public)
+        owner = crate["index"][str(crate["root"])]["name"]
+        if item_id in crate["index"]:
+            lines = list(checks(printer, path, crate["index"][item_id]))
+        elif crate["paths"][item_id]["kind"] in ("struct", "enum", "type_alias"):
+            lines = [f"fn f(x: {path}) {{ let _: {printer.name(int(item_id))} = x; }}"]
+        else:
+            lines = [f"use {path};"]
+        print(f"\n// {path.replace(CRATES[owner], owner, 1)}")
+        for line in lines:
+            # The tests of `nacp` enable all its other features. This one is enabled by `--workspace`.
+            if "::publish_metrics(" in line:
+                print('#[cfg(feature = "metrics")]')
+            print(f"const _: () = {{ {PRELUDE.sub('', line)} }};")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
