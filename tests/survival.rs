@@ -78,7 +78,14 @@ impl Drop for Program {
 fn example(name: &str) -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let built = test.ancestors().nth(2).unwrap();
-    built.join("examples").join(name)
+    let mut example = built.join("examples").join(name);
+    example.set_extension(std::env::consts::EXE_EXTENSION);
+    // `cargo test` builds the examples, unless `--test` selects a single target.
+    assert!(
+        example.exists(),
+        "{example:?} is missing: run `cargo build -p nacp --examples`"
+    );
+    example
 }
 
 async fn wait_for(what: &str, mut is_so: impl FnMut() -> bool) {

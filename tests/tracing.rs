@@ -1,5 +1,8 @@
 //! What a node reports is also told to `tracing`, once, at its level (specification, section 13).
 
+#[path = "facade/isolation.rs"]
+mod isolation;
+
 use std::fmt::{self, Write as _};
 use std::future::IntoFuture as _;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -73,6 +76,9 @@ impl Subscriber for Kept {
 
 #[tokio::test]
 async fn each_report_is_one_event_of_tracing_whether_or_not_the_bus_listens() -> Outcome {
+    if isolation::passed_in_own_process() {
+        return Ok(());
+    }
     let kept = Kept::default();
     let _guard = tracing::subscriber::set_default(kept.clone());
     let network = MemoryTransport::new();
@@ -96,6 +102,9 @@ async fn each_report_is_one_event_of_tracing_whether_or_not_the_bus_listens() ->
 
 #[tokio::test]
 async fn no_credential_and_no_payload_is_ever_told() -> Outcome {
+    if isolation::passed_in_own_process() {
+        return Ok(());
+    }
     let kept = Kept::default();
     let _guard = tracing::subscriber::set_default(kept.clone());
     let network = MemoryTransport::new();
@@ -124,6 +133,9 @@ async fn no_credential_and_no_payload_is_ever_told() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn who_waits_for_an_app_is_told_once_why_and_not_at_all_if_waiting_is_in_vain() -> Outcome {
+    if isolation::passed_in_own_process() {
+        return Ok(());
+    }
     let kept = Kept::default();
     let _guard = tracing::subscriber::set_default(kept.clone());
     let client = NApp::builder("client").transport(MemoryTransport::new());

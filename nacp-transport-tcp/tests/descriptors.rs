@@ -36,6 +36,7 @@ fn ticks() -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "needs prlimit"]
 async fn listener_waits_for_descriptors_without_spinning_and_then_goes_on() {
     let any = Address::to_listen_on("127.0.0.1:0").unwrap();
     let listener = Listener::bind(&any, Options::default()).await.unwrap();

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -18,11 +19,12 @@ use tokio::net::TcpListener;
 pub(crate) const MEMORY: u64 = 256 << 20;
 
 /// The test that is the victim.
-const ITSELF: &str = "victim::is_attacked";
+const ITSELF: &str = "victim::subprocess_main";
 
 pub(crate) struct Victim {
     child: Child,
     pub(crate) address: String,
+    _exclusive: MutexGuard<'static, ()>,
 }
 
 /// The secret of an app. Those that are called `eve` have none.
@@ -122,14 +124,17 @@ async fn serve() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 #[test]
-#[ignore = "the app that the others attack, each in a process of its own"]
-fn is_attacked() {
+#[ignore = "not a test: the entry point of a child process"]
+fn subprocess_main() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(serve()).unwrap();
 }
 
 impl Victim {
     pub(crate) fn start(door: Door) -> Self {
+        // These tests measure latency under load, so they run one at a time.
+        static MACHINE: Mutex<()> = Mutex::new(());
+        let exclusive = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "--nocapture", ITSELF])
             .env("NACP_DOOR", format!("{door:?}"))
@@ -141,7 +146,11 @@ impl Victim {
         let address = said.lines().map_while(Result::ok);
         let address = address.filter_map(|line| Some(line.strip_prefix("at ")?.to_owned()));
         let address = address.take(1).next().expect("the victim has not started");
-        Self { child, address }
+        Self {
+            child,
+            address,
+            _exclusive: exclusive,
+        }
     }
 
     fn proc(&self, file: &str) -> String {

@@ -10,6 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::hand::{Hand, fresh_id, request};
+use crate::isolation::passed_in_own_process;
 use crate::support::{Outcome, reason_of, resident_bytes, seeded, target, until, within};
 
 /// A node that serves one healthy app while strangers come.
@@ -194,6 +195,9 @@ const LONG: Duration = Duration::from_secs(600);
 
 #[tokio::test]
 async fn as_many_silent_connections_as_there_may_be_lock_nobody_out() -> Outcome {
+    if passed_in_own_process() {
+        return Ok(());
+    }
     const LIMIT: usize = 256;
     let (server, healthy, addr) = besieged_by_patient_ones(LONG).await?;
     let mut events = server.events();
@@ -213,6 +217,9 @@ async fn as_many_silent_connections_as_there_may_be_lock_nobody_out() -> Outcome
 
 #[tokio::test]
 async fn declared_sizes_take_no_memory_before_their_bytes_come() -> Outcome {
+    if passed_in_own_process() {
+        return Ok(());
+    }
     // T-01, 1 to 3: 1 GiB each on a hundred connections and in 63 messages of a registered app.
     let (server, healthy, addr) = besieged_by_patient_ones(LONG).await?;
     let mut registered = TcpStream::connect(addr).await?;

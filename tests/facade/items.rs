@@ -12,6 +12,7 @@ use nacp::{
 use tokio::sync::Semaphore;
 
 use crate::hand::{Hand, fresh_id};
+use crate::isolation::passed_in_own_process;
 use crate::support::{
     Clock, Line, Net, Outcome, app, quick, reported, resident_bytes, sees, target, until, within,
 };
@@ -129,6 +130,9 @@ over_lines! {
 
 #[tokio::test]
 async fn a_million_items_that_nobody_reads_leave_the_newest_and_disturb_nobody() -> Outcome {
+    if passed_in_own_process() {
+        return Ok(());
+    }
     // T-28, 3.
     const ITEMS: u64 = 1_000_000;
     let net = Net::Wire(Wire::default());

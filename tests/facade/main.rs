@@ -20,6 +20,7 @@ mod gateways;
 mod groups;
 mod hand;
 mod handlers;
+mod isolation;
 mod items;
 mod javascript;
 mod jobs;

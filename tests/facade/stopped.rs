@@ -15,10 +15,9 @@ const TARGET: &str = "NACP_TEST_TARGET";
 
 /// That process, where it is told whom to call.
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_one_after_another() -> Outcome {
-    let Ok(target) = std::env::var(TARGET) else {
-        return Ok(());
-    };
+#[ignore = "not a test: the entry point of a child process"]
+async fn subprocess_main() -> Outcome {
+    let target = std::env::var(TARGET)?;
     let client = NApp::builder("client").ack_timeout(LIMIT);
     let client = client.heartbeat_interval(None).reconnect(Reconnect::OFF);
     let client = client.start().await?;
@@ -29,8 +28,8 @@ async fn calls_one_after_another() -> Outcome {
 }
 
 fn kill(child: &Child, signal: &str) {
-    let status = Command::new("kill")
-        .args([signal, &child.id().to_string()])
+    let status = Command::new("sh")
+        .args(["-c", &format!("kill {signal} {}", child.id())])
         .status();
     assert!(status.unwrap().success());
 }
@@ -49,7 +48,7 @@ async fn a_process_stopped_past_a_limit_reads_its_acks_before_it_judges() -> Out
         .await?;
     let line = Net::Tcp.line_to(&server).await;
     let mut child = Command::new(std::env::current_exe()?)
-        .args(["--exact", "stopped::calls_one_after_another"])
+        .args(["--ignored", "--exact", "stopped::subprocess_main"])
         .env(TARGET, line.target())
         .stdout(Stdio::null())
         .spawn()?;

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
 
 /// Addresses of this repository: what follows is a path in it.
 const OURS: [&str; 3] = [
@@ -79,34 +78,34 @@ fn place(root: &Path, page: &Path, link: &str) -> Option<PathBuf> {
     Some(plain)
 }
 
+/// Returns the Markdown files below a directory, without hidden files, build output and installed packages.
+fn pages(directory: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with('.') || name == "target" || name == "node_modules" {
+            continue;
+        }
+        if entry.file_type().unwrap().is_dir() {
+            found.extend(pages(&entry.path()));
+        } else if name.ends_with(".md") {
+            found.push(entry.path());
+        }
+    }
+    found
+}
+
 #[test]
 fn every_link_inside_the_repository_leads_somewhere() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"))
         .ancestors()
         .nth(2)
         .unwrap();
-    let listed = Command::new("git")
-        .args([
-            "ls-files",
-            "--cached",
-            "--others",
-            "--exclude-standard",
-            "*.md",
-        ])
-        .current_dir(root)
-        .output()
-        .unwrap();
-    assert!(listed.status.success(), "{listed:?}");
-    let listed = String::from_utf8(listed.stdout).unwrap();
-    assert!(
-        listed.lines().count() > 30,
-        "these are not all pages:\n{listed}"
-    );
+    let pages = pages(root);
+    assert!(pages.len() > 30, "these are not all pages: {pages:?}");
     let mut dead = Vec::new();
-    for page in listed.lines().map(|page| root.join(page)) {
-        let Ok(text) = fs::read_to_string(&page) else {
-            continue;
-        };
+    for page in pages {
+        let text = fs::read_to_string(&page).unwrap();
         for link in links(&text) {
             let (path, heading) = link.split_once('#').unwrap_or((&link, ""));
             let Some(place) = place(root, &page, path) else {

@@ -83,8 +83,8 @@ impl Running {
     }
 
     fn interrupt(&self) {
-        let id = self.child.id().to_string();
-        let killed = Command::new("kill").args(["-INT", &id]).status();
+        let kill = format!("kill -INT {}", self.child.id());
+        let killed = Command::new("sh").args(["-c", &kill]).status();
         assert!(killed.unwrap().success());
     }
 }
@@ -171,13 +171,30 @@ fn play(page: &Path) {
 
 #[test]
 fn what_the_chapters_show_happens() {
+    play_pages(|text| !text.contains("$ curl "));
+}
+
+#[test]
+#[ignore = "needs curl"]
+fn what_the_chapters_with_curl_show_happens() {
+    play_pages(|text| text.contains("$ curl "));
+}
+
+fn play_pages(is_selected: fn(&str) -> bool) {
+    let cli = Path::new(env!("CARGO_BIN_EXE_greeter")).with_file_name("nacp-cli");
+    assert!(
+        cli.exists(),
+        "test with `--workspace`, or run `cargo build -p nacp-cli` first"
+    );
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guide");
     let files = fs::read_dir(guide)
         .unwrap()
         .map(|file| file.unwrap().path());
     let pages: Vec<PathBuf> = files
         .filter(|file| file.extension().is_some_and(|end| end == "md"))
+        .filter(|page| is_selected(&fs::read_to_string(page).unwrap()))
         .collect();
+    assert!(!pages.is_empty());
     thread::scope(|scope| {
         for page in &pages {
             let name = page.file_name().unwrap().to_string_lossy().into_owned();

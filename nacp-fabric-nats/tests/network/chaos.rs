@@ -56,6 +56,7 @@ async fn trouble_nats(server: &mut Server, until: Instant, mut dice: Dice) -> [u
 
 #[expect(clippy::print_stdout, reason = "a long run tells what it has done")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs nats-server"]
 async fn nothing_delivered_is_lost_or_done_twice_whatever_ends() -> Outcome {
     let seconds = std::env::var("NACP_CHAOS").map_or(Ok(20), |seconds| seconds.parse())?;
     let seed = seeded();

@@ -32,6 +32,7 @@ async fn start(gateways: &[Gateway]) -> Result<(NApp, NApp), Box<dyn std::error:
     reason = "the figures are what it is run by hand for"
 )]
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn an_app_can_be_reached_again_soon_after_its_gateway_is_gone() -> Outcome {
     let server = Server::start().await;
     let mut gateways = Vec::new();

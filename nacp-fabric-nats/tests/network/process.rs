@@ -23,10 +23,17 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts one; it runs as [`run`] says of the first word.
+    /// Starts one; it runs as [`subprocess_main`] says of the first word.
     pub(crate) fn start(role: &str) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["process::run", "--exact", "--ignored", "--nocapture"])
+            .args([
+                "process::subprocess_main",
+                "--exact",
+                "--ignored",
+                "--nocapture",
+            ])
+            // With one core, libtest would otherwise print the test's name in front of the first line.
+            .arg("--quiet")
             .env("NACP_ROLE", role)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -101,8 +108,8 @@ pub(crate) async fn stop(id: u32, for_ms: u64) {
 
 /// Sends a signal to a process, such as `STOP`.
 pub(crate) async fn signal(id: u32, name: &str) {
-    let mut kill = Command::new("kill");
-    let killing = kill.args([format!("-{name}"), id.to_string()]).status();
+    let mut kill = Command::new("sh");
+    let killing = kill.args(["-c", &format!("kill -{name} {id}")]).status();
     assert!(killing.await.unwrap().success());
 }
 
@@ -112,8 +119,8 @@ fn tell(line: &str) {
 }
 
 #[tokio::test]
-#[ignore = "what the processes of other tests do"]
-async fn run() -> Outcome {
+#[ignore = "not a test: the entry point of a child process"]
+async fn subprocess_main() -> Outcome {
     let role = std::env::var("NACP_ROLE")?;
     let words: Vec<_> = role.split(' ').collect();
     match words[..] {

@@ -13,6 +13,7 @@ async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn apps_at_two_gateways_call_each_other_and_do_jobs() -> Outcome {
     let server = Server::start().await;
     let (one, two) = (gateway(&server).await?, gateway(&server).await?);
@@ -49,6 +50,7 @@ async fn apps_at_two_gateways_call_each_other_and_do_jobs() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn an_app_whose_gateway_is_gone_goes_on_by_another() -> Outcome {
     let server = Server::start().await;
     let (one, two) = (gateway(&server).await?, gateway(&server).await?);
@@ -66,6 +68,7 @@ async fn an_app_whose_gateway_is_gone_goes_on_by_another() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn without_nats_apps_of_one_gateway_go_on_and_the_others_when_it_is_back() -> Outcome {
     let mut server = Server::start().await;
     let (one, two) = (gateway(&server).await?, gateway(&server).await?);
@@ -93,6 +96,7 @@ async fn without_nats_apps_of_one_gateway_go_on_and_the_others_when_it_is_back()
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn a_name_is_owned_once_in_the_whole_network() -> Outcome {
     let server = Server::start().await;
     let (one, two) = (gateway(&server).await?, gateway(&server).await?);
@@ -113,6 +117,7 @@ async fn a_name_is_owned_once_in_the_whole_network() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn of_two_that_come_at_one_moment_one_stays() -> Outcome {
     let server = Server::start().await;
     let (one, two) = (gateway(&server).await?, gateway(&server).await?);
@@ -128,6 +133,7 @@ async fn of_two_that_come_at_one_moment_one_stays() -> Outcome {
 }
 
 #[tokio::test]
+#[ignore = "needs nats-server"]
 async fn a_gateway_begins_before_nats_does_and_ends_without_it() -> Outcome {
     let mut server = Server::start().await;
     server.kill();

@@ -126,7 +126,7 @@ fn run_shard(shard: u64) {
     for (times, (_, seed, failure)) in failures.values() {
         println!("{times} times, as with seed {seed}: {failure}");
         println!(
-            "    NACP_SIM_SEED={seed} cargo nextest run -p nacp-link --test simulation one_seed --no-capture"
+            "    NACP_SIM_SEED={seed} cargo test -p nacp-link --test simulation one_seed -- --nocapture"
         );
     }
     assert!(failures.is_empty(), "{} properties fail", failures.len());
