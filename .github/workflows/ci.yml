@@ -21,7 +21,19 @@ jobs:
       - run: rustup component add clippy rustfmt
       - run: .ci/run
 
-  # Elsewhere the crates that `nacp` stands on are tested, and the rest compiles.
+  compatibility:
+    runs-on: ubuntu-24.04
+    container: rust:1.95-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: Swatinem/rust-cache@v2
+      - run: .ci/release semver programs interop
+
+  # Tests the lower crates and compiles the rest.
   systems:
     strategy:
       fail-fast: false
@@ -30,7 +42,7 @@ jobs:
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
     env:
-      # Windows has no assembler for aws-lc, which brings its objects along.
+      # The Windows runner has no NASM, so aws-lc uses its prebuilt objects.
       AWS_LC_SYS_PREBUILT_NASM: 1
     steps:
       # Tests compare files byte by byte.

@@ -1,4 +1,4 @@
-# What takes too long for every change: each week, and before a version is published.
+# The slow checks: weekly, and on demand before a release.
 name: Release
 on:
   workflow_dispatch:
@@ -17,4 +17,6 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
+      # The checkout belongs to another user than the container's.
+      - run: git config --global --add safe.directory '*'
       - run: .ci/release
