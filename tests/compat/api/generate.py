@@ -24,10 +24,11 @@ CRATES = {
     "nacp_transport_ws": "nacp::websocket",
     "nacp": "nacp",
 }
-UNSTABLE_TRAITS = {"Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
+# Unstable traits, and `Drop`: whether a type or its field has the destructor is not part of the API.
+IGNORED_TRAITS = {"Drop", "Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
 PRELUDE = re.compile(
     r"std::(?:(?:option|result|string|vec|boxed|clone|default|convert|future|cmp)::(?!Infallible|Ordering)"
-    r"|marker::(?!Phantom)|ops::(?=Fn|Drop))"
+    r"|marker::(?!Phantom)|ops::(?=Fn))"
 )
 Generics = tuple[list[str], list[str]]
 
@@ -108,7 +109,7 @@ def impls(printer: Printer, ids: list[int]) -> Iterator[str]:
     for item in filter(is_public, items(printer.crate, ids)):
         impl = item["inner"]["impl"]
         trait = impl["trait"]
-        if impl["blanket_impl"] or impl["is_negative"] or (trait and trait["path"] in UNSTABLE_TRAITS):
+        if impl["blanket_impl"] or impl["is_negative"] or (trait and trait["path"] in IGNORED_TRAITS):
             continue
         members = list(filter(is_public, items(printer.crate, impl["items"])))
         named = replace(printer, elided="'e")

@@ -46,7 +46,7 @@ const _: () = { fn f(x: &nacp::proto::Charge) { match x { nacp::proto::Charge { 
 const _: () = { fn f<'s>(a0: &'s mut nacp::proto::Charge, a1: u64) { <nacp::proto::Charge>::resize(a0, a1) } };
 const _: () = { const fn f<'s>(a0: &'s nacp::proto::Charge) -> u64 { <nacp::proto::Charge>::bytes(a0) } };
 const _: () = { const fn f<'s>(a0: &'s nacp::proto::Charge) -> &'s nacp::proto::Account { <nacp::proto::Charge>::account(a0) } };
-const _: () = { fn f<'e>(x: Box<nacp::proto::Charge>) -> Box<impl ?Sized + Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe + std::fmt::Debug + Drop> { x } };
+const _: () = { fn f<'e>(x: Box<nacp::proto::Charge>) -> Box<impl ?Sized + Send + Sync + Unpin + std::panic::UnwindSafe + std::panic::RefUnwindSafe + std::fmt::Debug> { x } };
 
 // nacp_proto::ChunkSize
 const _: () = { fn f(x: &nacp::proto::ChunkSize) { match x { nacp::proto::ChunkSize { .. } => { } } } };
@@ -400,7 +400,7 @@ const _: () = { async fn f<'s, P>(a0: &'s mut nacp::bus::EventStream<P>) -> Opti
 const _: () = { fn f<'s, P>(a0: &'s mut nacp::bus::EventStream<P>) where P: Send + Sync { is_send(<nacp::bus::EventStream<P>>::recv(a0)) } };
 const _: () = { fn f<'s, P>(a0: &'s mut nacp::bus::EventStream<P>) -> Result<nacp::bus::StreamItem<P>, nacp::bus::TryRecvError> { <nacp::bus::EventStream<P>>::try_recv(a0) } };
 const _: () = { fn f<'e, P>(x: Box<nacp::bus::EventStream<P>>) -> Box<impl ?Sized + Send + Sync> where P: Send { x } };
-const _: () = { fn f<'e, P>(x: Box<nacp::bus::EventStream<P>>) -> Box<impl ?Sized + Unpin + futures_core::Stream<Item = nacp::bus::StreamItem<P>> + futures_core::FusedStream + Drop + std::fmt::Debug> { x } };
+const _: () = { fn f<'e, P>(x: Box<nacp::bus::EventStream<P>>) -> Box<impl ?Sized + Unpin + futures_core::Stream<Item = nacp::bus::StreamItem<P>> + futures_core::FusedStream + std::fmt::Debug> { x } };
 
 // nacp_bus::Key
 const _: () = { fn f(x: &nacp::bus::Key) { match x { nacp::bus::Key { .. } => { } } } };
@@ -879,7 +879,7 @@ const _: () = { fn f<'s>(a0: &'s mut nacp::transport::Receiver) { is_send(<nacp:
 const _: () = { fn f<'s>(a0: &'s mut nacp::transport::Receiver, a1: &nacp::proto::Account) { <nacp::transport::Receiver>::charge_to(a0, a1) } };
 const _: () = { const fn f<'s>(a0: &'s mut nacp::transport::Receiver) { <nacp::transport::Receiver>::registered(a0) } };
 const _: () = { const fn f<'s>(a0: &'s mut nacp::transport::Receiver) { <nacp::transport::Receiver>::enable_quickack(a0) } };
-const _: () = { fn f<'e>(x: Box<nacp::transport::Receiver>) -> Box<impl ?Sized + Send + Sync + Unpin + Drop + std::fmt::Debug> { x } };
+const _: () = { fn f<'e>(x: Box<nacp::transport::Receiver>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug> { x } };
 
 // nacp_transport_tcp::Refusal
 const _: () = { fn f(x: &nacp::transport::Refusal) { match x { nacp::transport::Refusal::Closed => { } nacp::transport::Refusal::Oversized => { } _ => {} } } };
@@ -899,7 +899,7 @@ const _: () = { fn f<'e>(x: Box<nacp::transport::Sender>) -> Box<impl ?Sized + S
 const _: () = { fn f(x: &nacp::transport::WriterTask) { match x { nacp::transport::WriterTask { .. } => { } } } };
 const _: () = { async fn f(a0: nacp::transport::WriterTask, a1: impl FnMut(nacp::proto::Accepted) + Send) -> Result<(), nacp::transport::Fault> { <nacp::transport::WriterTask>::run(a0, a1).await } };
 const _: () = { fn f(a0: nacp::transport::WriterTask, a1: impl Send + Sync + FnMut(nacp::proto::Accepted) + Send) { is_send(<nacp::transport::WriterTask>::run(a0, a1)) } };
-const _: () = { fn f<'e>(x: Box<nacp::transport::WriterTask>) -> Box<impl ?Sized + Send + Sync + Unpin + Drop + std::fmt::Debug> { x } };
+const _: () = { fn f<'e>(x: Box<nacp::transport::WriterTask>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug> { x } };
 
 // nacp_transport_tcp::connect
 const _: () = { async fn f(a0: &nacp::transport::Address, a1: &nacp::transport::Options) -> Result<nacp::transport::Connection, nacp::transport::ConnectError> { nacp::transport::connect(a0, a1).await } };
@@ -1120,7 +1120,7 @@ const _: () = { fn f(x: nacp::Entry) { let _: nacp::proto::Entry = x; } };
 const _: () = { fn f(x: &nacp::Events) { match x { nacp::Events { .. } => { } } } };
 const _: () = { async fn f<'s>(a0: &'s mut nacp::Events) -> Option<nacp::NodeEvent> { <nacp::Events>::next(a0).await } };
 const _: () = { fn f<'s>(a0: &'s mut nacp::Events) { is_send(<nacp::Events>::next(a0)) } };
-const _: () = { fn f<'e>(x: Box<nacp::Events>) -> Box<impl ?Sized + Send + Sync + Unpin + futures_core::Stream<Item = nacp::NodeEvent> + Drop + std::fmt::Debug> { x } };
+const _: () = { fn f<'e>(x: Box<nacp::Events>) -> Box<impl ?Sized + Send + Sync + Unpin + futures_core::Stream<Item = nacp::NodeEvent> + std::fmt::Debug> { x } };
 
 // nacp::Fabric
 const _: () = { fn f(_: &dyn nacp::Fabric) {} };
@@ -1256,7 +1256,7 @@ const _: () = { fn f<'e>(x: Box<nacp::JobItem>) -> Box<impl ?Sized + Send + Sync
 const _: () = { fn f(x: &nacp::JobItems) { match x { nacp::JobItems { .. } => { } } } };
 const _: () = { async fn f<'s>(a0: &'s mut nacp::JobItems) -> Option<nacp::JobItem> { <nacp::JobItems>::next(a0).await } };
 const _: () = { fn f<'s>(a0: &'s mut nacp::JobItems) { is_send(<nacp::JobItems>::next(a0)) } };
-const _: () = { fn f<'e>(x: Box<nacp::JobItems>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug + futures_core::Stream<Item = nacp::JobItem> + Drop> { x } };
+const _: () = { fn f<'e>(x: Box<nacp::JobItems>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug + futures_core::Stream<Item = nacp::JobItem>> { x } };
 
 // nacp::JobRequest
 const _: () = { fn f(x: &nacp::JobRequest) { match x { nacp::JobRequest { .. } => { } } } };
@@ -1547,7 +1547,7 @@ const _: () = { fn f<'s>(a0: &'s mut nacp::Subscription) { is_send(<nacp::Subscr
 const _: () = { fn f<'s>(a0: &'s nacp::Subscription) -> Option<nacp::link::StreamEnd> { <nacp::Subscription>::ended(a0) } };
 const _: () = { async fn f(a0: nacp::Subscription) -> Result<(), nacp::SubscribeError> { <nacp::Subscription>::unsubscribe(a0).await } };
 const _: () = { fn f(a0: nacp::Subscription) { is_send(<nacp::Subscription>::unsubscribe(a0)) } };
-const _: () = { fn f<'e>(x: Box<nacp::Subscription>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug + futures_core::Stream<Item = nacp::Notification> + Drop> { x } };
+const _: () = { fn f<'e>(x: Box<nacp::Subscription>) -> Box<impl ?Sized + Send + Sync + Unpin + std::fmt::Debug + futures_core::Stream<Item = nacp::Notification>> { x } };
 
 // nacp::Target
 const _: () = { fn f(x: &nacp::Target) { match x { nacp::Target { .. } => { } } } };
