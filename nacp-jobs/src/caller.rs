@@ -248,7 +248,12 @@ impl Caller {
     fn send(&mut self, io: &mut Io, id: CallId) -> Result<(), Refused> {
         let call = self.calls.get_mut(&id).ok_or(Undelivered::Discarded)?;
         let is_due = call.state == State::AwaitingWorker;
-        if is_due && !call.has_key() {
+        if is_due && !call.has_key() && call.is_dispatched && !io.is_online(call.worker()) {
+            // Nothing ties this retry to the worker of the last attempt.
+            self.note(id, Note::Unavailable);
+            self.apply(io, id, Input::Recall);
+            return Ok(());
+        } else if is_due && !call.has_key() {
             // Without a key a retry waits in the link's backlog, and ends with the link.
             match call.send(io, id) {
                 Err(Refused::Undelivered(reason)) => {
@@ -397,12 +402,11 @@ impl Caller {
         if !call.status.is_accepted {
             return call.refresh(io, id);
         }
-        let instance = io
-            .instance(call.worker())
-            .filter(|_| !call.status.is_stored);
+
         call.holder = Some(Holder {
             app: call.worker().clone(),
-            instance,
+            is_stored: call.status.is_stored,
+            instance: call.instance,
         });
         if call.state == State::Accepted {
             return call.refresh(io, id);

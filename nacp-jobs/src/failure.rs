@@ -150,7 +150,10 @@ pub(crate) fn aborted() -> Answer {
 /// Attributes a handler's failure to the abort that preceded it.
 pub(crate) fn after_abort(answer: Answer) -> Answer {
     match answer.payload().decode::<Failure>() {
-        Ok(failure) if answer.why() == Some(FAILED) => failure.of_kind(Failure::ABORTED).failed(),
+        // A dispatcher would offer a declined job to another worker.
+        Ok(failure) if answer.why() == Some(FAILED) || is_declined(answer.why(), &failure) => {
+            failure.of_kind(Failure::ABORTED).failed()
+        }
         _ => answer,
     }
 }

@@ -152,6 +152,9 @@ impl Worker {
     }
 
     pub(crate) fn store_error(&self) -> Option<&str> {
+        if self.phase == Phase::Abandoned {
+            return Some("a write failed during shutdown");
+        }
         self.journal.as_ref()?.error()
     }
 

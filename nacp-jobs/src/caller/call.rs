@@ -19,7 +19,8 @@ use crate::wire::{self, Mode, Resubmit, Status};
 #[derive(Debug)]
 pub(super) struct Holder {
     pub(super) app: AppId,
-    /// `None` if the job is stored, and so outlives the instance.
+    /// Whether the job outlives the instance.
+    pub(super) is_stored: bool,
     pub(super) instance: Option<Instance>,
 }
 
@@ -44,6 +45,12 @@ pub(super) struct Call {
     pub(super) first: Option<MessageId>,
     pub(super) retry: u32,
     pub(super) holder: Option<Holder>,
+    /// Whether a worker has reported the job as expired, so that no other may start it.
+    pub(super) has_expired: bool,
+    /// The worker's `wire` version and instance when it was last online. The node may have dropped the link by the time
+    /// its last messages are handled.
+    pub(super) wire: u64,
+    pub(super) instance: Option<Instance>,
     pub(super) status: Status,
     /// The status and acceptance as last reported to the driver.
     shown: (JobState, bool),
@@ -76,6 +83,9 @@ impl Call {
             first: None,
             retry: 0,
             holder: None,
+            has_expired: false,
+            wire: 0,
+            instance: None,
             status: Status::default(),
             shown: (JobState::Runs, false),
             abort: None,
@@ -102,14 +112,15 @@ impl Call {
         }
         let is_held = self.holder.as_ref().is_some_and(|holder| {
             holder.app == *self.worker()
-                && holder
-                    .instance
-                    .is_none_or(|then| io.instance(&holder.app) == Some(then))
+                && (holder.is_stored
+                    || holder
+                        .instance
+                        .is_some_and(|then| io.instance(&holder.app) == Some(then)))
         });
         Some(match self.retry {
             _ if self.abort.is_some() => Mode::Abort,
             _ if self.first.is_none() => return None,
-            _ if is_held => Mode::Join,
+            _ if is_held || self.has_expired => Mode::Join,
             0 => Mode::Reattach,
             _ if self.submission.resumes => Mode::Resume,
             _ => Mode::Retry,
@@ -194,6 +205,9 @@ impl Call {
             return io.set(&mut self.alarm, Timer::Call(id), None);
         }
         let is_away = self.state.has_worker() && !io.is_online(self.worker());
+        if self.state.has_worker() && !is_away {
+            (self.wire, self.instance) = (io.wire(self.worker()), io.instance(self.worker()));
+        }
         let limit = self.submission.max_away.filter(|_| is_away);
         self.away_deadline =
             limit.map(|limit| self.away_deadline.unwrap_or_else(|| io.after(limit)));
@@ -219,15 +233,15 @@ impl Call {
                 },
             );
         }
-        if self.abort.is_some() && self.is_abort_final(io) {
+        if self.abort.is_some() && self.is_abort_final() {
             self.settle_abort(io, Ok(()));
         }
     }
 
     /// Returns whether the abort would hold even if this caller ended now.
-    fn is_abort_final(&self, io: &Io) -> bool {
+    const fn is_abort_final(&self) -> bool {
         let may_be_stored = self.has_key()
-            && io.wire(self.worker()) >= wire::MARKED
+            && self.wire >= wire::MARKED
             && (self.status.is_stored || !self.status.is_accepted);
         self.state.has_request()
             && (self.status.is_aborted || (self.signals.is_abort_delivered() && !may_be_stored))

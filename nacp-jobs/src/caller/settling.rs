@@ -141,8 +141,11 @@ impl Call {
                 Some(Next::Resubmit(Duration::ZERO))
             } else if class == FailureClass::Expired
                 && self.mark == Some(Mode::Join)
-                && self.mode(io) != self.mark
-                && io.is_online(self.worker())
+                && self
+                    .holder
+                    .as_ref()
+                    .is_some_and(|holder| !holder.is_stored && holder.instance != self.instance)
+                && !self.has_expired
             {
                 // The request was replayed to a worker that has restarted without a store.
                 Some(Next::Resubmit(Duration::ZERO))
@@ -157,7 +160,7 @@ impl Call {
                 return next;
             }
         }
-        let numbers_parts = !self.has_key() || io.wire(self.worker()) >= wire::MARKED;
+        let numbers_parts = !self.has_key() || self.wire >= wire::MARKED;
         Next::Finish(Outcome::Response {
             outcome: response.outcome,
             payload: response.payload,
@@ -182,9 +185,8 @@ impl Call {
     }
 
     fn after_error_of_aborted(&self, io: &Io, class: FailureClass) -> Option<Next> {
-        let can_mark = !self.is_mark_refused
-            && self.mode(io).is_some()
-            && io.wire(self.worker()) >= wire::MARKED;
+        let can_mark =
+            !self.is_mark_refused && self.mode(io).is_some() && self.wire >= wire::MARKED;
         match class {
             // The job failed before the abort arrived. Another caller's retry would revive it.
             FailureClass::Failed | FailureClass::Panicked
@@ -214,6 +216,7 @@ impl Call {
             self.begin_retry();
             Some(Next::Unassign(Note::Declined))
         } else if self.is_dispatched && class == FailureClass::Expired {
+            self.has_expired = true;
             Some(Next::Unassign(Note::Expired))
         } else if self.is_dispatched && class == FailureClass::NotFound {
             self.after_unavailable(request)

@@ -186,17 +186,21 @@ impl Group {
         let Some(key) = &task.key else {
             return Position::Shared;
         };
-        let is_running = |worker: &Candidate| {
-            worker.presence != candidate::Presence::Expired && worker.runs(key)
+        let may_hold = |app: &AppId, worker: &Candidate| {
+            worker.presence != candidate::Presence::Expired && !task.expired_at.contains(app)
         };
-        if let Some((app, _)) = self.workers.iter().find(|(_, worker)| is_running(worker)) {
+        if let Some((app, _)) = self
+            .workers
+            .iter()
+            .find(|(app, worker)| may_hold(app, worker) && worker.runs(key))
+        {
             return Position::Joining(app.clone());
         }
         let holder = task
             .holder
             .as_ref()
             .and_then(|(app, has_job)| Some((app, *has_job, self.workers.get(app)?)));
-        match holder.filter(|(.., worker)| worker.presence != candidate::Presence::Expired) {
+        match holder.filter(|(app, _, worker)| may_hold(app, worker)) {
             Some((app, has_job, _)) if has_job || task.is_join_only => {
                 Position::Joining(app.clone())
             }

@@ -114,7 +114,10 @@ impl Worker {
             .as_ref()
             .and_then(|options| options.key.clone());
         let is_reserved = key.is_some() && matches!(name.as_str(), wire::JOIN | wire::RESUBMIT);
-        if !is_reserved && !self.handlers.contains_key(&name) {
+        if !is_reserved
+            && !self.handlers.contains_key(&name)
+            && !self.can_answer(&name, key.as_ref())
+        {
             return false;
         }
         let admitted = match key {
@@ -126,6 +129,20 @@ impl Worker {
             io.respond(&request.running, refusal);
         }
         true
+    }
+
+    /// Returns whether a key needs no registered handler: its job has kept a removed one, or has an outcome.
+    fn can_answer(&self, name: &Text, key: Option<&Text>) -> bool {
+        key.is_some_and(|key| {
+            let key = JobKey {
+                name: name.clone(),
+                key: key.clone(),
+            };
+            match self.by_key.get(&key).and_then(|id| self.jobs.get(id)) {
+                Some(job) => job.handler.is_some(),
+                None => self.retention.find(&key).is_some(),
+            }
+        })
     }
 
     fn admit_unkeyed(

@@ -98,7 +98,7 @@ impl Worker {
                 self.store_header(id);
                 self.await_commit(id)
             }
-            State::Held | State::Suspended => {
+            State::Held | State::Paused | State::Suspended => {
                 // Neither a pause nor a graceful stop is evidence of a crash.
                 job.set_starts(0);
                 self.store_header(id);
@@ -108,7 +108,7 @@ impl Worker {
                 self.start_run(io, id);
                 None
             }
-            State::Running | State::Paused => None,
+            State::Running => None,
             State::Stopping(stop) => {
                 let run = job.run()?;
                 let reason = match stop {

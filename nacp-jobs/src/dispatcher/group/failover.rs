@@ -176,7 +176,9 @@ impl Group {
                 self.dequeue(id);
                 self.tasks.remove(&id);
             }
-            (Note::Aborted | Note::Expired, _) => {
+            (Note::Aborted | Note::Expired, app) => {
+                task.expired_at
+                    .extend(app.filter(|_| note == Note::Expired));
                 (task.is_join_only, task.is_backing_off) = (true, false);
                 task.declined.clear();
                 self.enqueue(cx, id);

@@ -38,6 +38,8 @@ pub(super) struct Task {
     pub(super) left_behind: Vec<AppId>,
     /// Whether it may only join a job, because it was aborted or has expired.
     pub(super) is_join_only: bool,
+    /// Workers that have reported its job as expired. It does not follow other calls with its key there.
+    pub(super) expired_at: Vec<AppId>,
 }
 
 impl Task {
