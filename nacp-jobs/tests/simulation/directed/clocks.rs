@@ -1,0 +1,61 @@
+//! Retention and queue order when the wall clock steps (specification, 15.4.6).
+
+use super::{WORKER, cluster, direct, join, work};
+use crate::history::Reply;
+use crate::scenario::{Action, Call};
+
+const DAY: i64 = 86_400;
+
+#[test]
+fn a_step_neither_shortens_nor_extends_retention() {
+    for (seconds, restarts) in [(DAY, false), (-DAY, false), (DAY, true), (-DAY, true)] {
+        let mut scenario = cluster(1);
+        scenario.at(1000, WORKER, Action::StepClock { seconds });
+        if restarts {
+            scenario.at(2000, WORKER, Action::Crash { time: 100 });
+        }
+        // The first run ends at 501.
+        for at in [100, 20_499, 20_501] {
+            scenario.submit(at, direct());
+        }
+        let world = scenario.run();
+        assert_eq!(
+            [world.reply(1), world.reply(2)],
+            [world.result(0), world.result(1)],
+            "{seconds} {restarts}"
+        );
+    }
+}
+
+#[test]
+fn after_a_step_during_downtime_an_outcome_can_be_joined_for_one_period() {
+    for seconds in [DAY, -DAY] {
+        let mut scenario = cluster(1);
+        scenario.submit(100, direct());
+        scenario.at(1000, WORKER, Action::Crash { time: 1000 });
+        scenario.at(1500, WORKER, Action::StepClock { seconds });
+        scenario.submit(21_998, join());
+        scenario.submit(22_000, join());
+        let world = scenario.run();
+        assert_eq!(
+            [world.reply(1), world.reply(2)],
+            [world.result(0), Reply::error("not-found")]
+        );
+    }
+}
+
+#[test]
+fn jobs_are_restored_in_submission_order_although_the_clock_went_back() {
+    let mut scenario = cluster(1);
+    (scenario.cluster.slots, scenario.works) = (Some(1), vec![work(2), work(1), work(0)]);
+    for (work, at) in [100, 110, 120].into_iter().enumerate() {
+        scenario.submit(at, Call { work, ..direct() });
+        scenario.at(at + 5, WORKER, Action::StepClock { seconds: -DAY });
+    }
+    scenario.at(150, WORKER, Action::Crash { time: 100 });
+    let world = scenario.run();
+    assert_eq!(
+        [0, 1, 2].map(|call| world.reply(call)),
+        [1, 2, 3].map(|run| world.result(run))
+    );
+}

@@ -1,0 +1,131 @@
+//! Placement and failover (specification, 15.5).
+
+use super::{CALLER, WORKER, cluster, direct, dispatched, isolate, work};
+use crate::history::Reply;
+use crate::scenario::{Action, CALLERS, Call, Command, JOBS, Quirk, WORKERS, Work};
+
+#[test]
+fn calls_with_one_expired_key_all_fail_instead_of_following_each_other() {
+    for seed in 0..20 {
+        let mut scenario = cluster(1);
+        (scenario.seed, scenario.cluster.max_latency) = (seed, 20);
+        scenario.cluster.backlog = 2;
+        for _ in 0..6 {
+            scenario.submit(4000, dispatched());
+        }
+        scenario.at(4350, CALLER, isolate(30_000));
+        let world = scenario.run();
+        assert!((0..6).all(|call| world.reply(call) == Reply::error("expired")));
+        assert_eq!(world.starts(), [(WORKER, 0)]);
+    }
+}
+
+#[test]
+fn a_retry_without_a_key_moves_at_once_if_its_worker_has_gone() {
+    for fault in [
+        Action::Drain { time: 60_000 },
+        Action::Crash { time: 60_000 },
+    ] {
+        let mut scenario = cluster(2);
+        scenario.works[0] = Work {
+            key: None,
+            failures: 1,
+            ..work(0)
+        };
+        scenario.submit(
+            100,
+            Call {
+                retries: 1,
+                retry_delay: 1000,
+                ..dispatched()
+            },
+        );
+        scenario.at(1000, WORKER, fault);
+        let world = scenario.run();
+        assert_eq!(world.starts(), [(WORKER, 0), (WORKERS[1], 0)]);
+        assert_eq!(world.finished(0), (1904, world.result(1)));
+    }
+}
+
+#[test]
+fn a_key_joins_its_job_at_a_worker_that_has_removed_the_handler() {
+    let mut scenario = cluster(2);
+    scenario.works.push(Work {
+        key: None,
+        ..work(0)
+    });
+    scenario.submit(
+        100,
+        Call {
+            work: 1,
+            ..dispatched()
+        },
+    );
+    scenario.submit(
+        4000,
+        Call {
+            caller: CALLERS[1],
+            ..direct()
+        },
+    );
+    scenario.at(
+        4100,
+        WORKER,
+        Action::RemoveHandler {
+            name: JOBS[0],
+            time: 60_000,
+        },
+    );
+    scenario.submit(4200, dispatched());
+    scenario.submit(5000, dispatched());
+    let world = scenario.run();
+    assert_eq!(
+        [world.reply(2), world.reply(3)],
+        [world.result(1), world.result(1)]
+    );
+}
+
+#[test]
+fn a_dispatcher_that_was_suspended_does_not_fail_over() {
+    let mut scenario = cluster(2);
+    scenario.works[0].step_time = 5000;
+    scenario.submit(
+        100,
+        Call {
+            caller: CALLERS[1],
+            ..direct()
+        },
+    );
+    scenario.submit(4000, dispatched());
+    scenario.at(
+        5000,
+        CALLER,
+        Action::Partition {
+            from: Some(WORKER),
+            is_silent: false,
+            time: 8500,
+        },
+    );
+    scenario.at(5100, CALLER, Action::Suspend { time: 8000 });
+    assert_eq!(scenario.run().starts(), [(WORKER, 0)]);
+}
+
+#[test]
+fn a_job_that_is_declined_after_an_abort_does_not_move() {
+    let mut scenario = cluster(2);
+    scenario.works[0].quirk = Some(Quirk::DeclinesOnce);
+    scenario.submit(
+        4000,
+        Call {
+            caller: CALLERS[1],
+            ..direct()
+        },
+    );
+    scenario.submit(4010, dispatched());
+    scenario.at(4050, CALLERS[1], Action::Call(0, Command::Abort));
+    let world = scenario.run();
+    assert_eq!(
+        (world.starts(), world.reply(1)),
+        (vec![(WORKER, 0)], Reply::error("aborted"))
+    );
+}

@@ -1,0 +1,274 @@
+//! Derives a scenario from a seed.
+
+use std::time::Duration;
+
+use nacp_jobs::{Config, Placement};
+
+use crate::rng::Rng;
+use crate::scenario::{
+    ABILITY, Action, Boundary, CALLERS, Call, Cluster, Command, Faults, GATEWAYS, Host, JOBS, KEYS,
+    Quirk, Scenario, WORKERS, Work,
+};
+
+const FAILOVER_DELAY: u64 = 2000;
+
+pub(crate) fn scenario(seed: u64) -> Scenario {
+    let rng = &mut Rng::new(seed);
+    let faults = match seed % 10 {
+        0 => Faults::None,
+        1 => Faults::Poison,
+        2..=4 => Faults::Brief,
+        _ => Faults::Severe,
+    };
+    let mut scenario = Scenario {
+        seed,
+        cluster: cluster(rng, faults),
+        faults,
+        works: Vec::new(),
+        calls: Vec::new(),
+        actions: Vec::new(),
+    };
+    let (start, spread) = (rng.pick(&[300, 2500]), rng.pick(&[20, 500, 3000]));
+    for index in 0..rng.range(2..=7) {
+        let at = start + rng.range(0..=spread);
+        add_work(rng, &mut scenario, index as usize, at);
+    }
+    match faults {
+        Faults::None | Faults::Poison => {}
+        Faults::Brief => add_brief_faults(rng, &mut scenario),
+        Faults::Severe => add_severe_faults(rng, &mut scenario),
+    }
+    scenario.actions.sort_by_key(|(at, ..)| *at);
+    scenario
+}
+
+fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
+    let is_severe = faults == Faults::Severe;
+    let mut config = Config::default();
+    config.keep_results = Duration::from_secs(rng.pick(&[3, 20, 20]));
+    config.failover_delay = Duration::from_millis(FAILOVER_DELAY);
+    if rng.one_in(8) {
+        config.max_jobs_per_caller = 2;
+    }
+    if rng.one_in(6) {
+        config.max_attempts = rng.pick(&[1, 2]);
+    }
+    let workers = &WORKERS[..if faults == Faults::Poison {
+        1
+    } else {
+        rng.pick(&[1, 2, 2, 3])
+    }];
+    Cluster {
+        callers: &CALLERS[..rng.pick(&[1, 2, 2, 3])],
+        workers,
+        stored: if faults != Faults::Poison && rng.one_in(4) {
+            &workers[..rng.index(workers.len())]
+        } else {
+            workers
+        },
+        gateways: &GATEWAYS[..rng.pick(&[0, 0, 0, 1, 1, 2])],
+        slots: rng.pick(&[None, Some(1), Some(1), Some(2)]),
+        config,
+        max_latency: rng.pick(&[1, 5, 20]),
+        max_write_time: rng.pick(&[1, 10, 60]),
+        grace: rng.pick(&[3000, 10_000]),
+        heartbeat: rng.pick(&[None, None, Some(5000)]),
+        backlog: if is_severe {
+            rng.pick(&[2, 1024, 1024])
+        } else {
+            1024
+        },
+    }
+}
+
+fn add_work(rng: &mut Rng, scenario: &mut Scenario, index: usize, at: u64) {
+    let mut work = Work {
+        name: rng.pick(&[JOBS[0], JOBS[0], JOBS[0], JOBS[1]]),
+        key: Some(KEYS[index]),
+        steps: rng.range(0..=5),
+        step_time: rng.pick(&[1, 30, 300, 1500]),
+        has_parts: rng.one_in(3),
+        checkpoint_every: rng.range(0..=2),
+        failures: rng.pick(&[0, 0, 0, 1, 2]),
+        quirk: rng.one_in(5).then(|| {
+            rng.pick(&[
+                Quirk::DeclinesOnce,
+                Quirk::IgnoresInterrupts,
+                Quirk::RespondsEarly,
+            ])
+        }),
+    };
+    match (rng.index(16), scenario.works.last()) {
+        (_, None) if scenario.faults == Faults::Poison => {
+            (work.quirk, work.steps) = (Some(Quirk::Poison), 1)
+        }
+        (0, _) => {
+            work = Work {
+                name: ABILITY,
+                ..Work::default()
+            }
+        }
+        (1..=4, _) => work.key = None,
+        (5, Some(last)) if last.key.is_some() => (work.name, work.key) = (last.name, last.key),
+        _ => {}
+    }
+    scenario.works.push(work);
+    let worker =
+        (work.name != ABILITY && rng.one_in(2)).then(|| rng.pick(scenario.cluster.workers));
+    for nth in 0..if work.key.is_some() {
+        rng.pick(&[1, 1, 2, 3])
+    } else {
+        1
+    } {
+        let call = Call {
+            work: index,
+            worker,
+            is_join: nth > 0 && worker.is_some() && rng.one_in(3),
+            ..call(rng, &scenario.cluster)
+        };
+        let at = at + nth * delay(rng);
+        add_call(rng, scenario, call, at);
+    }
+}
+
+/// Returns a delay on the scale of a message, a step or a timeout.
+fn delay(rng: &mut Rng) -> u64 {
+    let scale = rng.pick(&[10, 100, 1000, 5000]);
+    rng.range(0..=scale)
+}
+
+fn call(rng: &mut Rng, cluster: &Cluster) -> Call {
+    let mut placement = Placement::default();
+    (
+        placement.is_idempotent,
+        placement.any_slot,
+        placement.now_or_never,
+    ) = (rng.one_in(2), rng.one_in(5), rng.one_in(16));
+    Call {
+        caller: rng.pick(cluster.callers),
+        placement,
+        retries: rng.pick(&[0, 0, 1, 3]),
+        retry_delay: rng.pick(&[0, 100, 1500]),
+        resumes: rng.one_in(2),
+        skips_repeats: rng.one_in(4),
+        timeout: rng.one_in(10).then(|| delay(rng)),
+        max_away: rng.one_in(10).then(|| delay(rng)),
+        read_time: rng.pick(&[0, 0, 200]),
+        ..Call::default()
+    }
+}
+
+fn add_call(rng: &mut Rng, scenario: &mut Scenario, call: Call, mut at: u64) {
+    use Command::{Abort, Cancel, Input, Pause, Release, Resume, Submit};
+    let commands: &[_] = match rng.index(20) {
+        _ if scenario.works[call.work].name == ABILITY => &[Submit],
+        0..=2 => &[Submit, Abort],
+        3 => &[Submit, Pause, Resume],
+        4 => &[Submit, Pause, Abort],
+        5 => &[Submit, Input, Input, Input],
+        6 => &[Submit, Release],
+        7 => &[Submit, Cancel],
+        8 => &[Submit, Abort, Release],
+        _ => &[Submit],
+    };
+    for command in commands {
+        scenario.actions.push((
+            at,
+            call.caller,
+            Action::Call(scenario.calls.len(), *command),
+        ));
+        at += delay(rng);
+    }
+    scenario.calls.push(call);
+}
+
+fn add_brief_faults(rng: &mut Rng, scenario: &mut Scenario) {
+    let mut at = rng.pick(&scenario.actions).0;
+    for _ in 0..rng.range(1..=3) {
+        at += delay(rng);
+        let host = rng.pick(&scenario.cluster.hosts());
+        let is_worker = WORKERS.contains(&host);
+        let time = rng.range(1..=if is_worker { 400 } else { 9000 });
+        let action = match rng.index(if is_worker { 6 } else { 4 }) {
+            0 => Action::Crash { time },
+            1 => Action::Drain { time },
+            // A suspended gateway is a silent partition, which a dispatcher cannot tell from silent workers.
+            2 if !GATEWAYS.contains(&host) => Action::Suspend { time },
+            2 | 3 => Action::Partition {
+                from: None,
+                is_silent: false,
+                time,
+            },
+            4 => Action::FailWrites {
+                is_ambiguous: false,
+                time,
+            },
+            _ => Action::StallWrites { time },
+        };
+        scenario.actions.push((at, host, action));
+        at += time + FAILOVER_DELAY;
+    }
+}
+
+fn add_severe_faults(rng: &mut Rng, scenario: &mut Scenario) {
+    let hosts = scenario.cluster.hosts();
+    for _ in 0..rng.range(1..=8) {
+        // Faults cluster around commands and around each other.
+        let at = (rng.pick(&scenario.actions).0 + delay(rng)).saturating_sub(20);
+        let host = if rng.one_in(2) {
+            rng.pick(&hosts)
+        } else {
+            rng.pick(scenario.cluster.workers)
+        };
+        scenario
+            .actions
+            .push((at, host, severe_fault(rng, host, &hosts)));
+    }
+    if rng.one_in(6) {
+        // A worker that joins late.
+        scenario.actions.push((
+            0,
+            rng.pick(scenario.cluster.workers),
+            Action::Crash {
+                time: rng.range(1000..=6000),
+            },
+        ));
+    }
+}
+
+fn severe_fault(rng: &mut Rng, host: Host, hosts: &[Host]) -> Action {
+    let time = 1 + 2 * delay(rng) + rng.pick(&[0, 0, 3000]);
+    match rng.index(if WORKERS.contains(&host) { 16 } else { 6 }) {
+        0 => Action::Crash { time },
+        1 => Action::Drain { time },
+        2 => Action::Suspend { time },
+        3 | 4 => Action::Partition {
+            from: rng.one_in(2).then(|| rng.pick(hosts)),
+            is_silent: rng.one_in(2),
+            time,
+        },
+        5 => Action::StepClock {
+            seconds: rng.pick(&[-86_400, -15, 5, 15, 86_400]),
+        },
+        6..=9 => Action::CrashAtWrite {
+            skip: rng.range(0..=3),
+            boundary: rng.pick(&[
+                Boundary::BeforeCommit,
+                Boundary::AfterCommit,
+                Boundary::AfterReport,
+            ]),
+            time,
+        },
+        10 | 11 => Action::FailWrites {
+            is_ambiguous: rng.one_in(3),
+            time,
+        },
+        12 => Action::StallWrites { time },
+        13 => Action::RemoveHandler {
+            name: rng.pick(&JOBS),
+            time,
+        },
+        14 => Action::BadRelease { time },
+        _ => Action::Damage,
+    }
+}

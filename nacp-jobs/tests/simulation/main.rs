@@ -1,0 +1,148 @@
+//! Deterministic simulation of callers, workers, dispatchers and gateways.
+//!
+//! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
+//! checks the resulting [`history`].
+//!
+//! - `NACP_SIM_SEEDS`: how many seeds to run (default 2000), starting at `NACP_SIM_FIRST` (default 0).
+//! - `NACP_SIM_SEED`: runs one seed, shrinks it if it fails, and prints its history.
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+#![expect(clippy::print_stdout, reason = "a replay prints its history")]
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "each check selects a few facts"
+)]
+
+mod coverage;
+mod directed;
+mod generate;
+mod history;
+mod oracle;
+mod rng;
+mod scenario;
+mod stored;
+mod world;
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use scenario::{Action, Command, Scenario};
+use world::World;
+
+/// Enough to reach every situation in [`coverage`].
+const DEFAULT_SEEDS: u64 = 2000;
+
+#[test]
+fn every_seed_keeps_the_invariants() {
+    if let Some(seed) = variable("NACP_SIM_SEED") {
+        return replay(seed);
+    }
+    let (first, count) = (
+        variable("NACP_SIM_FIRST").unwrap_or(0),
+        variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
+    );
+    let mut unreached = coverage::SITUATIONS.to_vec();
+    let mut failures = BTreeMap::<_, Vec<_>>::new();
+    for seed in first..first + count {
+        let (world, violation) = simulate(generate::scenario(seed));
+        unreached.retain(|(_, matches)| !world.history().iter().any(|entry| matches(&entry.fact)));
+        if let Some(violation) = violation {
+            failures
+                .entry(rule(&violation).to_owned())
+                .or_default()
+                .push(seed);
+        }
+    }
+    for (rule, seeds) in &failures {
+        println!(
+            "{} times, as with seed {}: {rule}: {:?}",
+            seeds.len(),
+            seeds[0],
+            &seeds[..seeds.len().min(8)]
+        );
+        println!(
+            "  NACP_SIM_SEED={} cargo test -p nacp-jobs --test simulation every_seed",
+            seeds[0]
+        );
+    }
+    assert!(failures.is_empty(), "{} rules are violated", failures.len());
+    let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
+    assert!(
+        count < DEFAULT_SEEDS || unreached.is_empty(),
+        "no seed reaches {unreached:?}"
+    );
+}
+
+#[test]
+fn a_seed_determines_its_history() {
+    for seed in 0..100 {
+        let [first, second] = [seed; 2].map(|seed| simulate(generate::scenario(seed)).0);
+        assert!(first.history() == second.history(), "seed {seed}");
+    }
+}
+
+fn variable(name: &str) -> Option<u64> {
+    std::env::var(name)
+        .ok()
+        .map(|value| value.parse().expect(name))
+}
+
+/// Runs and checks a scenario. Returns its first violation.
+fn simulate(scenario: Scenario) -> (World, Option<String>) {
+    let mut world = World::new(scenario);
+    let result = catch_unwind(AssertUnwindSafe(|| {
+        world.finish();
+        oracle::check(world.scenario(), world.history());
+    }));
+    let violation = result.err().map(|panic| match panic.downcast::<String>() {
+        Ok(message) => *message,
+        Err(panic) => (*panic.downcast::<&str>().unwrap()).to_owned(),
+    });
+    (world, violation)
+}
+
+fn rule(violation: &str) -> &str {
+    violation.split(':').next().unwrap()
+}
+
+fn replay(seed: u64) {
+    let (world, violation) = simulate(shrink(generate::scenario(seed)));
+    print(&world);
+    assert_eq!(violation, None);
+}
+
+/// Removes the actions that a violation does not depend on.
+fn shrink(mut scenario: Scenario) -> Scenario {
+    let Some(violation) = simulate(scenario.clone()).1 else {
+        return scenario;
+    };
+    loop {
+        let len = scenario.actions.len();
+        for index in (0..len).rev() {
+            let mut smaller = scenario.clone();
+            smaller.actions.remove(index);
+            if simulate(smaller.clone())
+                .1
+                .is_some_and(|found| rule(&found) == rule(&violation))
+            {
+                scenario = smaller;
+            }
+        }
+        if scenario.actions.len() == len {
+            return scenario;
+        }
+    }
+}
+
+fn print(world: &World) {
+    let scenario = world.scenario();
+    println!("{:?} {:?}", scenario.faults, scenario.cluster);
+    for (.., action) in &scenario.actions {
+        if let Action::Call(index, Command::Submit) = action {
+            let call = scenario.calls[*index];
+            println!("{index}: {call:?} {:?}", scenario.works[call.work]);
+        }
+    }
+    for entry in world.history() {
+        println!("{entry}");
+    }
+}

@@ -1,0 +1,102 @@
+//! An abort is final (invariant 5).
+
+use nacp_link::LinkState;
+use nacp_proto::MessageId;
+
+use super::{Oracle, Run, require};
+use crate::history::{Entry, Fact};
+use crate::scenario::Faults;
+use crate::stored::Record;
+
+impl Oracle<'_> {
+    pub(super) fn check_aborts(&self, entry: &Entry) {
+        match &entry.fact {
+            Fact::AbortConfirmed { call } => self.check_confirmed(entry, *call),
+            Fact::Aborted(request) => self.check_not_revived(entry, request),
+            _ => {}
+        }
+    }
+
+    /// Once `abort` has succeeded, the call's job has been interrupted and does not start.
+    fn check_confirmed(&self, entry: &Entry, index: usize) {
+        let call = self.scenario.calls[index];
+        // A failover leaves a run behind, which stops only when its worker is reachable again.
+        let may_be_left_behind = call.worker.is_none()
+            && match self.work(index).key {
+                Some(_) => self.scenario.faults == Faults::Severe,
+                None => call.placement.is_idempotent,
+            };
+
+        let has_joined = |run: &Run<'_>| {
+            self.scenario.calls[run.call].work == call.work
+                && self.before(entry).any(|arrival| {
+                    matches!(arrival.fact, Fact::Received { call, .. } if call == index)
+                        && arrival.same_process(run.start)
+                        && arrival.seq > run.start.seq
+                })
+        };
+        for run in self
+            .runs
+            .iter()
+            .filter(|run| run.stop.seq > entry.seq && (run.call == index || has_joined(run)))
+        {
+            let was_lost = self.before(entry).any(|link| {
+                link.host == entry.host
+                    && matches!(
+                        link.fact,
+                        Fact::Link(_, LinkState::Offline | LinkState::Dropped)
+                    )
+            });
+            if may_be_left_behind && was_lost {
+                continue;
+            }
+            let is_interrupted = self.before(entry).any(|earlier| matches!(earlier.fact, Fact::Interrupted { run: name, .. } if name == run.start.seq));
+            require(
+                is_interrupted,
+                "15.7.5 a job runs after its abort was confirmed",
+                run.start,
+            );
+        }
+    }
+
+    /// While a worker retains an abort, only an unmarked request starts the key there.
+    fn check_not_revived(&self, entry: &Entry, request: &MessageId) {
+        let Some(key) = self
+            .arrivals(request, entry)
+            .next()
+            .and_then(|(_, call, _)| self.work(call).key)
+        else {
+            return;
+        };
+        let Some(run) = self.runs.iter().find(|run| {
+            run.start.seq > entry.seq && run.start.host == entry.host && run.key == Some(key)
+        }) else {
+            return;
+        };
+        let is_durable = match self.has_store(entry.host) {
+            true => self
+                .commits(entry.host, key, run.start)
+                .any(|(commit, record)| {
+                    commit.seq > entry.seq
+                        && commit.same_process(entry)
+                        && self.is_acknowledged(commit)
+                        && matches!(
+                            record,
+                            Record::Aborted
+                                | Record::Unfinished {
+                                    is_aborted: true,
+                                    ..
+                                }
+                        )
+                }),
+            false => run.start.same_process(entry),
+        };
+        let is_explicit = self.history[..run.start.seq].iter().any(|arrival| {
+            matches!(&arrival.fact, Fact::Received { call, mode: None, request: id } if id != request && self.shares_job(*call, run.call) && !self.scenario.calls[*call].is_join)
+                && arrival.host == entry.host && arrival.at >= entry.at
+        });
+        if is_durable && self.is_within_retention(entry, run.start) {
+            require(is_explicit, "15.7.5 an aborted job is revived", run.start);
+        }
+    }
+}

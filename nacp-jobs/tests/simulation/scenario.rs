@@ -1,0 +1,188 @@
+//! The input of a simulation: a cluster, its workload and its faults. Times are milliseconds.
+
+use nacp_jobs::{Config, Placement};
+
+/// An app id. Its prefix gives the role.
+pub(crate) type Host = &'static str;
+/// An idempotency key. Each is used with one job name.
+pub(crate) type Key = &'static str;
+
+pub(crate) const CALLERS: [Host; 3] = ["caller/a", "caller/b", "caller/c"];
+pub(crate) const WORKERS: [Host; 3] = ["worker/a", "worker/b", "worker/c"];
+pub(crate) const GATEWAYS: [Host; 2] = ["gateway/a", "gateway/b"];
+pub(crate) const JOBS: [&str; 2] = ["render", "encode"];
+pub(crate) const ABILITY: &str = "add";
+pub(crate) const KEYS: [Key; 8] = ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7"];
+/// The key of the record that [`Action::Damage`] adds.
+pub(crate) const DAMAGED: Key = "damaged";
+
+#[derive(Debug, Clone)]
+pub(crate) struct Scenario {
+    pub(crate) seed: u64,
+    pub(crate) cluster: Cluster,
+    pub(crate) faults: Faults,
+    pub(crate) works: Vec<Work>,
+    pub(crate) calls: Vec<Call>,
+    pub(crate) actions: Vec<(u64, Host, Action)>,
+}
+
+/// The class of faults in a scenario. The milder it is, the more the specification guarantees.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Faults {
+    None,
+    /// One at a time. Workers return within the failover delay; callers and gateways may take longer.
+    Brief,
+    /// One job crashes its worker, and nothing else fails.
+    Poison,
+    Severe,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Cluster {
+    pub(crate) callers: &'static [Host],
+    pub(crate) workers: &'static [Host],
+    /// The workers that have a store.
+    pub(crate) stored: &'static [Host],
+    /// Without gateways, each caller is connected to each worker.
+    pub(crate) gateways: &'static [Host],
+    /// The concurrency limit of every job handler.
+    pub(crate) slots: Option<usize>,
+    pub(crate) config: Config,
+    pub(crate) max_latency: u64,
+    pub(crate) max_write_time: u64,
+    pub(crate) grace: u64,
+    pub(crate) heartbeat: Option<u64>,
+    pub(crate) backlog: usize,
+}
+
+impl Cluster {
+    pub(crate) fn hosts(&self) -> Vec<Host> {
+        [self.gateways, self.workers, self.callers].concat()
+    }
+
+    pub(crate) fn dial_targets(&self, host: Host) -> &'static [Host] {
+        match self.gateways {
+            [] if self.callers.contains(&host) => self.workers,
+            gateways if !gateways.contains(&host) => gateways,
+            _ => &[],
+        }
+    }
+
+    pub(crate) fn retention(&self) -> u64 {
+        self.config.keep_results.as_millis() as u64
+    }
+}
+
+/// An argument, and what a handler does with it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Work {
+    pub(crate) name: &'static str,
+    pub(crate) key: Option<Key>,
+    pub(crate) steps: u64,
+    pub(crate) step_time: u64,
+    /// Whether each step sends a part.
+    pub(crate) has_parts: bool,
+    /// Steps between checkpoints; 0 for none.
+    pub(crate) checkpoint_every: u64,
+    /// How many runs fail after their last step before one succeeds.
+    pub(crate) failures: usize,
+    pub(crate) quirk: Option<Quirk>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Quirk {
+    DeclinesOnce,
+    IgnoresInterrupts,
+    RespondsEarly,
+    /// Crashes the process after its first step.
+    Poison,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Call {
+    pub(crate) caller: Host,
+    /// An index into [`Scenario::works`].
+    pub(crate) work: usize,
+    /// `None` to dispatch it.
+    pub(crate) worker: Option<Host>,
+    pub(crate) placement: Placement,
+    /// Whether it uses `NApp.join`.
+    pub(crate) is_join: bool,
+    pub(crate) retries: u32,
+    pub(crate) retry_delay: u64,
+    pub(crate) resumes: bool,
+    pub(crate) skips_repeats: bool,
+    pub(crate) timeout: Option<u64>,
+    pub(crate) max_away: Option<u64>,
+    /// How long it takes to consume a part.
+    pub(crate) read_time: u64,
+}
+
+/// What a caller does with a call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Command {
+    Submit,
+    Abort,
+    Pause,
+    Resume,
+    Input,
+    Release,
+    Cancel,
+}
+
+/// Something that happens to one host. Each fault ends by itself after `time`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Call(usize, Command),
+    Crash {
+        time: u64,
+    },
+    /// Crashes at a boundary of a store write, after `skip` other writes.
+    CrashAtWrite {
+        skip: u64,
+        boundary: Boundary,
+        time: u64,
+    },
+    /// Drains, shuts down gracefully and restarts.
+    Drain {
+        time: u64,
+    },
+    /// Drains, runs a release that cannot decode arguments or checkpoints, and rolls back.
+    BadRelease {
+        time: u64,
+    },
+    Suspend {
+        time: u64,
+    },
+    /// Separates the host from one other or from all. A silent partition stalls connections instead of closing them.
+    Partition {
+        from: Option<Host>,
+        is_silent: bool,
+        time: u64,
+    },
+    /// An ambiguous failure is reported for a write that has taken effect.
+    FailWrites {
+        is_ambiguous: bool,
+        time: u64,
+    },
+    StallWrites {
+        time: u64,
+    },
+    RemoveHandler {
+        name: &'static str,
+        time: u64,
+    },
+    StepClock {
+        seconds: i64,
+    },
+    /// Adds a damaged copy of a record to the store, and crashes.
+    Damage,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Boundary {
+    BeforeCommit,
+    AfterCommit,
+    /// The endpoint has acted on the commit, and its messages are in flight.
+    AfterReport,
+}

@@ -1,0 +1,109 @@
+//! A store whose atomic writes take time, fail, and are interrupted by crashes.
+
+use std::collections::BTreeSet;
+
+use nacp_jobs::Change;
+
+use super::process::{Input, Process};
+use super::{Env, known_key};
+use crate::history::Fact;
+use crate::scenario::{Boundary, DAMAGED, Host};
+use crate::stored::{self, ARGUMENT, Entries, RESULT};
+
+#[derive(Default)]
+pub(super) struct Disk {
+    pub(super) entries: Entries,
+    pub(super) failing_until: u64,
+    pub(super) is_ambiguous: bool,
+    pub(super) stalled_until: u64,
+    /// The writes to skip, where to crash, and the downtime.
+    pub(super) crash: Option<(u64, Boundary, u64)>,
+}
+
+impl Process {
+    pub(super) fn begin_write(&self, env: &mut Env, changes: Vec<Change>) {
+        let stall = env.machines[self.host]
+            .disk
+            .stalled_until
+            .saturating_sub(env.at);
+        let time = env.rng.range(0..=env.scenario.cluster.max_write_time);
+        env.wake(stall + time, self.host, Input::Written(changes));
+    }
+
+    pub(super) fn complete_write(&mut self, env: &mut Env, changes: &[Change]) {
+        let (at, disk) = (env.at, &mut env.machine(self.host).disk);
+        let crash = disk
+            .crash
+            .take_if(|(skip, ..)| std::mem::replace(skip, skip.saturating_sub(1)) == 0);
+        self.exit = crash.map(|(_, boundary, downtime)| (downtime, Some(boundary)));
+        let (boundary, is_ok) = (
+            crash.map(|(_, boundary, _)| boundary),
+            disk.failing_until <= at,
+        );
+        if (is_ok || disk.is_ambiguous) && boundary != Some(Boundary::BeforeCommit) {
+            env.commit(self.host, changes);
+        }
+        if matches!(boundary, None | Some(Boundary::AfterReport)) {
+            self.endpoint
+                .handle_written(env.now(), is_ok.then_some(()).ok_or("disk full"));
+            env.record(
+                self.host,
+                Fact::Written {
+                    is_ok,
+                    is_healthy: self.endpoint.health().store_error.is_none(),
+                },
+            );
+        }
+    }
+}
+
+impl Env {
+    fn commit(&mut self, host: Host, changes: &[Change]) {
+        let entries = &mut self.machine(host).disk.entries;
+        for (key, value) in changes {
+            match value {
+                Some(value) => entries.insert(key.clone(), value.as_cbor().to_vec()),
+                None => entries.remove(key),
+            };
+        }
+        let jobs: BTreeSet<_> = changes
+            .iter()
+            .map(|(key, _)| stored::parse_key(key))
+            .collect();
+        for (name, key) in jobs.into_iter().filter(|(_, key)| *key != DAMAGED) {
+            let record = stored::read(&self.machines[host].disk.entries, name, key);
+            self.record(host, Fact::Stored(known_key(key), record));
+        }
+    }
+
+    /// Copies a record, with its argument or result truncated or missing. Returns `false` if there is none to copy.
+    pub(super) fn damage(&mut self, host: Host) -> bool {
+        let is_missing = self.rng.one_in(2);
+        let entries = &mut self.machine(host).disk.entries;
+        let Some(first) = entries.keys().next().cloned() else {
+            return false;
+        };
+        if entries
+            .keys()
+            .any(|key| stored::parse_key(key).1 == DAMAGED)
+        {
+            return false;
+        }
+        for (key, mut value) in entries
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| key[1..] == first[1..])
+        {
+            match key[0] {
+                ARGUMENT | RESULT if is_missing => continue,
+                ARGUMENT | RESULT => value.truncate(value.len() - 1),
+                _ => {}
+            }
+            entries.insert(
+                stored::entry_key(key[0], stored::parse_key(&key).0, DAMAGED),
+                value,
+            );
+        }
+        true
+    }
+}

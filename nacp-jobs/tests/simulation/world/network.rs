@@ -1,0 +1,252 @@
+//! Ordered connections that delay, stall and break.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use nacp_link::{DialId, Origin, PeerId, Source, Transmit};
+use nacp_proto::{Accepted, AppId, Body, Decoded, Encoded, Inbound, Message, RequestKind};
+use serde::Deserialize;
+
+use super::calls::call_of;
+use super::process::{Input, Process};
+use super::{Env, known_key};
+use crate::history::Fact;
+use crate::scenario::Host;
+
+#[derive(Default)]
+pub(super) struct Network {
+    /// The ends of a connection are `2n`, which dialled, and `2n + 1`.
+    sockets: Vec<Socket>,
+    pub(super) listening: BTreeSet<Host>,
+    /// A host, the peer that it cannot reach (`None` for all), and until when.
+    partitions: Vec<(Host, Option<Host>, u64)>,
+}
+
+#[derive(Default)]
+struct Socket {
+    host: Host,
+    peer: Option<PeerId>,
+    is_closed: bool,
+    sent: Accepted,
+    /// Messages with their arrival times. `None` ends the stream.
+    inbox: VecDeque<(u64, Option<Encoded>)>,
+}
+
+impl Network {
+    fn blocked_until(&self, a: Host, b: Host) -> u64 {
+        let partitions = self
+            .partitions
+            .iter()
+            .filter(|(host, from, _)| separates(host, *from, a, b));
+        partitions.map(|(.., until)| *until).max().unwrap_or(0)
+    }
+
+    fn hosts(&self, socket: usize) -> (Host, Host) {
+        (self.sockets[socket].host, self.sockets[socket ^ 1].host)
+    }
+}
+
+fn separates(host: Host, from: Option<Host>, a: Host, b: Host) -> bool {
+    [(a, b), (b, a)]
+        .into_iter()
+        .any(|(a, b)| a == host && from.is_none_or(|from| from == b))
+}
+
+impl Env {
+    pub(super) fn partition(&mut self, host: Host, from: Option<Host>, is_silent: bool, time: u64) {
+        self.network.partitions.push((host, from, self.at + time));
+        for socket in 0..self.network.sockets.len() {
+            let (a, b) = self.network.hosts(socket);
+            if !is_silent && separates(host, from, a, b) {
+                // The arrival time 0 marks a reset, which passes the partition.
+                self.network.sockets[socket].inbox = [(0, None)].into();
+                self.wake(0, a, Input::Read(socket));
+            }
+        }
+    }
+
+    /// Closes the sockets of a process that has ended. Its last messages may be lost.
+    pub(super) fn close_sockets(&mut self, host: Host) {
+        self.network.listening.remove(host);
+        for socket in 0..self.network.sockets.len() {
+            if self.network.sockets[socket].host == host && !self.network.sockets[socket].is_closed
+            {
+                let inbox = &mut self.network.sockets[socket ^ 1].inbox;
+                inbox.truncate(self.rng.index(inbox.len() + 1));
+                self.close(socket);
+            }
+        }
+    }
+
+    fn close(&mut self, socket: usize) {
+        self.network.sockets[socket].is_closed = true;
+        self.send(socket, None);
+        if socket.is_multiple_of(2) {
+            let (host, target) = self.network.hosts(socket);
+            self.redial(host, target);
+        }
+    }
+
+    fn redial(&mut self, host: Host, target: Host) {
+        let delay = self.rng.range(10..=250);
+        self.wake(delay, host, Input::Dial(target));
+    }
+
+    fn send(&mut self, from: usize, message: Option<Encoded>) {
+        let to = &mut self.network.sockets[from ^ 1];
+        let (host, last) = (to.host, to.inbox.back().map_or(0, |(at, _)| *at));
+        let arrival = last.max(self.at + self.rng.range(1..=self.scenario.cluster.max_latency));
+        to.inbox.push_back((arrival, message));
+        if arrival > last {
+            self.wake(arrival - self.at, host, Input::Read(from ^ 1));
+        }
+    }
+
+    fn is_reachable(&self, host: Host, target: Host) -> bool {
+        [host, target]
+            .iter()
+            .all(|end| self.network.listening.contains(end))
+            && self.network.blocked_until(host, target) <= self.at
+    }
+}
+
+impl Process {
+    pub(super) fn dial(&mut self, env: &mut Env, target: Host) {
+        if self
+            .sockets
+            .values()
+            .any(|socket| env.network.hosts(*socket).1 == target)
+        {
+            return;
+        }
+        if env.is_reachable(self.host, target)
+            && let Some(dial) =
+                self.endpoint
+                    .node_mut()
+                    .connect(env.now(), AppId::new(target).ok(), None, None)
+        {
+            self.dials.insert(dial, target);
+        }
+        env.redial(self.host, target);
+    }
+
+    pub(super) fn connect(&mut self, env: &mut Env, dial: DialId) {
+        let (target, node) = (self.dials[&dial], self.endpoint.node_mut());
+        if !env.is_reachable(self.host, target) {
+            return node.handle_dial_failed(env.now(), dial);
+        }
+        let peer = node.handle_connected(env.now(), Origin::Dialled(dial));
+        self.sockets.insert(peer, env.network.sockets.len());
+        let ends = [(self.host, Some(peer)), (target, None)];
+        env.network.sockets.extend(ends.map(|(host, peer)| Socket {
+            host,
+            peer,
+            ..Socket::default()
+        }));
+    }
+
+    pub(super) fn transmit(&mut self, env: &mut Env) {
+        let node = self.endpoint.node_mut();
+        while let Some(transmit) = node.poll_transmit() {
+            match transmit {
+                Transmit::Send {
+                    peer,
+                    lane,
+                    encoded,
+                } => {
+                    let Some(&socket) = self.sockets.get(&peer) else {
+                        continue;
+                    };
+                    env.send(socket, Some(encoded));
+                    env.network.sockets[socket].sent.count(lane);
+                    node.handle_accepted(env.now(), peer, env.network.sockets[socket].sent);
+                }
+                Transmit::Close { peer, .. } => self
+                    .sockets
+                    .remove(&peer)
+                    .into_iter()
+                    .for_each(|socket| env.close(socket)),
+                _ => {}
+            }
+        }
+    }
+
+    /// Feeds the node all that has arrived as one batch.
+    pub(super) fn read(&mut self, env: &mut Env, index: usize) {
+        let (now, node) = (env.now(), self.endpoint.node_mut());
+        let blocked_until = env
+            .network
+            .blocked_until(self.host, env.network.hosts(index).1);
+        loop {
+            let socket = &mut env.network.sockets[index];
+            match socket
+                .inbox
+                .front()
+                .filter(|(at, _)| *at <= env.at && !socket.is_closed)
+            {
+                None => return,
+                Some((1.., _)) if blocked_until > env.at => {
+                    return env.wake(blocked_until - env.at, self.host, Input::Read(index));
+                }
+                Some(_) => {}
+            }
+            let peer = *socket.peer.get_or_insert_with(|| {
+                node.handle_connected(now, Origin::Accepted(Source::Unknown))
+            });
+            self.sockets.insert(peer, index);
+            let Some((_, Some(encoded))) = socket.inbox.pop_front() else {
+                self.sockets.remove(&peer);
+                node.handle_disconnected(now, peer, None);
+                return env.close(index);
+            };
+            let bytes = encoded.to_bytes();
+            let decoded = Message::decode(&bytes).unwrap();
+            if let Some(fact) = observe(self.host, &decoded) {
+                env.record(self.host, fact);
+            }
+            node.handle_message(now, peer, Inbound { bytes, decoded });
+        }
+    }
+}
+
+fn observe(host: Host, decoded: &Decoded) -> Option<Fact> {
+    #[derive(Deserialize)]
+    struct Mark {
+        mode: String,
+    }
+    #[derive(Deserialize)]
+    struct Supersede {
+        key: String,
+    }
+
+    let Decoded::Message(Message {
+        id,
+        to,
+        body:
+            Body::Request {
+                kind,
+                target,
+                payload,
+                options,
+                ..
+            },
+        ..
+    }) = decoded
+    else {
+        return None;
+    };
+    let mode = match target.as_deref().filter(|_| to.as_str() == host)? {
+        "NApp.supersede" => {
+            return Some(Fact::SupersedeReceived(known_key(
+                &payload.decode::<Supersede>().unwrap().key,
+            )));
+        }
+        "NApp.resubmit" => Some(payload.items().next()?.decode::<Mark>().unwrap().mode),
+        name if *kind == RequestKind::Ability && name.starts_with("NApp.") => return None,
+        _ => None,
+    };
+    Some(Fact::Received {
+        call: call_of(&options.as_ref()?.headers),
+        request: id.clone(),
+        mode,
+    })
+}

@@ -1,0 +1,259 @@
+//! The driver of one endpoint.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use nacp_jobs::{CallId, Change, Effect, Endpoint, RunId};
+use nacp_link::{Config, DialId, Event, Node, PeerId, RunningId, Settlement, Token};
+use nacp_proto::{AppId, Decl, Entry};
+
+use super::handler::Run;
+use super::{Env, known_key};
+use crate::history::Fact;
+use crate::scenario::{ABILITY, Boundary, GATEWAYS, Host, JOBS, WORKERS};
+
+/// How long each phase of a graceful shutdown may take.
+const SHUTDOWN_TIMEOUT: u64 = 500;
+
+pub(super) struct Process {
+    pub(super) host: Host,
+    pub(super) endpoint: Endpoint,
+    pub(super) deadline: u64,
+    pub(super) suspended_until: u64,
+    /// Set to end the process, with its downtime.
+    pub(super) exit: Option<(u64, Option<Boundary>)>,
+    /// The phase of a graceful shutdown, and the downtime after it.
+    pub(super) shutdown: Option<(Shutdown, u64)>,
+    pub(super) is_bad_release: bool,
+    pub(super) dials: HashMap<DialId, Host>,
+    pub(super) sockets: BTreeMap<PeerId, usize>,
+    /// The calls that have not been released, each with whether it has finished.
+    pub(super) calls: BTreeMap<CallId, (usize, bool)>,
+    pub(super) runs: BTreeMap<RunId, Run>,
+    pub(super) waiters: BTreeMap<u64, Waiter>,
+    handlers: Vec<&'static str>,
+    last_token: u64,
+}
+
+pub(super) enum Input {
+    Dial(Host),
+    Read(usize),
+    Written(Vec<Change>),
+    Continue(RunId),
+    Consume(RunningId),
+    Shutdown(Shutdown),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Shutdown {
+    Drain,
+    Terminate,
+    Flush,
+    Exit,
+}
+
+/// What a token was issued for.
+#[derive(Debug)]
+pub(super) enum Waiter {
+    Run(RunId),
+    Abort(usize),
+    Signal,
+    Shutdown(Shutdown),
+}
+
+impl Process {
+    pub(super) fn new(env: &mut Env, host: Host) -> Self {
+        env.machine(host).boot += 1;
+        let (cluster, now, unix) = (&env.scenario.cluster, env.now(), env.wall_clock(host));
+        let config = Config::new(AppId::new(host).unwrap())
+            .is_gateway(GATEWAYS.contains(&host))
+            .decl(declaration(env, host))
+            .ack_timeout(Duration::from_secs(1))
+            .connect_timeout(Duration::from_secs(3))
+            .response_timeout(Duration::from_millis(SHUTDOWN_TIMEOUT - 100))
+            .reconnect_grace(Duration::from_millis(cluster.grace))
+            .heartbeat_interval(cluster.heartbeat.map(Duration::from_millis))
+            .queue_max_count(cluster.backlog);
+        let node = Node::new(config, now, unix.as_millis() as f64, env.rng.bytes()).unwrap();
+        Self {
+            host,
+            endpoint: Endpoint::new(node, cluster.config.clone(), now, unix),
+            deadline: u64::MAX,
+            suspended_until: 0,
+            exit: None,
+            shutdown: None,
+            is_bad_release: env.at < env.machines[host].bad_release_until,
+            dials: HashMap::new(),
+            sockets: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            runs: BTreeMap::new(),
+            waiters: BTreeMap::new(),
+            handlers: Vec::new(),
+            last_token: 0,
+        }
+    }
+
+    pub(super) fn boot(&mut self, env: &mut Env) {
+        self.register_handlers(env);
+        if env.scenario.cluster.stored.contains(&self.host) {
+            let entries = env.machine(self.host).disk.entries.clone();
+            self.endpoint
+                .restore(env.now(), entries.into_iter().collect());
+        }
+        let jobs = self.endpoint.jobs(env.now()).into_iter();
+        env.record(
+            self.host,
+            Fact::Booted(
+                jobs.map(|job| (known_key(&job.key.unwrap()), job.quarantined))
+                    .collect(),
+            ),
+        );
+        env.network.listening.insert(self.host);
+        for target in env.scenario.cluster.dial_targets(self.host) {
+            env.wake(1, self.host, Input::Dial(target));
+        }
+    }
+
+    pub(super) fn update_handlers(&mut self, env: &mut Env) {
+        self.register_handlers(env);
+        self.endpoint
+            .declare(env.now(), declaration(env, self.host));
+    }
+
+    fn register_handlers(&mut self, env: &Env) {
+        let before = std::mem::replace(&mut self.handlers, offered(env, self.host));
+        for name in JOBS {
+            if !self.handlers.contains(&name) {
+                self.endpoint.remove_handler(env.now(), name);
+            } else if !before.contains(&name) {
+                self.endpoint
+                    .add_handler(env.now(), name.into(), env.scenario.cluster.slots);
+            }
+        }
+    }
+
+    pub(super) fn token(&mut self, waiter: Waiter) -> Token {
+        self.last_token += 1;
+        self.waiters.insert(self.last_token, waiter);
+        Token(self.last_token)
+    }
+
+    pub(super) fn handle(&mut self, env: &mut Env, input: Input) {
+        match input {
+            Input::Dial(target) => self.dial(env, target),
+            Input::Read(socket) => self.read(env, socket),
+            Input::Written(changes) => self.complete_write(env, &changes),
+            Input::Continue(run) => self.continue_run(env, run),
+            Input::Consume(receipt) => self.endpoint.consume_part(env.now(), &receipt),
+            Input::Shutdown(phase) => self.shut_down(env, phase, 0),
+        }
+    }
+
+    pub(super) fn shut_down(&mut self, env: &mut Env, phase: Shutdown, downtime: u64) {
+        if self.shutdown.is_some_and(|(current, _)| current >= phase) {
+            return;
+        }
+        let downtime = self.shutdown.map_or(downtime, |(_, downtime)| downtime);
+        self.shutdown = Some((phase, downtime));
+        let next = match phase {
+            Shutdown::Drain => {
+                self.endpoint.drain(env.now());
+                Shutdown::Terminate
+            }
+            Shutdown::Terminate => Shutdown::Flush,
+            Shutdown::Flush => Shutdown::Exit,
+            Shutdown::Exit => return self.exit = Some((downtime, None)),
+        };
+        let token = self.token(Waiter::Shutdown(next));
+        if phase == Shutdown::Terminate {
+            env.network.listening.remove(self.host);
+            self.endpoint.terminate(env.now(), Some(token));
+        } else {
+            self.endpoint.wait_idle(env.now(), token);
+        }
+        env.wake(SHUTDOWN_TIMEOUT, self.host, Input::Shutdown(next));
+    }
+
+    pub(super) fn drive(&mut self, env: &mut Env) {
+        let now = env.now();
+        loop {
+            env.step();
+            self.transmit(env);
+            let Some(effect) = self.endpoint.poll_effect(now) else {
+                break;
+            };
+            self.apply(env, effect);
+        }
+        assert_eq!(
+            self.endpoint.node_mut().poll_transmit(),
+            None,
+            "a transmit is left behind"
+        );
+        self.deadline = self.endpoint.poll_timeout().map_or(u64::MAX, |at| {
+            (at - env.epoch).as_nanos().div_ceil(1_000_000) as u64
+        });
+    }
+
+    fn apply(&mut self, env: &mut Env, effect: Effect) {
+        match effect {
+            Effect::Node(Event::Dial(dial)) => self.connect(env, dial),
+            Effect::Node(Event::Settled { token, settlement }) => {
+                self.settle(env, token, settlement == Settlement::Delivered)
+            }
+            Effect::Node(Event::Request(request)) => self.serve(env, &request),
+            Effect::Node(Event::Link(change)) => env.record(
+                self.host,
+                Fact::Link(env.host(change.app.as_str()), change.state),
+            ),
+            Effect::Controlled { token, .. } => self.settle(env, token, true),
+            Effect::Write(changes) => self.begin_write(env, changes),
+            Effect::Start(start) => self.start_run(env, *start),
+            Effect::Signal {
+                request,
+                run,
+                signal,
+                ..
+            } => self.signal_job(env, request, run, signal),
+            Effect::Interrupt { run, reason } => self.interrupt_run(env, run, reason),
+            effect => self.observe_call(env, effect),
+        }
+    }
+
+    fn settle(&mut self, env: &mut Env, token: Token, is_ok: bool) {
+        match self
+            .waiters
+            .remove(&token.0)
+            .expect("a token settles twice")
+        {
+            Waiter::Run(run) => self.complete_operation(env, run, is_ok),
+            Waiter::Abort(call) if is_ok => env.record(self.host, Fact::AbortConfirmed { call }),
+            Waiter::Abort(_) | Waiter::Signal => {}
+            Waiter::Shutdown(phase) => env.wake(0, self.host, Input::Shutdown(phase)),
+        }
+    }
+}
+
+fn offered(env: &Env, host: Host) -> Vec<&'static str> {
+    let removed = &env.machines[host].removed_until;
+    JOBS.into_iter()
+        .filter(|name| {
+            WORKERS.contains(&host) && removed.get(name).is_none_or(|until| *until <= env.at)
+        })
+        .collect()
+}
+
+fn declaration(env: &Env, host: Host) -> Decl {
+    let at_most = env.scenario.cluster.slots.map(|slots| slots as u64);
+    let entry = |name: &str, at_most| Entry {
+        name: name.into(),
+        at_most,
+        ..Entry::default()
+    };
+    Decl {
+        events: offered(env, host)
+            .into_iter()
+            .map(|name| entry(name, at_most))
+            .collect(),
+        abilities: Vec::from_iter(WORKERS.contains(&host).then(|| entry(ABILITY, None))),
+    }
+}

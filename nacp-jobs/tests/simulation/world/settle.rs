@@ -1,0 +1,190 @@
+//! The end of a simulation: once the faults stop, all work finishes and nothing remains of it.
+
+use nacp_jobs::{JobInfo, JobState};
+use nacp_proto::Signal;
+
+use super::process::{Process, Waiter};
+use super::{Event, World};
+use crate::history::Fact;
+use crate::scenario::{Action, CALLERS, Call, Command, DAMAGED, Host};
+
+/// The interval at which the operator looks at the cluster, and how often at most.
+const INTERVAL: u64 = 2000;
+const ROUNDS: usize = 120;
+
+impl World {
+    /// Runs the scenario to its end.
+    pub(crate) fn finish(&mut self) {
+        while self
+            .env
+            .events
+            .values()
+            .any(|(_, event)| !matches!(event, Event::Input(..)))
+        {
+            self.run_until(self.env.at + INTERVAL);
+        }
+        for machine in self.env.machines.values_mut() {
+            machine.disk.crash = None;
+        }
+        let mut problem = None;
+        for _ in 0..ROUNDS {
+            self.run_until(self.env.at + INTERVAL);
+            self.operate();
+            problem = self.unfinished().or_else(|| self.leak());
+            if problem.is_none() {
+                return;
+            }
+        }
+        panic!("{}", problem.unwrap());
+    }
+
+    pub(crate) fn jobs(&mut self, host: Host) -> Vec<JobInfo> {
+        let mut jobs = Vec::new();
+        if self
+            .processes
+            .get(host)
+            .is_some_and(|process| process.suspended_until <= self.env.at)
+        {
+            self.with(host, |process, env| jobs = process.endpoint.jobs(env.now()));
+        }
+        jobs
+    }
+
+    /// Does what the specification leaves to people, and nothing that could hide a stall.
+    fn operate(&mut self) {
+        for worker in self.env.scenario.cluster.workers {
+            for job in self.jobs(worker) {
+                self.attend(worker, &job);
+            }
+        }
+        for process in self.processes.values() {
+            for (call, _) in process
+                .calls
+                .values()
+                .filter(|(_, is_finished)| *is_finished)
+            {
+                self.env.schedule(
+                    0,
+                    process.host,
+                    Event::Action(Action::Call(*call, Command::Release)),
+                );
+            }
+        }
+    }
+
+    fn attend(&mut self, worker: Host, job: &JobInfo) {
+        let (scenario, key) = (&self.env.scenario, job.key.as_deref());
+        let has_key = |call: usize| scenario.works[scenario.calls[call].work].key == key;
+        let was_paused = scenario.actions.iter().any(
+            |(.., action)| matches!(action, Action::Call(call, Command::Pause) if has_key(*call)),
+        );
+        let has_reader = self
+            .processes
+            .values()
+            .flat_map(|process| process.calls.values())
+            .any(|(call, is_finished)| {
+                !is_finished && has_key(*call) && self.worker_of(*call) == Some(worker)
+            });
+        if key == Some(DAMAGED)
+            || job
+                .quarantined
+                .as_ref()
+                .is_some_and(|reason| reason.starts_with("started"))
+        {
+            self.control(worker, job, Signal::Abort);
+        } else if job.state == JobState::Paused && was_paused {
+            self.control(worker, job, Signal::Resume);
+        } else if key.is_some()
+            && !has_reader
+            && let Some(work) = scenario
+                .works
+                .iter()
+                .position(|work| work.key == key && work.has_parts)
+        {
+            // A part waits for a reader.
+            let submit = Action::Call(scenario.calls.len(), Command::Submit);
+            self.env.scenario.calls.push(Call {
+                caller: CALLERS[0],
+                work,
+                worker: Some(worker),
+                is_join: true,
+                ..Call::default()
+            });
+            self.env.schedule(0, CALLERS[0], Event::Action(submit));
+        }
+    }
+
+    fn worker_of(&self, index: usize) -> Option<Host> {
+        self.env
+            .history
+            .iter()
+            .rev()
+            .find_map(|entry| match entry.fact {
+                Fact::Sent { call, worker } if call == index => Some(worker),
+                _ => None,
+            })
+    }
+
+    pub(crate) fn control(&mut self, worker: Host, job: &JobInfo, signal: Signal) {
+        self.with(worker, |process, env| {
+            let token = process.token(Waiter::Signal);
+            process.endpoint.control(env.now(), &job.id, signal, token);
+        });
+    }
+
+    fn unfinished(&self) -> Option<String> {
+        if self.processes.len() < self.env.machines.len() {
+            return Some("a process keeps crashing".to_owned());
+        }
+        self.processes.values().find_map(|process| {
+            let Process {
+                host,
+                calls,
+                runs,
+                waiters,
+                ..
+            } = &**process;
+            (calls.len() + runs.len() + waiters.len() > 0)
+                .then(|| format!("work never finishes: {host} {calls:?} {runs:?} {waiters:?}"))
+        })
+    }
+
+    fn leak(&self) -> Option<String> {
+        if let Some((host, _)) = self
+            .env
+            .machines
+            .iter()
+            .find(|(_, machine)| !machine.disk.entries.is_empty())
+        {
+            return Some(format!("a record is never deleted: {host}"));
+        }
+        let cluster = &self.env.scenario.cluster;
+        if let Some(process) = self
+            .processes
+            .values()
+            .find(|process| cluster.heartbeat.is_none() && process.deadline != u64::MAX)
+        {
+            return Some(format!(
+                "15.7.13 an idle endpoint has a timer: {}",
+                process.host
+            ));
+        }
+        cluster
+            .workers
+            .iter()
+            .chain(cluster.callers)
+            .find_map(|host| {
+                let endpoint = &self.processes[host].endpoint;
+                // The derived `Debug` output covers every table, including those added later.
+                let (state, info) = (format!("{endpoint:?}"), endpoint.node().info());
+                let id = state.split('(').find_map(|text| {
+                    ["CallId", "JobId", "ReaderId", "RunId"]
+                        .into_iter()
+                        .find(|id| text.ends_with(id))
+                });
+                // A dispatcher keeps one `NApp.members` request open at each gateway.
+                (id.is_some() || info.running > 0 || info.calls > cluster.gateways.len())
+                    .then(|| format!("state is leaked: {host} {id:?} {info:?}"))
+            })
+    }
+}
