@@ -1,8 +1,10 @@
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use thiserror::Error;
 use tokio::net::{TcpSocket, lookup_host};
 use tokio::time::{Instant, timeout};
@@ -95,7 +97,10 @@ pub async fn connect(address: &Address, options: &Options) -> Result<Connection,
 }
 
 /// Connects to the first address that answers. All together take no longer than the
-/// [`connect_timeout`](Options::connect_timeout); each gets an equal share of what is left.
+/// [`connect_timeout`](Options::connect_timeout).
+///
+/// Attempts start in order and overlap (RFC 8305): the next starts when one fails, or after at most 250 ms. An
+/// unresponsive address therefore costs little, and a slow one keeps the rest of the timeout.
 ///
 /// # Errors
 ///
@@ -108,15 +113,27 @@ pub async fn connect_to_any(
     addrs: &[SocketAddr],
     options: &Options,
 ) -> Result<Connection, ConnectError> {
-    let deadline = Instant::now().checked_add(options.connect_timeout);
-    let mut attempts = Vec::new();
-    for (index, &addr) in addrs.iter().enumerate() {
-        let share = share_of(deadline, addrs.len() - index);
-        match connect_within(addr, options, share).await {
-            Ok(connection) => return Ok(connection),
-            Err(error) => attempts.push(Attempt { addr, error }),
+    let began = Instant::now();
+    let time_left = || options.connect_timeout.saturating_sub(began.elapsed());
+    let mut waiting = addrs.iter().copied().enumerate();
+    let mut running = FuturesUnordered::new();
+    let mut failed = BTreeMap::new();
+    loop {
+        if let Some((index, addr)) = waiting.next() {
+            let attempt = connect_within(addr, options, time_left());
+            running.push(async move { (index, addr, attempt.await) });
+        }
+        let delay = attempt_delay(time_left(), waiting.len());
+        match timeout(delay, running.next()).await {
+            Ok(Some((_, _, Ok(connection)))) => return Ok(connection),
+            Ok(Some((index, addr, Err(error)))) => {
+                failed.insert(index, Attempt { addr, error });
+            }
+            Ok(None) => break,
+            Err(_) => {}
         }
     }
+    let attempts = failed.into_values().collect();
     Err(ConnectError::Unreachable { attempts })
 }
 
@@ -191,12 +208,15 @@ async fn connect_within(
     Connection::from_tcp(stream, options)
 }
 
-fn share_of(deadline: Option<Instant>, addresses: usize) -> Duration {
-    let Some(deadline) = deadline else {
+/// The "Connection Attempt Delay" that RFC 8305 recommends.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
+/// Returns the head start of an attempt, short enough that every waiting address is tried in time.
+fn attempt_delay(time_left: Duration, waiting: usize) -> Duration {
+    if waiting == 0 {
         return Duration::MAX;
-    };
-    let left = deadline.saturating_duration_since(Instant::now());
-    left / u32::try_from(addresses).unwrap_or(u32::MAX)
+    }
+    ATTEMPT_DELAY.min(time_left / u32::try_from(waiting + 1).unwrap_or(u32::MAX))
 }
 
 fn dialable(mut addr: SocketAddr) -> SocketAddr {
@@ -213,16 +233,12 @@ fn dialable(mut addr: SocketAddr) -> SocketAddr {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn addresses_share_the_time_that_is_left() {
-        let second = Duration::from_secs(1);
-        let deadline = Some(Instant::now() + 10 * second);
-        assert_eq!(share_of(deadline, 4), 10 * second / 4);
-        tokio::time::advance(4 * second).await;
-        assert_eq!(share_of(deadline, 3), 2 * second);
-        assert_eq!(share_of(deadline, 1), 6 * second);
-        tokio::time::advance(7 * second).await;
-        assert_eq!(share_of(deadline, 1), Duration::ZERO);
-        assert_eq!(share_of(None, 2), Duration::MAX);
+    #[test]
+    fn every_address_is_tried_within_the_timeout() {
+        let ms = Duration::from_millis;
+        assert_eq!(attempt_delay(Duration::MAX, 1), ms(250));
+        assert_eq!(attempt_delay(ms(400), 3), ms(100));
+        assert_eq!(attempt_delay(Duration::ZERO, 1), Duration::ZERO);
+        assert_eq!(attempt_delay(ms(400), 0), Duration::MAX);
     }
 }

@@ -185,3 +185,29 @@ async fn options_of_the_socket_are_set() {
     );
     assert_eq!(copy.tcp_notsent_lowat().unwrap(), 8 << 10);
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn an_unresponsive_first_address_does_not_hold_up_the_next() {
+    let (silent, _queued) = silent_listener().await;
+    let live = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addrs = [&silent, &live].map(|listener| listener.local_addr().unwrap());
+    let options = Options::default().connect_timeout(Duration::from_secs(3600));
+    let connection = soon(nacp_transport_tcp::connect_to_any(&addrs, &options)).await;
+    assert_eq!(connection.unwrap().peer_addr(), Some(addrs[1]));
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn failed_attempts_are_listed_in_the_order_of_the_addresses() {
+    let (silent, _queued) = silent_listener().await;
+    let addrs = [silent.local_addr().unwrap(), closed_port().await];
+    let options = Options::default().connect_timeout(Duration::from_millis(600));
+    let error = soon(nacp_transport_tcp::connect_to_any(&addrs, &options)).await;
+    let Err(ConnectError::Unreachable { attempts }) = error else {
+        panic!("{error:?}");
+    };
+    let tried: Vec<_> = attempts.iter().map(|attempt| attempt.addr).collect();
+    assert_eq!(tried, addrs);
+    assert_eq!(attempts[0].error.kind(), io::ErrorKind::TimedOut);
+}
