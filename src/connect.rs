@@ -52,6 +52,12 @@ impl Connect {
         self
     }
 
+    /// Reports this attempt to `stages`, replacing a listener set with [`on_stage`](Self::on_stage).
+    pub fn stages(mut self, stages: Stages) -> Self {
+        self.stages = stages;
+        self
+    }
+
     /// Waits for an app that is not up yet, or cannot be reached now: tries again, after at most 100 ms, then up to every
     /// 4 s, until the app is online or says what waiting does not heal, as [`Reconnect`] lists. What only a change of the
     /// configuration heals ends it at once, if there is no other address: a certificate that is not trusted, or an address that can

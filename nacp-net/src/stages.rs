@@ -41,17 +41,32 @@ pub enum ConnectStage {
 
 /// A callback for the stages of a connection attempt. See `nacp::Connect::on_stage`.
 #[derive(Clone, Default)]
-pub struct Stages(Option<Arc<dyn Fn(ConnectStage) + Send + Sync>>);
+pub struct Stages {
+    on_stage: Option<Listener<ConnectStage>>,
+    on_response: Option<Listener<Inbound>>,
+}
+
+type Listener<T> = Arc<dyn Fn(T) + Send + Sync>;
 
 impl Stages {
     /// Calls `listener` with each stage.
     pub fn new(listener: impl Fn(ConnectStage) + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(listener)))
+        Self {
+            on_stage: Some(Arc::new(listener)),
+            on_response: None,
+        }
+    }
+
+    /// Also calls `listener` with the raw response to the register, for diagnostic tools.
+    #[must_use]
+    pub fn on_response(mut self, listener: impl Fn(Inbound) + Send + Sync + 'static) -> Self {
+        self.on_response = Some(Arc::new(listener));
+        self
     }
 
     /// Reports a stage. `stage` is evaluated only if there is a callback.
     pub fn tell(&self, stage: impl FnOnce() -> ConnectStage) {
-        if let Some(listener) = &self.0 {
+        if let Some(listener) = &self.on_stage {
             // A panic in the callback must not break the connection.
             let _ = catch_unwind(AssertUnwindSafe(|| listener(stage())));
         }
@@ -60,7 +75,7 @@ impl Stages {
     /// Reports the stages implied by the peer's first messages, and drops the callback after the register response.
     #[inline]
     pub fn observe(&mut self, messages: &[Inbound]) {
-        if self.0.is_none() {
+        if self.on_stage.is_none() && self.on_response.is_none() {
             return;
         }
         for inbound in messages {
@@ -80,7 +95,9 @@ impl Stages {
                         Outcome::NotOk { why } => Err(why.clone().unwrap_or_default()),
                     },
                 });
-                self.0 = None;
+                if let Some(listener) = std::mem::take(self).on_response {
+                    let _ = catch_unwind(AssertUnwindSafe(|| listener(inbound.clone())));
+                }
                 return;
             }
         }
