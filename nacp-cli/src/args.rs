@@ -2,7 +2,10 @@
 
 mod bench;
 mod call;
+mod check;
 mod console;
+mod decode;
+mod demo;
 mod dial;
 mod duration;
 mod emit;
@@ -13,12 +16,15 @@ mod jobs;
 mod keys;
 mod ls;
 mod mcp;
+mod ping;
 mod probe;
 mod proxy;
 mod serve;
 mod steer;
 mod sub;
 mod tls;
+mod top;
+mod watch;
 mod words;
 
 use anstream::ColorChoice;
@@ -26,7 +32,10 @@ use clap::{Arg, ArgAction, Args as ClapArgs, Parser, Subcommand, ValueEnum};
 
 pub(crate) use bench::{BenchArgs, BenchMode};
 pub(crate) use call::CallArgs;
+pub(crate) use check::{CheckArgs, CheckFormat};
 pub(crate) use console::ConsoleArgs;
+pub(crate) use decode::{DecodeArgs, What};
+pub(crate) use demo::DemoArgs;
 pub(crate) use dial::{CONNECTION, DialArgs};
 pub(crate) use duration::duration;
 pub(crate) use emit::EmitArgs;
@@ -37,12 +46,15 @@ pub(crate) use jobs::JobsArgs;
 pub(crate) use keys::KeysArgs;
 pub(crate) use ls::LsArgs;
 pub(crate) use mcp::McpArgs;
+pub(crate) use ping::PingArgs;
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
 pub(crate) use serve::{ServeArgs, share};
 pub(crate) use steer::{SignalArgs, SteerArgs};
 pub(crate) use sub::SubArgs;
 pub(crate) use tls::TlsArgs;
+pub(crate) use top::TopArgs;
+pub(crate) use watch::WatchArgs;
 pub(crate) use words::Words;
 
 use crate::output::Format;
@@ -52,6 +64,7 @@ const PAGE: &str = "\
 \x1b[1mnacp-cli\x1b[0m talks to apps that do long jobs for each other, by NACP.
 
 \x1b[1mStart with these\x1b[0m
+  nacp-cli demo                       a job survives a disconnect and a crash
   nacp-cli serve                      run an app to try things on
   nacp-cli ls                         what it offers, from another terminal
   nacp-cli call add '{\"a\":1,\"b\":2}'   call it; a job shows its progress
@@ -62,7 +75,7 @@ const PAGE: &str = "\
   look   probe ls jobs console
   talk   call sub emit pause resume abort signal
   run    serve gateway mcp keys
-  test   bench proxy
+  test   demo bench proxy
   read   explain completions man
 
 \x1b[1mOptions\x1b[0m
@@ -190,6 +203,13 @@ pub(crate) enum Command {
     Keys(KeysArgs),
     Completions(CompletionsArgs),
     Man(ManArgs),
+    Demo(DemoArgs),
+    // Commands of 0.1: supported, but not on the front page.
+    Check(CheckArgs),
+    Decode(DecodeArgs),
+    Ping(PingArgs),
+    Top(TopArgs),
+    Watch(WatchArgs),
 }
 
 impl Command {
@@ -215,6 +235,12 @@ impl Command {
             Self::Keys(_) => "keys",
             Self::Completions(_) => "completions",
             Self::Man(_) => "man",
+            Self::Check(_) => "check",
+            Self::Decode(_) => "decode",
+            Self::Demo(_) => "demo",
+            Self::Ping(_) => "ping",
+            Self::Top(_) => "top",
+            Self::Watch(_) => "watch",
         }
     }
 }
@@ -223,9 +249,13 @@ impl Command {
     /// Whether it prints a document for each thing that happens, and not one at the end.
     pub(crate) const fn is_stream(&self) -> bool {
         match self {
-            Self::Console(_) | Self::Mcp(_) | Self::Sub(_) | Self::Serve(_) | Self::Proxy(_) => {
-                true
-            }
+            Self::Console(_)
+            | Self::Mcp(_)
+            | Self::Sub(_)
+            | Self::Serve(_)
+            | Self::Proxy(_)
+            | Self::Watch(_) => true,
+            Self::Top(args) => !args.once,
             Self::Gateway(args) => !args.check,
             Self::Probe(args) => args.watch.is_some(),
             Self::Call(_)
@@ -240,6 +270,10 @@ impl Command {
             | Self::Explain(_)
             | Self::Keys(_)
             | Self::Completions(_)
+            | Self::Demo(_)
+            | Self::Check(_)
+            | Self::Decode(_)
+            | Self::Ping(_)
             | Self::Man(_) => false,
         }
     }
@@ -254,6 +288,9 @@ impl Command {
                 | Self::Sub(_)
                 | Self::Bench(_)
                 | Self::Explain(_)
+                | Self::Ping(_)
+                | Self::Top(_)
+                | Self::Watch(_)
         )
     }
 }
@@ -288,10 +325,11 @@ mod tests {
     }
 
     #[test]
-    fn every_command_is_on_the_page() {
+    fn every_command_is_on_the_page_unless_it_is_hidden() {
         let words: Vec<_> = PAGE.split_whitespace().collect();
         for command in Args::command().get_subcommands() {
-            assert!(words.contains(&command.get_name()), "{command}");
+            let is_listed = words.contains(&command.get_name());
+            assert_eq!(is_listed, !command.is_hide_set(), "{command}");
         }
     }
 }

@@ -2,7 +2,7 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use nacp::Payload;
-use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::failure::Failure;
@@ -20,14 +20,13 @@ pub(crate) async fn argument(
 ) -> Result<Payload, Failure> {
     let text = match data {
         None => return Ok(Payload::empty()),
-        Some("-" | "@-") => tokio::select! {
-            biased;
-            read = timeout(limit, standard_input()) => read.map_err(|_| endless(limit))??,
-            () = interrupt.times(1) => return Err(Failure::interrupted("input")),
-        },
+        Some("-" | "@-") => {
+            let reading = timeout(limit, read(None));
+            let reading = async { reading.await.map_err(|_| endless(limit))? };
+            interrupt.guard("input", reading).await?
+        }
         Some(data) => match data.strip_prefix('@') {
-            Some(path) => std::fs::read_to_string(path)
-                .map_err(|error| Failure::usage(format!("cannot read {path}: {error}")))?,
+            Some(path) => interrupt.guard("input", read(Some(path))).await?,
             None => data.to_owned(),
         },
     };
@@ -45,18 +44,14 @@ pub(crate) fn endless(limit: Duration) -> Failure {
     failure.hint("a longer --timeout gives it more time")
 }
 
-async fn standard_input() -> Result<String, Failure> {
-    let (sender, read) = oneshot::channel();
-    // Nothing ends a read but the end of the process: a task would hold up the runtime.
-    std::thread::spawn(move || {
-        let mut text = String::new();
-        let result = io::stdin().lock().take(MAX).read_to_string(&mut text);
-        // Nobody waits any more.
-        let _ = sender.send(result.map(|_| text));
+/// Reads a file, or standard input. Either can be a pipe that blocks.
+async fn read(path: Option<&str>) -> Result<String, Failure> {
+    let file = path.map(str::to_owned);
+    let reading = spawn_blocking(move || match file {
+        Some(file) => std::fs::read_to_string(file),
+        None => io::read_to_string(io::stdin().lock().take(MAX)),
     });
-    let unreadable = |error| Failure::usage(format!("cannot read standard input: {error}"));
-    let read = read
-        .await
-        .unwrap_or_else(|error| Err(io::Error::other(error)));
-    read.map_err(unreadable)
+    let read = reading.await.unwrap_or_else(|error| Err(error.into()));
+    let name = path.unwrap_or("standard input");
+    read.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))
 }

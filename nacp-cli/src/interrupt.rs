@@ -2,27 +2,43 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
 
+use crate::cleanup;
 use crate::exit::Exit;
+use crate::failure::{Failure, Stop};
 
-/// Ctrl-C as often as it came. The system's request to end is like one, and soon like as many as anybody waits for.
+/// Counts Ctrl-C presses. SIGTERM counts as one, and after [`GRACE`] as any number.
+///
+/// A command normally observes the count and shuts down gracefully. If it does not, [`supervise`](Self::supervise)
+/// cancels it. If its thread is blocked, the process exits.
 #[derive(Debug, Clone)]
-pub(crate) struct Interrupt {
-    times: watch::Receiver<u32>,
-    /// The system wants the run to end.
-    is_of_system: Arc<AtomicBool>,
-    /// Somebody has noticed and is ending the run.
-    noticed: Arc<AtomicBool>,
+pub(crate) struct Interrupt(Arc<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    times: watch::Sender<u32>,
+    /// Whether SIGTERM was received.
+    is_of_system: AtomicBool,
+    /// Whether the command has observed an interrupt and is shutting down.
+    is_observed: AtomicBool,
+    /// Notified regularly after an interrupt, as long as the command's thread is not blocked.
+    alive: Notify,
 }
 
-/// How long a run may go on that does not notice, because it hangs in a write to a pipe that
-/// nobody reads.
-const PATIENCE: Duration = Duration::from_millis(700);
+/// How long an interrupted command may block, for example on a pipe that is not being read.
+const BLOCKED_TIMEOUT: Duration = Duration::from_millis(700);
 
-/// How long a run may take to end well when the system wants it to end.
+/// How long a command may ignore an interrupt. Longer than the final unregister, which ignores the first one.
+const UNOBSERVED_TIMEOUT: Duration = Duration::from_millis(900);
+
+/// How long a graceful shutdown may take after SIGTERM.
 const GRACE: Duration = Duration::from_millis(500);
+
+/// The interval of liveness notifications, and the time allowed for cleanup before a forced exit.
+const TICK: Duration = Duration::from_millis(100);
 
 impl Interrupt {
     /// Catches the signals from now on. Needs a runtime with a thread beside the caller's.
@@ -31,36 +47,15 @@ impl Interrupt {
     ///
     /// If the operating system does not let us.
     pub(crate) fn listen() -> std::io::Result<Self> {
-        let (sender, times) = watch::channel(0_u32);
-        let noticed = Arc::new(AtomicBool::new(false));
-        let mut signals = Signals::new()?;
-        let seen = Arc::clone(&noticed);
-        let is_of_system = Arc::new(AtomicBool::new(false));
-        let system = Arc::clone(&is_of_system);
-        tokio::spawn(async move {
-            while let Some(wish) = signals.recv().await {
-                system.fetch_or(wish == Wish::Terminate, Ordering::Relaxed);
-                sender.send_modify(|times| *times = times.saturating_add(1));
-                let count = *sender.borrow();
-                tokio::spawn(end_if_unnoticed(Arc::clone(&seen), count));
-                if wish == Wish::Terminate {
-                    sleep(GRACE).await;
-                    sender.send_replace(u32::MAX);
-                    sleep(PATIENCE - GRACE).await;
-                    std::process::exit(Exit::Interrupted.number().into());
-                }
-            }
-        });
-        Ok(Self {
-            times,
-            is_of_system,
-            noticed,
-        })
+        let state = Arc::new(State::default());
+        tokio::spawn(count(Signals::new()?, Arc::clone(&state)));
+        tokio::spawn(exit_if_blocked(Arc::clone(&state)));
+        Ok(Self(state))
     }
 
     /// Whether the system wants the run to end, and not a user who could press Ctrl-C once more.
     pub(crate) fn is_of_system(&self) -> bool {
-        self.is_of_system.load(Ordering::Relaxed)
+        self.0.is_of_system.load(Ordering::Relaxed)
     }
 
     /// Waits until it has come so many times.
@@ -69,19 +64,92 @@ impl Interrupt {
     ///
     /// Dropping the future loses nothing: the count stays.
     pub(crate) async fn times(&self, times: u32) {
-        let mut receiver = self.times.clone();
-        if receiver.wait_for(|count| *count >= times).await.is_err() {
-            std::future::pending::<()>().await;
+        self.0.reached(times).await;
+        self.0.is_observed.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs `work` until the first interrupt. After an interrupt, `work` is not started.
+    ///
+    /// # Errors
+    ///
+    /// The error of `work`, or an interruption of `stage`.
+    pub(crate) async fn guard<T, E: From<Failure>>(
+        &self,
+        stage: &'static str,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        tokio::select! {
+            // First, so that work that is always ready cannot starve it.
+            biased;
+            () = self.times(1) => Err(Failure::interrupted(stage).into()),
+            result = work => result,
         }
-        self.noticed.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs a whole command, and cancels it if it ignores an interrupt.
+    ///
+    /// # Errors
+    ///
+    /// The error of the command, or its interruption.
+    pub(crate) async fn supervise(
+        &self,
+        command: impl Future<Output = Result<(), Stop>>,
+    ) -> Result<(), Stop> {
+        let ignored = async {
+            self.0.reached(1).await;
+            let deadline = Instant::now() + UNOBSERVED_TIMEOUT;
+            while self.0.is_observed.load(Ordering::Relaxed) || Instant::now() < deadline {
+                self.0.alive.notify_one();
+                sleep(TICK).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = command => result,
+            () = ignored => Err(Failure::interrupted("start").into()),
+        }
     }
 }
 
-async fn end_if_unnoticed(noticed: Arc<AtomicBool>, count: u32) {
-    sleep(PATIENCE).await;
-    if !noticed.load(Ordering::Relaxed) || count > 2 {
-        std::process::exit(Exit::Interrupted.number().into());
+impl State {
+    async fn reached(&self, times: u32) {
+        // Cannot fail: `self` holds the sender.
+        let _ = self
+            .times
+            .subscribe()
+            .wait_for(|count| *count >= times)
+            .await;
     }
+}
+
+async fn count(mut signals: Signals, state: Arc<State>) {
+    while let Some(wish) = signals.recv().await {
+        let is_of_system = wish == Wish::Terminate;
+        state.is_of_system.fetch_or(is_of_system, Ordering::Relaxed);
+        state.times.send_modify(|times| *times += 1);
+        // No command waits for more than two presses.
+        if is_of_system || *state.times.borrow() > 2 {
+            sleep(GRACE).await;
+            state.times.send_replace(u32::MAX);
+            sleep(BLOCKED_TIMEOUT - GRACE).await;
+            return force_exit().await;
+        }
+    }
+}
+
+async fn exit_if_blocked(state: Arc<State>) {
+    state.reached(1).await;
+    while timeout(BLOCKED_TIMEOUT, state.alive.notified())
+        .await
+        .is_ok()
+    {}
+    force_exit().await;
+}
+
+async fn force_exit() {
+    // Restoring a terminal can block too.
+    let _ = timeout(TICK, spawn_blocking(cleanup::run_pending)).await;
+    std::process::exit(Exit::Interrupted.number().into());
 }
 
 /// Whose wish it is that the run ends.
@@ -118,20 +186,16 @@ impl Signals {
     }
 }
 
-#[cfg(not(unix))]
-struct Signals;
+#[cfg(windows)]
+struct Signals(tokio::signal::windows::CtrlC);
 
-#[cfg(not(unix))]
+#[cfg(windows)]
 impl Signals {
-    #[expect(
-        clippy::unnecessary_wraps,
-        reason = "as on the systems that can refuse"
-    )]
     fn new() -> std::io::Result<Self> {
-        Ok(Self)
+        tokio::signal::windows::ctrl_c().map(Self)
     }
 
     async fn recv(&mut self) -> Option<Wish> {
-        tokio::signal::ctrl_c().await.ok().map(|()| Wish::Interrupt)
+        self.0.recv().await.map(|()| Wish::Interrupt)
     }
 }

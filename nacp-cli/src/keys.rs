@@ -44,12 +44,16 @@ mod unix {
     use std::io::{IsTerminal, Read, stdin};
 
     use rustix::process::getpgrp;
-    use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+    use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcgetpgrp, tcsetattr};
     use tokio::sync::mpsc;
+
+    use crate::cleanup::Cleanup;
 
     /// Keys come at once and are not shown; Ctrl-C stays what it is.
     #[derive(Debug)]
-    pub(super) struct Mode(Termios);
+    pub(super) struct Mode {
+        _restore: Cleanup,
+    }
 
     impl Mode {
         pub(super) fn set() -> Option<Self> {
@@ -64,13 +68,10 @@ mod unix {
             now.local_modes
                 .remove(LocalModes::ICANON | LocalModes::ECHO);
             tcsetattr(&stdin, OptionalActions::Now, &now).ok()?;
-            Some(Self(before))
-        }
-    }
-
-    impl Drop for Mode {
-        fn drop(&mut self) {
-            let _ = tcsetattr(stdin(), OptionalActions::Now, &self.0);
+            let _restore = Cleanup::new(move || {
+                let _ = tcsetattr(stdin, OptionalActions::Now, &before);
+            });
+            Some(Self { _restore })
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod args;
 mod argument;
+mod cleanup;
 mod cmd;
 mod config;
 mod dial;
@@ -12,6 +13,7 @@ mod http;
 mod interrupt;
 mod keys;
 mod latency;
+mod missed;
 mod output;
 mod reasons;
 mod run;

@@ -85,6 +85,10 @@ impl Output {
         self.format
     }
 
+    pub(crate) const fn set_format(&mut self, format: Format) {
+        self.format = format;
+    }
+
     pub(crate) const fn is_human(&self) -> bool {
         matches!(self.format, Format::Human)
     }
@@ -190,6 +194,12 @@ impl Notes {
         if !self.quiet {
             self.line(line);
         }
+    }
+
+    /// Prints a warning, even with `--quiet`.
+    pub(crate) fn warning(self, text: impl fmt::Display) {
+        let word = Tone::Doubtful.paint("warning:");
+        self.hung(&format!("{word} "), &text.to_string());
     }
 
     /// Whether somebody sees something that moves, and wants to.

@@ -3,6 +3,7 @@
 
 mod here;
 mod link;
+mod retired;
 mod traffic;
 
 use serde::Serialize;
@@ -48,6 +49,11 @@ impl Met {
 
 pub(crate) fn find(word: &str) -> Option<&'static Known> {
     all().find(|known| known.word == word)
+}
+
+/// Looks up a reason that only earlier versions produce.
+pub(crate) fn find_retired(word: &str) -> Option<&'static Known> {
+    retired::RETIRED.iter().find(|known| known.word == word)
 }
 
 /// In the order in which they are met.

@@ -80,6 +80,12 @@ fn carry_out(command: Command, output: &mut Output) -> Result<(), Stop> {
         Command::Proxy(args) => online(output, async |o, i| cmd::proxy::run(args, o, i).await),
         Command::Console(args) => online(output, async |o, i| cmd::console::run(args, o, i).await),
         Command::Mcp(args) => online(output, async |o, i| cmd::mcp::run(args, o, i).await),
+        Command::Check(args) => online(output, async |o, i| cmd::check::run(args, o, i).await),
+        Command::Demo(args) => online(output, async |o, i| cmd::demo::run(args, o, i).await),
+        Command::Ping(args) => online(output, async |o, i| cmd::ping::run(args, o, i).await),
+        Command::Top(args) => online(output, async |o, i| cmd::top::run(args, o, i).await),
+        Command::Watch(args) => online(output, async |o, i| cmd::watch::run(args, o, i).await),
+        Command::Decode(args) => cmd::decode::run(&args, output),
         Command::Explain(args) => cmd::explain::run(&args, output),
         Command::Keys(args) => cmd::keys::run(&args, output),
         Command::Completions(args) => cmd::generate::completions(&args, output),
@@ -109,7 +115,7 @@ fn online(
     let result = runtime.block_on(async {
         let interrupt = Interrupt::listen();
         let interrupt = interrupt.map_err(|error| Failure::local("signals", error.to_string()))?;
-        command(output, &interrupt).await
+        interrupt.supervise(command(output, &interrupt)).await
     });
     // A resolver that hangs on a thread of its own is not waited for.
     runtime.shutdown_background();

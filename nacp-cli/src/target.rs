@@ -24,6 +24,11 @@ fn address(
     text: &str,
     read: impl FnOnce(&str) -> Result<Address, AddressError>,
 ) -> Result<Address, TargetError> {
+    if let Some((scheme, _)) = text.split_once("://")
+        && ["http", "https"].contains(&scheme.to_ascii_lowercase().as_str())
+    {
+        return Err(TargetError::Http);
+    }
     if text.parse::<u16>().is_ok() {
         return Err(TargetError::PortAlone(text.into()));
     }
@@ -118,6 +123,8 @@ pub(crate) enum TargetError {
     App(#[from] AppIdError),
     #[error("host is missing: for this machine write 127.0.0.1:{0}")]
     PortAlone(Box<str>),
+    #[error("the HTTP transport is not supported: use HOST:PORT, tls://, ws://, wss:// or unix:")]
+    Http,
 }
 
 impl FromStr for Target {

@@ -9,17 +9,8 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, Output};
 
-/// Commands of earlier versions; `probe` does what they did.
-const GONE: [&str; 4] = ["ping", "check", "watch", "top"];
-
 /// Shows the help or version that was asked for, or what is wrong with the arguments; the exit code.
 pub(crate) fn answer(mut error: clap::Error) -> u8 {
-    if let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
-        && GONE.contains(&name.as_str())
-    {
-        let instead = ContextValue::Strings(vec!["probe".to_owned()]);
-        error.insert(ContextKind::SuggestedSubcommand, instead);
-    }
     // `call --key K` means the key of a job.
     if error.kind() == ErrorKind::MissingRequiredArgument
         && let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg)
@@ -36,7 +27,10 @@ pub(crate) fn answer(mut error: clap::Error) -> u8 {
     if !is_wrong {
         return written(printed).number();
     }
-    if env::args_os().any(|argument| argument == "--nagios") {
+    let is_check = env::args_os().any(|argument| argument == "check");
+    if env::args_os().any(|argument| argument == "--nagios")
+        || is_check && value_of(&["--format"]).as_deref() == Some("nagios")
+    {
         let mut output = Output::new(Format::Human, ColorChoice::Never, true);
         return match output.plain(format_args!("NACP UNKNOWN - {}", sentence(&error))) {
             Ok(()) => cmd::probe::UNKNOWN,

@@ -10,7 +10,7 @@ mod to_json;
 use nacp::proto::{Payload, PayloadError};
 use thiserror::Error;
 
-use to_json::to_json;
+pub(crate) use to_json::to_json;
 
 /// Why a text is no payload.
 #[derive(Debug, Error)]

@@ -13,7 +13,8 @@ const EXAMPLES: &str = r#"Examples:
 
 `nacp-cli ls` lists what there is to call. If the app says what it takes, the
 argument is checked before it is sent. An app at a gateway is called at the same
-address as the gateway: APP@host:7420.
+address as the gateway: APP@host:7420. A TypeScript gateway does not reveal its
+name; unless that is `gateway`, write APP@GATEWAY@host:7420.
 
 While a job runs, the keys p, r and a pause, resume and abort it, if standard
 input is a terminal. Ctrl-C aborts it and waits for its answer; once more leaves
@@ -45,8 +46,18 @@ pub(crate) struct CallArgs {
     #[arg(hide = true, allow_hyphen_values = true)]
     pub(crate) last: Option<String>,
 
+    /// The 0.1 spelling of the JSON argument.
+    #[arg(
+        short = 'd',
+        long = "data",
+        value_name = "JSON",
+        hide = true,
+        allow_hyphen_values = true
+    )]
+    pub(crate) data_option: Option<String>,
+
     /// It is a job, whether the app declares it or not
-    #[arg(long)]
+    #[arg(long, alias = "event")]
     pub(crate) job: bool,
 
     /// Start the job under this key, or join the one that has it

@@ -11,7 +11,7 @@ use crate::target::Target;
 pub(crate) const CONNECTION: &str = "Connection";
 
 /// How to reach the app.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = CONNECTION)]
 pub(crate) struct DialArgs {
     /// [APP@]HOST:PORT, if not where `serve` listens

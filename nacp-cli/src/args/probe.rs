@@ -22,7 +22,7 @@ and 1 if -c or --ability fails. Apps of the TypeScript implementation answer
 only to who names them: APP@HOST:PORT.";
 
 /// Tell whether an app is well, and if not, why
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct ProbeArgs {
     /// [APP@]HOST:PORT [default: 127.0.0.1:7420, where `serve` listens]
@@ -44,6 +44,17 @@ pub(crate) struct ProbeArgs {
     /// The app must have it; again for another one
     #[arg(long, value_name = "NAME")]
     pub(crate) ability: Vec<String>,
+
+    /// Also call each --ability with this argument: JSON, @FILE, or -
+    #[arg(
+        short,
+        long,
+        value_name = "JSON",
+        requires = "ability",
+        allow_hyphen_values = true,
+        hide_short_help = true
+    )]
+    pub(crate) data: Option<String>,
 
     /// Cut the connection, come back: is the link resumed?
     #[arg(long, hide_short_help = true)]

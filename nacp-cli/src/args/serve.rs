@@ -57,6 +57,10 @@ pub(crate) struct ServeArgs {
     #[arg(long, value_name = "FILE")]
     pub(crate) store: Option<PathBuf>,
 
+    /// Also relay messages between connected apps, as `nacp-cli gateway` does
+    #[arg(long, hide_short_help = true)]
+    pub(crate) gateway: bool,
+
     /// Let every answer wait
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) latency: Option<Duration>,

@@ -47,6 +47,16 @@ pub(crate) struct SignalArgs {
     #[arg(value_name = "JSON", allow_hyphen_values = true)]
     pub(crate) data: Option<String>,
 
+    /// The 0.1 spelling of the JSON argument.
+    #[arg(
+        short = 'd',
+        long = "data",
+        value_name = "JSON",
+        hide = true,
+        allow_hyphen_values = true
+    )]
+    pub(crate) data_option: Option<String>,
+
     /// The last of three words, of which the first is a target.
     #[arg(hide = true, allow_hyphen_values = true)]
     pub(crate) last: Option<String>,

@@ -15,7 +15,8 @@ Examples:
   nacp-cli sub --json 'clock:*' | jq .payload
 
 Names are segments joined by `:`; in a pattern * stands for exactly one. Without
-a pattern, events of nine segments or more do not come.
+a pattern, events of nine segments or more do not come, nor those of three
+segments from a TypeScript app: see --force.
 
 With -n, a --timeout says how long to wait for so many. A broken connection is
 made again, and standard error tells. So it does of a pattern that the app
@@ -42,6 +43,10 @@ pub(crate) struct SubArgs {
     /// Print each so
     #[arg(long, value_name = "TEMPLATE")]
     pub(crate) format: Option<String>,
+
+    /// Send even a pattern that matches nacp:outbound:notify, which freezes a TypeScript app
+    #[arg(long, hide_short_help = true)]
+    pub(crate) force: bool,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,

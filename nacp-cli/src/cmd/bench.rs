@@ -59,11 +59,9 @@ async fn measure(
     interrupt: &Interrupt,
     notes: Notes,
 ) -> Result<(Measured, bool), Failure> {
-    let (peer, load) = tokio::select! {
-        biased;
-        prepared = prepare(args, plan, session) => prepared?,
-        () = interrupt.times(1) => return Err(Failure::interrupted("bench")),
-    };
+    let (peer, load) = interrupt
+        .guard("bench", prepare(args, plan, session))
+        .await?;
     let load = Arc::new(load);
     let bar = progress(args, notes);
     let measure = Measure {

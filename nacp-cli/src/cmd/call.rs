@@ -50,6 +50,7 @@ pub(crate) async fn run(
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
     let words = Words::with_data(&args.name, args.data.as_deref(), args.last.as_deref())?;
+    let words = words.or_data(args.data_option.as_deref())?;
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
     let payload = argument(words.data, plan.timeout, interrupt).await?;
     let session = Session::start(&plan, |builder| builder).await?;
@@ -102,11 +103,9 @@ async fn carry_out(
     interrupt: &Interrupt,
 ) -> Result<Payload, Stop> {
     let deadline = plan.deadline();
-    let peer = tokio::select! {
-        biased;
-        peer = session.connect(deadline) => peer?,
-        () = interrupt.times(1) => return Err(Failure::interrupted("connect").into()),
-    };
+    let peer = interrupt
+        .guard("connect", session.connect(deadline))
+        .await?;
     called.app = Some(peer.as_str().to_owned());
     call.is_job |= is_declared_job(session, &peer, call.name);
     let link = session.node.link(&peer);
@@ -121,7 +120,8 @@ async fn carry_out(
         }
         // Foreign peers have no schemas, and one that does not tell is not asked twice.
         let asked = session.answer("call", deadline, session.node.introduce(&peer));
-        if let Ok(decl) = asked.await {
+        // An interrupt here is reported by the next guard, before the request is sent.
+        if let Ok(decl) = interrupt.guard("call", asked).await {
             let entries = if call.is_job {
                 &decl.events
             } else {
@@ -131,20 +131,25 @@ async fn carry_out(
                 offers::check(entry, &call.payload)?;
             }
         }
+    } else if call.key.take().is_some() {
+        output.notes().warning(format_args!(
+            "{peer} ignores job keys: this call starts a new job, which cannot be joined later"
+        ));
     }
     call.only_joins = false;
     if call.is_job {
         let items = called.items.insert(job::Items::default());
         return job::run(call, &peer, session, plan, items, output, interrupt).await;
     }
-    let request = session
-        .node
-        .request_raw(&peer, call.name, call.payload.clone());
-    tokio::select! {
-        biased;
-        answered = session.answer("call", deadline, request) => Ok(answered?),
-        () = interrupt.times(1) => Err(Failure::interrupted("call").into()),
-    }
+    let request = async {
+        session
+            .node
+            .request_raw(&peer, call.name, call.payload.clone())
+            .await
+    };
+    Ok(interrupt
+        .guard("call", session.answer("call", deadline, request))
+        .await?)
 }
 
 /// Whether the app could not read the argument, or could not by what it tells of itself.

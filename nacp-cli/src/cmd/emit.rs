@@ -80,11 +80,7 @@ pub(crate) async fn run(
         };
         emitter.all(source, peer.as_ref()).await
     };
-    let ended = tokio::select! {
-        biased;
-        ended = emitting => ended,
-        () = interrupt.times(1) => Err(Failure::interrupted("emit")),
-    };
+    let ended = interrupt.guard("emit", emitting).await;
     let done = emitter.done;
     session.close(interrupt).await;
     if ended.is_ok() || done.emitted > 0 {

@@ -27,7 +27,8 @@ pub(crate) fn run(args: &ExplainArgs, output: &mut Output) -> Result<(), Stop> {
     if let Some(exit) = exit_code(code) {
         return explain_exit(exit, output);
     }
-    let known = reasons::find(code).ok_or_else(|| unknown(code))?;
+    let known = reasons::find(code).or_else(|| reasons::find_retired(code));
+    let known = known.ok_or_else(|| unknown(code))?;
     output.human(Tone::Strong.paint(known.word))?;
     told("met as", known.met.words(), output)?;
     told("means", known.meaning, output)?;

@@ -65,7 +65,9 @@ pub(crate) async fn run(
         }
         None => None,
     };
-    let node = started(&config, entrance.clone()).await?;
+    let node = interrupt
+        .guard("start", started(&config, entrance.clone()))
+        .await?;
     let at = metrics
         .as_ref()
         .and_then(|(listener, _)| listener.local_addr().ok());

@@ -5,6 +5,7 @@ use std::time::Duration;
 use nacp::proto::{AppId, MessageId, Signal};
 use nacp::{JobInfo, JobState};
 use serde::Serialize;
+use tokio::time::Instant;
 
 use crate::args::{JobsArgs, SignalArgs, Words};
 use crate::argument::argument;
@@ -49,6 +50,16 @@ struct Steered<'a> {
     job: &'a str,
     #[serde(flatten)]
     found: Option<Job>,
+}
+
+#[derive(Serialize)]
+struct Signalled<'a> {
+    #[serde(flatten)]
+    steered: Steered<'a>,
+    /// The 0.1 name of `job`.
+    request: &'a str,
+    kind: &'static str,
+    delivered: bool,
 }
 
 pub(crate) async fn run(
@@ -110,14 +121,61 @@ pub(crate) async fn signal(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let SignalArgs {
-        job, data, last, ..
-    } = &args;
-    let words = Words::with_data(job, data.as_deref(), last.as_deref())?;
+    let mut words = Words::with_data(&args.job, args.data.as_deref(), args.last.as_deref())?;
+    // The 0.1 form, `signal ID KIND`. It is unambiguous, since these words are not JSON.
+    let kind =
+        (words.data).take_if(|word| matches!(*word, "normal" | "pause" | "resume" | "abort"));
+    let words = words.or_data(args.data_option.as_deref())?;
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
-    let signal = Signal::Normal(argument(words.data, plan.timeout, interrupt).await?);
-    let name = ("signal", "told");
-    steer(name, &plan, words.name, signal, output, interrupt).await
+    let signal = match (kind, words.data) {
+        (None | Some("normal"), data) => {
+            Signal::Normal(argument(data, plan.timeout, interrupt).await?)
+        }
+        (Some("pause"), None) => Signal::Pause,
+        (Some("resume"), None) => Signal::Resume,
+        (Some("abort"), None) => Signal::Abort,
+        _ => return Err(Failure::usage("only a normal signal carries data").into()),
+    };
+    let mut steered = Steered::new(words.name);
+    let signal_kind = signal.kind();
+    let deadline = plan.deadline();
+    let sending = Session::once("signal", &plan, interrupt, async |session| {
+        let app = steered.connect(session, deadline).await?;
+        match carry_out(
+            "signal",
+            signal.clone(),
+            session,
+            deadline,
+            &app,
+            &mut steered,
+        )
+        .await
+        {
+            // The 0.1 form promises delivery only, and needs no permission to list jobs.
+            Err(failure)
+                if kind.is_some() && matches!(&*failure.reason, "no-such-job" | "unauthorized") =>
+            {
+                let (notes, why) = (output.notes(), &failure.message);
+                notes.warning(format_args!("the signal may have no effect: {why}"));
+                send("signal", signal, session, deadline, &app, words.name).await
+            }
+            ended => ended,
+        }
+    });
+    let ended = sending.await;
+    match (&ended, kind) {
+        (Ok(()), Some(_)) => output.human("delivered")?,
+        (Ok(()), None) => output.word(steered.summary("told"))?,
+        (Err(_), _) => {}
+    }
+    let signalled = Signalled {
+        steered,
+        request: words.name,
+        kind: signal_kind,
+        delivered: ended.is_ok(),
+    };
+    output.document("signal", signalled, ended.as_ref().err())?;
+    ended.map_err(Stop::Told)
 }
 
 /// Does something to a job; `name` is the command's, `done` what has happened then.
@@ -129,48 +187,60 @@ pub(crate) async fn steer(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let session = Session::start(plan, |builder| builder).await?;
-    let mut steered = Steered {
-        app: None,
-        job,
-        found: None,
-    };
-    let ended = tokio::select! {
-        biased;
-        ended = carry_out(name, signal, &session, plan, &mut steered) => ended,
-        () = interrupt.times(1) => Err(Failure::interrupted(name)),
-    };
-    session.close(interrupt).await;
+    let mut steered = Steered::new(job);
+    let deadline = plan.deadline();
+    let sending = Session::once(name, plan, interrupt, async |session| {
+        let app = steered.connect(session, deadline).await?;
+        carry_out(name, signal, session, deadline, &app, &mut steered).await
+    });
+    let ended = sending.await;
     if ended.is_ok() {
-        match &steered.found {
-            Some(job) => output.word(format_args!("{done} {}", job.title()))?,
-            None => output.word(
-                "delivered; an app of another implementation does not say what comes of it",
-            )?,
-        }
+        output.word(steered.summary(done))?;
     }
     output.document(name, steered, ended.as_ref().err())?;
     ended.map_err(Stop::Told)
+}
+
+impl<'a> Steered<'a> {
+    const fn new(job: &'a str) -> Self {
+        Self {
+            app: None,
+            job,
+            found: None,
+        }
+    }
+
+    async fn connect(&mut self, session: &Session, deadline: Instant) -> Result<AppId, Failure> {
+        let app = session.connect(deadline).await?;
+        self.app = Some(app.as_str().to_owned());
+        Ok(app)
+    }
+
+    fn summary(&self, done: &str) -> String {
+        match &self.found {
+            Some(job) => format!("{done} {}", job.title()),
+            None => "delivered; an app of another implementation does not say what comes of it"
+                .to_owned(),
+        }
+    }
 }
 
 async fn carry_out(
     name: &'static str,
     signal: Signal,
     session: &Session,
-    plan: &Plan,
+    deadline: Instant,
+    app: &AppId,
     steered: &mut Steered<'_>,
 ) -> Result<(), Failure> {
-    let deadline = plan.deadline();
-    let app = session.connect(deadline).await?;
-    steered.app = Some(app.as_str().to_owned());
-    if !is_native(session, &app) {
-        return send(name, signal, session, plan, &app, steered.job).await;
+    if !is_native(session, app) {
+        return send(name, signal, session, deadline, app, steered.job).await;
     }
-    let jobs = session.answer(name, deadline, session.node.jobs(&app));
+    let jobs = session.answer(name, deadline, session.node.jobs(app));
     let jobs = jobs.await?;
-    let job = pick(name, &app, &jobs, steered.job)?;
+    let job = pick(name, app, &jobs, steered.job)?;
     steered.found = Some(Job::new(job));
-    let steering = session.node.steer(&app, &job.id, signal);
+    let steering = session.node.steer(app, &job.id, signal);
     session.answer(name, deadline, steering).await
 }
 
@@ -179,7 +249,7 @@ async fn send(
     name: &'static str,
     signal: Signal,
     session: &Session,
-    plan: &Plan,
+    deadline: Instant,
     app: &AppId,
     request: &str,
 ) -> Result<(), Failure> {
@@ -193,7 +263,7 @@ async fn send(
         let message = format!("the signal was not delivered: {reason}");
         Failure::new(Exit::LinkLost, name, "transport-error", message)
     };
-    let sent = session.answer(name, plan.deadline(), sending).await?;
+    let sent = session.answer(name, deadline, sending).await?;
     sent.map_err(lost)
 }
 

@@ -4,17 +4,21 @@ mod server;
 mod tasks;
 mod tools;
 
-use nacp::{NApp, Reconnect, Target};
+use std::time::Duration;
+
+use nacp::AppId;
 use rmcp::ServiceExt as _;
 use rmcp::service::ServerInitializeError;
 use rmcp::transport::io::stdio;
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 use crate::args::McpArgs;
 use crate::dial::{Plan, Session};
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::output::{Notes, Output};
+use crate::target::Target;
 
 use server::Server;
 use tools::Apps;
@@ -29,17 +33,18 @@ pub(crate) async fn run(
     if targets.is_empty() {
         targets.push(plan.target.clone());
     }
-    let session = Session::start(&plan, |builder| builder.reconnect(Reconnect::default()));
-    let session = session.await?;
+    let session = Session::start(&plan, |builder| builder);
+    let session = session.await?.reconnecting();
     let apps = watch::Sender::new(Apps::new(targets.len()));
     let server = Server::new(session.node.clone(), apps.subscribe(), plan.timeout);
     let notes = output.notes();
-    let connecting = targets.iter().map(|target| {
-        let mut at = Target::from(&target.address);
-        if let Some(app) = &target.app {
-            at = at.expect(app.clone());
+    let connecting = targets.into_iter().map(async |target| {
+        let shown = target.to_string();
+        let app = connect(&session, target, &plan, notes).await;
+        if let Err(failure) = &app {
+            notes.note(format_args!("{shown}: {}", failure.message));
         }
-        connect(&session.node, at, &apps, &notes)
+        apps.send_modify(|apps| apps.came(app.ok()));
     });
     let serving = async {
         let failure = |error: String| Failure::local("mcp", error);
@@ -67,14 +72,44 @@ pub(crate) async fn run(
     ended
 }
 
-/// Gets an app online, however long that takes.
-async fn connect(node: &NApp, target: Target, apps: &watch::Sender<Apps>, notes: &Notes) {
-    let shown = target.to_string();
-    match node.connect(target).keep_trying().await {
-        Ok(app) => apps.send_modify(|apps| apps.came(Some(app))),
-        Err(error) => {
-            notes.note(format_args!("{shown}: {error}"));
-            apps.send_modify(|apps| apps.came(None));
+/// Brings an app online, retrying until a failure needs a change of configuration.
+async fn connect(
+    session: &Session,
+    target: Target,
+    plan: &Plan,
+    notes: Notes,
+) -> Result<AppId, Failure> {
+    let session = session.with_target(target)?;
+    let mut delay = FIRST_RETRY;
+    loop {
+        match session.register(plan.deadline()).await {
+            Err(failure) if !is_permanent(&failure) => {
+                if delay == FIRST_RETRY {
+                    notes.note(format_args!(
+                        "{}: {}; retrying",
+                        session.target, failure.message
+                    ));
+                }
+                sleep(delay).await;
+                delay = (delay * 2).min(LONGEST_RETRY);
+            }
+            result => return result,
         }
     }
+}
+
+const FIRST_RETRY: Duration = Duration::from_millis(100);
+const LONGEST_RETRY: Duration = Duration::from_secs(2);
+
+fn is_permanent(failure: &Failure) -> bool {
+    const REASONS: [&str; 7] = [
+        "unauthorized",
+        "version-mismatch",
+        "dual-gateway",
+        "expect-mismatch",
+        "unknown-issuer",
+        "other-name",
+        "distrusted",
+    ];
+    failure.ends_everything() || REASONS.contains(&failure.reason.as_str())
 }

@@ -13,9 +13,11 @@ use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
+use nacp::Payload;
 use tokio::time::sleep;
 
 use crate::args::ProbeArgs;
+use crate::argument::argument;
 use crate::dial::Plan;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
@@ -31,6 +33,20 @@ use stages::Probe;
 struct Scope<'a> {
     plan: Plan,
     args: &'a ProbeArgs,
+    mode: Mode,
+    /// The argument with which to call the required abilities, if they are to be called.
+    argument: Option<Payload>,
+}
+
+/// Which stages run, and whether they are printed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// All stages, each printed when it ends.
+    Shown,
+    /// All stages, not printed.
+    Silent,
+    /// Registration and heartbeats only, not printed.
+    Brief,
 }
 
 /// What a probe found, and what went wrong if something did.
@@ -56,9 +72,16 @@ async fn begin(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<Found, Stop> {
+    let plan = Plan::new(&args.dial, args.target.as_ref())?;
+    let argument = match &args.data {
+        Some(data) => Some(argument(Some(data), plan.timeout, interrupt).await?),
+        None => None,
+    };
     let scope = Scope {
-        plan: Plan::new(&args.dial, args.target.as_ref())?,
+        plan,
         args,
+        mode: args.watch.map_or(Mode::Shown, |_| Mode::Silent),
+        argument,
     };
     output.row(&[&"stage", &"status", &"ms", &"detail", &"hint"])?;
     output.word(format_args!("probing {}", scope.plan.target))?;
@@ -81,6 +104,23 @@ async fn begin(
     }
 }
 
+/// Runs one probe on behalf of another command.
+pub(crate) async fn examine(
+    plan: Plan,
+    args: &ProbeArgs,
+    mode: Mode,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<Found, Stop> {
+    let scope = Scope {
+        plan,
+        args,
+        mode,
+        argument: None,
+    };
+    once(&scope, output, interrupt).await
+}
+
 async fn once(
     scope: &Scope<'_>,
     output: &mut Output,
@@ -89,8 +129,8 @@ async fn once(
     let mut probe = Probe::start(scope).await?;
     let ended = tokio::select! {
         biased;
-        ended = probe.go(output) => ended,
         () = interrupt.times(1) => probe.interrupted(output),
+        ended = probe.go(output) => ended,
     };
     let report = Report::new(&probe, scope, ended.as_ref().err());
     probe.close(interrupt).await;

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::transport::{Address, resolve};
+use nacp::transport::{Address, Options, connect};
 use serde::Serialize;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -131,10 +131,10 @@ async fn carry(
     // Nobody listens any more when the program ends.
     let _ = news.send(Record::Opened { connection, peer }).await;
     let limit = args.connect_timeout.unwrap_or(CONNECT_TIMEOUT);
-    let dialled = timeout(limit, dial(&args.target)).await;
-    let ended = match dialled.unwrap_or_else(|late| Err(late.into())) {
-        Ok(far) => Line { near, far, faults }.carry(args).await,
-        Err(_) => Ended::unreachable(),
+    let options = Options::default().connect_timeout(limit);
+    let ended = match timeout(limit, connect(&args.target, &options)).await {
+        Ok(Ok(far)) => Line { near, far, faults }.carry(args).await,
+        Ok(Err(_)) | Err(_) => Ended::unreachable(),
     };
     let Ended {
         why,
@@ -148,11 +148,6 @@ async fn carry(
         received,
     };
     let _ = news.send(closed).await;
-}
-
-async fn dial(target: &Address) -> std::io::Result<TcpStream> {
-    let addrs = resolve(target).await.map_err(std::io::Error::other)?;
-    TcpStream::connect(&addrs[..]).await
 }
 
 fn tell(record: &Record, output: &mut Output) -> std::io::Result<()> {

@@ -45,6 +45,9 @@ pub(crate) async fn run(
     let (tls, is_closed) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
     let builder = NApp::builder(args.own).listen(args.listen).tls(tls);
     let mut builder = builder.origins(args.origins);
+    if args.gateway {
+        builder = builder.gateway();
+    }
     if let Some(file) = &args.store {
         let store = JobStore::open(file);
         builder = builder.jobs(store.map_err(|error| Failure::local("store", error.to_string()))?);

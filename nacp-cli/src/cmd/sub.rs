@@ -1,14 +1,16 @@
 //! Events of an app, as they come.
 
+mod recursion;
 mod template;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use nacp::proto::AppId;
-use nacp::{Notification, StreamEnd, SubscribeError, Subscription, Undelivered};
+use nacp::{LinkState, Notification, StreamEnd, SubscribeError, Subscription, Undelivered};
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
@@ -17,6 +19,7 @@ use crate::dial::{Plan, Session, not_subscribed, wait_until};
 use crate::escape::escaped;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
+use crate::missed::{Missed, gap_text};
 use crate::output::{Format, Notes, Output};
 use crate::target::foreign_wildcard;
 use crate::value;
@@ -57,7 +60,11 @@ struct Listening<'a> {
     template: Option<Template>,
     has_begun: bool,
     count: u64,
-    missed: u64,
+    missed: Missed,
+    /// Whether the app numbers its events, so that gaps can be counted.
+    is_counted: bool,
+    /// Patterns with no event since the last disconnect. Only their next event reveals what was lost.
+    unconfirmed: BTreeSet<usize>,
     patterns: Vec<String>,
     /// Why the first of the patterns that ended did; it gives the exit code, as the same command
     /// would meet it again.
@@ -75,7 +82,9 @@ pub(crate) async fn run(
         template: template.map_err(Failure::usage)?,
         has_begun: false,
         count: 0,
-        missed: 0,
+        missed: Missed::default(),
+        is_counted: false,
+        unconfirmed: BTreeSet::new(),
         patterns: if args.patterns.is_empty() {
             ALL.map(str::to_owned).to_vec()
         } else {
@@ -98,8 +107,7 @@ pub(crate) async fn run(
         biased;
         // First, because it says why events end.
         never = session.tell_cuts(notes) => match never {},
-        ended = listening.go(&session, &plan, output) => ended,
-        () = interrupt.times(1) => Err(Failure::interrupted("sub").into()),
+        ended = interrupt.guard("sub", listening.go(&session, &plan, output)) => ended,
     };
     listening.sum_up(output.notes());
     session.close(interrupt).await;
@@ -115,6 +123,14 @@ impl Listening<'_> {
     ) -> Result<(), Stop> {
         let deadline = plan.deadline();
         let peer = session.connect(deadline).await?;
+        let mut changes = session.node.watch_links();
+        self.is_counted = session.node.link(&peer).is_some_and(|link| link.is_native);
+        if !self.is_counted && !self.args.force {
+            let pattern = recursion::find(&session.node, &peer, &self.patterns, deadline);
+            if let Some(index) = pattern.await {
+                self.omit(index, &peer, output.notes())?;
+            }
+        }
         let mut events = self.subscribe(session, &peer, deadline).await?;
         output.notes().note(format_args!("listening at {peer}"));
         self.has_begun = true;
@@ -129,6 +145,11 @@ impl Listening<'_> {
                 biased;
                 // First, because events may never pause.
                 () = wait_until(ends) => return self.late(plan.timeout),
+                Some(change) = changes.next() => {
+                    if change.app == peer && change.state == LinkState::Offline {
+                        self.unconfirmed.extend(0..self.patterns.len());
+                    }
+                }
                 event = events.next() => match event {
                     Some(Heard::Event(pattern, event)) => {
                         silence_ends = self.silence_ends();
@@ -143,6 +164,22 @@ impl Listening<'_> {
             }
         }
         self.result()
+    }
+
+    /// Omits a default pattern that would freeze the app, or refuses one that was typed.
+    fn omit(&mut self, index: usize, peer: &AppId, notes: Notes) -> Result<(), Failure> {
+        let pattern = escaped(self.patterns.remove(index));
+        let why = format!(
+            "{pattern} would match the notifies that {peer} sends for it, which freezes a TypeScript app"
+        );
+        let advice = "name the first segment, as in 'order:*:*'";
+        if !self.args.patterns.is_empty() {
+            return Err(Failure::usage(why).hint(format!("{advice}; --force sends it anyway")));
+        }
+        notes.warning(format_args!(
+            "events with three segments are not shown: {why}; {advice}"
+        ));
+        Ok(())
     }
 
     async fn subscribe(
@@ -221,12 +258,13 @@ impl Listening<'_> {
         output: &mut Output,
     ) -> std::io::Result<()> {
         self.count += 1;
-        let missed = event.missed.unwrap_or(0);
-        self.missed += missed;
-        if missed > 0 {
-            output
-                .notes()
-                .note(format_args!("{missed} events are missing here"));
+        self.missed.add(event.missed);
+        self.unconfirmed.remove(&pattern);
+        let notes = output.notes();
+        match event.missed {
+            Some(missed @ 1..) => notes.note(format_args!("{missed} events are missing here")),
+            None if self.is_counted => notes.note("an unknown number of events is missing here"),
+            Some(0) | None => {}
         }
         let payload = value::shown(&event.payload);
         if let Some(template) = &self.template {
@@ -235,7 +273,7 @@ impl Listening<'_> {
         }
         match output.format() {
             Format::Human => output.human(format_args!("{} {payload}", escaped(&event.name))),
-            Format::Csv => output.row(&[&escaped(&event.name), &missed, &payload]),
+            Format::Csv => output.row(&[&escaped(&event.name), &gap_text(event.missed), &payload]),
             Format::Json | Format::Ndjson => output.record(
                 "sub-event",
                 Event {
@@ -253,10 +291,11 @@ impl Listening<'_> {
             return;
         }
         let events = if self.count == 1 { "event" } else { "events" };
-        notes.note(format_args!(
-            "{} {events}, {} missed",
-            self.count, self.missed
-        ));
+        let mut missed = self.missed;
+        if !self.is_counted || !self.unconfirmed.is_empty() {
+            missed.add(None);
+        }
+        notes.note(format_args!("{} {events}, {missed}", self.count));
     }
 }
 

@@ -187,7 +187,8 @@ fn silent(target: &Target, limit: Duration) -> Failure {
     failure.hint(match &target.app {
         Some(app) => format!(
             "an app of the TypeScript implementation by another name stays silent: is {app} the \
-             right one? Or the port belongs to no NACP app"
+             right one? Behind a TypeScript gateway, name that too: APP@GATEWAY@HOST:PORT. Or the port \
+             belongs to no NACP app"
         ),
         None => "an app of the TypeScript implementation answers to its own AppId alone: name it, \
                  APP@HOST:PORT; or the port belongs to no NACP app"

@@ -75,6 +75,21 @@ impl Plan {
         })
     }
 
+    /// Returns the defaults for a target, ignoring the environment and the configuration file.
+    pub(crate) fn with_defaults(target: Target) -> Self {
+        Self {
+            target,
+            own: random_app_id(),
+            is_named: false,
+            timeout: TIMEOUT,
+            is_limited: false,
+            connect_timeout: CONNECT_TIMEOUT,
+            auth: None,
+            exposes_auth: false,
+            tls: Tls::new(),
+        }
+    }
+
     /// When work that is silent from now on has been so for too long, if it can be.
     pub(crate) fn silence_ends(&self) -> Option<Instant> {
         self.is_limited.then(|| self.deadline())

@@ -1,9 +1,10 @@
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use nacp::proto::AppId;
+use nacp::proto::{AppId, Inbound};
 use nacp::transport::{Close, Sender};
 use nacp::{ConnectStage, PeerInfo, Report};
+use serde::Deserialize;
 
 /// Why a connection was closed that broke or stood still: nobody is at fault.
 const OF_THE_LINE: [&str; 3] = ["transport-error", "write-stalled", "reassembly-timeout"];
@@ -17,6 +18,8 @@ pub(crate) struct Seen {
     /// Whether the other side has acknowledged the register.
     pub(crate) is_acknowledged: bool,
     pub(crate) answer: Option<Answer>,
+    /// The protocol version in that answer, as `MAJOR.MINOR`.
+    pub(crate) version: Option<String>,
     /// The fault of the other side for which a connection was closed.
     pub(crate) fault: Option<&'static str>,
     /// How many connections were dialled, and how many have ended.
@@ -82,6 +85,21 @@ impl Seen {
         }
     }
 
+    /// Reads the protocol version, which the decoded form of a response omits.
+    pub(super) fn responded(&mut self, response: &Inbound) {
+        #[derive(Deserialize)]
+        struct Envelope {
+            v: Version,
+        }
+        #[derive(Deserialize)]
+        struct Version {
+            major: u64,
+            minor: u64,
+        }
+        let envelope = ciborium::from_reader(&response.bytes[..]).ok();
+        self.version = envelope.map(|Envelope { v }| format!("{}.{}", v.major, v.minor));
+    }
+
     /// Takes note of how connections end. The fault is told before the end.
     pub(super) fn reported(&mut self, report: &Report) {
         if let Report::PeerDisconnect { .. } = report {
@@ -106,8 +124,18 @@ impl Seen {
 
     /// The other end, if it has said nothing that the protocol knows.
     pub(super) fn silent_remote(&self) -> Option<SocketAddr> {
-        let is_silent = !self.is_acknowledged && self.answer.is_none();
-        self.connected.as_ref()?.remote.filter(|_| is_silent)
+        self.connected.as_ref()?.remote.filter(|_| self.is_silent())
+    }
+
+    /// Whether the register is neither acknowledged nor answered.
+    pub(super) const fn is_silent(&self) -> bool {
+        !self.is_acknowledged && self.answer.is_none()
+    }
+
+    /// Includes the connections of a parallel attempt in [`is_lost`](Self::is_lost).
+    pub(super) const fn count_connections_of(&mut self, other: &Self) {
+        self.dialled += other.dialled;
+        self.ended += other.ended;
     }
 
     /// The stage under way, and since when.

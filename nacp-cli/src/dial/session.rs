@@ -1,3 +1,5 @@
+mod route;
+
 use std::convert::Infallible;
 use std::future::{Future, pending};
 use std::sync::Arc;
@@ -5,8 +7,7 @@ use std::time::Duration;
 
 use nacp::proto::AppId;
 use nacp::{
-    Builder, ConnectError, DialError, LinkInfo, LinkState, NApp, Reconnect, RequestError,
-    SubscribeError, TlsError, Undelivered,
+    Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, SubscribeError, Undelivered,
 };
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -80,6 +81,22 @@ impl Session {
         }
     }
 
+    /// Returns a session with another target that shares this node.
+    ///
+    /// # Errors
+    ///
+    /// If the node's connections cannot be observed.
+    pub(crate) fn with_target(&self, target: Target) -> Result<Self, Failure> {
+        let seen = Arc::new(watch::Sender::new(Seen::default()));
+        watch_connections(&self.node, Arc::clone(&seen))?;
+        Ok(Self {
+            node: self.node.clone(),
+            target,
+            seen,
+            ..*self
+        })
+    }
+
     /// Does one thing with the target of a plan, unless the user ends it, and says goodbye.
     ///
     /// # Errors
@@ -92,11 +109,7 @@ impl Session {
         work: impl AsyncFnOnce(&Self) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let session = Self::start(plan, |builder| builder).await?;
-        let done = tokio::select! {
-            biased;
-            done = work(&session) => done,
-            () = interrupt.times(1) => Err(Failure::interrupted(command)),
-        };
+        let done = interrupt.guard(command, work(&session)).await;
         session.close(interrupt).await;
         done
     }
@@ -134,73 +147,6 @@ impl Session {
             Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
             None => failure,
         })
-    }
-
-    async fn register(&self, deadline: Instant) -> Result<AppId, Failure> {
-        let mut target = nacp::Target::from(&self.target.address);
-        if let Some(app) = &self.target.app {
-            target = target.expect(app.clone());
-        }
-        tokio::select! {
-            biased;
-            reached = self.reach(target, deadline) => reached,
-            // The node would go on trying: the other app may be a dead connection of this one. Of a run it never is.
-            () = self.wait_for(Seen::is_in_use) => Err(diagnosis::refused("appId-in-use")),
-        }
-    }
-
-    async fn reach(&self, target: nacp::Target, deadline: Instant) -> Result<AppId, Failure> {
-        match timeout_at(deadline, self.dial(target)).await {
-            Ok(Ok(peer)) => Ok(peer),
-            Err(_) | Ok(Err(ConnectError::Register(DialError::ResponseTimeout))) => {
-                Err(diagnosis::late(&self.seen(), &self.target, self.timeout))
-            }
-            Ok(Err(error)) => match self.through_gateway(&error, deadline).await {
-                Some(reached) => reached,
-                None => Err(diagnosis::diagnose(&error, &self.target, &self.seen())),
-            },
-        }
-    }
-
-    async fn dial(&self, target: nacp::Target) -> Result<AppId, ConnectError> {
-        let seen = Arc::clone(&self.seen);
-        let connecting = self.node.connect(target).reconnect(self.reconnect);
-        connecting
-            .on_stage(move |stage| seen.send_modify(|seen| seen.reached(stage)))
-            .await
-    }
-
-    /// The app that was meant, if another one answers there which is its gateway.
-    async fn through_gateway(
-        &self,
-        error: &ConnectError,
-        deadline: Instant,
-    ) -> Option<Result<AppId, Failure>> {
-        let app = self.target.app.as_ref()?;
-        let address = nacp::Target::from(&self.target.address);
-        let found = if let ConnectError::Register(DialError::ExpectMismatch { found }) = error {
-            found.clone()
-        } else if let Some(TlsError::OtherName) = diagnosis::of_tls(error) {
-            // Which one is not told, but gateways have this one if nobody chooses another.
-            AppId::new("gateway").ok()?
-        } else {
-            return None;
-        };
-        let at = address.expect(found);
-        let gateway = match timeout_at(deadline, self.dial(at)).await.ok()? {
-            Ok(gateway) => gateway,
-            Err(ConnectError::Register(DialError::Refused { why })) => {
-                return Some(Err(diagnosis::refused(&why)));
-            }
-            Err(_) => return None,
-        };
-        let is_gateway = self.node.link(&gateway)?.is_gateway;
-        if !is_gateway {
-            return None;
-        }
-        let asking = self.node.introduce(app);
-        let asked = self.answer("introduce", deadline, asking).await;
-        Some(asked.map(|_| app.clone()))
     }
 
     /// Waits for the answer to a call, as long as there is time and a link.
@@ -308,7 +254,7 @@ impl Session {
         let mut is_cut = false;
         while let Some(change) = changes.next().await {
             let app = &change.app;
-            if self.target.app.as_ref().is_some_and(|meant| meant != app) {
+            if change.is_gateway && self.target.app.as_ref().is_some_and(|meant| meant != app) {
                 // The gateway on the way to it.
                 continue;
             }

@@ -100,4 +100,11 @@ pub(super) const HERE: &[Known] = &[
         heals: "Not by itself.",
         advice: "measure again on a quiet machine; if it stays, look for what has changed",
     },
+    Known {
+        word: "demo-failed",
+        met: Met::Here,
+        meaning: "The demo observed a wrong result, or its worker exited unexpectedly.",
+        heals: "Only if another program stopped or killed one of its processes.",
+        advice: "run `nacp-cli demo --json -v` and attach its output to a bug report",
+    },
 ];

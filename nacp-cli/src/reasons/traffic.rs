@@ -233,4 +233,11 @@ pub(super) const TRAFFIC: &[Known] = &[
         heals: "With the next register.",
         advice: "connect again",
     },
+    Known {
+        word: "memory-max",
+        met: Met::Report,
+        meaning: "A message was dropped or evicted because the app reached `memory_max`, although its queue had capacity.",
+        heals: "When queued messages are delivered and their memory is released.",
+        advice: "raise `memory_max`, or find the app that is offline or slow",
+    },
 ];

@@ -5,7 +5,7 @@ use serde_json::{Map, Number, json};
 const EXACT: f64 = 9_007_199_254_740_992.0;
 
 /// CBOR as JSON.
-pub(super) fn to_json(value: &Value) -> serde_json::Value {
+pub(crate) fn to_json(value: &Value) -> serde_json::Value {
     match value {
         Value::Null => serde_json::Value::Null,
         Value::Bool(flag) => (*flag).into(),

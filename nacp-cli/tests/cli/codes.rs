@@ -24,7 +24,8 @@ const DIALLING: &[&[&str]] = &[
     &["bench", "rtt", "TARGET"],
 ];
 
-const NO_DIAL: [&str; 9] = [
+const NO_DIAL: [&str; 10] = [
+    "demo",
     "console",
     "gateway",
     "mcp",

@@ -163,6 +163,23 @@ const CASES: &[Case] = &[
     Case::new("keys, failed", &["keys", "worker", "--dir", "/dev/null"]).fails(8),
     Case::new("completions", &["completions", "bash"]),
     Case::new("completions, failed", &["completions", "tcsh"]).fails(2),
+    Case::new("ping", &["ping", "SERVED", "-n", "2", "-i", "1ms"]).table(),
+    Case::new("ping, failed", &["ping", "CLOSED"])
+        .fails(3)
+        .table(),
+    Case::new("check", &["check", "SERVED", "-w", "1h", "-c", "2h"]),
+    Case::new("check, warning", &["check", "SERVED", "-w", "1ns"]),
+    Case::new("check, failed", &["check", "CLOSED"]).fails(3),
+    Case::new("watch", &["watch", "SERVED", "-n", "1"]).table(),
+    Case::new("watch, failed", &["watch", "CLOSED"])
+        .fails(3)
+        .table(),
+    Case::new("top", &["top", "SERVED", "--once"]).table(),
+    Case::new("top, failed", &["top", "CLOSED", "--once"])
+        .fails(3)
+        .table(),
+    Case::new("decode", &["decode", "-x", "a1616101 01"]),
+    Case::new("decode, failed", &["decode", "-x", "a161"]).fails(7),
     Case::new("man", &["man"]),
     Case::new("man, failed", &["man", "--dir", "/dev/null/man"]).fails(8),
 ];
@@ -342,13 +359,18 @@ fn for_people_results_are_on_standard_output_words_on_standard_error_and_nothing
     }
 }
 
-/// All but `mcp`, whose output is a protocol of its own: that is tested in `js`, by a client of it.
+/// All but `mcp`, whose output is a protocol of its own: that is tested in `js`, by a client of it. `demo` takes ten
+/// seconds, and has its own tests.
 fn commands() -> impl Iterator<Item = String> {
-    help::commands().into_iter().filter(|name| name != "mcp")
+    let all = help::commands()
+        .into_iter()
+        .chain(help::UNLISTED.map(str::to_owned));
+    all.filter(|name| name != "mcp" && name != "demo")
 }
 
 /// What differs from run to run, made alike.
-pub(crate) const FILTERS: [(&str, &str); 18] = [
+pub(crate) const FILTERS: [(&str, &str); 19] = [
+    (r#"("resumed": ?true,\s*"replayed": ?)\d+"#, "${1}NUMBER"),
     (r#"/[^ "]*nacp-cli-folder-[0-9-]+"#, "FOLDER"),
     (r#"("id": ?)"[0-9a-f-]{36}""#, r#"$1"ID""#),
     (r"127\.0\.0\.1:\d+", "127.0.0.1:PORT"),
@@ -420,7 +442,7 @@ fn documents_of(case: &Case, form: &[&str], run: &Run) -> Vec<Value> {
 
 /// Whether it prints a document for each thing that happens.
 fn is_stream(case: &Case) -> bool {
-    let streams = ["console", "sub", "serve", "proxy", "gateway"];
+    let streams = ["console", "sub", "serve", "proxy", "gateway", "watch"];
     streams.contains(&case.command()) && !case.args.contains(&"--check")
 }
 
@@ -516,7 +538,10 @@ fn the_page_about_json_has_every_schema_and_every_field_and_no_others() {
     let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/json.md"));
     let page = page.unwrap();
     let world = World::new();
-    let mut met = std::collections::BTreeSet::new();
+    // These two are printed in the tests of their commands.
+    let mut met = std::collections::BTreeSet::from(
+        ["nacp-cli/demo/1", "nacp-cli/top-frame/1"].map(str::to_owned),
+    );
     for case in CASES {
         let form = &["-o", "ndjson"];
         for document in documents_of(case, form, &world.run(case, form)) {
@@ -532,7 +557,7 @@ fn the_page_about_json_has_every_schema_and_every_field_and_no_others() {
 }
 
 /// Names from elsewhere are no fields: what a call answers, and what an app is called.
-fn check_fields(page: &str, schema: &str, value: &Value) {
+pub(crate) fn check_fields(page: &str, schema: &str, value: &Value) {
     match value {
         Value::Object(fields) => {
             for (name, value) in fields {

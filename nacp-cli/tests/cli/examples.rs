@@ -20,8 +20,7 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let folder = std::env::temp_dir().join(format!("nacp-cli-examples-{}", std::process::id()));
-        std::fs::create_dir_all(&folder).unwrap();
+        let folder = PathBuf::from(crate::every::folder());
         let write = |name: &str, bytes: &[u8]| std::fs::write(folder.join(name), bytes).unwrap();
         write("record.json", b"{}");
         write(
@@ -186,6 +185,7 @@ fn carry_out(line: &str, world: &World) -> Run {
     let mut first = String::new();
     stdout.read_line(&mut first).unwrap();
     let goes_on = [
+        "demo",
         "serve",
         "proxy",
         "sub",
@@ -205,14 +205,14 @@ fn carry_out(line: &str, world: &World) -> Run {
 }
 
 #[test]
-fn the_five_commands_to_begin_with_work() {
+fn the_commands_to_begin_with_work() {
     let world = World::new();
     let welcome = run(&[]);
     let commands = welcome.stdout.lines();
     let commands: Vec<_> = commands
         .filter_map(|line| line.strip_prefix("  nacp-cli "))
         .collect();
-    assert_eq!(commands.len(), 5, "{welcome:?}");
+    assert_eq!(commands.len(), 6, "{welcome:?}");
     for line in commands {
         let example = line.split_once("  ").unwrap().0;
         let run = carry_out(&world.here(&format!("nacp-cli {example}")), &world);

@@ -244,6 +244,7 @@ fn it_ends_well_when_the_system_tells_it_to() {
 }
 
 #[test]
+#[ignore = "needs nats-server"]
 fn gateways_with_one_nats_are_one_network() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let nats = runtime.block_on(Server::start());

@@ -12,6 +12,9 @@ fn help(args: &[&str]) -> Run {
     finish(command.spawn().unwrap())
 }
 
+/// The commands of 0.1 that the front page does not list.
+pub(crate) const UNLISTED: [&str; 5] = ["check", "decode", "ping", "top", "watch"];
+
 /// The commands there are, as the program lists them.
 pub(crate) fn commands() -> Vec<String> {
     let page = help(&["--help"]).stdout;

@@ -70,11 +70,6 @@ fn habits_from_other_tools_are_answered_with_what_to_write() {
         assert_eq!(run.code, 2, "{run:?}");
         assert!(run.stderr.contains("write 127.0.0.1:7555"), "{run:?}");
     }
-    for gone in ["ping", "check", "watch", "top"] {
-        let run = run(&[gone, "127.0.0.1:7420"]);
-        assert_eq!(run.code, 2, "{run:?}");
-        assert!(run.stderr.contains("'probe'"), "{run:?}");
-    }
     let key = run(&["call", "add", "--key", "k"]);
     assert_eq!(key.code, 2, "{key:?}");
     assert!(key.stderr.contains("'--job-key'"), "{key:?}");

@@ -9,6 +9,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::keys::Keys;
+use crate::missed::Missed;
 use crate::output::{Format, Output};
 use crate::value;
 
@@ -17,8 +18,7 @@ use crate::value;
 pub(super) struct Items {
     #[serde(rename = "item_count")]
     count: u64,
-    /// Items that did not arrive; null if the peer does not count.
-    missed: Option<u64>,
+    missed: Missed,
 }
 
 #[derive(Serialize)]
@@ -44,10 +44,11 @@ pub(super) async fn run(
         Some(key) => run().key(key),
         None => run(),
     };
-    let job = timeout_at(plan.deadline(), running).await;
     let late = |_| Failure::timed_out("call", "the request could not be sent in time");
-    let job = job
-        .map_err(late)?
+    let sending = async { timeout_at(plan.deadline(), running).await.map_err(late) };
+    let job = interrupt
+        .guard("call", sending)
+        .await?
         .map_err(|error| Failure::usage(error.to_string()))?;
     if session.node.link(peer).is_some_and(|link| !link.is_native) {
         // Its jobs cannot be listed, and are steered by this alone.
@@ -72,6 +73,10 @@ pub(super) async fn run(
         Ok(()) => running.answer().await,
         Err(stop) => Err(stop),
     };
+    if items.count == 0 {
+        // Losses are only counted when a later item arrives.
+        items.missed.add(None);
+    }
     if running.is_aborted {
         return Err(aborted(answered));
     }
@@ -249,13 +254,11 @@ async fn next(keys: &mut Option<Keys>) -> char {
 
 fn show(item: JobItem, items: &mut Items, output: &mut Output) -> std::io::Result<()> {
     items.count += 1;
-    if let Some(missed) = item.missed {
-        items.missed = Some(items.missed.unwrap_or(0) + missed);
-        if missed > 0 {
-            output
-                .notes()
-                .note(format_args!("{missed} items are missing here"));
-        }
+    items.missed.add(item.missed);
+    if let Some(missed @ 1..) = item.missed {
+        output
+            .notes()
+            .note(format_args!("{missed} items are missing here"));
     }
     let shown = value::shown(&item.payload);
     match output.format() {

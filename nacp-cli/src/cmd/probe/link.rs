@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use nacp::Decl;
 use nacp::proto::AppId;
+use nacp::{Decl, Payload};
 use tokio::time::timeout_at;
 use uuid::Uuid;
 
@@ -44,7 +44,7 @@ pub(super) async fn introduce(
     }
 }
 
-fn has_abilities(peer: &AppId, decl: &Decl, wanted: &[String]) -> Result<(), Failure> {
+pub(super) fn has_abilities(peer: &AppId, decl: &Decl, wanted: &[String]) -> Result<(), Failure> {
     let lacks = |name: &&String| {
         let mut known = decl.abilities.iter();
         known.all(|known| known.name != name.as_str())
@@ -159,6 +159,30 @@ pub(super) async fn subscribe(probe: &Probe<'_>, peer: &AppId) -> Result<Stage, 
             "no answer to the subscribe",
         )),
     }
+}
+
+/// Calls each ability with the same argument.
+pub(super) async fn call(
+    probe: &Probe<'_>,
+    peer: &AppId,
+    abilities: &[String],
+    argument: &Payload,
+) -> Result<Stage, Failure> {
+    let began = Instant::now();
+    let mut details = Vec::new();
+    for name in abilities {
+        let request = probe.session.node.request_raw(peer, name, argument.clone());
+        let response = probe
+            .session
+            .answer("call", probe.deadline, request)
+            .await?;
+        details.push(format!(
+            "{} answered {} bytes",
+            escaped(name),
+            response.len()
+        ));
+    }
+    Ok(Stage::ok("call", Some(began.elapsed()), details.join("\n")))
 }
 
 pub(super) async fn unregister(probe: &Probe<'_>, peer: &AppId) -> Result<Stage, Failure> {

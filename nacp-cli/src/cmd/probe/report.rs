@@ -15,8 +15,10 @@ use crate::latency::{Summary, millis};
 
 /// What `probe --json` prints.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+pub(crate) struct Report {
     target: String,
+    /// Always false: only 0.1 could probe an app inside its own process.
+    embedded: bool,
     /// The own AppId.
     own: String,
     address: Option<SocketAddr>,
@@ -33,12 +35,15 @@ pub(super) struct Report {
 #[derive(Debug, Serialize)]
 struct Peer {
     app: String,
+    version: Option<String>,
     gateway: bool,
     /// Whether it knows the additions to the wire of this implementation.
     native: bool,
     max_message_bytes: Option<u64>,
     abilities: Option<Vec<Entry>>,
     jobs: Option<Vec<Entry>>,
+    /// The 0.1 name of `jobs`.
+    events: Option<Vec<Entry>>,
 }
 
 impl Report {
@@ -51,6 +56,7 @@ impl Report {
         };
         Self {
             target: plan.target.to_string(),
+            embedded: false,
             own: plan.own.as_str().to_owned(),
             address: seen
                 .connected
@@ -69,11 +75,11 @@ impl Report {
         &self.stages
     }
 
-    pub(super) fn app(&self) -> Option<&str> {
+    pub(crate) fn app(&self) -> Option<&str> {
         self.peer.as_ref().map(|peer| peer.app.as_str())
     }
 
-    pub(super) const fn heartbeat(&self) -> Option<Summary> {
+    pub(crate) const fn heartbeat(&self) -> Option<Summary> {
         self.heartbeat
     }
 
@@ -110,6 +116,8 @@ impl Peer {
     fn new(probe: &Probe<'_>, seen: &Seen) -> Option<Self> {
         let app = probe.peer.as_ref()?;
         let info = seen.answer.as_ref()?.outcome.as_ref().ok()?;
+        // Behind a gateway, `info` describes the gateway and the link describes the app.
+        let link = probe.link.as_ref();
         let decl = probe.decl.as_ref();
         // `call` lists them with their schemas.
         let in_brief = |entry: &Entry| Entry {
@@ -120,11 +128,13 @@ impl Peer {
         let in_brief = |entries: &[Entry]| entries.iter().map(in_brief).collect();
         Some(Self {
             app: app.as_str().to_owned(),
-            gateway: info.is_gateway,
-            native: info.native.is_some(),
+            version: seen.version.clone(),
+            gateway: link.map_or(info.is_gateway, |link| link.is_gateway),
+            native: link.map_or(info.native.is_some(), |link| link.is_native),
             max_message_bytes: info.native.map(|native| native.max_message_bytes),
             abilities: decl.map(|decl| in_brief(&decl.abilities)),
             jobs: decl.map(|decl| in_brief(&decl.events)),
+            events: decl.map(|decl| in_brief(&decl.events)),
         })
     }
 }

@@ -17,6 +17,8 @@ use crate::latency::millis;
 pub(super) struct Resumed {
     /// Whether the peer went on where it had stopped.
     resumed: bool,
+    /// The number of retransmitted messages.
+    replayed: u64,
     /// From the cut to the answer of a request made meanwhile.
     took_ms: f64,
 }
@@ -33,7 +35,9 @@ pub(super) async fn resume(probe: &Probe<'_>, peer: &AppId) -> Result<(Stage, Re
     wait_for(LinkState::Offline, probe, &mut changes).await?;
     let meanwhile = node.heartbeat(peer);
     let mut meanwhile = std::pin::pin!(meanwhile);
-    let target = nacp::Target::from(&probe.session.target.address).expect(peer.clone());
+    let gateway = probe.link.as_ref().and_then(|link| link.gateway.as_ref());
+    let dialled = gateway.unwrap_or(peer).clone();
+    let target = nacp::Target::from(&probe.session.target.address).expect(dialled);
     let connecting = node.connect(target).into_future();
     let back = async {
         tokio::select! {
@@ -60,6 +64,7 @@ pub(super) async fn resume(probe: &Probe<'_>, peer: &AppId) -> Result<(Stage, Re
     let resumed = wait_for(LinkState::Online, probe, &mut changes).await?;
     let found = Resumed {
         resumed,
+        replayed: node.link(peer).map_or(0, |link| link.replayed),
         took_ms: millis(took),
     };
     Ok((stage(found, took), found))
@@ -96,7 +101,7 @@ async fn wait_for(
 ) -> Result<bool, Failure> {
     let waiting = async {
         while let Some(change) = changes.next().await {
-            if change.state == state {
+            if change.state == state && Some(&change.app) == probe.peer.as_ref() {
                 return change.resumed.unwrap_or(true);
             }
         }

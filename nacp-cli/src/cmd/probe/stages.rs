@@ -1,10 +1,10 @@
 use std::time::Instant;
 
-use nacp::Decl;
 use nacp::proto::AppId;
+use nacp::{Decl, LinkInfo};
 
 use super::stage::{Stage, Stages};
-use super::{Scope, connection, link, resume};
+use super::{Mode, Scope, connection, link, resume};
 use crate::dial::Session;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
@@ -22,6 +22,8 @@ pub(super) struct Probe<'a> {
     /// The stage under way and when it began, once there is a link.
     current: Option<(&'static str, Instant)>,
     pub(super) peer: Option<AppId>,
+    /// The link as it was right after connecting.
+    pub(super) link: Option<LinkInfo>,
     pub(super) decl: Option<Decl>,
     pub(super) heartbeat: Option<Summary>,
     pub(super) resumed: Option<resume::Resumed>,
@@ -34,11 +36,12 @@ impl<'a> Probe<'a> {
         Ok(Self {
             scope,
             session: session.await?,
-            stages: Stages::new(plan(scope), scope.args.watch.is_none()),
+            stages: Stages::new(plan(scope), scope.mode == Mode::Shown),
             began: Instant::now(),
             deadline: scope.plan.deadline(),
             current: None,
             peer: None,
+            link: None,
             decl: None,
             heartbeat: None,
             resumed: None,
@@ -71,17 +74,30 @@ impl<'a> Probe<'a> {
     async fn all(&mut self, output: &mut Output) -> Result<(), Stop> {
         let peer = self.connect(output).await?;
         self.peer = Some(peer.clone());
+        self.link = self.session.node.link(&peer);
+        let required = &self.scope.args.ability;
+        if self.scope.mode == Mode::Brief {
+            self.heartbeats(&peer, output).await?;
+            let decl = self.link.as_ref().map(|link| link.decl.clone());
+            return Ok(link::has_abilities(
+                &peer,
+                &decl.unwrap_or_default(),
+                required,
+            )?);
+        }
         self.enter("introduce");
-        let (stage, decl) = link::introduce(self, &peer, &self.scope.args.ability).await?;
+        let (stage, decl) = link::introduce(self, &peer, required).await?;
         self.decl = decl;
         self.stages.push(stage, output)?;
-        self.enter("heartbeat");
-        let (stage, summary) = link::heartbeat(self, &peer, self.scope.args).await?;
-        self.heartbeat = summary;
-        self.stages.push(stage, output)?;
+        self.heartbeats(&peer, output).await?;
         self.enter("subscribe");
         let stage = link::subscribe(self, &peer).await?;
         self.stages.push(stage, output)?;
+        if let Some(argument) = &self.scope.argument {
+            self.enter("call");
+            let stage = link::call(self, &peer, required, argument).await?;
+            self.stages.push(stage, output)?;
+        }
         if self.scope.args.resume {
             self.enter("resume");
             let (stage, resumed) = resume::resume(self, &peer).await?;
@@ -90,6 +106,13 @@ impl<'a> Probe<'a> {
         }
         self.enter("unregister");
         let stage = link::unregister(self, &peer).await?;
+        Ok(self.stages.push(stage, output)?)
+    }
+
+    async fn heartbeats(&mut self, peer: &AppId, output: &mut Output) -> Result<(), Stop> {
+        self.enter("heartbeat");
+        let (stage, summary) = link::heartbeat(self, peer, self.scope.args).await?;
+        self.heartbeat = summary;
         Ok(self.stages.push(stage, output)?)
     }
 
@@ -147,6 +170,7 @@ impl<'a> Probe<'a> {
 fn plan(scope: &Scope<'_>) -> Vec<&'static str> {
     let mut stages = vec!["resolve", "connect", "register"];
     stages.extend(["introduce", "heartbeat", "subscribe"]);
+    stages.extend(scope.argument.is_some().then_some("call"));
     stages.extend(scope.args.resume.then_some("resume"));
     stages.push("unregister");
     stages

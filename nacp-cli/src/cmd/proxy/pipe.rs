@@ -2,6 +2,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
+use nacp::transport::Connection;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -13,7 +14,7 @@ use crate::args::ProxyArgs;
 /// Two connections and what is wrong between them.
 pub(super) struct Line {
     pub(super) near: TcpStream,
-    pub(super) far: TcpStream,
+    pub(super) far: Connection,
     pub(super) faults: watch::Receiver<Faults>,
 }
 
@@ -46,12 +47,11 @@ impl Line {
     pub(super) async fn carry(mut self, args: &ProxyArgs) -> Ended {
         // Frames are passed on as they come.
         let _ = self.near.set_nodelay(true);
-        let _ = self.far.set_nodelay(true);
         let born = Instant::now();
         let (mut sent, mut received) = (0, 0);
         let why = {
             let (near_read, near_write) = self.near.split();
-            let (far_read, far_write) = self.far.split();
+            let (far_read, far_write) = tokio::io::split(self.far.into_stream());
             let hole = args.blackhole_after.map(|after| born + after);
             let there = Way::new(self.faults.clone(), hole, &mut sent);
             let back = Way::new(self.faults.clone(), hole, &mut received);

@@ -3,6 +3,7 @@ use std::str::FromStr;
 use nacp::Notification;
 
 use crate::escape::escaped;
+use crate::missed::gap_text;
 
 /// Text with places for the parts of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,9 +84,7 @@ impl Template {
             Part::Name => escaped(&event.name),
             Part::App => event.from.to_string(),
             Part::Pattern => escaped(pattern),
-            Part::Missed => event
-                .missed
-                .map_or_else(String::new, |missed| missed.to_string()),
+            Part::Missed => gap_text(event.missed),
             Part::Payload => payload.to_string(),
             Part::Pointer(pointer) => payload.pointer(pointer).map_or_else(String::new, bare),
         });

@@ -34,6 +34,11 @@ impl FakePeer {
         }
     }
 
+    /// Sends further messages under another name, as a gateway does when it relays.
+    pub(crate) fn speak_as(&mut self, app: &AppId) {
+        self.app = app.clone();
+    }
+
     /// From now on refuses each subscribe.
     pub(crate) fn refuse_subscriptions(&mut self, why: &str) {
         let why = Some(why.into());

@@ -128,9 +128,8 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
 
 /// Sends a signal to a process of ours.
 pub(crate) fn signal(pid: u32, name: &str) {
-    let sent = Command::new("kill")
-        .arg(format!("-{name}"))
-        .arg(pid.to_string())
+    let sent = Command::new("sh")
+        .args(["-c", &format!("kill -{name} {pid}")])
         .status();
     assert!(sent.unwrap().success());
 }

@@ -1,0 +1,246 @@
+//! Apps and gateways that behave like the TypeScript implementation.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::SocketAddr;
+use std::process::Stdio;
+use std::sync::mpsc::{Receiver, channel};
+
+use nacp::proto::{Body, Outcome, Payload, PeerInfo};
+use nacp::{Decl, Entry};
+use serde_json::{Value, json};
+
+use crate::support::fake_peer::FakePeer;
+use crate::support::native::NativePeer;
+use crate::support::{Served, command, finish, run, server};
+
+/// Starts the app `w`, or under another name a gateway with `w` behind it. Messages for other apps and registers for
+/// `w` at the gateway are dropped silently. Returns the address and the patterns that were subscribed to.
+fn typescript(name: &'static str) -> (SocketAddr, Receiver<String>) {
+    foreign(name, Outcome::Ok)
+}
+
+/// `internal` is the response to a subscription to internal events.
+fn foreign(name: &'static str, internal: Outcome) -> (SocketAddr, Receiver<String>) {
+    let (subscribed, patterns) = channel();
+    let address = server(move |stream| {
+        stream.set_nodelay(true).unwrap();
+        let mut peer = FakePeer::new(stream, name);
+        while let Some(message) = peer.recv() {
+            let to = message.to.as_str();
+            let is_relayed = to == "w" && !matches!(message.body, Body::Register(_));
+            if (to != name && !is_relayed) || matches!(message.body, Body::Ack { .. }) {
+                continue;
+            }
+            peer.speak_as(&message.to);
+            peer.ack(&message);
+            let Body::Subscribe {
+                target_sub_name: pattern,
+            } = &message.body
+            else {
+                peer.answer(&message, Outcome::Ok, response(&message.body, name));
+                continue;
+            };
+            let _ = subscribed.send(pattern.to_string());
+            let outcome = if pattern.starts_with("nacp:outbound:") {
+                internal.clone()
+            } else {
+                Outcome::Ok
+            };
+            peer.answer(&message, outcome, Payload::empty());
+            if *pattern == "*:*" {
+                let notify = Body::Notify {
+                    parent_id: message.id.clone(),
+                    target_sub_name: pattern.clone(),
+                    hit_sub_name: "a:b".into(),
+                    payload: Payload::new(&1).unwrap(),
+                    seq: None,
+                    joined: Default::default(),
+                };
+                peer.send(&message.from, notify);
+            }
+        }
+    });
+    (address, patterns)
+}
+
+fn response(body: &Body, name: &str) -> Payload {
+    let Body::Request {
+        target, payload, ..
+    } = body
+    else {
+        return PeerInfo {
+            is_gateway: name != "w",
+            ..PeerInfo::default()
+        }
+        .to_payload();
+    };
+    if target.as_deref() != Some("NApp.introduce") {
+        return payload.clone();
+    }
+    let abilities = vec![Entry {
+        name: "echo".into(),
+        ..Entry::default()
+    }];
+    Payload::new(&Decl {
+        abilities,
+        ..Decl::default()
+    })
+    .unwrap()
+}
+
+/// Returns the name of the first tool that `mcp` lists.
+fn first_tool(target: &str) -> Value {
+    let mut child = command()
+        .args(["mcp", target])
+        .stdin(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut stdin = child.stdin.take().unwrap();
+    let hello = json!({"protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}});
+    for message in [
+        json!({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": hello}),
+        json!({"jsonrpc": "2.0", "method": "notifications/initialized"}),
+        json!({"jsonrpc": "2.0", "id": 2, "method": "tools/list"}),
+    ] {
+        writeln!(stdin, "{message}").unwrap();
+    }
+    let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();
+    let mut messages = lines.map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
+    let list = messages.find(|message| message["id"] == 2).unwrap();
+    drop(stdin);
+    assert_eq!(finish(child).code, 0);
+    list["result"]["tools"][0]["name"].clone()
+}
+
+fn assert_commands_reach_w(target: &str) {
+    let call = run(&["call", "-t", target, "echo", "7"]);
+    assert_eq!((call.code, &*call.stdout, &*call.stderr), (0, "7\n", ""));
+    for (args, pointer, value) in [
+        (&["ls"][..], "/abilities/0/name", json!("echo")),
+        (&["probe", "--resume"], "/peer/gateway", json!(false)),
+        (&["check", "--ability", "echo"], "/app", json!("w")),
+        (&["watch", "-n1"], "/app", json!("w")),
+    ] {
+        let run = run(&[args, &["-t", target, "--json"]].concat());
+        assert_eq!(
+            (run.code, run.json().pointer(pointer)),
+            (0, Some(&value)),
+            "{run:?}"
+        );
+    }
+    assert_eq!(first_tool(target), "echo");
+}
+
+#[test]
+fn commands_work_through_a_typescript_gateway_with_the_default_name() {
+    assert_commands_reach_w(&format!("w@{}", typescript("gateway").0));
+}
+
+#[test]
+fn commands_work_through_a_named_typescript_gateway() {
+    assert_commands_reach_w(&format!("w@hub@{}", typescript("hub").0));
+}
+
+#[test]
+fn commands_work_through_a_native_gateway_named_or_not() {
+    let gateway = Served::gateway("hub");
+    let w = NativePeer::start("w", |app| {
+        app.ability_raw("echo", async |_, payload| Ok(payload))
+    });
+    w.runtime
+        .block_on(async { w.node.connect(&*gateway.target).await.unwrap() });
+    assert_commands_reach_w(&format!("w@{}", gateway.address()));
+    assert_commands_reach_w(&format!("w@{}", gateway.target));
+}
+
+#[test]
+fn silence_of_a_typescript_gateway_is_explained() {
+    let (address, _) = typescript("hub");
+    for (app, hint) in [
+        ("w", "APP@GATEWAY@HOST:PORT"),
+        ("x@hub", "x did not answer through hub"),
+    ] {
+        let run = run(&["ls", &format!("{app}@{address}"), "--timeout", "3s"]);
+        assert_eq!(run.code, 5, "{run:?}");
+        assert!(run.stderr.contains(hint), "{run:?}");
+    }
+}
+
+#[test]
+fn a_self_triggering_pattern_is_sent_only_with_force() {
+    for name in ["w", "gateway"] {
+        let (address, patterns) = typescript(name);
+        for (args, code, is_sent) in [
+            (&["sub", "-n1"][..], 0, false),
+            (&["watch", "-n1"], 0, false),
+            (&["top", "--once"], 0, false),
+            (&["sub", "-n1", "*:*", "*:*:*"], 2, false),
+            (&["sub", "-n1", "*:*", "nacp:*:notify"], 2, false),
+            (&["sub", "-n1", "*:*", "*:*:*", "--force"], 0, true),
+        ] {
+            let run = run(&[args, &["-t", &format!("w@{address}")]].concat());
+            let sent: Vec<_> = patterns.try_iter().collect();
+            assert_eq!(
+                (run.code, sent.contains(&"*:*:*".to_owned())),
+                (code, is_sent),
+                "{args:?}: {run:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn an_app_that_hides_its_internal_events_gets_every_default_pattern() {
+    let (address, patterns) = foreign(
+        "w",
+        Outcome::NotOk {
+            why: Some("not-exposed".into()),
+        },
+    );
+    assert_eq!(run(&["sub", "-n1", "-t", &format!("w@{address}")]).code, 0);
+    assert!(patterns.try_iter().any(|pattern| pattern == "*:*:*"));
+}
+
+#[test]
+fn an_unknown_missed_count_is_never_shown_as_zero() {
+    let target = format!("w@{}", typescript("w").0);
+    let sub = |form: &[&str]| run(&[&["sub", "-n1", "*:*", "-t", &target], form].concat());
+    assert_eq!(
+        sub(&[]).stderr,
+        "listening at w\n1 event, an unknown number missed\n"
+    );
+    assert_eq!(
+        sub(&["-o", "csv"]).stdout,
+        "name,missed,payload\na:b,unknown,1\n"
+    );
+    assert_eq!(sub(&["--format", "{missed}"]).stdout, "unknown\n");
+    assert_eq!(sub(&["--json"]).json().get("missed"), Some(&Value::Null));
+}
+
+#[test]
+fn a_job_key_is_reported_as_ignored() {
+    let target = format!("w@{}", typescript("w").0);
+    let run = run(&["call", &target, "work", "7", "--job-key", "k", "-q"]);
+    assert_eq!((run.code, &*run.stdout), (0, "7\n"), "{run:?}");
+    assert!(
+        run.stderr.starts_with("warning: w ignores job keys"),
+        "{run:?}"
+    );
+}
+
+#[test]
+fn http_is_named_as_an_unsupported_transport() {
+    for args in [
+        &["probe", "http://127.0.0.1:1"][..],
+        &["call", "-t", "w@HTTPS://127.0.0.1/nacp", "echo"],
+        &["call", "w@http://127.0.0.1:1", "echo"],
+        &["serve", "http://127.0.0.1:0"],
+    ] {
+        let run = run(args);
+        assert_eq!(run.code, 2, "{run:?}");
+        assert!(
+            run.stderr.contains("the HTTP transport is not supported"),
+            "{run:?}"
+        );
+    }
+}
