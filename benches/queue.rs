@@ -131,11 +131,7 @@ fn now() -> Instant {
 type Group<'a> = BenchmarkGroup<'a, WallTime>;
 
 fn group<'a>(c: &'a mut Criterion, name: &str) -> Group<'a> {
-    let mut group = c.benchmark_group(format!("queue/{name}"));
-    group.warm_up_time(Duration::from_millis(300));
-    group.measurement_time(Duration::from_millis(1_000));
-    group.sample_size(30);
-    group
+    c.benchmark_group(format!("queue/{name}"))
 }
 
 /// A droppable record's whole life: pushed, submitted, and done when it is accepted.
@@ -325,14 +321,13 @@ fn dedup(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(
-    benches,
-    push_pop,
-    push_settle,
-    push_at_cap,
-    remove_middle,
-    put_back,
-    drain,
-    dedup
-);
+// Defaults belong here: settings on a benchmark group would override the command line.
+criterion_group! {
+    name = benches;
+    config = Criterion::default()
+        .warm_up_time(Duration::from_millis(300))
+        .measurement_time(Duration::from_secs(1))
+        .sample_size(30);
+    targets = push_pop, push_settle, push_at_cap, remove_middle, put_back, drain, dedup
+}
 criterion_main!(benches);

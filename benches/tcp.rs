@@ -324,7 +324,6 @@ fn one_way(c: &mut Criterion) {
 /// Large messages, each answered by a small one.
 fn large(c: &mut Criterion) {
     let mut group = c.benchmark_group("tcp/large");
-    group.sample_size(10);
     for (name, len) in [("1MiB", 1 << 20), ("64MiB", 64 << 20)] {
         group.throughput(Throughput::Bytes(len));
         let message = request(len as usize);
@@ -359,5 +358,10 @@ fn large(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, round_trip, in_flight, one_way, large);
-criterion_main!(benches);
+criterion_group!(benches, round_trip, in_flight, one_way);
+criterion_group! {
+    name = slow;
+    config = Criterion::default().sample_size(10);
+    targets = large
+}
+criterion_main!(benches, slow);

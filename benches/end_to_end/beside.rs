@@ -86,7 +86,6 @@ async fn burden(load: Load, app: NApp, to: AppId, server: NApp) {
 
 pub(super) fn calls(c: &mut Criterion) {
     let mut group = c.benchmark_group("end_to_end/beside");
-    group.sample_size(10);
     for (name, load) in [
         ("nothing", Load::Nothing),
         ("messages_of_64_MiB", Load::Large),

@@ -302,7 +302,7 @@ fn notifies(c: &mut Criterion) {
                 .unwrap();
             pair.near.spawn(async move {
                 while let Some(item) = stream.next().await {
-                    let count = 1 + item.missed.unwrap_or_default();
+                    let count = 1 + item.missed.unwrap();
                     heard.fetch_add(count, Ordering::Relaxed);
                     done.notify_one();
                 }
@@ -345,7 +345,6 @@ const HEARTBEATS: Duration = Duration::from_millis(50);
 fn large(c: &mut Criterion) {
     const LARGE: usize = 256 << 20;
     let mut group = c.benchmark_group("end_to_end/large");
-    group.sample_size(10);
     group.throughput(Throughput::Bytes(LARGE as u64));
     let pair = pair_with(Some(HEARTBEATS));
     let large = payload(LARGE);
@@ -388,8 +387,11 @@ criterion_group!(
     in_flight,
     signals,
     notifies,
-    large,
-    ways::ways,
-    beside::calls
+    ways::ways
 );
-criterion_main!(benches);
+criterion_group! {
+    name = slow;
+    config = Criterion::default().sample_size(10);
+    targets = large, beside::calls
+}
+criterion_main!(benches, slow);
