@@ -1,3 +1,5 @@
+//! Listener registration and event dispatch.
+
 mod event;
 mod listener;
 
@@ -16,38 +18,34 @@ pub use self::listener::{ListenerId, ListenerPanic};
 use crate::stream::{EventStream, channel};
 use crate::{Matcher, Pattern};
 
-/// Hands events to the listeners whose patterns match their names.
+/// Dispatches events to the listeners whose patterns match the event name.
 ///
-/// A handle: clones are the same bus. The listeners live until they are taken out or the last
-/// handle is gone.
+/// Clones are handles to the same bus. A listener lives until it is removed or the last handle is
+/// dropped.
 ///
 /// # Delivery
 ///
-/// [`emit`](Self::emit) calls the listeners itself, one after the other in the order of their
-/// registration, and returns after the last one. No lock is held meanwhile, so a callback may do
-/// with the bus whatever it likes. The rules for that:
+/// [`emit`](Self::emit) calls the listeners synchronously, in registration order. No lock is held
+/// during a call, so a callback may add listeners, remove listeners and emit.
 ///
-/// - An event goes to those who listened when it was emitted. A listener added during an emit hears
-///   only later events.
-/// - Once any [`off`](Self::off) of a listener has returned, no call of it begins, on whatever thread,
-///   also of an event that was emitted before. Taking out does not wait for a call that another
-///   thread has begun: that could be waiting for a lock that the caller of `off` holds. What such a
-///   call must not do any more it has to find out by itself, for example under that lock.
-/// - An event emitted by a callback is delivered completely before the emit around it goes on. A
-///   callback that emits what it listens to calls itself; to stop is its own affair.
-/// - Emits of several threads run side by side, and so may the calls of one listener.
+/// - A listener added during an emit receives only later events.
+/// - An emit checks that a listener is still registered immediately before calling it.
+///   [`off`](Self::off) explains what this means when another thread removes the listener.
+/// - An event emitted from a callback is delivered completely before the outer emit continues.
+///   There is no recursion guard: a callback that emits a name it listens to calls itself.
+/// - Emits on different threads run concurrently, and may call the same listener concurrently.
 ///
 /// # Panics of listeners
 ///
-/// A panic in a callback ends there: the others are called all the same, the listener stays
-/// registered, the lock is not held and so cannot be poisoned. The panic is counted in [`Emitted`]
-/// and reported once, as a `tracing` error or to the hook given to
-/// [`with_panic_hook`](Self::with_panic_hook). (Where panics abort the process, they still do.)
-/// A listener that fails in a milder way keeps that to itself.
+/// A panic in a callback is caught, unless the program is built with `panic = "abort"`. The other
+/// listeners are still called, and the panicking one stays registered. The panic is counted in
+/// [`Emitted`] and reported once, as a `tracing` error or to the hook passed to
+/// [`with_panic_hook`](Self::with_panic_hook).
 ///
 /// # Cost
 ///
-/// That of the [`Matcher`], and a reference count for each hit. Up to eight hits need no allocation.
+/// An emit costs one [`Matcher`] lookup and one reference count per match. It does not allocate for
+/// up to eight matches.
 ///
 /// # Example
 ///
@@ -88,7 +86,7 @@ type Hits<P> = SmallVec<[(ListenerId, Arc<Listener<Callback<P>>>); 8]>;
 type PanicHook = dyn Fn(&ListenerPanic<'_>) + Send + Sync;
 
 impl<P> EventBus<P> {
-    /// A bus without listeners, which reports panics of listeners as `tracing` errors.
+    /// Creates an empty bus that logs listener panics as `tracing` errors.
     #[must_use]
     pub fn new() -> Self {
         Self::with_panic_hook(|panic| {
@@ -101,10 +99,10 @@ impl<P> EventBus<P> {
         })
     }
 
-    /// A bus without listeners, which reports panics of listeners to `hook` and nowhere else.
+    /// Creates an empty bus that reports listener panics to `hook` instead of logging them.
     ///
-    /// The hook runs on the emitting thread, right after the panic, outside of the lock; it may use
-    /// the bus. Its own panics are swallowed.
+    /// The hook runs on the emitting thread, directly after the panic and with no lock held, so it
+    /// may use the bus. A panic in the hook is ignored.
     #[must_use]
     pub fn with_panic_hook(hook: impl Fn(&ListenerPanic<'_>) + Send + Sync + 'static) -> Self {
         let shared = Shared {
@@ -117,9 +115,9 @@ impl<P> EventBus<P> {
         }
     }
 
-    /// Calls `callback` with each event whose name `pattern` matches, until [`off`](Self::off).
+    /// Calls `callback` for every event that matches `pattern`, until [`off`](Self::off) removes it.
     ///
-    /// Each call of `listen` is a listener of its own, also with a pattern that is there already.
+    /// Each call registers a separate listener, even if the pattern is already in use.
     pub fn listen<F>(&self, pattern: &Pattern, callback: F) -> ListenerId
     where
         F: Fn(&Event<'_, P>) + Send + Sync + 'static,
@@ -127,10 +125,10 @@ impl<P> EventBus<P> {
         self.add(pattern, Arc::new(Listener::new(callback, false)))
     }
 
-    /// Calls `callback` with the next event whose name `pattern` matches, and with no other.
+    /// Calls `callback` for the next event that matches `pattern`.
     ///
-    /// The listener is taken out before it is called. Of several emits at the same time, exactly
-    /// one calls it.
+    /// The listener is removed before it is called. When emits and [`off`](Self::off) race, exactly
+    /// one of them wins: if `off` returns `true`, the callback never runs.
     pub fn listen_once<F>(&self, pattern: &Pattern, callback: F) -> ListenerId
     where
         F: FnOnce(&Event<'_, P>) + Send + 'static,
@@ -148,10 +146,10 @@ impl<P> EventBus<P> {
         self.add(pattern, Arc::new(Listener::new(call, true)))
     }
 
-    /// The events whose names `pattern` matches as a stream, which holds at most `capacity` of them
-    /// and drops the oldest when there are more.
+    /// Returns a stream of the events that match `pattern`. It buffers up to `capacity` events and
+    /// drops the oldest when it is full.
     ///
-    /// The stream is a listener like any other until it is dropped. An event is in it when `emit`
+    /// The stream counts as a listener until it is dropped. An event is buffered before `emit`
     /// returns.
     pub fn stream(&self, pattern: &Pattern, capacity: NonZeroUsize) -> EventStream<P>
     where
@@ -162,16 +160,38 @@ impl<P> EventBus<P> {
         EventStream::new(receiver, id, self.downgrade())
     }
 
-    /// Takes a listener out; `false` if it is out already.
+    /// Removes a listener. Returns `false` if it was not registered.
     ///
-    /// No call of it begins after this has returned; one that another thread has begun goes on
-    /// ([why](Self#delivery)). What the callback holds is dropped here, or by that call.
+    /// No emit that starts after this returns calls the listener, and neither does an emit that has
+    /// not reached it yet. However, **an emit in progress on another thread may still call it once**,
+    /// even after this returns. `off` does not wait for that call, which might need a lock that the
+    /// caller holds.
+    ///
+    /// The callback is dropped here, or by the last emit in progress that matched it. To be certain
+    /// that no call is running or still to come, wait for that drop, outside any callback:
+    ///
+    /// ```
+    /// use nacp_bus::{EventBus, Pattern};
+    ///
+    /// let bus = EventBus::<u32>::new();
+    /// let (guard, dropped) = std::sync::mpsc::channel::<()>();
+    /// let id = bus.listen(&Pattern::parse("tick")?, move |event| {
+    ///     let _captured = &guard;
+    ///     println!("{}", event.payload());
+    /// });
+    ///
+    /// bus.off(id);
+    /// assert!(dropped.recv().is_err()); // Blocks until the last call has returned.
+    /// # Ok::<(), nacp_bus::PatternError>(())
+    /// ```
     pub fn off(&self, id: ListenerId) -> bool {
         let removed = self.change(|listeners| take_out(listeners, id));
         removed.is_some()
     }
 
-    /// Takes several listeners out under one lock; returns how many of them were still there.
+    /// Removes several listeners under one lock, and returns how many were registered.
+    ///
+    /// Like [`off`](Self::off), this does not wait for emits on other threads.
     pub fn off_all(&self, ids: impl IntoIterator<Item = ListenerId>) -> usize {
         let ids: Vec<ListenerId> = ids.into_iter().collect();
         let take_out_all = |listeners: &mut Listeners<P>| {
@@ -181,7 +201,9 @@ impl<P> EventBus<P> {
         self.change(take_out_all).len()
     }
 
-    /// Takes all listeners out; returns how many there were. Their streams end.
+    /// Removes all listeners, which ends their streams, and returns how many there were.
+    ///
+    /// Like [`off`](Self::off), this does not wait for emits on other threads.
     pub fn clear(&self) -> usize {
         let removed = self.change(|listeners| {
             let removed = listeners.drain();
@@ -196,7 +218,7 @@ impl<P> EventBus<P> {
         self.deliver(&mut self.hits(name), Event::new(name, payload))
     }
 
-    /// Like [`emit`](Self::emit), but makes the payload only if someone listens.
+    /// Like [`emit`](Self::emit), but builds the payload only if a listener matches.
     pub fn emit_with(&self, name: &str, payload: impl FnOnce() -> P) -> Emitted {
         let mut hits = self.hits(name);
         if hits.is_empty() {
@@ -205,27 +227,28 @@ impl<P> EventBus<P> {
         self.deliver(&mut hits, Event::new(name, &payload()))
     }
 
-    /// Whether a listener's pattern matches `name` now. Costs a search but no call.
+    /// Returns whether any listener matches `name`, without calling it.
     #[must_use]
     pub fn has_listener(&self, name: &str) -> bool {
         self.read().has_match(name)
     }
 
-    /// Grows with each change of the listeners; what was asked before holds while it is the same.
+    /// Returns a counter that increases whenever the set of listeners changes.
     ///
-    /// To keep an answer of the bus, read the version *before* asking.
+    /// To cache a result of [`has_listener`](Self::has_listener), read the version *first*. The
+    /// result is valid for as long as the version stays the same.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.shared.version.load(Ordering::Acquire)
     }
 
-    /// How many listeners there are, streams included.
+    /// Returns the number of listeners, including streams.
     #[must_use]
     pub fn len(&self) -> usize {
         self.read().len()
     }
 
-    /// Whether there is no listener.
+    /// Returns whether the bus has no listeners.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -259,11 +282,9 @@ impl<P> EventBus<P> {
     }
 
     fn call(&self, id: ListenerId, listener: &Listener<Callback<P>>, event: &Event<'_, P>) -> bool {
-        let may_call = listener.claim();
+        // Removal is the claim on a one-shot listener, so a concurrent `off` cannot succeed as well.
+        let may_call = listener.is_live() && (!listener.once || self.off(id));
         if may_call {
-            if listener.once {
-                self.off(id);
-            }
             (listener.callback)(event);
         }
         may_call

@@ -1,7 +1,7 @@
 //! An event bus with wildcard patterns matched by a trie, generic over the payload.
 //!
-//! It hands events to callbacks and streams by their names, inside one process. It leaves to others
-//! what a payload is, which runtime runs the program, and how an event gets to another process.
+//! The bus dispatches named events to callbacks and streams within one process. It does not depend on
+//! a payload format, an async runtime or a transport.
 //!
 //! # Example
 //!
@@ -11,19 +11,19 @@
 //!
 //! let bus = EventBus::new();
 //!
-//! // A callback, called by whoever emits.
+//! // A callback runs on the emitting thread.
 //! let id = bus.listen(&Pattern::parse("sensor:*:temperature")?, |event| {
 //!     assert!(event.name().starts_with("sensor:"));
 //!     assert!(*event.payload() < 100.0);
 //! });
 //!
-//! // A stream, to be read by a task at its own pace.
+//! // A stream buffers events for a task to read later.
 //! let mut stream = bus.stream(&Pattern::parse("sensor:kitchen:*")?, NonZeroUsize::MIN);
 //!
 //! assert_eq!(bus.emit("sensor:kitchen:temperature", &21.5).called(), 2);
 //! assert_eq!(bus.emit("sensor:kitchen:humidity", &40.0).called(), 1);
 //!
-//! // It holds one event, so the first gave way to the second, and the second says so.
+//! // The capacity is one, so the first event was dropped and counted as missed.
 //! let item = stream.try_recv()?;
 //! assert_eq!((&*item.name, item.payload, item.missed), ("sensor:kitchen:humidity", 40.0, 1));
 //!
@@ -35,8 +35,8 @@
 //!
 //! # Names and patterns
 //!
-//! A name is segments joined by `:`. In a [`Pattern`] a segment that is exactly `*` matches any one
-//! segment. The numbers of segments must be equal; there is no wildcard for several.
+//! A name consists of segments separated by `:`. In a [`Pattern`], a segment that is exactly `*`
+//! matches any one segment. There is no multi-segment wildcard.
 //!
 //! | pattern | matches | does not match |
 //! | --- | --- | --- |
@@ -45,10 +45,10 @@
 //! | `a:b*` | `a:b*` | `a:bc` |
 //! | `**` | `**` | `a` |
 //!
-//! Whatever is a text is a name, compared byte by byte. [`escape_segment`] makes a single segment of
-//! a text that may hold a `:` or a `*`.
+//! Any string is a valid name, and names are compared byte for byte. [`escape_segment`] converts a
+//! string that may contain `:` or `*` to a single segment.
 //!
-//! # The parts
+//! # Structure
 //!
 //! ```text
 //!  EventBus      listen, off, emit; one lock, callbacks outside of it
@@ -59,27 +59,28 @@
 //!  Pattern       parsed once; matches
 //! ```
 //!
-//! Patterns without a star are found by one hash of the whole name. The others form a trie, which
-//! is walked level by level, through the nodes that match the name so far. For `a:b:c`:
+//! Exact patterns are found with one hash of the whole name. Wildcard patterns form a trie, which is
+//! walked level by level through the nodes that match so far. For `a:b:c`:
 //!
 //! ```text
 //!  root ── a ──── * ──── c     a:*:c     1st level   a, *
 //!     │     └──── b ──── *     a:b:*     2nd level   a:*, a:b, *:b
-//!     └─── * ──── b ──── c     *:b:c     3rd level   a:*:c, a:b:*, *:b:c: the hits
+//!     └─── * ──── b ──── c     *:b:c     3rd level   a:*:c, a:b:*, *:b:c (the matches)
 //! ```
 //!
 //! # Guarantees and limits
 //!
-//! - Listeners are called in the order of their registration, each event by the thread that emits
-//!   it. Callbacks may use the bus as they like; [`EventBus`](EventBus#delivery) has the rules.
-//! - A listener that panics ends its own call and nothing else.
-//! - An emit costs the segments of the name and the hits, not the number of listeners.
-//!   [`Matcher`] has the bounds.
-//! - A stream is bounded and never blocks an emit. What it had to drop, it counts.
-//! - No function of this crate panics, whatever text it is given. Nothing is unsafe.
-//! - The number of listeners is not bounded here.
+//! - Listeners run on the emitting thread, in registration order. Callbacks may re-enter the bus; see
+//!   [`EventBus`](EventBus#delivery).
+//! - Removing a listener does not wait for emits on other threads; see [`EventBus::off`].
+//! - A panic in one listener does not affect the emitter or other listeners.
+//! - The cost of an emit depends on the name and the matches, not on the number of listeners; see
+//!   [`Matcher`].
+//! - Streams are bounded, never block an emit, and count the events they drop.
+//! - No input causes a panic, and there is no unsafe code.
+//! - The number of listeners is not limited.
 //!
-//! There are no features, and no runtime is needed: streams wake whoever polls them.
+//! The crate has no Cargo features.
 #![warn(missing_docs)]
 
 mod bus;

@@ -1,3 +1,5 @@
+//! A table of patterns that is searched by event name.
+
 mod trie;
 
 use std::fmt;
@@ -9,24 +11,23 @@ use smallvec::SmallVec;
 use self::trie::{NONE, NodeId, Trie};
 use crate::Pattern;
 
-/// Values under patterns, found by the name of an event.
+/// Stores values under patterns and looks them up by event name.
 ///
-/// The table under the [`EventBus`](crate::EventBus), for whoever wants matching without callbacks:
-/// it has no lock and calls nobody back but the closure it is given.
+/// This is the table inside [`EventBus`](crate::EventBus), without locking or callbacks.
 ///
-/// Each insertion is an entry of its own with its own [`Key`], also under a pattern that is there
-/// already. Entries are visited in the order of their insertion, whatever their patterns.
+/// Each insertion creates a separate entry with its own [`Key`], even if the pattern is already
+/// present. Matching entries are visited in insertion order.
 ///
 /// # Cost
 ///
-/// A search looks once at the patterns without a star, by one hash of the whole name. Patterns with
-/// a star are walked segment by segment, through the nodes whose path matches the name so far: per
-/// segment at most twice as many as before, and never more than there are distinct beginnings of
-/// patterns of that length. How many entries there are does not matter. Hits under one pattern are
-/// in order already, others are sorted. Eight nodes at a time and 16 hits need no allocation.
+/// Patterns without wildcards are found with one hash of the whole name. Wildcard patterns form a
+/// trie that is walked segment by segment. The set of active nodes at most doubles per segment, and
+/// never exceeds the number of distinct pattern prefixes of that length, regardless of the number
+/// of entries. Matches from different patterns are then sorted. A lookup does not allocate for up
+/// to eight active nodes and 16 matches.
 ///
-/// Inserting and removing cost the segments of the pattern. Memory follows the largest number of
-/// entries there ever was.
+/// Insertion and removal are linear in the number of segments. Memory use follows the peak number of
+/// entries.
 ///
 /// # Example
 ///
@@ -52,10 +53,10 @@ pub struct Matcher<T> {
     next_sequence: u64,
 }
 
-/// Names one entry of a [`Matcher`].
+/// Identifies an entry of a [`Matcher`].
 ///
-/// No matcher gives the same key twice. Keys of one matcher are ordered like their insertions; to
-/// another matcher they mean nothing.
+/// A matcher never reuses a key, and its keys sort in insertion order. A key is meaningful only to
+/// the matcher that issued it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     sequence: u64,
@@ -72,7 +73,7 @@ struct Entry<T> {
 }
 
 impl<T> Matcher<T> {
-    /// A matcher without entries.
+    /// Creates an empty matcher.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -82,26 +83,26 @@ impl<T> Matcher<T> {
         }
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether there is no entry.
+    /// Returns whether the matcher has no entries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// How many nodes the patterns take up: one for each pattern without a star, for the others one
-    /// for each distinct beginning. 0 when there is no entry.
+    /// Returns the number of nodes in use: one per exact pattern, and one per distinct prefix of the
+    /// wildcard patterns. An empty matcher has none.
     #[must_use]
     pub fn node_count(&self) -> usize {
         self.trie.len()
     }
 
-    /// Adds an entry, after all others.
+    /// Appends an entry and returns its key.
     pub fn insert(&mut self, pattern: &Pattern, value: T) -> Key {
         let node = self.trie.insert(pattern);
         let sequence = self.next_sequence;
@@ -119,7 +120,7 @@ impl<T> Matcher<T> {
         Key { sequence, slot }
     }
 
-    /// Takes an entry out; `None` if it is out already.
+    /// Removes an entry and returns its value, or `None` if it was already removed.
     pub fn remove(&mut self, key: Key) -> Option<T> {
         self.get(key)?;
         let Entry {
@@ -138,7 +139,7 @@ impl<T> Matcher<T> {
         Some(value)
     }
 
-    /// Takes every entry out, in the order of their insertion. Keys given so far stay used.
+    /// Removes all entries and returns their values in insertion order. Their keys are not reused.
     pub fn drain(&mut self) -> Vec<T> {
         self.trie = Trie::new();
         let mut entries: Vec<_> = std::mem::take(&mut self.entries).into_iter().collect();
@@ -146,27 +147,27 @@ impl<T> Matcher<T> {
         entries.into_iter().map(|(_, entry)| entry.value).collect()
     }
 
-    /// The value of an entry; `None` if it was removed.
+    /// Returns the value of an entry, or `None` if it was removed.
     #[must_use]
     pub fn get(&self, key: Key) -> Option<&T> {
         let entry = self.entries.get(key.slot)?;
         (entry.sequence == key.sequence).then_some(&entry.value)
     }
 
-    /// The value of an entry, to change it; `None` if it was removed.
+    /// Returns a mutable reference to the value of an entry, or `None` if it was removed.
     #[must_use]
     pub fn get_mut(&mut self, key: Key) -> Option<&mut T> {
         let entry = self.entries.get_mut(key.slot)?;
         (entry.sequence == key.sequence).then_some(&mut entry.value)
     }
 
-    /// Whether any entry's pattern matches `name`.
+    /// Returns whether any entry's pattern matches `name`.
     #[must_use]
     pub fn has_match(&self, name: &str) -> bool {
         !self.trie.leaves(name).is_empty()
     }
 
-    /// Visits the entries whose patterns match `name`, in the order of their insertion.
+    /// Visits the entries whose patterns match `name`, in insertion order.
     pub fn for_each_match(&self, name: &str, mut visit: impl FnMut(Key, &T)) {
         match self.trie.leaves(name)[..] {
             [] => {}

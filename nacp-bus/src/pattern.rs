@@ -1,3 +1,5 @@
+//! Parsing and matching of wildcard patterns.
+
 use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -9,14 +11,14 @@ pub(crate) const SEPARATOR: char = ':';
 /// The segment of a pattern that matches any one segment of a name.
 pub(crate) const STAR: &str = "*";
 
-/// Which names a listener wants to hear, parsed once.
+/// A parsed pattern that selects event names.
 ///
-/// A name is segments joined by `:`. In a pattern a segment that is exactly `*` matches any one
-/// segment, the empty one too; every other segment matches itself, byte for byte. There is no
-/// wildcard for several segments, so a pattern matches only names with as many segments as it has
-/// itself. Nothing else is special: `a*` and `**` are literals, and so is an empty segment.
+/// A name consists of segments separated by `:`. A pattern segment that is exactly `*` matches any
+/// one segment, including an empty one. All other segments, such as `a*`, `**` and the empty segment,
+/// are compared byte for byte. There is no multi-segment wildcard, so the pattern and the name must
+/// have the same number of segments.
 ///
-/// Cloning is cheap, the text is shared.
+/// Cloning is cheap because the string is shared.
 ///
 /// # Example
 ///
@@ -43,38 +45,37 @@ pub struct Pattern {
     reason = "a segment is a literal or a star, users may match on both"
 )]
 pub enum Segment<'a> {
-    /// A star: matches any one segment of a name.
+    /// The wildcard `*`, which matches any one segment.
     Any,
     /// Matches only this segment.
     Literal(&'a str),
 }
 
-/// Why a text is no [`Pattern`].
+/// An error from parsing a [`Pattern`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum PatternError {
-    /// The text is longer than the limit.
+    /// The pattern exceeds the length limit.
     #[error("the pattern has {bytes} bytes, more than the limit of {limit}")]
     TooLong {
-        /// Length of the text in bytes.
+        /// The length of the pattern, in bytes.
         bytes: usize,
-        /// The most that was allowed, in bytes.
+        /// The maximum length, in bytes.
         limit: usize,
     },
 }
 
 impl Pattern {
-    /// The limit that [`parse`](Self::parse) sets on the length, in bytes.
+    /// The maximum length that [`parse`](Self::parse) accepts, in bytes.
     pub const MAX_BYTES: usize = 1024;
 
     /// Parses a pattern of at most [`MAX_BYTES`](Self::MAX_BYTES) bytes.
     ///
-    /// Every text within the limit is a pattern; the empty text is one that matches only the empty
-    /// name.
+    /// Every string within the limit is valid. The empty pattern matches only the empty name.
     ///
     /// # Errors
     ///
-    /// [`PatternError::TooLong`] if the text is longer.
+    /// Returns [`PatternError::TooLong`] if `text` exceeds the limit.
     pub fn parse(text: &str) -> Result<Self, PatternError> {
         Self::parse_within(text, Self::MAX_BYTES)
     }
@@ -83,7 +84,7 @@ impl Pattern {
     ///
     /// # Errors
     ///
-    /// [`PatternError::TooLong`] if the text is longer.
+    /// Returns [`PatternError::TooLong`] if `text` exceeds the limit.
     pub fn parse_within(text: &str, limit: usize) -> Result<Self, PatternError> {
         let bytes = text.len();
         if bytes > limit {
@@ -95,19 +96,19 @@ impl Pattern {
         })
     }
 
-    /// The text that was parsed.
+    /// Returns the pattern as a string.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Whether the pattern has no star, and so matches exactly one name: its own text.
+    /// Returns whether the pattern has no wildcard, and therefore matches exactly one name.
     #[must_use]
     pub fn is_literal(&self) -> bool {
         self.is_literal
     }
 
-    /// The segments from left to right; at least one.
+    /// Returns the segments from left to right. There is always at least one.
     pub fn segments(&self) -> impl Iterator<Item = Segment<'_>> {
         self.text.split(SEPARATOR).map(|segment| match segment {
             STAR => Segment::Any,
@@ -115,7 +116,7 @@ impl Pattern {
         })
     }
 
-    /// Whether the pattern matches `name`. A star in the *name* is a segment like any other.
+    /// Returns whether the pattern matches `name`. A `*` in the *name* is an ordinary segment.
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         if self.is_literal {

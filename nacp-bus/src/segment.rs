@@ -1,13 +1,15 @@
+//! Escaping of arbitrary strings for use as one segment of a name.
+
 use std::borrow::Cow;
 
 const ESCAPED: [char; 3] = [':', '*', '%'];
 
-/// Makes one literal segment of any text: `:`, `*` and `%` are percent-encoded.
+/// Converts a string to one literal segment by percent-encoding `:`, `*` and `%`.
 ///
-/// For what others choose, such as an id that becomes part of a name. Unescaped, the id `a:b` would
-/// be two segments, and the id `*` would turn a pattern loose on the names of all other ids.
+/// Use this for untrusted input, such as an id that becomes part of a name. Unescaped, the id `a:b`
+/// would be two segments, and the id `*` would make a pattern match every other id.
 ///
-/// Two texts never give the same segment; [`unescape_segment`] gives the text back.
+/// Different strings give different segments. [`unescape_segment`] is the inverse.
 ///
 /// ```
 /// use nacp_bus::escape_segment;
@@ -34,10 +36,10 @@ pub fn escape_segment(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// The text that [`escape_segment`] made this segment of.
+/// Reverses [`escape_segment`].
 ///
-/// Only the three sequences that `escape_segment` writes are decoded; everything else stays as it
-/// is, so a segment that never was escaped comes back unchanged unless it holds one of them.
+/// Only the three sequences that `escape_segment` produces are decoded. Everything else is returned
+/// unchanged.
 ///
 /// ```
 /// use nacp_bus::unescape_segment;

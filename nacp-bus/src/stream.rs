@@ -1,3 +1,5 @@
+//! Listeners that buffer events in a bounded queue for asynchronous readers.
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
@@ -13,19 +15,18 @@ use thiserror::Error;
 use crate::bus::WeakBus;
 use crate::{Event, ListenerId, Pattern};
 
-/// The events of one pattern, in the order of their emission; made by
+/// A stream of matching events in emit order, returned by
 /// [`EventBus::stream`](crate::EventBus::stream).
 ///
-/// It holds a bounded number of events. When one more comes, the oldest is dropped, and the item
-/// that is then the oldest says so in [`missed`](StreamItem::missed): an emit never waits for a
-/// slow reader, and no gap goes unnoticed.
+/// The buffer is bounded, and an emit never waits for a slow reader. When the buffer is full, the
+/// oldest event is dropped and counted in the next item's [`missed`](StreamItem::missed).
 ///
-/// Dropping the stream takes its listener out of the bus. It ends, after the events it still holds,
-/// when the listener was taken out by [`off`](crate::EventBus::off),
-/// [`off_all`](crate::EventBus::off_all) or [`clear`](crate::EventBus::clear), or when the last
-/// handle of the bus is gone; the stream itself is none.
+/// Dropping the stream removes its listener. The stream yields its buffered events and then ends
+/// once the listener is removed by [`off`](crate::EventBus::off),
+/// [`off_all`](crate::EventBus::off_all) or [`clear`](crate::EventBus::clear), or the bus is
+/// dropped. A stream does not keep the bus alive.
 ///
-/// Runs under any executor: read it as a [`Stream`], by [`recv`](Self::recv), or without any by
+/// Read it on any executor as a [`Stream`] or with [`recv`](Self::recv), or synchronously with
 /// [`try_recv`](Self::try_recv).
 ///
 /// # Example
@@ -50,26 +51,26 @@ pub struct EventStream<P> {
     bus: WeakBus<P>,
 }
 
-/// One event out of an [`EventStream`].
+/// An event received from an [`EventStream`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StreamItem<P> {
-    /// The name under which the event was emitted.
+    /// The event's name.
     pub name: Arc<str>,
-    /// What was emitted.
+    /// The event's payload.
     pub payload: P,
-    /// How many events were dropped between the item before and this one.
+    /// The number of events dropped between the previous item and this one.
     pub missed: u64,
 }
 
-/// Why [`EventStream::try_recv`] has no event.
+/// An error from [`EventStream::try_recv`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum TryRecvError {
-    /// None is waiting; more may come.
+    /// The buffer is empty, but more events may arrive.
     #[error("no event is waiting")]
     Empty,
-    /// None is waiting, and none will come.
+    /// The buffer is empty and the stream has ended.
     #[error("the stream has ended")]
     Ended,
 }
@@ -79,26 +80,27 @@ impl<P> EventStream<P> {
         Self { queue, id, bus }
     }
 
-    /// The listener that feeds the stream.
+    /// Returns the id of the listener that feeds this stream.
     #[must_use]
     pub fn id(&self) -> ListenerId {
         self.id
     }
 
-    /// The next event; `None` when the stream has ended. Completes as soon as an event is waiting.
+    /// Waits for the next event. Returns `None` once the stream has ended.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no event.
+    /// This method is cancel safe: dropping the future loses no event.
     pub async fn recv(&mut self) -> Option<StreamItem<P>> {
         poll_fn(|cx| self.queue.poll(cx)).await
     }
 
-    /// The next event, if one is waiting.
+    /// Returns the next buffered event without waiting.
     ///
     /// # Errors
     ///
-    /// [`TryRecvError::Empty`] if none is waiting, [`TryRecvError::Ended`] if none will come.
+    /// If no event is buffered, returns [`TryRecvError::Ended`] if the stream has ended, and
+    /// [`TryRecvError::Empty`] otherwise.
     pub fn try_recv(&mut self) -> Result<StreamItem<P>, TryRecvError> {
         let mut state = self.queue.lock();
         match state.items.pop_front() {

@@ -351,6 +351,46 @@ fn a_listener_of_one_event_is_called_by_one_of_many_threads() {
 }
 
 #[test]
+fn a_one_shot_listener_is_either_removed_or_called() {
+    // The race window is short, so each emit passes through it many times.
+    const LISTENERS: usize = 200;
+    for _ in 0..200 {
+        let bus = Bus::new();
+        let ids = [(); LISTENERS].map(|()| bus.listen_once(&pattern("a"), |_| {}));
+        thread::scope(|scope| {
+            let emitter = scope.spawn(|| bus.emit("a", &0).called());
+            while bus.len() == LISTENERS {
+                std::hint::spin_loop();
+            }
+            let removed = bus.off_all(ids);
+            assert_eq!(removed + emitter.join().unwrap(), LISTENERS);
+        });
+    }
+}
+
+#[test]
+fn off_does_not_wait_for_another_thread_and_the_callback_is_dropped_after_its_last_call() {
+    let (bus, log) = (Bus::new(), Log::default());
+    let step = Arc::new(Barrier::new(2));
+    let captured = Arc::clone(&step);
+    let running = bus.listen(&pattern("a"), move |_| {
+        captured.wait();
+        captured.wait();
+    });
+    let not_reached = log.listen(&bus, "a", "not reached");
+    thread::scope(|scope| {
+        let emitter = scope.spawn(|| bus.emit("a", &0).called());
+        step.wait();
+        let removed = [bus.off(running), bus.off(not_reached)];
+        let (called_later, references) = (bus.emit("a", &1).called(), Arc::strong_count(&step));
+        step.wait();
+        assert_eq!((removed, called_later, references), ([true; 2], 0, 2));
+        assert_eq!(emitter.join().unwrap(), 1);
+    });
+    assert_eq!((Arc::strong_count(&step), log.take().len()), (1, 0));
+}
+
+#[test]
 fn while_others_come_and_go_a_listener_misses_nothing() {
     const EVENTS: u32 = 5_000;
     let bus = Bus::new();

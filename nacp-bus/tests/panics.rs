@@ -119,7 +119,7 @@ fn a_panic_that_is_no_text_is_reported_too() {
     bus.emit("a", &0);
     assert_eq!(
         reports.lock().unwrap()[0].message,
-        "a value that is no text"
+        "non-string panic payload"
     );
 }
 

@@ -1,4 +1,6 @@
-/// What a listener is called with.
+//! The argument of a callback and the result of an emit.
+
+/// An event, as passed to a listener.
 #[derive(Debug)]
 pub struct Event<'a, P> {
     name: &'a str,
@@ -10,13 +12,13 @@ impl<'a, P> Event<'a, P> {
         Self { name, payload }
     }
 
-    /// The name under which the event was emitted.
+    /// Returns the event's name.
     #[must_use]
     pub fn name(&self) -> &'a str {
         self.name
     }
 
-    /// What was emitted.
+    /// Returns the event's payload.
     #[must_use]
     pub fn payload(&self) -> &'a P {
         self.payload
@@ -31,7 +33,7 @@ impl<P> Clone for Event<'_, P> {
 
 impl<P> Copy for Event<'_, P> {}
 
-/// Whom an event reached.
+/// The number of listeners that an emit called.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Emitted {
     called: usize,
@@ -48,13 +50,13 @@ impl Emitted {
         self.panicked += 1;
     }
 
-    /// How many listeners were called, those that panicked included.
+    /// Returns the number of listeners called, including those that panicked.
     #[must_use]
     pub fn called(self) -> usize {
         self.called
     }
 
-    /// How many of them panicked.
+    /// Returns the number of listeners that panicked.
     #[must_use]
     pub fn panicked(self) -> usize {
         self.panicked

@@ -1,13 +1,15 @@
+//! Registered callbacks, their ids and their panic reports.
+
 use std::any::Any;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::{Event, Key};
 
-/// Names one listener of an [`EventBus`](crate::EventBus).
+/// Identifies a listener of an [`EventBus`](crate::EventBus).
 ///
-/// No bus gives the same id twice. Ids of one bus are ordered like the registrations; to another
-/// bus they mean nothing.
+/// A bus never reuses an id, and its ids sort in registration order. An id is meaningful only to the
+/// bus that issued it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ListenerId(pub(super) Key);
 
@@ -37,13 +39,8 @@ impl<F> Listener<F> {
 }
 
 impl<F: ?Sized> Listener<F> {
-    /// Whether the caller may call the listener now; for a listener of one event only one may.
-    pub(super) fn claim(&self) -> bool {
-        if self.once {
-            self.is_live.swap(false, Ordering::AcqRel)
-        } else {
-            self.is_live.load(Ordering::Acquire)
-        }
+    pub(super) fn is_live(&self) -> bool {
+        self.is_live.load(Ordering::Acquire)
     }
 
     /// An emit that has not reached the listener yet does not call it any more.
@@ -52,7 +49,7 @@ impl<F: ?Sized> Listener<F> {
     }
 }
 
-/// A listener panicked. The bus has contained it; the listener stays registered.
+/// A panic that the bus caught in a listener.
 #[derive(Clone, Copy, Debug)]
 pub struct ListenerPanic<'a> {
     listener: ListenerId,
@@ -69,19 +66,19 @@ impl<'a> ListenerPanic<'a> {
         }
     }
 
-    /// Who panicked.
+    /// Returns the id of the listener that panicked.
     #[must_use]
     pub fn listener(&self) -> ListenerId {
         self.listener
     }
 
-    /// The name of the event it was called with.
+    /// Returns the name of the event that was being delivered.
     #[must_use]
     pub fn name(&self) -> &'a str {
         self.name
     }
 
-    /// What the panic said.
+    /// Returns the panic message.
     #[must_use]
     pub fn message(&self) -> &'a str {
         self.message
@@ -94,6 +91,6 @@ fn message_of(payload: &(dyn Any + Send)) -> &str {
     } else if let Some(text) = payload.downcast_ref::<String>() {
         text
     } else {
-        "a value that is no text"
+        "non-string panic payload"
     }
 }

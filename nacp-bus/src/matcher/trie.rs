@@ -1,3 +1,5 @@
+//! The nodes under a matcher: a hash table of exact patterns and a trie of wildcard patterns.
+
 use std::hash::BuildHasher;
 use std::mem::swap;
 
