@@ -10,6 +10,8 @@ const { name, connect, listen, isForeign, ...options } = JSON.parse(process.argv
 
 /** How often each number was handled. */
 const handled = [];
+/** What became of the job that `start` submitted. */
+let outcome;
 
 const abilities = {
   echo: (value) => value,
@@ -61,6 +63,20 @@ const abilities = {
     const answer = await run.response().then((result) => ({ result }), ({ reason, payload }) => ({ reason, payload }));
     return { reports, ...answer, missed: run.missed, isJoined: run.isJoined };
   },
+  /** Submits the keyed job `film` to the caller, and returns once it is accepted. */
+  start: async ({ argument, abortWhenLost }, { link }) => {
+    const job = link.run("film", argument, { key: "k" });
+    const read = [];
+    job.onresume = (position) => read.push(position);
+    if (abortWhenLost) link.onstate = (state) => state !== "online" && job.abort();
+    outcome = (async () => {
+      for await (const item of job) read.push(item);
+      return job.response().then(() => ({ read }), ({ kind, reason }) => ({ read, kind, reason }));
+    })();
+    await new Promise((resolve) => (job.onstate = ({ isAccepted }) => isAccepted && resolve()));
+  },
+  outcome: () => outcome,
+  offer: (name) => app.job(name, (value) => value),
   hear: async ({ pattern, count }, { caller }) => {
     const events = [];
     const subscription = await app.links.get(caller).subscribe(pattern);
@@ -74,6 +90,8 @@ const abilities = {
 };
 
 const jobs = {
+  /** Ignores an abort. */
+  endless: () => new Promise(() => handled.push(0)),
   async *count({ to }, context) {
     for (let n = 1; n <= to; n++) {
       yield n;

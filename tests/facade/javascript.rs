@@ -18,6 +18,8 @@ use tokio::process::{Child, Command};
 use crate::proxy::Proxy;
 use crate::support::{Heard, Outcome, app, quick, sees, until, within};
 
+mod keyed;
+
 /// Which app it is, and how the two meet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
