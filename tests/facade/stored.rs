@@ -15,13 +15,13 @@ use crate::support::{Heard, Net, Outcome, quick, target, until, within};
 
 /// A storage that outlives its apps, and writes when it is let.
 #[derive(Clone)]
-struct Shelf {
+pub(crate) struct Shelf {
     entries: Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>,
     may_write: Arc<Semaphore>,
 }
 
 impl Shelf {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             entries: Arc::default(),
             may_write: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),

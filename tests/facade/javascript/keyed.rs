@@ -144,7 +144,7 @@ async fn equal_values_are_the_same_argument_in_both_directions() -> Outcome {
     other
         .connect(format!("rust@{}", pair.rust.listen_addrs()[0]))
         .await?;
-    let mut job = other.run("rust", "film", &map()).key("k").await?;
+    let job = other.run("rust", "film", &map()).key("k").await?;
     within("acceptance", job.accepted()).await?;
     within("the abort", job.abort()).await?;
     assert_eq!(pair.call::<Value>("outcome", ()).await?["kind"], "aborted");
