@@ -19,8 +19,8 @@ pub(super) struct Engine {
     disk: Disk,
     /// `None` after a failure, because redb refuses all further work until it is reopened.
     database: Option<Database>,
-    /// The last commit that is known to be durable.
-    committed: Commit,
+    /// The commit to return to, while a failed write has not been rolled back.
+    rollback: Option<Commit>,
 }
 
 impl Engine {
@@ -40,7 +40,7 @@ impl Engine {
             database.begin_read()?.open_table(JOBS)?;
             database.upgrade()?;
             Ok(Self {
-                committed: Header::read(&disk)?.primary(),
+                rollback: None,
                 database: Some(database),
                 disk,
             })
@@ -52,39 +52,47 @@ impl Engine {
     }
 
     pub(super) fn write(&mut self, changes: &[Change]) -> Result<(), Fault> {
-        self.committed = self.run(|disk, database| {
-            apply(database, changes)?;
-            Header::read(disk)?.seal(disk)
+        self.run(|this, database| {
+            let previous = Header::read(&this.disk)?.primary();
+            let result = apply(database, changes);
+            // After an I/O error redb writes nothing more, so the previous commit stays intact. In every other case it may
+            // reuse that commit's pages, even while closing.
+            if matches!(result, Err(Fault::Io(_))) {
+                this.rollback = Some(previous);
+                // In case the process exits now. If this fails, the next operation repeats it.
+                let _ = this.roll_back();
+            }
+            result
         })?;
+        // The batch is durable with or without the seal.
+        let _ = Header::read(&self.disk).and_then(|header| header.seal(&self.disk));
         Ok(())
     }
 
+    /// Runs `operation`, reopening the database first if the last one failed.
     fn run<T>(
         &mut self,
-        operation: impl FnOnce(&Disk, &Database) -> Result<T, Fault>,
+        operation: impl FnOnce(&mut Self, &Database) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let result = contain_panic(|| {
+        contain_panic(|| {
             let database = match self.database.take() {
                 Some(database) => database,
                 None => self.roll_back().and_then(|()| recover(&self.disk))?,
             };
-            let value = operation(&self.disk, &database)?;
+            let value = operation(self, &database)?;
             self.database = Some(database);
             Ok(value)
-        });
-        if result.is_err() {
-            // In case the process exits now. The next operation repeats this and reports its error.
-            let _ = self.roll_back();
-        }
-        result
+        })
     }
 
     /// Discards a failed commit. After a failed `fsync` it can look intact in the page cache and yet never reach the disk.
-    fn roll_back(&self) -> Result<(), Fault> {
-        Header::read(&self.disk)?
-            .pinned(&self.committed)
-            .seal(&self.disk)?;
-        Ok(self.disk.sync_data(false)?)
+    fn roll_back(&mut self) -> Result<(), Fault> {
+        if let Some(commit) = &self.rollback {
+            Header::read(&self.disk)?.pinned(commit).seal(&self.disk)?;
+            self.disk.sync_data(false)?;
+            self.rollback = None;
+        }
+        Ok(())
     }
 }
 

@@ -44,6 +44,7 @@ impl OpenError {
                 Fault::Damaged(_) => OpenErrorKind::Damaged,
                 Fault::UnsupportedFormat(_) => OpenErrorKind::UnsupportedFormat,
                 Fault::Io(error) => OpenErrorKind::Io(error.kind()),
+                Fault::Other(_) => OpenErrorKind::Io(io::ErrorKind::Other),
             },
         }
     }
@@ -72,6 +73,8 @@ pub(super) enum Fault {
     UnsupportedFormat(u8),
     #[error(transparent)]
     Io(io::Error),
+    #[error("{0}")]
+    Other(String),
 }
 
 impl<E: Into<redb::Error>> From<E> for Fault {
@@ -87,7 +90,8 @@ impl<E: Into<redb::Error>> From<E> for Fault {
             Error::Corrupted(detail) => Self::Damaged(detail),
             Error::UpgradeRequired(format) => Self::UnsupportedFormat(format),
             Error::Io(error) => Self::Io(error),
-            other => Self::Io(io::Error::other(other.to_string())),
+            error @ Error::PreviousIo => Self::Io(io::Error::other(error.to_string())),
+            other => Self::Other(other.to_string()),
         }
     }
 }

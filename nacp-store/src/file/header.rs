@@ -119,10 +119,9 @@ impl Header {
     ///
     /// Without the mark, later damage to the commit looks like a torn write and is silently rolled back. redb's two-phase
     /// commit sets the same flag, at the cost of a second `fsync`. None is needed here: losing the mark loses no data.
-    pub(super) fn seal(mut self, disk: &Disk) -> Result<Commit, Fault> {
+    pub(super) fn seal(mut self, disk: &Disk) -> Result<(), Fault> {
         self.0[FLAGS] |= SEALED;
-        disk.write(0, &self.0)?;
-        Ok(self.primary())
+        Ok(disk.write(0, &self.0)?)
     }
 
     pub(super) const fn as_bytes(&self) -> &[u8] {

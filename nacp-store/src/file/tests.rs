@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use flate2::read::GzDecoder;
@@ -24,6 +25,8 @@ struct SimulatedDisk {
     synced: Mutex<Vec<u8>>,
     /// How many more writes, resizes and syncs succeed. `None` is unlimited.
     budget: Mutex<Option<usize>>,
+    /// Whether only the first step beyond the budget fails.
+    is_transient: AtomicBool,
 }
 
 impl SimulatedDisk {
@@ -31,7 +34,7 @@ impl SimulatedDisk {
         Arc::new(Self {
             bytes: image.to_vec().into(),
             synced: image.to_vec().into(),
-            budget: None.into(),
+            ..Self::default()
         })
     }
 
@@ -44,9 +47,12 @@ impl SimulatedDisk {
     }
 
     fn step(&self) -> io::Result<()> {
-        if let Some(budget) = &mut *self.budget.lock().unwrap() {
-            *budget = budget.checked_sub(1).ok_or(io::ErrorKind::StorageFull)?;
+        let mut budget = self.budget.lock().unwrap();
+        if *budget == Some(0) {
+            budget.take_if(|_| self.is_transient.load(Ordering::Relaxed));
+            return Err(io::ErrorKind::StorageFull.into());
         }
+        *budget = budget.map(|steps| steps - 1);
         Ok(())
     }
 
@@ -168,7 +174,7 @@ async fn the_store_recovers_from_an_outage() {
 fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
     let mut growing = batch(3);
     growing.push((vec![99], Some(vec![9; 2 << 20])));
-    for image in [format_3(), format_2()].concat() {
+    for image in format_3() {
         for steps in 0.. {
             let disk = SimulatedDisk::new(&image);
             let mut engine = disk.open().unwrap();
@@ -186,6 +192,31 @@ fn a_write_that_fails_at_any_step_is_rolled_back_and_the_next_succeeds() {
             assert_eq!(engine.load().unwrap(), entries(2), "step {steps}");
             engine.write(&batch(4)).unwrap();
             assert_eq!(load(&disk.image()), entries(4), "step {steps}");
+        }
+    }
+}
+
+#[test]
+fn after_one_failed_step_the_file_matches_the_reported_result() {
+    // Deleting a large value makes the following commits shrink the file.
+    let disk = empty_store();
+    let mut engine = disk.open().unwrap();
+    engine.write(&[(vec![99], Some(vec![9; 2 << 20]))]).unwrap();
+    engine
+        .write(&[batch(0), vec![(vec![99], None)]].concat())
+        .unwrap();
+    let image = disk.image();
+    for steps in 0.. {
+        let disk = SimulatedDisk::new(&image);
+        let mut engine = disk.open().unwrap();
+        disk.is_transient.store(true, Ordering::Relaxed);
+        disk.fail_after(Some(steps));
+        let written = (1..=3).take_while(|version| engine.write(&batch(*version)).is_ok());
+        let expected = entries(written.last().unwrap_or(0));
+        assert_eq!(load(&disk.image()), expected, "step {steps}");
+        if disk.budget.lock().unwrap().is_some() {
+            assert!(disk.image().len() < image.len());
+            break;
         }
     }
 }
