@@ -12,7 +12,9 @@ use nacp_transport_tcp::{Address, Connection, Listener as TcpListener, Options};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
-use crate::{Channel, Listener, OnRefused, TransportError};
+use crate::channel::Channel;
+use crate::error::TransportError;
+use crate::transport::{Listener, OnRefused};
 
 /// The server side of a handshake.
 #[async_trait]

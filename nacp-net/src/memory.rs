@@ -9,7 +9,11 @@ use nacp_transport_tcp::Options;
 use tokio::sync::mpsc;
 
 use self::pipe::{Pipe, PipeEnd, pipe};
-use crate::{Channel, Listener, Stages, Target, Transport, TransportError};
+use crate::channel::Channel;
+use crate::error::TransportError;
+use crate::stages::Stages;
+use crate::target::Target;
+use crate::transport::{Listener, Transport};
 
 /// An in-process transport for tests. It uses no sockets, so it works with tokio's paused clock.
 ///

@@ -3,13 +3,19 @@ use std::io;
 use async_trait::async_trait;
 use nacp_transport_tcp::Options;
 
+use crate::channel::Channel;
+use crate::error::TransportError;
+use crate::stages::Stages;
+use crate::target::Target;
+use crate::tcp;
 #[cfg(feature = "tls")]
 use crate::tls::{Encryption, Tls};
+use crate::transport::{Listener, Transport};
 #[cfg(unix)]
 use crate::unix;
+use crate::url::{Scheme, SocketUrl};
 #[cfg(feature = "ws")]
 use crate::ws::{Origins, WebEndpoint};
-use crate::{Channel, Listener, Scheme, SocketUrl, Stages, Target, Transport, TransportError, tcp};
 
 /// The default transport. The scheme of an address selects the protocol:
 ///
@@ -62,7 +68,7 @@ impl Sockets {
     ///
     /// Fails if the files are unusable or the certificate would be removed. The previous configuration then stays in use.
     #[cfg(feature = "tls")]
-    pub fn reload_tls(&self, tls: Tls) -> Result<(), crate::TlsError> {
+    pub fn reload_tls(&self, tls: Tls) -> Result<(), crate::error::TlsError> {
         self.encryption.replace(tls)
     }
 

@@ -6,7 +6,7 @@ use nacp_proto::{AppId, AppIdError};
 use nacp_transport_tcp::Address;
 use thiserror::Error;
 
-use crate::Scheme;
+use crate::url::Scheme;
 
 /// The app to connect to and its addresses: `[APP@]ADDRESS[,ADDRESS…]`, where each address has its own scheme, or
 /// `SCHEME://APP@HOST:PORT[,HOST:PORT…]`, where the scheme applies to all of them.

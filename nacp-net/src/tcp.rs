@@ -3,7 +3,10 @@ use std::net::SocketAddr;
 use async_trait::async_trait;
 use nacp_transport_tcp::{Address, Connection, Options, connect_to_any, resolve};
 
-use crate::{Channel, ConnectStage, Listener, Stages, TransportError};
+use crate::channel::Channel;
+use crate::error::TransportError;
+use crate::stages::{ConnectStage, Stages};
+use crate::transport::Listener;
 
 pub(crate) async fn connect(
     host: &Address,

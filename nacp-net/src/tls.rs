@@ -14,7 +14,7 @@ use nacp_proto::AppId;
 
 pub(crate) use self::encryption::Encryption;
 use self::keys::Keys;
-use crate::TlsError;
+use crate::error::TlsError;
 
 /// The paths of an app's certificate, private key and trusted certificate authorities (CAs), all in PEM format. New
 /// connections check the files for changes, at most once a second, so a renewal needs no restart. If changed files are

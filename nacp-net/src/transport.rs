@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use crate::{Channel, Stages, Target, TransportError};
+use crate::channel::Channel;
+use crate::error::TransportError;
+use crate::stages::Stages;
+use crate::target::Target;
 
 /// Dials and listens for an app. [`Sockets`](crate::Sockets) is the default and [`MemoryTransport`](crate::MemoryTransport)
 /// is for tests. Implement it to run NACP over any ordered byte stream.

@@ -10,8 +10,10 @@ use nacp_transport_tcp::Options;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{UnixListener, UnixStream};
 
+use crate::channel::{Channel, Proof};
+use crate::error::TransportError;
+use crate::transport::Listener;
 use crate::url::MAX_SOCKET_PATH;
-use crate::{Channel, Listener, Proof, TransportError};
 
 /// Connections that wait to be accepted.
 const BACKLOG: i32 = 1024;

@@ -3,7 +3,7 @@ use std::{fmt, io};
 
 use nacp_transport_tcp::{Address, AddressError};
 
-use crate::TransportError;
+use crate::error::TransportError;
 
 /// A parsed address of [`Sockets`](crate::Sockets), which lists the accepted forms.
 ///

@@ -14,8 +14,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::guard::CloseOnDrop;
 pub(crate) use self::origins::Origins;
+use crate::channel::{Channel, Proof};
+use crate::error::TransportError;
 use crate::handshake::{Handshake, HandshakeListener};
-use crate::{Channel, Listener, Proof, SocketUrl, Stages, TransportError, tcp};
+use crate::stages::Stages;
+use crate::tcp;
+use crate::transport::Listener;
+use crate::url::SocketUrl;
 
 /// A `ws://` or `wss://` address and the settings for using it.
 #[derive(Debug)]

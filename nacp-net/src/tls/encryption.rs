@@ -11,8 +11,12 @@ use tokio_rustls::{Connect, TlsAcceptor, TlsConnector, server};
 
 use super::reloader::Reloader;
 use super::{Tls, names};
+use crate::channel::{Channel, Proof};
+use crate::error::{TlsError, TransportError};
 use crate::handshake::{Handshake, HandshakeListener};
-use crate::{Channel, Listener, Proof, Stages, TlsError, TransportError, tcp};
+use crate::stages::Stages;
+use crate::tcp;
+use crate::transport::Listener;
 
 /// Performs TLS handshakes. Clones share their configuration.
 #[derive(Debug, Clone, Default)]

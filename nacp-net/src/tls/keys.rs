@@ -11,7 +11,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::verifier::Verifier;
 use super::{Tls, names, pem};
-use crate::TlsError;
+use crate::error::TlsError;
 
 /// The parsed contents of the files of a [`Tls`].
 #[derive(Debug)]

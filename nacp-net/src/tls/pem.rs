@@ -5,7 +5,8 @@ use std::path::Path;
 use rustls::pki_types::pem::{Error, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::{TlsError, text};
+use crate::error::TlsError;
+use crate::text;
 
 /// Returns the file's certificates. There is at least one.
 pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {

@@ -8,7 +8,7 @@ use tracing::dispatcher;
 
 use super::Tls;
 use super::keys::Keys;
-use crate::TlsError;
+use crate::error::TlsError;
 
 /// The minimum time between checks for changed files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
