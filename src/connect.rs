@@ -54,7 +54,7 @@ impl Connect {
 
     /// Reports this attempt to `stages`, replacing a listener set with [`on_stage`](Self::on_stage).
     pub fn stages(mut self, stages: Stages) -> Self {
-        self.stages = stages;
+        self.dial.stages = stages;
         self
     }
 
