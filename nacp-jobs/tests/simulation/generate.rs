@@ -58,6 +58,7 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
     } else {
         rng.pick(&[1, 2, 2, 3])
     }];
+    let gateways = &GATEWAYS[..rng.pick(&[0, 0, 0, 1, 1, 2])];
     Cluster {
         callers: &CALLERS[..rng.pick(&[1, 2, 2, 3])],
         workers,
@@ -66,13 +67,14 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
         } else {
             workers
         },
-        gateways: &GATEWAYS[..rng.pick(&[0, 0, 0, 1, 1, 2])],
+        gateways,
         slots: rng.pick(&[None, Some(1), Some(1), Some(2)]),
         config,
         max_latency: rng.pick(&[1, 5, 20]),
         max_write_time: rng.pick(&[1, 10, 60]),
         grace: rng.pick(&[3000, 10_000]),
-        heartbeat: rng.pick(&[None, None, Some(5000)]),
+        // Behind a gateway, only a heartbeat detects that the other side has dropped an idle link.
+        heartbeat: (!gateways.is_empty() || rng.one_in(3)).then(|| rng.pick(&[5000, 15_000])),
         backlog: if is_severe {
             rng.pick(&[2, 1024, 1024])
         } else {
@@ -120,6 +122,9 @@ fn add_work(rng: &mut Rng, scenario: &mut Scenario, index: usize, at: u64) {
     } else {
         1
     } {
+        // Some callers name a worker for a key that others dispatch.
+        let worker = worker
+            .or_else(|| (nth > 0 && rng.one_in(8)).then(|| rng.pick(scenario.cluster.workers)));
         let call = Call {
             work: index,
             worker,
@@ -212,7 +217,8 @@ fn add_brief_faults(rng: &mut Rng, scenario: &mut Scenario) {
 
 fn add_severe_faults(rng: &mut Rng, scenario: &mut Scenario) {
     let hosts = scenario.cluster.hosts();
-    for _ in 0..rng.range(1..=8) {
+    let most = rng.pick(&[4, 8, 20]);
+    for _ in 0..rng.range(1..=most) {
         // Faults cluster around commands and around each other.
         let at = (rng.pick(&scenario.actions).0 + delay(rng)).saturating_sub(20);
         let host = if rng.one_in(2) {

@@ -113,6 +113,17 @@ impl Oracle<'_> {
         next.is_some_and(|entry| matches!(entry.fact, Fact::Written { is_ok: true, .. }))
     }
 
+    /// Returns whether one job caused every crash. A new job is no suspect, and may crash beside an isolated one (15.4.5).
+    fn has_one_culprit(&self) -> bool {
+        let mut culprits = self
+            .runs
+            .iter()
+            .filter(|run| self.work(run.call).quirk == Some(Quirk::Poison))
+            .map(|run| run.request);
+        let first = culprits.next();
+        self.scenario.faults == Faults::Poison && culprits.all(|request| Some(request) == first)
+    }
+
     fn check_restored(&self, entry: &Entry, listed: &[(Key, Option<String>)]) {
         let find = |key| {
             listed
@@ -137,7 +148,7 @@ impl Oracle<'_> {
                     .iter()
                     .any(|work| work.key == Some(key) && work.quirk == Some(Quirk::Poison));
                 require(
-                    entry.boot > 5 && (is_poison || self.scenario.faults != Faults::Poison),
+                    entry.boot > 5 && (is_poison || !self.has_one_culprit()),
                     "15.7.12 an innocent job is quarantined",
                     entry,
                 );
