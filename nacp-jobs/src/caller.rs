@@ -403,11 +403,11 @@ impl Caller {
             return call.refresh(io, id);
         }
 
-        call.holder = Some(Holder {
+        call.holder = Some(Box::new(Holder {
             app: call.worker().clone(),
             is_stored: call.status.is_stored,
             instance: call.instance,
-        });
+        }));
         if call.state == State::Accepted {
             return call.refresh(io, id);
         }

@@ -60,7 +60,8 @@ pub(crate) struct Worker {
     /// The latest submission time issued or restored.
     last_since: u64,
     jobs: BTreeMap<JobId, Box<Job>>,
-    by_key: HashMap<JobKey, JobId>,
+    /// Boxed, so that empty buckets are small.
+    by_key: HashMap<Box<JobKey>, JobId>,
     /// The number of unfinished keyed jobs that each caller has started.
     by_caller: HashMap<AppId, usize>,
     handlers: HashMap<Text, HandlerId>,

@@ -44,7 +44,7 @@ pub(super) struct Call {
     /// The first request that may have started the job.
     pub(super) first: Option<MessageId>,
     pub(super) retry: u32,
-    pub(super) holder: Option<Holder>,
+    pub(super) holder: Option<Box<Holder>>,
     /// Whether a worker has reported the job as expired, so that no other may start it.
     pub(super) has_expired: bool,
     /// The worker's `wire` version and instance when it was last online. The node may have dropped the link by the time

@@ -22,7 +22,7 @@ use crate::ids::{CallId, GroupId, JobKey};
 use crate::io::{Alarm, Io, Timer, after, backoff, is_transient};
 use crate::submission::Placement;
 use candidate::Candidate;
-use task::{Position, Task};
+use task::{Attempt, Position, Task};
 
 /// The delays before offering work again after a refusal.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -45,7 +45,7 @@ pub(super) struct Group {
     pub(super) kind: RequestKind,
     pub(super) name: Text,
     workers: BTreeMap<AppId, Candidate>,
-    tasks: BTreeMap<CallId, Task>,
+    tasks: BTreeMap<CallId, Box<Task>>,
     assigned: usize,
     shared: BTreeSet<CallId>,
     joining: BTreeSet<(AppId, CallId)>,
@@ -117,12 +117,12 @@ impl Group {
         let hash = key.as_deref().map_or(0, hash::of);
         self.tasks.insert(
             id,
-            Task {
+            Box::new(Task {
                 key,
                 hash,
                 placement,
                 ..Task::default()
-            },
+            }),
         );
         self.enqueue(cx, id);
     }
@@ -187,7 +187,8 @@ impl Group {
             return Position::Shared;
         };
         let may_hold = |app: &AppId, worker: &Candidate| {
-            worker.presence != candidate::Presence::Expired && !task.expired_at.contains(app)
+            worker.presence != candidate::Presence::Expired
+                && !task.attempts.has(app, Attempt::Expired)
         };
         if let Some((app, _)) = self
             .workers
@@ -214,7 +215,7 @@ impl Group {
                     .filter(|(_, worker)| worker.is_eligible());
                 let best = eligible.max_by_key(|(app, worker)| {
                     (
-                        !task.declined.contains(app),
+                        !task.attempts.has(app, Attempt::Declined),
                         hash::score(task.hash, worker.hash),
                     )
                 });
@@ -340,7 +341,7 @@ impl Group {
             let task = self.tasks.get(id).filter(|task| task.ticket <= located)?;
             Some((
                 *id,
-                task.declined.contains(app),
+                task.attempts.has(app, Attempt::Declined),
                 worker.load,
                 worker.last_used,
                 app,
@@ -353,7 +354,7 @@ impl Group {
         let Some((task, worker)) = self.tasks.get_mut(&id).zip(self.workers.get_mut(app)) else {
             return;
         };
-        if task.declined.contains(app) {
+        if task.attempts.has(app, Attempt::Declined) {
             if task.placement.now_or_never {
                 return self.fail(cx, id, Outcome::NoWorker);
             }
@@ -396,7 +397,7 @@ impl Group {
     pub(super) fn handle_task_due(&mut self, cx: &mut Context<'_>, id: CallId) {
         if let Some(task) = self.tasks.get_mut(&id).filter(|task| task.is_backing_off) {
             task.is_backing_off = false;
-            task.declined.clear();
+            task.attempts.take(Attempt::Declined);
             self.enqueue(cx, id);
         }
     }

@@ -29,11 +29,11 @@ impl Link {
         }
         self.discard_held_progress(request, out);
         let running = self.served.job(request)?;
-        running.latest = Some(Latest {
+        running.latest = Some(Box::new(Latest {
             payload: payload.clone(),
             seq: running.items,
             delivery: Delivery::Held,
-        });
+        }));
         running.items += 1;
         self.served.set_delivery(request, Delivery::Held);
         self.send_reports(out);
@@ -42,7 +42,7 @@ impl Link {
 
     /// Drops an update that a later item of the job has overtaken.
     pub(super) fn discard_held_progress(&mut self, request: &MessageId, out: &mut Out) {
-        let is_waiting = |latest: &mut Latest| !matches!(latest.delivery, Delivery::Queued(_));
+        let is_waiting = |latest: &mut Box<Latest>| !matches!(latest.delivery, Delivery::Queued(_));
         let running = self.served.running.get_mut(request);
         let dropped = running.and_then(|running| running.latest.take_if(is_waiting));
         if dropped.is_some_and(|latest| latest.delivery == Delivery::Held) {

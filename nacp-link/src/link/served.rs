@@ -22,8 +22,8 @@ pub(crate) struct Running {
     pub(crate) kind: RequestKind,
     /// Process items so far.
     pub(crate) items: u64,
-    /// The newest report of its progress.
-    pub(crate) latest: Option<Latest>,
+    /// Its newest progress update. Boxed, because queued jobs and ability calls have none.
+    pub(crate) latest: Option<Box<Latest>>,
     /// Whether it is in [`Served::reports`].
     pub(crate) is_listed: bool,
     /// Bytes that it keeps beside what the connection counts.
@@ -93,7 +93,7 @@ impl Served {
 
     /// Returns the newest progress update of a job.
     pub(crate) fn latest(&self, request: &MessageId) -> Option<&Latest> {
-        self.running.get(request)?.latest.as_ref()
+        self.running.get(request)?.latest.as_deref()
     }
 
     /// Updates the state of a job's newest update, and schedules it unless it is queued.

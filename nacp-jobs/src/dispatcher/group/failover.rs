@@ -6,6 +6,7 @@ use nacp_link::Undelivered;
 use nacp_proto::{AppId, RequestKind};
 
 use super::candidate::{Candidate, Presence};
+use super::task::Attempt;
 use super::{Context, Group, hash};
 use crate::caller::Note;
 use crate::effect::Outcome;
@@ -134,9 +135,7 @@ impl Group {
             return;
         };
         tracing::warn!(name = %self.name, key = task.key.as_deref(), worker = %app, "failing over from an unreachable worker");
-        if !task.left_behind.contains(app) {
-            task.left_behind.push(app.clone());
-        }
+        task.attempts.add(app, Attempt::LeftBehind);
         if cx.caller.recall(cx.io, id) && self.is_exhausted(cx, id, app) {
             return self.fail(cx, id, Outcome::Unanswered(Undelivered::PeerGone));
         }
@@ -177,14 +176,17 @@ impl Group {
                 self.tasks.remove(&id);
             }
             (Note::Aborted | Note::Expired, app) => {
-                task.expired_at
-                    .extend(app.filter(|_| note == Note::Expired));
+                if let Some(app) = app.filter(|_| note == Note::Expired) {
+                    task.attempts.add(&app, Attempt::Expired);
+                }
                 (task.is_join_only, task.is_backing_off) = (true, false);
-                task.declined.clear();
+                task.attempts.take(Attempt::Declined);
                 self.enqueue(cx, id);
             }
             (Note::Declined, app) => {
-                task.declined.extend(app);
+                if let Some(app) = app {
+                    task.attempts.add(&app, Attempt::Declined);
+                }
                 self.enqueue(cx, id);
             }
             (Note::Unavailable, Some(app)) => {
@@ -211,7 +213,7 @@ impl Group {
         };
         let (current, earlier) = (
             task.worker().cloned(),
-            std::mem::take(&mut task.left_behind),
+            task.attempts.take(Attempt::LeftBehind),
         );
         if let Some(worker) = current.as_ref().and_then(|app| self.workers.get_mut(app)) {
             worker.refusals = 0;

@@ -6,6 +6,7 @@ use nacp_link::Settlement;
 use nacp_proto::{AppId, RequestKind};
 
 use super::candidate::{Lookup, Presence};
+use super::task::Attempt;
 use super::{BACKOFF, Context, Group};
 use crate::failure::Failure;
 use crate::io::{Io, Purpose, backoff, result_of};
@@ -121,7 +122,7 @@ impl Group {
         let has_job = match holding {
             Holding::Succeeded => true,
             Holding::Active => !cx.superseded.contains(app, &key),
-            Holding::Ended if !task.declined.contains(app) => false,
+            Holding::Ended if !task.attempts.has(app, Attempt::Declined) => false,
             Holding::Ended | Holding::Unknown => {
                 task.holder.take_if(|(holder, _)| holder == app)?;
                 self.place(id);

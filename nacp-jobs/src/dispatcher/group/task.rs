@@ -29,17 +29,12 @@ pub(super) struct Task {
     pub(super) ticket: u64,
     /// A worker that knows the key, and whether a request there needs no slot.
     pub(super) holder: Option<(AppId, bool)>,
-    /// Workers whose handlers have declined it since its last backoff.
-    pub(super) declined: Vec<AppId>,
+    pub(super) attempts: Attempts,
     pub(super) backoffs: u32,
     pub(super) is_backing_off: bool,
     pub(super) losses: u32,
-    /// Workers that may still run it after a failover.
-    pub(super) left_behind: Vec<AppId>,
     /// Whether it may only join a job, because it was aborted or has expired.
     pub(super) is_join_only: bool,
-    /// Workers that have reported its job as expired. It does not follow other calls with its key there.
-    pub(super) expired_at: Vec<AppId>,
 }
 
 impl Task {
@@ -53,5 +48,42 @@ impl Task {
         } else {
             None
         }
+    }
+}
+
+/// How an attempt at one worker has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Attempt {
+    /// The handler has declined the task since its last backoff.
+    Declined,
+    /// The worker may still run it after a failover.
+    LeftBehind,
+    /// The job has expired there, so the task must not follow other calls with its key back.
+    Expired,
+}
+
+/// The earlier attempts that still affect a task.
+#[derive(Debug, Default)]
+pub(super) struct Attempts(Vec<(AppId, Attempt)>);
+
+impl Attempts {
+    pub(super) fn has(&self, worker: &AppId, attempt: Attempt) -> bool {
+        self.0
+            .iter()
+            .any(|(app, found)| *found == attempt && app == worker)
+    }
+
+    pub(super) fn add(&mut self, worker: &AppId, attempt: Attempt) {
+        if !self.has(worker, attempt) {
+            self.0.push((worker.clone(), attempt));
+        }
+    }
+
+    /// Removes the attempts of one kind, and returns their workers.
+    pub(super) fn take(&mut self, attempt: Attempt) -> Vec<AppId> {
+        self.0
+            .extract_if(.., |(_, found)| *found == attempt)
+            .map(|(app, _)| app)
+            .collect()
     }
 }

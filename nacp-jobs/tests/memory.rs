@@ -1,0 +1,58 @@
+//! The memory and the timers that queued jobs take. The allocator is global, so this is one test.
+#![expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
+
+mod support;
+
+use std::time::Duration;
+
+use support::{ARGUMENT_BYTES, CASES, Pair, Queue};
+
+#[global_allocator]
+static HEAP: dhat::Alloc = dhat::Alloc;
+
+/// The worst case: hash tables have just doubled, at 3,584 entries.
+const DEPTH: usize = 3600;
+
+/// Enough jobs to fill the link's deduplication window, whose size is fixed.
+const WARM_UP: usize = 4096;
+
+#[test]
+fn a_queued_job_takes_at_most_1_kib_beyond_its_argument_and_no_timer() {
+    let costs = CASES.map(|(name, queue, has_keys)| {
+        (name, queued_bytes(queue, has_keys) / DEPTH - ARGUMENT_BYTES)
+    });
+    println!("bytes per queued job: {costs:?}");
+    assert!(costs.iter().all(|(_, bytes)| *bytes <= 1024));
+}
+
+/// Returns the heap memory that the queue adds to its endpoint, including its node.
+fn queued_bytes(queue: Queue, has_keys: bool) -> usize {
+    let mut pair = Pair::new(queue, has_keys, 0);
+    for _ in 0..WARM_UP {
+        pair.cycle();
+    }
+    pair.wait(Duration::from_secs(1));
+    let _profiler = dhat::Profiler::builder()
+        .testing()
+        .trim_backtraces(Some(4))
+        .build();
+    for _ in 0..DEPTH {
+        pair.submit();
+    }
+    pair.wait(Duration::from_secs(60));
+    // The jump looks like a suspension, after which the dispatcher waits for the failover delay.
+    pair.wait(Duration::from_secs(3));
+    for side in [&pair.caller, &pair.worker] {
+        assert_eq!(
+            side.endpoint.poll_timeout(),
+            None,
+            "waiting jobs have a timer"
+        );
+    }
+    let before = dhat::HeapStats::get().curr_bytes;
+    drop(match queue {
+        Queue::Worker => pair.worker,
+        Queue::Dispatcher => pair.caller,
+    });
+    before - dhat::HeapStats::get().curr_bytes
+}
