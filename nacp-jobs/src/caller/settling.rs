@@ -194,7 +194,7 @@ impl Call {
             {
                 Some(Next::Resubmit(Duration::ZERO))
             }
-            FailureClass::NotFound if self.mode(io).is_some() => {
+            FailureClass::NotFound if self.is_dispatched || self.mode(io).is_some() => {
                 Some(Next::Finish(Outcome::local_error(failure::aborted())))
             }
             FailureClass::Failed

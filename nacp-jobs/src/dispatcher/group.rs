@@ -202,11 +202,9 @@ impl Group {
             .as_ref()
             .and_then(|(app, has_job)| Some((app, *has_job, self.workers.get(app)?)));
         match holder.filter(|(app, _, worker)| may_hold(app, worker)) {
-            Some((app, has_job, _)) if has_job || task.is_join_only => {
-                Position::Joining(app.clone())
-            }
-            Some((app, _, worker)) if worker.offers => Position::Queued(app.clone()),
+            Some((app, true, _)) => Position::Joining(app.clone()),
             _ if task.is_join_only => Position::Parked,
+            Some((app, _, worker)) if worker.offers => Position::Queued(app.clone()),
             _ if task.placement.any_slot => Position::Shared,
             _ => {
                 let eligible = self
@@ -274,6 +272,9 @@ impl Group {
                 self.rebalance();
             }
             let Some((id, worker)) = self.next_join().or_else(|| self.next_start(cx)) else {
+                if self.join_ended(cx) {
+                    continue;
+                }
                 self.fail_unplaceable(cx);
                 break;
             };
@@ -400,6 +401,23 @@ impl Group {
             task.attempts.take(Attempt::Declined);
             self.enqueue(cx, id);
         }
+    }
+
+    /// Lets join-only tasks go to a failed or aborted outcome, once no worker can still report a running job. Returns
+    /// whether there were any.
+    fn join_ended(&mut self, cx: &Context<'_>) -> bool {
+        let mut joining = Vec::new();
+        for ticket in self.join_only.range(..=self.located(cx)) {
+            if let Some(id) = self.tickets.get(ticket)
+                && let Some((_, has_job)) =
+                    self.tasks.get_mut(id).and_then(|task| task.holder.as_mut())
+                && !std::mem::replace(has_job, true)
+            {
+                joining.push(*id);
+            }
+        }
+        joining.iter().for_each(|id| self.place(*id));
+        !joining.is_empty()
     }
 
     /// Ends the waiting tasks that are not to wait for a slot.

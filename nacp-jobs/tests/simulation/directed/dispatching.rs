@@ -129,3 +129,40 @@ fn a_job_that_is_declined_after_an_abort_does_not_move() {
         (vec![(WORKER, 0)], Reply::error("aborted"))
     );
 }
+
+#[test]
+fn an_abort_goes_to_the_running_job_although_an_old_failure_is_located_first() {
+    let mut scenario = cluster(2);
+    scenario.works[0].failures = 1;
+    for (at, worker) in [(100, WORKER), (4000, WORKERS[1])] {
+        scenario.submit(
+            at,
+            Call {
+                caller: CALLERS[1],
+                worker: Some(worker),
+                ..direct()
+            },
+        );
+    }
+    scenario.at(4010, WORKERS[1], Action::Suspend { time: 100 });
+    scenario.submit(4020, dispatched());
+    scenario.at(4020, CALLER, Action::Call(2, Command::Abort));
+    assert_eq!(scenario.run().reply(1), Reply::error("aborted"));
+}
+
+#[test]
+fn an_aborted_call_that_meets_a_removed_handler_ends_as_aborted() {
+    let mut scenario = cluster(1);
+    scenario.works[0].key = None;
+    scenario.at(
+        100,
+        WORKER,
+        Action::RemoveHandler {
+            name: JOBS[0],
+            time: 1000,
+        },
+    );
+    scenario.submit(100, dispatched());
+    scenario.at(100, CALLER, Action::Call(0, Command::Abort));
+    assert_eq!(scenario.run().reply(0), Reply::error("aborted"));
+}
