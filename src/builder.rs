@@ -1,13 +1,13 @@
 mod jobs;
 
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_jobs::Endpoint;
-use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights, Wish};
+use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
 use nacp_proto::{AppId, AppIdError, Payload, PayloadError, ReassemblyLimits};
 use nacp_runtime::{Driver, now, wall_clock};
 use nacp_transport_tcp::Options;
@@ -15,6 +15,7 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::closures::Raw;
+use crate::grants::DenyOnPanic;
 use crate::handlers::{entry, handlers_of};
 use crate::name::Name;
 use crate::{
@@ -297,12 +298,7 @@ impl Builder {
     /// Says what an app may do that has been let in, such as by [`Grants`](crate::Grants), or by a function. Without it,
     /// everything.
     pub fn rights(self, rights: impl Rights + 'static) -> Self {
-        // One that panics refuses.
-        let careful = move |app: &AppId, wish: Wish<'_>| {
-            let asking = AssertUnwindSafe(|| rights.allow(app, wish));
-            catch_unwind(asking).unwrap_or(false)
-        };
-        let rights: Arc<dyn Rights> = Arc::new(careful);
+        let rights: Arc<dyn Rights> = Arc::new(DenyOnPanic(rights));
         self.config(|config| config.rights(Some(rights)))
     }
 

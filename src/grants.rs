@@ -1,8 +1,9 @@
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use hashbrown::HashMap;
-use nacp_link::{Rights, Wish};
-use nacp_proto::AppId;
+use nacp_link::{JobAccess, JobAction, Rights, Wish};
+use nacp_proto::{AppId, Text};
 
 /// What each app may do here that has been let in: nothing but what is said. Clones are the same; what is changed counts from
 /// the next call on, and [`NApp::revise_rights`](crate::NApp::revise_rights) ends what is no longer allowed.
@@ -23,6 +24,14 @@ pub struct Grants(Arc<RwLock<Granted>>);
 struct Granted {
     others: Allowed,
     apps: HashMap<AppId, Allowed>,
+    /// Stays set, so that revoking the last permission to offer does not open offering to all.
+    restricts_offers: bool,
+}
+
+impl Granted {
+    fn of(&self, app: &AppId) -> &Allowed {
+        app.lookup(|app| self.apps.get(app)).unwrap_or(&self.others)
+    }
 }
 
 /// What an app may do: see [`Grants`]. `*` is every name.
@@ -34,6 +43,9 @@ pub struct Allowed {
     runs: Vec<String>,
     hears: Vec<String>,
     steers: Vec<String>,
+    watches: Vec<String>,
+    offers: Vec<String>,
+    has_private_keys: bool,
 }
 
 impl Allowed {
@@ -69,8 +81,30 @@ impl Allowed {
         self
     }
 
+    /// Allows listing the jobs of this name and [joining](crate::NApp::join) them, but not starting or controlling them.
+    pub fn watch(mut self, job: impl Into<String>) -> Self {
+        self.watches.push(job.into());
+        self
+    }
+
+    /// Allows the app to receive [`run_any`](crate::NApp::run_any) and [`request_any`](crate::NApp::request_any) requests
+    /// for this name.
+    ///
+    /// Once any entry of a [`Grants`] uses this, all offering needs permission; until then any app may offer any name. After
+    /// changing it for a connected app, call [`revise_rights`](crate::NApp::revise_rights).
+    pub fn offer(mut self, name: impl Into<String>) -> Self {
+        self.offers.push(name.into());
+        self
+    }
+
+    /// Gives each app its own [scope](Rights::key_scope) of idempotency keys, so that guessing a key reaches no other
+    /// app's job. The app must keep its id across restarts to find its jobs again.
+    pub const fn private_keys(mut self) -> Self {
+        self.has_private_keys = true;
+        self
+    }
+
     fn allows(&self, wish: Wish<'_>) -> bool {
-        let has = |names: &[String], name| names.iter().any(|known| known == "*" || known == name);
         self.is_everything
             || match wish {
                 Wish::Call(ability) => has(&self.calls, ability),
@@ -80,6 +114,10 @@ impl Allowed {
                 _ => false,
             }
     }
+}
+
+fn has(names: &[String], name: &str) -> bool {
+    names.iter().any(|known| known == "*" || known == name)
 }
 
 /// Whether everything that `other` matches is matched by `pattern`, too.
@@ -98,7 +136,11 @@ impl Grants {
     /// This is what every app may that is not [named](Self::set).
     pub fn new(others: Allowed) -> Self {
         let apps = HashMap::new();
-        Self(Arc::new(RwLock::new(Granted { others, apps })))
+        Self(Arc::new(RwLock::new(Granted {
+            restricts_offers: !others.offers.is_empty(),
+            others,
+            apps,
+        })))
     }
 
     /// This is what an app may from now on, in the place of what it was allowed before. `render/*` is whoever has a name that
@@ -107,7 +149,9 @@ impl Grants {
     /// Whoever may come in by a certificate or secret of the kind `render/*` may take any name of that kind: what `render/boss` alone
     /// may do, all of them can. Give such rights to names outside of the kind.
     pub fn set(&self, app: AppId, allowed: Allowed) {
-        self.write().apps.insert(app, allowed);
+        let mut granted = self.write();
+        granted.restricts_offers |= !allowed.offers.is_empty();
+        granted.apps.insert(app, allowed);
     }
 
     /// An app may no more than all others from now on.
@@ -126,9 +170,54 @@ impl Grants {
 
 impl Rights for Grants {
     fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool {
+        self.read().of(app).allows(wish)
+    }
+
+    fn allow_offer(&self, app: &AppId, name: &str) -> Option<bool> {
         let granted = self.read();
-        let allowed = app.lookup(|app| granted.apps.get(app));
-        allowed.unwrap_or(&granted.others).allows(wish)
+        let allowed = granted.of(app);
+        granted
+            .restricts_offers
+            .then(|| allowed.is_everything || has(&allowed.offers, name))
+    }
+
+    fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
+        (access.action == JobAction::Watch && has(&self.read().of(app).watches, access.name))
+            .then_some(true)
+    }
+
+    fn key_scope(&self, app: &AppId, _: &str) -> Option<Text> {
+        self.read()
+            .of(app)
+            .has_private_keys
+            .then(|| app.as_str().into())
+    }
+}
+
+/// Permissions run under the driver's lock, so a panic must not unwind out of them.
+pub(crate) struct DenyOnPanic<R>(pub(crate) R);
+
+impl<R: Rights> Rights for DenyOnPanic<R> {
+    fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool {
+        catch_unwind(AssertUnwindSafe(|| self.0.allow(app, wish))).unwrap_or(false)
+    }
+
+    fn allow_offer(&self, app: &AppId, name: &str) -> Option<bool> {
+        catch_unwind(AssertUnwindSafe(|| self.0.allow_offer(app, name))).unwrap_or(Some(false))
+    }
+
+    fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
+        // Without its scope, a key could name another app's job.
+        let ruling = || {
+            self.0.key_scope(app, access.name);
+            self.0.allow_job(app, access)
+        };
+        catch_unwind(AssertUnwindSafe(ruling)).unwrap_or(Some(false))
+    }
+
+    fn key_scope(&self, app: &AppId, job: &str) -> Option<Text> {
+        catch_unwind(AssertUnwindSafe(|| self.0.key_scope(app, job)))
+            .unwrap_or_else(|_| Some(app.as_str().into()))
     }
 }
 

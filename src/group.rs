@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_jobs::{Placement, Submission};
-use nacp_proto::{Headers, Payload, PayloadError, RequestKind};
+use nacp_proto::{AppId, Headers, Payload, PayloadError, RequestKind};
 use nacp_runtime::{Call, Driver};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::call::{call, set_headers, set_key};
-use crate::{Job, NApp, RequestError};
+use crate::{IntoAppId, Job, NApp, RequestError};
 
 /// A load-balanced request, returned by [`NApp::run_any`] and [`NApp::request_any`]. Await it for the result, or call
 /// [`start`](Self::start) for a job handle.
@@ -32,6 +32,7 @@ pub struct AnyRequest<R> {
     request: Result<nacp_link::Request, RequestError>,
     limit: Option<Duration>,
     placement: Placement,
+    among: Option<AppId>,
     result: PhantomData<fn() -> R>,
 }
 
@@ -49,6 +50,16 @@ impl<R> AnyRequest<R> {
     /// [failover delay](crate::Builder::failover_delay) can cause a second run, from the start.
     pub fn key(mut self, key: impl Into<nacp_proto::Text>) -> Self {
         set_key(&mut self.request, key.into());
+        self
+    }
+
+    /// Confines the request to one app, or to the apps of a name prefix such as `worker/*`. Others see neither its
+    /// argument nor its key. Each distinct value has its own queue and its own count of used slots.
+    pub fn among(mut self, workers: impl IntoAppId) -> Self {
+        match workers.into_app_id() {
+            Ok(workers) => self.among = Some(workers),
+            Err(error) => self.request = Err(error.into()),
+        }
         self
     }
 
@@ -106,9 +117,9 @@ impl<R> AnyRequest<R> {
             limit: self.limit,
             ..self.request?
         };
-        Ok(self
-            .driver
-            .dispatch(Submission::new(request), self.placement))
+        let mut submission = Submission::new(request);
+        submission.among = self.among;
+        Ok(self.driver.dispatch(submission, self.placement))
     }
 }
 
@@ -173,6 +184,7 @@ impl NApp {
             request: call(kind, nobody, name, payload),
             limit: None,
             placement: Placement::default(),
+            among: None,
             result: PhantomData,
         }
     }

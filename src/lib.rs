@@ -41,8 +41,9 @@ pub use nacp_transport_ws as websocket;
 pub use nacp_bus::ListenerId;
 pub use nacp_jobs::{Health, Interrupted, JobInfo, JobState, Member, MemberChange};
 pub use nacp_link::{
-    Cause, Config, ConfigError, DialError, LinkChange, LinkInfo, LinkState, NodeInfo,
-    OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered, Verdict as Decision, Wish,
+    Cause, Config, ConfigError, DialError, JobAccess, JobAction, LinkChange, LinkInfo, LinkState,
+    NodeInfo, OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered, Verdict as Decision,
+    Wish,
 };
 pub use nacp_net::{
     Channel, ConnectStage, Listener, MemoryTransport, OnRefused, Proof, Sockets, Stages, Target,

@@ -399,6 +399,10 @@ impl Caller {
         if let Some(next) = call.status.next_part {
             call.parts.seek(next);
         }
+        if call.status.is_read_only {
+            call.settle_abort(io, Err(Undelivered::Refused));
+            call.abort = None;
+        }
         if !call.status.is_accepted {
             return call.refresh(io, id);
         }
@@ -430,7 +434,9 @@ impl Caller {
         let Some(call) = self.calls.get_mut(&id) else {
             return false;
         };
-        if signal == Signal::Abort {
+        if call.status.is_read_only {
+            io.settle(token, Err(Undelivered::Refused));
+        } else if signal == Signal::Abort {
             call.abort.get_or_insert_default().push(token);
             self.abort(io, id);
         } else if call.is_reported {
@@ -509,8 +515,8 @@ impl Caller {
         };
         call.signals
             .fail(io, failure.unwrap_or(Undelivered::Discarded));
-        // A refused resubmission has not reached the job.
-        let is_refused = matches!(&outcome, Outcome::Response { outcome, is_joined: None, .. } if call.mark.is_some() && is_refusal(outcome));
+        // A refused request has not reached the job.
+        let is_refused = matches!(&outcome, Outcome::Response { outcome, is_joined: None, .. } if call.has_key() && is_refusal(outcome));
         call.settle_abort(
             io,
             failure
@@ -534,5 +540,5 @@ impl Caller {
 }
 
 fn is_refusal(outcome: &nacp_proto::Outcome) -> bool {
-    matches!(outcome, nacp_proto::Outcome::NotOk { why: Some(why) } if why != "processor-failed")
+    matches!(outcome, nacp_proto::Outcome::NotOk { why: Some(why) } if matches!(why.as_str(), "forbidden" | "key-in-use"))
 }

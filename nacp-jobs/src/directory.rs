@@ -147,6 +147,12 @@ impl Directory {
         self.changed.get_or_insert_default();
     }
 
+    /// Has the dispatcher look at every member again.
+    pub(crate) fn revisit(&mut self) {
+        let apps: Vec<_> = self.apps().into_iter().cloned().collect();
+        self.changed.get_or_insert_default().extend(apps);
+    }
+
     pub(crate) fn take_changes(&mut self, io: &mut Io) -> Option<BTreeSet<AppId>> {
         self.changed
             .take()

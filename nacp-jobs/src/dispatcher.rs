@@ -46,7 +46,7 @@ impl Parts<'_> {
 pub(crate) struct Dispatcher {
     config: Config,
     groups: BTreeMap<GroupId, Group>,
-    by_name: HashMap<(RequestKind, Text), GroupId>,
+    by_name: HashMap<(RequestKind, Text, Option<AppId>), GroupId>,
     by_call: BTreeMap<CallId, GroupId>,
     due: BTreeSet<GroupId>,
     superseded: Superseded,
@@ -71,12 +71,12 @@ impl Dispatcher {
         let (kind, name, key) = (request.kind, request.target.clone(), request.key.clone());
         let id = *self
             .by_name
-            .entry((kind, name.clone()))
+            .entry((kind, name.clone(), submission.among.clone()))
             .or_insert_with(|| GroupId(cx.io.next_id()));
         let group = self
             .groups
             .entry(id)
-            .or_insert_with(|| Group::new(cx, id, kind, name));
+            .or_insert_with(|| Group::new(cx, id, kind, name, submission.among.clone()));
         let call = cx
             .caller
             .create(cx.io, submission, group.waiting() as u64 + 1);
@@ -115,7 +115,8 @@ impl Dispatcher {
             };
             group.advance(&mut parts.with(&mut self.superseded, &self.config));
             if group.is_empty() {
-                self.by_name.remove(&(group.kind, group.name.clone()));
+                self.by_name
+                    .remove(&(group.kind, group.name.clone(), group.among.clone()));
                 self.groups.remove(&id);
             }
             self.read_notes(parts);

@@ -250,8 +250,9 @@ impl Endpoint {
         self.touch(now);
         self.worker.revise_rights(&mut self.io);
         if let Some(feed) = &mut self.feed {
-            feed.handle_due(&mut self.io);
+            feed.revise_rights(&mut self.io);
         }
+        self.directory.revisit();
     }
 
     /// Starts no more jobs, interrupts the stored ones, and refuses the others that are queued.

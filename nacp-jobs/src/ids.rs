@@ -30,4 +30,6 @@ ids! {
 pub(crate) struct JobKey {
     pub(crate) name: Text,
     pub(crate) key: Text,
+    /// The namespace that the worker has assigned to the caller; `None` for the shared one.
+    pub(crate) scope: Option<Text>,
 }

@@ -28,6 +28,8 @@ pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
 pub(crate) enum Purpose {
     Status(ReaderId),
     Item(ReaderId),
+    /// A part that was sent without queueing, with the token of the driver.
+    Part(Token),
     /// The delivery of a retained failure.
     Report(JobId),
     Call(CallId),
@@ -77,6 +79,7 @@ pub(crate) struct Io {
     timers: BTreeSet<(Instant, Timer)>,
     purposes: HashMap<Token, Purpose>,
     last_id: u64,
+    has_warned_of_offers: bool,
 }
 
 impl Io {
@@ -88,6 +91,7 @@ impl Io {
             timers: BTreeSet::new(),
             purposes: HashMap::new(),
             last_id: 0,
+            has_warned_of_offers: false,
         }
     }
 
@@ -203,6 +207,23 @@ impl Io {
         self.node.respond(self.now, request, answer, None);
     }
 
+    /// Returns whether an app may be given work that it declares. `is_confined`: the user has chosen the workers.
+    pub(crate) fn may_offer(&mut self, app: &AppId, name: &str, is_confined: bool) -> bool {
+        let Some(rights) = self.node.config().permissions() else {
+            return true;
+        };
+        let ruling = rights.allow_offer(app, name);
+        if ruling.is_none()
+            && !is_confined
+            && !std::mem::replace(&mut self.has_warned_of_offers, true)
+        {
+            tracing::warn!(
+                "permissions are set, but any app may offer any name and receive its arguments: use `Allowed::offer`"
+            );
+        }
+        ruling.unwrap_or(true)
+    }
+
     pub(crate) fn is_online(&self, app: &AppId) -> bool {
         self.node.link_state(app) == Some(LinkState::Online)
     }
@@ -248,4 +269,12 @@ pub(crate) fn backoff(failures: &mut u32, (first, longest): (Duration, Duration)
     let delay = first.saturating_mul(2_u32.saturating_pow(*failures));
     *failures = failures.saturating_add(1);
     delay.min(longest)
+}
+
+/// Returns whether a reader has taken a part or a progress update.
+pub(crate) fn consumed(settlement: &Settlement) -> Result<(), Undelivered> {
+    if *settlement == Settlement::Delivered || result_of(settlement).is_some() {
+        return Ok(());
+    }
+    Err(settlement.undelivered().unwrap_or(Undelivered::Discarded))
 }

@@ -17,6 +17,9 @@ use crate::ids::JobKey;
 
 pub(crate) const FORMAT: u32 = 2;
 
+/// Precedes the scope at the end of an entry key. UTF-8 never contains it, so no idempotency key can imitate a scope.
+const SCOPE: u8 = 0xff;
+
 /// The value of [`Header::starts`] once the job has been aborted.
 pub(crate) const ABORTED: u32 = u32::MAX;
 
@@ -118,13 +121,18 @@ pub(crate) enum Record {
 
 pub(crate) fn entry_key(job: &JobKey, field: u8) -> Vec<u8> {
     let len = u32::try_from(job.name.len()).unwrap_or(u32::MAX);
-    [
+    let mut bytes = [
         &[field],
         &len.to_be_bytes()[..],
         job.name.as_bytes(),
         job.key.as_bytes(),
     ]
-    .concat()
+    .concat();
+    if let Some(scope) = &job.scope {
+        bytes.push(SCOPE);
+        bytes.extend(scope.as_bytes());
+    }
+    bytes
 }
 
 fn parse_key(bytes: &[u8]) -> Option<(JobKey, u8)> {
@@ -132,10 +140,15 @@ fn parse_key(bytes: &[u8]) -> Option<(JobKey, u8)> {
     let (len, rest) = rest.split_first_chunk::<4>()?;
     let (name, key) = rest.split_at_checked(u32::from_be_bytes(*len) as usize)?;
     let text = |bytes| std::str::from_utf8(bytes).ok().map(Text::new);
+    let (key, scope) = match key.iter().position(|byte| *byte == SCOPE) {
+        Some(at) => (&key[..at], Some(text(&key[at + 1..])?)),
+        None => (key, None),
+    };
     Some((
         JobKey {
             name: text(name)?,
             key: text(key)?,
+            scope,
         },
         *field,
     ))

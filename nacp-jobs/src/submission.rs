@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nacp_link::Request;
+use nacp_proto::AppId;
 
 /// Returns whether a string is a valid idempotency key: 1 to 256 bytes.
 pub fn is_key(text: &str) -> bool {
@@ -25,6 +26,8 @@ pub struct Submission {
     pub max_away: Option<Duration>,
     /// Whether parts that repeat after a restart are discarded.
     pub skips_repeats: bool,
+    /// The app or name prefix to which the dispatcher is confined.
+    pub among: Option<AppId>,
 }
 
 impl Submission {
@@ -37,6 +40,7 @@ impl Submission {
             resumes: false,
             max_away: None,
             skips_repeats: false,
+            among: None,
         }
     }
 

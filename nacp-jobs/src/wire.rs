@@ -51,6 +51,8 @@ pub(crate) struct Status {
     pub(crate) is_aborted: bool,
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) is_paused: bool,
+    #[serde(skip_serializing_if = "Not::not")]
+    pub(crate) is_read_only: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) place: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -3,6 +3,7 @@
 //! [`state`] decides each transition and [`transition`] carries it out. The other modules turn requests, handler
 //! calls and store results into its inputs.
 
+mod access;
 mod admission;
 mod clock;
 mod control;
@@ -19,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered, Wish};
+use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Text};
 
 use crate::config::Config;
@@ -283,8 +284,7 @@ impl Worker {
         let mut revoked = Vec::new();
         for (id, job) in &self.jobs {
             let readers = self.readers.of(*id);
-            let denied =
-                readers.filter(|(_, reader)| !io.node.may(&reader.from, Wish::Run(&job.name)));
+            let denied = readers.filter(|(_, reader)| !access::may_wait(io, &reader.from, job));
             revoked.extend(denied.map(|(reader, _)| (*id, reader)));
         }
         for (id, reader) in revoked {

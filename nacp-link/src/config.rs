@@ -200,6 +200,11 @@ impl Config {
         rights.is_none_or(|rights| rights.allow(app, wish))
     }
 
+    /// Returns the permissions set by [`rights`](Self::rights).
+    pub fn permissions(&self) -> Option<&dyn Rights> {
+        self.rights.as_deref()
+    }
+
     /// What is left of the memory that all share when somebody has to pay for it.
     pub(crate) fn memory_reserve(&self) -> u64 {
         self.memory_limit() / 4

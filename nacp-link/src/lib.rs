@@ -162,7 +162,7 @@ pub use nacp_queue::Load;
 pub use node::{Node, Origin};
 pub use report::{Interest, MessageReport, Reason, Report, Subject};
 pub use request::Request;
-pub use rights::{Rights, Wish};
+pub use rights::{JobAccess, JobAction, Rights, Wish};
 pub use tell::Tell;
 pub use transmit::Transmit;
 pub use undelivered::{Refused, Undelivered};

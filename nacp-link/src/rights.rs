@@ -1,6 +1,6 @@
 use std::fmt;
 
-use nacp_proto::{AppId, RequestKind};
+use nacp_proto::{AppId, RequestKind, Text};
 
 /// Decides what an app may do here that has been let in. A function of both is one.
 ///
@@ -9,6 +9,73 @@ use nacp_proto::{AppId, RequestKind};
 pub trait Rights: Send + Sync {
     /// Whether an app may do this.
     fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool;
+
+    /// Returns whether an app that declares an ability or a job may be given load-balanced requests for it, and with them
+    /// their arguments. A gateway leaves a denied name out of its member list.
+    ///
+    /// The default, `None`, leaves offering unrestricted, which is logged once as a warning.
+    fn allow_offer(&self, _app: &AppId, _name: &str) -> Option<bool> {
+        None
+    }
+
+    /// Returns whether an app may start, watch or control one particular job. Starting also requires [`Wish::Run`].
+    ///
+    /// With the default, `None`, [`Wish::Run`] allows all three to an app that knows the key, and [`Wish::Steer`] allows
+    /// listing and controlling every job of the name.
+    fn allow_job(&self, _app: &AppId, _access: JobAccess<'_>) -> Option<bool> {
+        None
+    }
+
+    /// Returns the namespace of the idempotency keys that an app uses for a job, such as its id or its tenant. The same
+    /// key in two scopes names two jobs. The default, `None`, is the scope that all apps share.
+    ///
+    /// The scope is stored with the job, so an app whose scope changes no longer finds its earlier jobs.
+    fn key_scope(&self, _app: &AppId, _job: &str) -> Option<Text> {
+        None
+    }
+}
+
+/// What an app does to a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum JobAction {
+    /// Start it. The app then receives its progress and outcome.
+    Start,
+    /// List it, join it, or read its outcome.
+    Watch,
+    /// Pause, resume or abort it, or send it input.
+    Control,
+}
+
+/// The question put to [`Rights::allow_job`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct JobAccess<'a> {
+    /// The action.
+    pub action: JobAction,
+    /// The name of the job.
+    pub name: &'a str,
+    /// Its idempotency key.
+    pub key: Option<&'a str>,
+    /// The app that started the job under this key. `None` if there is no such job, or it finished under 0.2.0.
+    pub owner: Option<&'a AppId>,
+}
+
+impl<'a> JobAccess<'a> {
+    /// Describes an action on a job.
+    pub const fn new(
+        action: JobAction,
+        name: &'a str,
+        key: Option<&'a str>,
+        owner: Option<&'a AppId>,
+    ) -> Self {
+        Self {
+            action,
+            name,
+            key,
+            owner,
+        }
+    }
 }
 
 /// Abilities that every app may call.

@@ -23,6 +23,7 @@ mod handlers;
 mod isolation;
 mod items;
 mod javascript;
+mod job_access;
 mod jobs;
 mod keyed;
 mod lifecycle;

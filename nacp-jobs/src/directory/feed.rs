@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, Members, RunningId, Seen, Wish};
-use nacp_proto::AppId;
+use nacp_proto::{AppId, Decl};
 
 use crate::io::{Alarm, Io, Timer};
 use crate::wire::{MEMBERS, Page, PageEntry, encode};
@@ -57,7 +57,12 @@ impl Feed {
         }
         let page = self.log.since(read, PAGE);
         let entry = |(app, is_online): (AppId, bool)| PageEntry {
-            decl: io.node.member(&app).filter(|_| is_online).cloned(),
+            decl: io
+                .node
+                .member(&app)
+                .filter(|_| is_online)
+                .cloned()
+                .map(|decl| permitted(io, &app, decl)),
             app,
         };
         let page = Page {
@@ -67,6 +72,14 @@ impl Feed {
             read: page.seen,
         };
         io.respond(&request, Answer::ok(encode(&page)));
+    }
+
+    /// Lists every member again, under the current permissions.
+    pub(crate) fn revise_rights(&mut self, io: &mut Io) {
+        for (app, is_online) in self.log.since(Seen::default(), usize::MAX).lines {
+            self.log.changed(&app, is_online);
+        }
+        self.handle_due(io);
     }
 
     pub(crate) fn handle_cancelled(&mut self, request: &RunningId) {
@@ -81,4 +94,11 @@ impl Feed {
             self.handle_request(io, request, from, read);
         }
     }
+}
+
+fn permitted(io: &mut Io, app: &AppId, mut decl: Decl) -> Decl {
+    for entries in [&mut decl.events, &mut decl.abilities] {
+        entries.retain(|entry| io.may_offer(app, &entry.name, false));
+    }
+    decl
 }

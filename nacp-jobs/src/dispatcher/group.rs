@@ -44,6 +44,7 @@ pub(super) struct Group {
     id: GroupId,
     pub(super) kind: RequestKind,
     pub(super) name: Text,
+    pub(super) among: Option<AppId>,
     workers: BTreeMap<AppId, Candidate>,
     tasks: BTreeMap<CallId, Box<Task>>,
     assigned: usize,
@@ -66,11 +67,18 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(cx: &mut Context<'_>, id: GroupId, kind: RequestKind, name: Text) -> Self {
+    pub(super) fn new(
+        cx: &mut Context<'_>,
+        id: GroupId,
+        kind: RequestKind,
+        name: Text,
+        among: Option<AppId>,
+    ) -> Self {
         let mut group = Self {
             id,
             kind,
             name,
+            among,
             workers: BTreeMap::new(),
             tasks: BTreeMap::new(),
             assigned: 0,
@@ -104,6 +112,7 @@ impl Group {
         JobKey {
             name: self.name.clone(),
             key: key.clone(),
+            scope: None,
         }
     }
 
@@ -278,7 +287,12 @@ impl Group {
                 self.fail_unplaceable(cx);
                 break;
             };
-            self.assign(cx, id, &worker);
+            // The permission may have been revoked since the worker joined.
+            if self.admits(cx.io, &worker) {
+                self.assign(cx, id, &worker);
+            } else {
+                self.handle_departure(cx, &worker);
+            }
         }
         self.send_lookups(cx);
         self.warn_if_unoffered(cx.io);

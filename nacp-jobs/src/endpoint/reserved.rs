@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 
 use super::Endpoint;
 use crate::failure;
-use crate::ids::JobKey;
+
 use crate::wire::{self, Control, Locate, Supersede, encode};
 use crate::worker::Operator;
 
@@ -80,14 +80,14 @@ impl Endpoint {
     fn serve_locate(&self, request: &Requested) -> Result<Payload, Answer> {
         let locate: Locate = argument(request)?;
         self.check_may_run(request, &locate.name)?;
-        Ok(encode(&self.worker.locate(&self.io, locate)))
+        Ok(encode(&self.worker.locate(&self.io, &request.from, locate)))
     }
 
     fn serve_supersede(&mut self, request: &Requested) -> Result<Payload, Answer> {
         let Supersede { name, key } = argument(request)?;
         self.check_may_run(request, &name)?;
         self.worker
-            .supersede(&mut self.io, &request.from, &JobKey { name, key });
+            .supersede(&mut self.io, &request.from, name, key)?;
         Ok(Payload::empty())
     }
 

@@ -8,7 +8,7 @@ use nacp_proto::{AppId, Payload, RequestKind};
 use super::Endpoint;
 use crate::effect::Effect;
 use crate::ids::CallId;
-use crate::io::{Io, Purpose, Timer};
+use crate::io::{Io, Purpose, Timer, consumed};
 
 /// A timer that is so late means that the process was suspended.
 const SUSPENDED: Duration = Duration::from_millis(500);
@@ -221,6 +221,7 @@ impl Endpoint {
             Some(Purpose::Report(outcome)) if settlement == Settlement::Delivered => {
                 self.worker.handle_reported(outcome)
             }
+            Some(Purpose::Part(token)) => io.settle(token, consumed(&settlement)),
             Some(Purpose::Call(call)) => self.caller.handle_settled(io, call, settlement, was_sent),
             Some(Purpose::Signal(call, sequence, token)) => {
                 self.caller.handle_signal_settled(

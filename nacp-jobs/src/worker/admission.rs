@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_link::{Answer, Requested, Wish};
-use nacp_proto::{Payload, Signal, Text};
+use nacp_link::{Answer, JobAction, Requested};
+use nacp_proto::{AppId, Payload, Signal, Text};
 
 use super::job::{Job, detached, may_pin_buffer};
 use super::readers::Ending;
 use super::retention::Retained;
 use super::state::{Input, State};
-use super::{Phase, Worker, shutting_down};
+use super::{Phase, Worker, access, shutting_down};
 use crate::digest::Digest;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
@@ -63,12 +63,8 @@ impl Keyed {
             }
             _ => (target, None, unmarked, Some(request.payload.clone())),
         };
-        // The node has checked an unmarked request.
-        if mode.is_some() && !io.node.may(&request.from, Wish::Run(&name)) {
-            return Err(failure::forbidden());
-        }
         Ok(Self {
-            key: JobKey { name, key },
+            key: access::scoped(io, &request.from, name, key),
             mode,
             submission,
             digest: argument.as_ref().map(Digest::of),
@@ -116,7 +112,7 @@ impl Worker {
         let is_reserved = key.is_some() && matches!(name.as_str(), wire::JOIN | wire::RESUBMIT);
         if !is_reserved
             && !self.handlers.contains_key(&name)
-            && !self.can_answer(&name, key.as_ref())
+            && !self.can_answer(io, &request.from, &name, key.as_ref())
         {
             return false;
         }
@@ -132,12 +128,9 @@ impl Worker {
     }
 
     /// Returns whether a key needs no registered handler: its job has kept a removed one, or has an outcome.
-    fn can_answer(&self, name: &Text, key: Option<&Text>) -> bool {
+    fn can_answer(&self, io: &Io, app: &AppId, name: &Text, key: Option<&Text>) -> bool {
         key.is_some_and(|key| {
-            let key = JobKey {
-                name: name.clone(),
-                key: key.clone(),
-            };
+            let key = access::scoped(io, app, name.clone(), key.clone());
             match self.by_key.get(&key).and_then(|id| self.jobs.get(id)) {
                 Some(job) => job.handler.is_some(),
                 None => self.retention.find(&key).is_some(),
@@ -165,6 +158,9 @@ impl Worker {
             .as_ref()
             .and_then(|options| options.limit_ms);
         job.deadline = limit.and_then(|ms| io.now.checked_add(Duration::from_millis(ms)));
+        if !access::may_start_unkeyed(io, &request.from, &job.name) {
+            return Err(failure::forbidden());
+        }
         let id = self.insert_requested(io, request, job);
         self.apply(io, id, Input::Enqueue);
         Ok(())
@@ -176,12 +172,18 @@ impl Worker {
         request: &Requested,
         keyed: Keyed,
     ) -> Result<(), Answer> {
+        if keyed.mode == Some(Mode::Abort) {
+            self.authorize(io, &request.from, JobAction::Control, &keyed.key)?;
+        }
+        let may_watch = self.authorize(io, &request.from, JobAction::Watch, &keyed.key);
         if let Some(id) = self.by_key.get(&keyed.key) {
+            may_watch?;
             return self.join(io, *id, request, &keyed);
         }
         let has_run = self.retention.has_discarded(&keyed.submission);
         match self.retention.find(&keyed.key) {
             Some(outcome) if !keyed.replaces(outcome, io.now, has_run) => {
+                may_watch?;
                 let summary = &outcome.record.summary;
                 keyed.check_argument(summary.digest)?;
                 let reports = (summary.verdict != Verdict::Succeeded).then_some(outcome.id);
@@ -197,12 +199,15 @@ impl Worker {
                 Ok(())
             }
             None if keyed.digest.is_none() => {
-                let JobKey { name, key } = keyed.key;
+                may_watch?;
+                let JobKey { name, key, .. } = keyed.key;
                 Err(failure::not_found(format!(
                     "no job `{name}` with the key `{key}` is known here"
                 )))
             }
-            None if has_run || keyed.mode == Some(Mode::Join) => Err(failure::expired()),
+            None if has_run || keyed.mode == Some(Mode::Join) => {
+                may_watch.and_then(|()| Err(failure::expired()))
+            }
             Some(_) | None => self.create(io, request, keyed),
         }
     }
@@ -217,6 +222,8 @@ impl Worker {
         let job = self.jobs.get_mut(&id).ok_or_else(failure::expired)?;
         keyed.check_argument(job.digest)?;
         let reader = self.readers.attach(io, id, request, Some(true));
+        let may_control = access::allows(io, &request.from, JobAction::Control, job, true);
+        self.readers.set_read_only(reader, !may_control);
         if let Some(progress) = job.progress() {
             // This fails only if the request has been cancelled.
             let _ = io.node.progress(io.now, &request.running, progress);
@@ -235,7 +242,9 @@ impl Worker {
                 .quarantine
                 .as_ref()
                 .and_then(|(_, reported)| *reported);
-            if keyed.mode.is_none() && reported.is_some_and(|at| after(at, RETURN_PERIOD) <= io.now)
+            if may_control
+                && keyed.mode.is_none()
+                && reported.is_some_and(|at| after(at, RETURN_PERIOD) <= io.now)
             {
                 self.release(io, id);
             }
@@ -246,6 +255,7 @@ impl Worker {
     }
 
     fn create(&mut self, io: &mut Io, request: &Requested, keyed: Keyed) -> Result<(), Answer> {
+        self.authorize(io, &request.from, JobAction::Start, &keyed.key)?;
         self.check_capacity(request, &keyed.key.name)?;
         let mut record = self.record(io, request, keyed.argument.clone());
         record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
@@ -256,7 +266,7 @@ impl Worker {
             record.checkpoint.clone_from(&failed.record.checkpoint);
             record.header.parts = failed.record.summary.checkpoint_parts;
         }
-        let job = Job::new(keyed.key.name, Some(keyed.key.key), keyed.digest, record);
+        let job = Job::keyed(keyed.key, keyed.digest, record);
         let id = self.insert_requested(io, request, job);
         self.store_new(io, id);
         match keyed.mode {
@@ -271,6 +281,24 @@ impl Worker {
             io.emit(Effect::Starting(request.from.clone()));
         }
         Ok(())
+    }
+
+    pub(super) fn authorize(
+        &self,
+        io: &Io,
+        app: &AppId,
+        action: JobAction,
+        key: &JobKey,
+    ) -> Result<(), Answer> {
+        let active = self
+            .by_key
+            .get(key)
+            .and_then(|id| self.jobs.get(id))
+            .map(|job| &job.header.from);
+        let owner = active.or_else(|| self.retention.find(key)?.record.summary.from.as_ref());
+        access::allows_by_key(io, app, action, key, owner)
+            .then_some(())
+            .ok_or_else(failure::forbidden)
     }
 
     fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
@@ -340,19 +368,19 @@ impl Worker {
             job.charge = account.map(|account| account.charge(job.argument.len() as u64));
         }
         let is_joined = job.key.as_ref().map(|_| false);
+        let may_control = access::allows(io, &request.from, JobAction::Control, &job, true);
         let id = self.insert(io, job);
-        self.readers.attach(io, id, request, is_joined);
+        let reader = self.readers.attach(io, id, request, is_joined);
+        self.readers.set_read_only(reader, !may_control);
         id
     }
 
     /// Responds to `NApp.locate`.
-    pub(crate) fn locate(&self, io: &Io, Locate { name, keys }: Locate) -> Located {
+    pub(crate) fn locate(&self, io: &Io, app: &AppId, Locate { name, keys }: Locate) -> Located {
         let holding = |key| {
-            let key = JobKey {
-                name: name.clone(),
-                key,
-            };
+            let key = access::scoped(io, app, name.clone(), key);
             match self.retention.find(&key) {
+                _ if self.authorize(io, app, JobAction::Watch, &key).is_err() => Holding::Unknown,
                 _ if self.by_key.contains_key(&key) => Holding::Active,
                 Some(outcome)
                     if outcome.record.summary.verdict == Verdict::Succeeded

@@ -3,15 +3,15 @@
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, RunningId, Token, Wish};
-use nacp_proto::{AppId, MessageId, Payload, Signal};
+use nacp_link::{Answer, JobAction, RunningId, Token, Undelivered};
+use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 
-use super::Worker;
 use super::job::Job;
 use super::state::{Input, State};
+use super::{Worker, access};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::ids::{JobId, JobKey};
+use crate::ids::JobId;
 use crate::io::{Io, Timer};
 use crate::journal::Waiter;
 use crate::mailbox::Mailbox;
@@ -66,9 +66,19 @@ impl Worker {
         from: &AppId,
         signal: Signal,
     ) {
-        if let Some((_, id)) = self.readers.find(request) {
-            self.signal(io, id, from, signal);
+        let Some((reader, id)) = self.readers.find(request) else {
+            return;
+        };
+        if self
+            .jobs
+            .get(&id)
+            .is_none_or(|job| access::allows(io, from, JobAction::Control, job, true))
+        {
+            return self.signal(io, id, from, signal);
         }
+        // A signal has no response of its own that could carry the refusal.
+        self.readers.dismiss(io, reader, failure::forbidden(), None);
+        self.cancel_unkeyed(io, id, Undelivered::Discarded);
     }
 
     pub(super) fn signal(&mut self, io: &mut Io, id: JobId, from: &AppId, signal: Signal) {
@@ -132,7 +142,15 @@ impl Worker {
     }
 
     /// Stops a job that a dispatcher has moved to another worker, unless another app waits for it here.
-    pub(crate) fn supersede(&mut self, io: &mut Io, dispatcher: &AppId, key: &JobKey) {
+    pub(crate) fn supersede(
+        &mut self,
+        io: &mut Io,
+        dispatcher: &AppId,
+        name: Text,
+        key: Text,
+    ) -> Result<(), Answer> {
+        let key = &access::scoped(io, dispatcher, name, key);
+        self.authorize(io, dispatcher, JobAction::Control, key)?;
         if let Some(id) = self.by_key.get(key).copied()
             && self
                 .readers
@@ -142,12 +160,12 @@ impl Worker {
             tracing::warn!(job = %key.name, key = key.key.as_str(), %dispatcher, "stopping a job that has moved to another worker");
             self.apply(io, id, Input::Supersede);
         }
+        Ok(())
     }
 
-    fn may_control(&self, io: &Io, app: &AppId, id: JobId, job: &Job) -> bool {
-        app == io.node.app_id()
-            || self.readers.of(id).any(|(_, reader)| reader.from == *app)
-            || io.node.may(app, Wish::Steer(&job.name))
+    fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId, job: &Job) -> bool {
+        let is_attached = self.readers.of(id).any(|(_, reader)| reader.from == *app);
+        access::allows(io, app, action, job, is_attached)
     }
 
     pub(crate) fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
@@ -159,7 +177,8 @@ impl Worker {
                 *place += 1;
                 state = JobState::Waits { place: *place };
             }
-            if self.may_control(io, app, *id, job) {
+            let has_ended = job.state == State::Committing && job.is_abort_committed;
+            if !has_ended && self.allows(io, app, JobAction::Watch, *id, job) {
                 // One update that cannot be re-encoded must not fail the whole list.
                 let is_listed = |update: &&Payload| {
                     update.len() <= MAX_LISTED_PROGRESS && Payload::new(&[[update]]).is_ok()
@@ -194,7 +213,7 @@ impl Worker {
                     .readers
                     .of(**id)
                     .any(|(_, reader)| reader.request == *request);
-            is_meant && self.may_control(io, app, **id, job)
+            is_meant && self.allows(io, app, JobAction::Watch, **id, job)
         });
         let Some((&id, job)) = found else {
             return operator.respond(
@@ -202,6 +221,9 @@ impl Worker {
                 failure::not_found(format!("no job `{request}` runs here")),
             );
         };
+        if !self.allows(io, app, JobAction::Control, id, job) {
+            return operator.respond(io, failure::forbidden());
+        }
         let (is_abort, is_pause) = (signal == Signal::Abort, signal == Signal::Pause);
         if let Some(reason) = job
             .quarantine_reason()

@@ -22,6 +22,7 @@ pub(super) struct Job {
     pub(super) step: u32,
     pub(super) name: Text,
     pub(super) key: Option<Text>,
+    scope: Option<Text>,
     pub(super) header: Header,
     pub(super) argument: Payload,
     /// `None` if the job has no key, or its record is unreadable.
@@ -68,6 +69,7 @@ impl Job {
             step: 0,
             name,
             key,
+            scope: None,
             header: record.header,
             argument: record.argument,
             digest,
@@ -90,6 +92,13 @@ impl Job {
         job
     }
 
+    pub(super) fn keyed(key: JobKey, digest: Option<Digest>, record: Unfinished) -> Self {
+        Self {
+            scope: key.scope,
+            ..Self::new(key.name, Some(key.key), digest, record)
+        }
+    }
+
     pub(super) fn detail(&mut self) -> &mut Detail {
         self.detail.get_or_insert_default()
     }
@@ -98,6 +107,7 @@ impl Job {
         Some(JobKey {
             key: self.key.clone()?,
             name: self.name.clone(),
+            scope: self.scope.clone(),
         })
     }
 
@@ -150,7 +160,7 @@ impl Job {
                 State::Held | State::Paused | State::Quarantined | State::AwaitingHandler
             ),
             place: waits.then(|| self.place.max(1)),
-            next_part: None,
+            ..Status::default()
         }
     }
 }

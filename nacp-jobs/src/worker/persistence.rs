@@ -43,7 +43,7 @@ impl Worker {
                     self.retain(io, key, record, Duration::from_micros(left));
                 }
                 Record::Unreadable(reason) => {
-                    let job = Job::new(key.name, Some(key.key), None, self.placeholder(io));
+                    let job = Job::keyed(key, None, self.placeholder(io));
                     let id = self.insert(io, job);
                     self.quarantine(io, id, reason);
                 }
@@ -63,7 +63,7 @@ impl Worker {
     fn restore_job(&mut self, io: &mut Io, key: JobKey, mut record: Unfinished) {
         record.header.format = FORMAT;
         let digest = Digest::of(&record.argument);
-        let mut job = Job::new(key.name, Some(key.key), Some(digest), record);
+        let mut job = Job::keyed(key, Some(digest), record);
         let (is_aborted, is_crashing) = (job.is_aborted(), is_crashing(&job));
         (job.is_restored, job.is_abort_committed) = (true, is_aborted);
         let id = self.insert(io, job);
@@ -279,7 +279,7 @@ impl Worker {
             expires,
         });
         while let Some((evicted, limit)) = self.retention.excess(&self.config) {
-            if let Some(JobKey { name, key }) = self.forget(evicted) {
+            if let Some(JobKey { name, key, .. }) = self.forget(evicted) {
                 tracing::warn!(job = %name, key = key.as_str(), limit, "evicted a retained outcome early");
             }
         }

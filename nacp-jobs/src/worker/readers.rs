@@ -10,7 +10,7 @@ use nacp_link::{Answer, Refused, Requested, RunningId, Settlement, Tell, Token, 
 use nacp_proto::{AppId, Charge, MessageId, Payload};
 
 use crate::ids::{JobId, ReaderId};
-use crate::io::{Io, Purpose, Timer, result_of};
+use crate::io::{Io, Purpose, Timer, consumed};
 use crate::wire::{Status, encode};
 
 /// What may wait for a reader that is offline.
@@ -223,11 +223,18 @@ impl Readers {
         };
         let status = Status {
             next_part: reader.status.next_part,
+            is_read_only: reader.status.is_read_only,
             ..status
         };
         if reader.status != status {
             (reader.status, reader.is_status_due) = (status, true);
             self.due.insert(id);
+        }
+    }
+
+    pub(super) fn set_read_only(&mut self, id: ReaderId, is_read_only: bool) {
+        if let Some(reader) = self.all.get_mut(&id) {
+            reader.status.is_read_only = is_read_only;
         }
     }
 
@@ -327,14 +334,12 @@ impl Readers {
             return;
         };
         reader.is_item_in_flight = false;
-        let is_consumed = *settlement == Settlement::Delivered || result_of(settlement).is_some();
-        match settlement.undelivered() {
-            Some(Undelivered::Evicted) if reader.is_keyed() => {
+        match consumed(settlement) {
+            Err(Undelivered::Evicted) if reader.is_keyed() => {
                 reader.next_part = None;
                 self.retry_later(io, id);
             }
-            _ if is_consumed => self.complete_item(io, id, Ok(())),
-            reason => self.complete_item(io, id, Err(reason.unwrap_or(Undelivered::Discarded))),
+            result => self.complete_item(io, id, result),
         }
     }
 

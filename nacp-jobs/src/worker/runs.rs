@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use nacp_link::{Answer, Token, Undelivered};
+use nacp_link::{Answer, Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
 
 use super::job::Job;
@@ -12,7 +12,7 @@ use super::{Phase, Worker};
 use crate::effect::{Effect, Start};
 use crate::failure::{self, Failure};
 use crate::ids::{HandlerId, JobId, RunId};
-use crate::io::Io;
+use crate::io::{Io, Purpose};
 use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
 use crate::record::Field;
@@ -133,6 +133,11 @@ impl Worker {
         is_part: bool,
         token: Token,
     ) {
+        match self.send_unqueued(io, id, &payload, is_part, token) {
+            Some(Ok(())) => return,
+            Some(Err(Refused::Undelivered(reason))) => return io.settle(token, Err(reason)),
+            Some(Err(Refused::Full)) | None => {}
+        }
         let has_job = self.job_of(id).is_some();
         match self.runs.get_mut(&id).filter(|_| has_job) {
             Some(run) => run.waiting.push_back((token, payload, is_part)),
@@ -140,6 +145,33 @@ impl Worker {
         }
         self.streaming.insert(id);
         self.stream(io, id);
+    }
+
+    /// Pipelines the items of a job without a key, which has one reader and no position to agree on.
+    fn send_unqueued(
+        &mut self,
+        io: &mut Io,
+        run: RunId,
+        payload: &Payload,
+        is_part: bool,
+        token: Token,
+    ) -> Option<Result<(), Refused>> {
+        let is_next = !self.streaming.contains(&run);
+        let (id, job) = self
+            .job_of(run)
+            .filter(|(_, job)| is_next && job.key.is_none())?;
+        if !is_part {
+            job.detail().progress = Some(payload.clone());
+        }
+        let request = &self.readers.of(id).next()?.1.running;
+        Some(if is_part {
+            io.send(Purpose::Part(token), |node, now, token| {
+                node.tell(now, request, (Tell::Part, payload), Some(token))
+            })
+            .map(drop)
+        } else {
+            io.node.process(io.now, request, payload, Some(token))
+        })
     }
 
     /// Withdraws an item unless a reader has been sent it.

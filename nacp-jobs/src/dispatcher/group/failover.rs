@@ -11,7 +11,7 @@ use super::{Context, Group, hash};
 use crate::caller::Note;
 use crate::effect::Outcome;
 use crate::ids::CallId;
-use crate::io::after;
+use crate::io::{Io, after};
 
 /// A worker has at least so long to respond to a lookup, however short the failover delay is.
 const MIN_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,6 +30,9 @@ impl Group {
         if entry.is_none() && !self.workers.contains_key(app) {
             return;
         }
+        if !self.admits(cx.io, app) {
+            return self.handle_departure(cx, app);
+        }
         let new = || Candidate {
             hash: hash::of(app.as_str()),
             ..Candidate::default()
@@ -45,7 +48,13 @@ impl Group {
         self.is_unbalanced = true;
     }
 
-    fn handle_departure(&mut self, cx: &mut Context<'_>, app: &AppId) {
+    pub(super) fn admits(&self, io: &mut Io, app: &AppId) -> bool {
+        let is_among = |among: &AppId| app.lookup(|name| (name == among).then_some(())).is_some();
+        self.among.as_ref().is_none_or(is_among)
+            && io.may_offer(app, &self.name, self.among.is_some())
+    }
+
+    pub(super) fn handle_departure(&mut self, cx: &mut Context<'_>, app: &AppId) {
         let Some(worker) = self
             .workers
             .get_mut(app)

@@ -1,0 +1,78 @@
+//! Who may start, watch and control a job (specification, 15.6).
+
+use nacp_link::{JobAccess, JobAction, Wish};
+use nacp_proto::{AppId, Text};
+
+use super::job::Job;
+use crate::ids::JobKey;
+use crate::io::Io;
+
+/// Returns what a key means when this app uses it.
+pub(super) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
+    let scope = io
+        .node
+        .config()
+        .permissions()
+        .and_then(|rights| rights.key_scope(app, &name));
+    JobKey { name, key, scope }
+}
+
+fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
+    match io.node.config().permissions() {
+        Some(rights) if app != io.node.app_id() => rights.allow_job(app, access),
+        Some(_) | None => Some(true),
+    }
+}
+
+/// Decides for an app that names a job by its key.
+pub(super) fn allows_by_key(
+    io: &Io,
+    app: &AppId,
+    action: JobAction,
+    key: &JobKey,
+    owner: Option<&AppId>,
+) -> bool {
+    let may_run = || io.node.may(app, Wish::Run(&key.name));
+    match ruling(
+        io,
+        app,
+        JobAccess::new(action, &key.name, Some(&key.key), owner),
+    ) {
+        Some(is_allowed) => is_allowed && (action != JobAction::Start || may_run()),
+        None => may_run(),
+    }
+}
+
+/// Decides for an app that lists jobs, names one by its id, or signals one that it is attached to.
+pub(super) fn allows(
+    io: &Io,
+    app: &AppId,
+    action: JobAction,
+    job: &Job,
+    is_attached: bool,
+) -> bool {
+    let access = JobAccess::new(
+        action,
+        &job.name,
+        job.key.as_deref(),
+        Some(&job.header.from),
+    );
+    ruling(io, app, access).unwrap_or_else(|| {
+        let is_own =
+            is_attached && (job.header.from == *app || io.node.may(app, Wish::Run(&job.name)));
+        is_own || io.node.may(app, Wish::Steer(&job.name))
+    })
+}
+
+/// Returns whether an app may stay attached to a job.
+pub(super) fn may_wait(io: &Io, app: &AppId, job: &Job) -> bool {
+    match job.job_key() {
+        Some(key) => allows_by_key(io, app, JobAction::Watch, &key, Some(&job.header.from)),
+        None => io.node.may(app, Wish::Run(&job.name)),
+    }
+}
+
+/// The node has already checked [`Wish::Run`].
+pub(super) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
+    ruling(io, app, JobAccess::new(JobAction::Start, name, None, None)) != Some(false)
+}
