@@ -65,7 +65,8 @@ export class Handlers {
     const job = this.#keyed.get(name, key);
     switch (this.#keyed.decide(keyed)) {
       case "start": {
-        if (this.#keyed.isFull) return link.refuse(id, { kind, reason: "limit-reached", limit: "maxJobs" });
+        const limit = this.#keyed.exceededLimit(link.source);
+        if (limit) return link.refuse(id, { kind, reason: "limit-reached", limit });
         const run = new Run(request, link);
         return void this.#work(run, handler, { ...request, payload: argument }, this.#keyed.add(keyed, link.source, run));
       }
@@ -91,7 +92,7 @@ export class Handlers {
     if (!keys) return link.refuse(id, { kind, reason: "malformed" });
     const isOffered = this.#tables.event.has(name);
     const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get(name, key)?.state]) || "unknown");
-    link.respond(id, { kind, payload: { isAccepting: !this.#napp.isClosed && !this.#keyed.isFull, jobs } });
+    link.respond(id, { kind, payload: { isAccepting: !this.#napp.isClosed && !this.#keyed.exceededLimit(link.source), jobs } });
   }
 
   /** Another worker has taken over the job. */

@@ -9,7 +9,7 @@ const RETENTION = 600_000;
 /** Submissions that are remembered after their outcome was discarded. */
 const MAX_DISCARDED = 16_384;
 /** Submissions that are remembered for one job. Later callers still join it. */
-const MAX_SUBMISSIONS = 64;
+const MAX_SUBMISSIONS = 16;
 
 /** @typedef {"unmarked" | "watch" | "join" | "reattach" | "retry" | "resume" | "abort"} Mode `watch` is a request to `NApp.join`. */
 /** @typedef {"start" | "join" | "outcome" | "retain-aborted" | "key-in-use" | "not-found" | "expired"} Decision */
@@ -65,6 +65,8 @@ export class KeyedJobs {
   #jobs = new Map();
   /** @type {Map<string, { jobs: Set<KeyedJob>, bytes: number }>} Finished jobs by source, oldest first. */
   #retained = new Map();
+  /** @type {Map<string, number>} The number of unfinished jobs by source. */
+  #active = new Map();
   #count = 0;
   #bytes = 0;
   #discarded = new DedupWindow(MAX_DISCARDED);
@@ -80,9 +82,13 @@ export class KeyedJobs {
     this.#onevict = onevict;
   }
 
-  /** Whether the limit on unfinished jobs is reached. */
-  get isFull() {
-    return this.#jobs.size - this.#count >= this.#limits.maxJobs;
+  /**
+   * Returns the limit that one more unfinished job of a source would exceed, if any.
+   * @param {string} source
+   */
+  exceededLimit(source) {
+    if (this.#jobs.size - this.#count >= this.#limits.maxJobs) return "maxJobs";
+    return (this.#active.get(source) ?? 0) >= this.#limits.maxJobsPerCaller ? "maxJobsPerCaller" : undefined;
   }
 
   /**
@@ -123,6 +129,7 @@ export class KeyedJobs {
     /** @type {KeyedJob} */
     const job = { id: idOf(name, key), state: "active", source, submissions: new Set([submission]), isReported: false, digest, run };
     this.#jobs.set(job.id, job);
+    this.#active.set(source, (this.#active.get(source) ?? 0) + 1);
     return job;
   }
 
@@ -132,6 +139,14 @@ export class KeyedJobs {
    */
   supersede(job) {
     this.#jobs.delete(job.id);
+    this.#deactivate(job);
+  }
+
+  /** @param {KeyedJob} job */
+  #deactivate({ source }) {
+    const left = (this.#active.get(source) ?? 0) - 1;
+    if (left > 0) this.#active.set(source, left);
+    else this.#active.delete(source);
   }
 
   /**
@@ -142,6 +157,7 @@ export class KeyedJobs {
    */
   finish(job, state, outcome) {
     if (this.#jobs.get(job.id) !== job) return;
+    this.#deactivate(job);
     const timer = backgroundTimer(() => this.#discard(job), RETENTION);
     Object.assign(job, { state, outcome, timer, run: undefined, isReported: state === "aborted" });
     this.#account(job, 1);

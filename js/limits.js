@@ -31,8 +31,9 @@ export const DEFAULT_LIMITS = Object.freeze({
   maxRequests: 16_384,
   maxUnregisteredPeers: 256,
   maxLinks: 20_000,
-  maxJobs: 16_384,
-  maxResults: 16_384,
+  maxJobs: 65_536,
+  maxJobsPerCaller: 16_384,
+  maxResults: 65_536,
   maxResultBytes: 256 << 20,
 });
 

@@ -69,9 +69,11 @@ export interface Limits {
   maxUnregisteredPeers?: number;
   /** Links, including offline ones; 20 000 by default. */
   maxLinks?: number;
-  /** Unfinished keyed jobs; 16 384 by default. */
+  /** Unfinished keyed jobs; 65 536 by default. */
   maxJobs?: number;
-  /** Retained outcomes of keyed jobs; 16 384 by default. */
+  /** Unfinished keyed jobs that one caller has started; 16 384 by default. */
+  maxJobsPerCaller?: number;
+  /** Retained outcomes of keyed jobs; 65 536 by default. */
   maxResults?: number;
   /** Encoded bytes of those outcomes; 256 MiB by default. A single outcome may exceed it. */
   maxResultBytes?: number;

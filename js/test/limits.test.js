@@ -208,6 +208,14 @@ test("maxJobs refuses a new key by name, and still lets callers join", async () 
   assert.deepEqual(await new Promise((resolve) => (link.join("hang", "a").onstate = resolve)), { isAccepted: true });
 });
 
+test("maxJobsPerCaller counts only the unfinished jobs of that caller", async (t) => {
+  const { connect } = scenario(t, { jobs: { hang: never, done() {} }, limits: { maxJobsPerCaller: 1 } });
+  const [busy, other] = [await connect(), await connect(native("1"), "other")];
+  request(busy, "hang", {}, { kind: "event", key: "a" });
+  const run = async (wire, key) => (await responseTo(wire, request(wire, "done", {}, { kind: "event", key }))).meta.whyNotOk;
+  assert.deepEqual([await run(busy, "b"), await run(other, "c"), await run(other, "d")], ["limit-reached", undefined, undefined]);
+});
+
 for (const [limit, value] of [["maxResults", 3], ["maxResultBytes", 3 * encode({ payload: block }).length]]) {
   test(`${limit} evicts the oldest outcome of the caller with the most`, async (t) => {
     const { connect, warnings } = scenario(t, { jobs: { film: () => block }, limits: { [limit]: value } });
