@@ -7,6 +7,7 @@ mod access;
 mod admission;
 mod clock;
 mod control;
+mod index;
 mod job;
 mod persistence;
 mod pool;
@@ -26,13 +27,14 @@ use nacp_proto::{AppId, Text};
 use crate::config::Config;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::ids::{HandlerId, JobId, JobKey, ReaderId, RunId};
+use crate::ids::{HandlerId, JobId, ReaderId, RunId};
 use crate::io::{Alarm, Io, Timer};
 use crate::journal::Journal;
 use crate::mailbox::Interrupted;
 use clock::WallClock;
 pub(crate) use control::Operator;
 use control::PendingControl;
+use index::KeyIndex;
 use job::Job;
 use pool::Pool;
 use readers::Readers;
@@ -61,8 +63,7 @@ pub(crate) struct Worker {
     /// The latest submission time issued or restored.
     last_since: u64,
     jobs: BTreeMap<JobId, Box<Job>>,
-    /// Boxed, so that empty buckets are small.
-    by_key: HashMap<Box<JobKey>, JobId>,
+    by_key: KeyIndex,
     /// The number of unfinished keyed jobs that each caller has started.
     by_caller: HashMap<AppId, usize>,
     handlers: HashMap<Text, HandlerId>,
@@ -89,7 +90,7 @@ impl Worker {
             clock: WallClock::new(now, unix),
             last_since: 0,
             jobs: BTreeMap::new(),
-            by_key: HashMap::new(),
+            by_key: KeyIndex::default(),
             by_caller: HashMap::new(),
             handlers: HashMap::new(),
             pools: HashMap::new(),

@@ -131,7 +131,11 @@ impl Worker {
     fn can_answer(&self, io: &Io, app: &AppId, name: &Text, key: Option<&Text>) -> bool {
         key.is_some_and(|key| {
             let key = access::scoped(io, app, name.clone(), key.clone());
-            match self.by_key.get(&key).and_then(|id| self.jobs.get(id)) {
+            match self
+                .by_key
+                .find(&self.jobs, &key)
+                .and_then(|id| self.jobs.get(&id))
+            {
                 Some(job) => job.handler.is_some(),
                 None => self.retention.find(&key).is_some(),
             }
@@ -176,9 +180,9 @@ impl Worker {
             self.authorize(io, &request.from, JobAction::Control, &keyed.key)?;
         }
         let may_watch = self.authorize(io, &request.from, JobAction::Watch, &keyed.key);
-        if let Some(id) = self.by_key.get(&keyed.key) {
+        if let Some(id) = self.by_key.find(&self.jobs, &keyed.key) {
             may_watch?;
-            return self.join(io, *id, request, &keyed);
+            return self.join(io, id, request, &keyed);
         }
         let has_run = self.retention.has_discarded(&keyed.submission);
         match self.retention.find(&keyed.key) {
@@ -292,8 +296,8 @@ impl Worker {
     ) -> Result<(), Answer> {
         let active = self
             .by_key
-            .get(key)
-            .and_then(|id| self.jobs.get(id))
+            .find(&self.jobs, key)
+            .and_then(|id| self.jobs.get(&id))
             .map(|job| &job.header.from);
         let owner = active.or_else(|| self.retention.find(key)?.record.summary.from.as_ref());
         access::allows_by_key(io, app, action, key, owner)
@@ -381,7 +385,7 @@ impl Worker {
             let key = access::scoped(io, app, name.clone(), key);
             match self.retention.find(&key) {
                 _ if self.authorize(io, app, JobAction::Watch, &key).is_err() => Holding::Unknown,
-                _ if self.by_key.contains_key(&key) => Holding::Active,
+                _ if self.by_key.find(&self.jobs, &key).is_some() => Holding::Active,
                 Some(outcome)
                     if outcome.record.summary.verdict == Verdict::Succeeded
                         && io.now < outcome.fresh_until =>

@@ -151,7 +151,7 @@ impl Worker {
     ) -> Result<(), Answer> {
         let key = &access::scoped(io, dispatcher, name, key);
         self.authorize(io, dispatcher, JobAction::Control, key)?;
-        if let Some(id) = self.by_key.get(key).copied()
+        if let Some(id) = self.by_key.find(&self.jobs, key)
             && self
                 .readers
                 .of(id)

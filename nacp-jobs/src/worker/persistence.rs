@@ -301,7 +301,7 @@ impl Worker {
 
     fn forget(&mut self, id: JobId) -> Option<JobKey> {
         let key = self.retention.remove(id)?.key;
-        if !self.by_key.contains_key(&key) {
+        if self.by_key.find(&self.jobs, &key).is_none() {
             self.store_discarded(&key);
         }
         Some(key)
@@ -311,7 +311,7 @@ impl Worker {
     pub(crate) fn handle_reported(&mut self, id: JobId) {
         if let Some(outcome) = self.retention.get_mut(id)
             && !std::mem::replace(&mut outcome.record.summary.is_reported, true)
-            && !self.by_key.contains_key(&outcome.key)
+            && self.by_key.find(&self.jobs, &outcome.key).is_none()
             && let Some(journal) = &mut self.journal
         {
             write_summary(journal, outcome);
@@ -329,7 +329,7 @@ impl Worker {
             if let Some(journal) = self
                 .journal
                 .as_mut()
-                .filter(|_| !self.by_key.contains_key(&outcome.key))
+                .filter(|_| self.by_key.find(&self.jobs, &outcome.key).is_none())
             {
                 write_summary(journal, outcome);
             }

@@ -245,7 +245,7 @@ impl Worker {
         let id = JobId(io.next_id());
         self.last_since = self.last_since.max(job.header.since);
         if let Some(key) = job.job_key() {
-            self.by_key.insert(Box::new(key), id);
+            self.by_key.insert(&key, id);
             *self.by_caller.entry(job.header.from.clone()).or_default() += 1;
         }
         self.jobs.insert(id, Box::new(job));
@@ -255,7 +255,7 @@ impl Worker {
     fn remove(&mut self, io: &mut Io, id: JobId) -> Option<Box<Job>> {
         let job = self.jobs.remove(&id)?;
         if let Some(key) = job.job_key() {
-            self.by_key.remove(&key);
+            self.by_key.remove(&key, id);
             let caller = self.by_caller.entry(job.header.from.clone());
             caller.and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));
         }
