@@ -132,7 +132,13 @@ impl Oracle<'_> {
                 .map(|(_, reason)| reason.as_deref())
         };
         for key in KEYS {
-            let is_unfinished = matches!(self.record(key, entry), Record::Unfinished { .. });
+            let is_unfinished = matches!(
+                self.record(key, entry),
+                Record::Unfinished {
+                    is_aborted: false,
+                    ..
+                }
+            );
             require(
                 find(key).is_some() == is_unfinished,
                 "15.7.1 the restored jobs differ from the store",
