@@ -3,7 +3,7 @@ use std::future::Future;
 use std::marker::PhantomData;
 
 use async_trait::async_trait;
-use nacp_proto::{Entry, Payload};
+use nacp_proto::{Entry, Form, Payload};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -196,7 +196,8 @@ where
     async fn handle(&self, ctx: AbilityContext, payload: Payload) -> Result<Payload, HandlerError> {
         let args = decode(&payload)?;
         drop(payload);
-        encode((self.closure)(ctx, args).await)
+        let form = ctx.form();
+        encode(form, (self.closure)(ctx, args).await)
     }
 }
 
@@ -212,7 +213,8 @@ where
     async fn run(&self, ctx: JobContext, payload: Payload) -> Result<Payload, HandlerError> {
         let args = decode(&payload)?;
         drop(payload);
-        encode((self.closure)(ctx, args).await)
+        let form = ctx.form();
+        encode(form, (self.closure)(ctx, args).await)
     }
 }
 
@@ -221,10 +223,12 @@ fn decode<A: DeserializeOwned>(payload: &Payload) -> Result<A, HandlerError> {
 }
 
 fn encode<R: Serialize, E: Into<HandlerError>>(
+    form: Form,
     result: Result<R, E>,
 ) -> Result<Payload, HandlerError> {
     let result = result.map_err(Into::into)?;
-    Payload::new(&result).map_err(|error| HandlerError::answer_lost(&error))
+    form.encode(&result)
+        .map_err(|error| HandlerError::answer_lost(&error))
 }
 
 /// A closure over raw payloads.

@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
-use nacp_proto::{AppId, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal};
+use nacp_proto::{
+    AppId, Form, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal,
+};
 use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -92,6 +94,10 @@ macro_rules! common {
                 self.invocation.headers()
             }
 
+            pub(crate) fn form(&self) -> Form {
+                Form::requested_by(self.headers())
+            }
+
             /// The node that the handler belongs to. This handle does not keep it alive.
             pub fn napp(&self) -> NApp {
                 NApp::unowned(Arc::clone(self.invocation.driver()))
@@ -146,7 +152,7 @@ macro_rules! common {
             ///
             /// An answer that was polled once is on its way.
             pub async fn respond<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-                Ok(self.invocation.respond(Payload::new(value)?).await?)
+                Ok(self.invocation.respond(self.form().encode(value)?).await?)
             }
         }
     };
@@ -169,7 +175,7 @@ impl JobContext {
     ///
     /// [`PayloadError`] if the value is none for the wire.
     pub fn progress<T: Serialize + ?Sized>(&self, report: &T) -> Result<(), PayloadError> {
-        self.invocation.progress(&Payload::new(report)?);
+        self.invocation.progress(&self.form().encode(report)?);
         Ok(())
     }
 
@@ -189,7 +195,7 @@ impl JobContext {
         &self,
         report: &T,
     ) -> Result<(), SendError> {
-        self.send_progress(Payload::new(report)?).await
+        self.send_progress(self.form().encode(report)?).await
     }
 
     pub(crate) async fn send_progress(&self, payload: Payload) -> Result<(), SendError> {
@@ -213,7 +219,7 @@ impl JobContext {
     ///
     /// A part that waits for room when its future is dropped is not sent; later it arrives all the same.
     pub async fn part<T: Serialize + ?Sized>(&self, part: &T) -> Result<(), SendError> {
-        Ok(self.invocation.send_part(Payload::new(part)?).await?)
+        Ok(self.invocation.send_part(self.form().encode(part)?).await?)
     }
 
     /// Keeps how far a job with a key is, in place of what was kept before. If the app stores its jobs, this is what the

@@ -1,7 +1,8 @@
 //! What an app offers describes itself.
 
 use nacp_proto::{Entry, Text};
-use schemars::{JsonSchema, schema_for};
+use schemars::JsonSchema;
+use schemars::generate::SchemaSettings;
 
 use crate::{AbilityHandler, IntoAbility, IntoJob, JobHandler, With};
 
@@ -11,7 +12,8 @@ pub struct WithSchema<H>(H);
 
 /// Has an ability or a job tell the JSON Schemas of its argument and result to whoever
 /// [asks what the app declares](crate::NApp::introduce): `nacp-cli` shows them, and checks an argument before it sends it.
-/// Both types are [`JsonSchema`].
+/// Both types are [`JsonSchema`]. The schemas describe the [readable form](nacp_proto::Form), which a handler always accepts and
+/// returns on request.
 ///
 /// ```
 /// use nacp::{HandlerError, NApp, schemars, with_schema};
@@ -27,12 +29,13 @@ pub const fn with_schema<H>(handler: H) -> WithSchema<H> {
 }
 
 fn describe<A: JsonSchema, R: JsonSchema>(entry: &mut Entry) {
-    entry.argument = Some(schema_of::<A>());
-    entry.result = Some(schema_of::<R>());
+    entry.argument = Some(schema_of::<A>(SchemaSettings::default().for_deserialize()));
+    entry.result = Some(schema_of::<R>(SchemaSettings::default().for_serialize()));
 }
 
-fn schema_of<T: JsonSchema>() -> Text {
-    schema_for!(T).as_value().to_string().into()
+fn schema_of<T: JsonSchema>(settings: SchemaSettings) -> Text {
+    let schema = settings.into_generator().into_root_schema_for::<T>();
+    schema.as_value().to_string().into()
 }
 
 impl<Shape, H> IntoAbility<With<Shape>> for WithSchema<H>

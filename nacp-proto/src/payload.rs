@@ -205,7 +205,7 @@ impl Payload {
         Self::from_scanned(self.0.whole().slice_ref(item))
     }
 
-    /// Reads the payload as any deserializable type.
+    /// Reads the payload as any deserializable type, from either [`Form`](crate::Form).
     ///
     /// Byte strings read the same with tag 64, which the reference puts before them, and without;
     /// typed arrays of JavaScript read into sequences of numbers, dates into [`EpochMillis`]. Other

@@ -7,6 +7,7 @@ mod tagged;
 mod typed_array;
 
 use std::borrow::Cow;
+use std::str::FromStr;
 
 use serde::de::{self, DeserializeOwned, Visitor};
 
@@ -24,20 +25,62 @@ use typed_array::TypedArray;
 type Result<T> = std::result::Result<T, PayloadReadError>;
 
 /// Reads one item that was scanned before, so that its depth is bounded.
+///
+/// The binary form is tried first, then the readable one. If both fail, the error is that of the pass that got further.
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
-    let mut reader = Reader {
-        scanner: Scanner::new(cbor),
-    };
-    let value = T::deserialize(&mut reader)?;
-    reader.scanner.finish()?;
-    Ok(value)
+    let mut binary = Reader::new(cbor);
+    binary.read_all().or_else(|binary_error| {
+        let mut readable = Reader {
+            is_readable: true,
+            ..Reader::new(cbor)
+        };
+        readable.read_all().map_err(|error| {
+            if readable.scanner.at() < binary.scanner.at() {
+                binary_error
+            } else {
+                error
+            }
+        })
+    })
 }
 
 struct Reader<'de> {
     scanner: Scanner<'de>,
+    /// Whether types are asked for serde's human-readable form.
+    is_readable: bool,
+    /// The offset of the latest map key.
+    key_at: Option<usize>,
 }
 
 impl<'de> Reader<'de> {
+    const fn new(cbor: &'de [u8]) -> Self {
+        Self {
+            scanner: Scanner::new(cbor),
+            is_readable: false,
+            key_at: None,
+        }
+    }
+
+    fn read_all<T: DeserializeOwned>(&mut self) -> Result<T> {
+        let value = T::deserialize(&mut *self)?;
+        self.scanner.finish()?;
+        Ok(value)
+    }
+
+    /// Returns whether the next item is a map key in the readable form, where every key is a string.
+    fn is_at_string_key(&self) -> bool {
+        self.is_readable
+            && self.key_at == Some(self.scanner.at())
+            && self.peek().is_ok_and(|head| head.is(Major::Text))
+    }
+
+    fn parse_key<T: FromStr>(&mut self, expected: &dyn de::Expected) -> Result<T> {
+        let head = self.scanner.head()?;
+        let key = self.scanner.string(head)?;
+        let parsed = str::from_utf8(&key).ok().and_then(|key| key.parse().ok());
+        parsed.ok_or_else(|| de::Error::invalid_value(de::Unexpected::Other("map key"), expected))
+    }
+
     /// The next head that is no tag.
     fn head(&mut self) -> Result<Head> {
         loop {
@@ -150,7 +193,11 @@ fn simple<'de, V: Visitor<'de>>(head: Head, visitor: V) -> Result<V::Value> {
 macro_rules! integers {
     ($($method:ident $visit:ident $read:ident),+ $(,)?) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            let value = self.$read(&visitor)?;
+            let value = if self.is_at_string_key() {
+                self.parse_key(&visitor)?
+            } else {
+                self.$read(&visitor)?
+            };
             visitor.$visit(value)
         })+
     };
@@ -182,6 +229,10 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if self.is_at_string_key() {
+            let value = self.parse_key(&visitor)?;
+            return visitor.visit_bool(value);
+        }
         let head = self.head()?;
         match head.bool() {
             Some(value) => visitor.visit_bool(value),
@@ -348,6 +399,8 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn is_human_readable(&self) -> bool {
-        false
+        // JSON has no tags or byte strings. Reading a tagged date as a plain number would take its seconds for milliseconds.
+        let is_json = |head: Head| !head.is(Major::Tag) && !head.is(Major::Bytes);
+        self.is_readable && self.peek().is_ok_and(is_json)
     }
 }

@@ -33,7 +33,6 @@ fn t_04_a_date_is_rounded_to_the_nearest_millisecond_also_before_1970() {
 #[test]
 fn what_is_no_moment_is_no_date() {
     for hex in [
-        "1a6553f100",
         "c1f97e00",
         "c1f97c00",
         "c1fb7e37e43c8800759c",

@@ -69,6 +69,7 @@ impl<'de> de::MapAccess<'de> for &mut Entries<'_, 'de> {
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         if self.more()? {
+            self.reader.key_at = Some(self.reader.scanner.at());
             seed.deserialize(&mut *self.reader).map(Some)
         } else {
             Ok(None)
