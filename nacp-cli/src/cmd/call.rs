@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use nacp::Payload;
 use nacp::proto::AppId;
+use nacp::proto::Form;
 use serde::Serialize;
 
 use crate::args::{CallArgs, Words};
@@ -145,6 +146,7 @@ async fn carry_out(
         session
             .node
             .request_raw(&peer, call.name, call.payload.clone())
+            .headers(Form::Readable.to_headers())
             .await
     };
     Ok(interrupt

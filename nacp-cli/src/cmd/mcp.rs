@@ -1,5 +1,8 @@
 //! Apps as tools for AI assistants, by the Model Context Protocol.
 
+mod changes;
+mod progress;
+mod schema;
 mod server;
 mod tasks;
 mod tools;
@@ -54,7 +57,6 @@ pub(crate) async fn run(
             Err(ServerInitializeError::ConnectionClosed(_)) => return Ok(()),
             Err(error) => return Err(failure(error.to_string())),
         };
-        server::tell_changes(service.peer().clone(), &session.node, apps.subscribe());
         let ended = service.waiting().await;
         ended.map_or_else(|error| Err(failure(error.to_string())), |_| Ok(()))
     };

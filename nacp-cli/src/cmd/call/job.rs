@@ -1,3 +1,4 @@
+use nacp::proto::Form;
 use nacp::proto::{AppId, Signal};
 use nacp::{JobItem, JobItems, JobResponse, JobState, JobWatch, Payload};
 use serde::Serialize;
@@ -38,7 +39,10 @@ pub(super) async fn run(
     interrupt: &Interrupt,
 ) -> Result<Payload, Stop> {
     let node = &session.node;
-    let run = || node.run_raw(peer, call.name, call.payload.clone());
+    let run = || {
+        node.run_raw(peer, call.name, call.payload.clone())
+            .headers(Form::Readable.to_headers())
+    };
     let running = match call.key {
         Some(key) if call.only_joins => node.join(peer, call.name, key),
         Some(key) => run().key(key),

@@ -3,24 +3,27 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use nacp::{AppId, Decl, LinkState, NApp, Payload};
+use nacp::proto::Form;
+use nacp::{AppId, Decl, NApp, Payload};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, CancelTaskParams, CreateTaskResult,
     ErrorCode, ErrorData, GetTaskParams, GetTaskResult, Implementation, ListToolsResult,
-    PaginatedRequestParams, ProgressNotificationParam, ServerCapabilities, ServerConfig, Tool,
-    UpdateTaskParams,
+    PaginatedRequestParams, ProgressNotificationParam, ServerCapabilities, ServerConfig,
+    SubscriptionFilter, Tool, UpdateTaskParams,
 };
-use rmcp::service::{Peer, RequestContext};
+use rmcp::service::{NotificationContext, RequestContext, SubscriptionContext};
 use rmcp::{RoleServer, ServerHandler};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::changes;
+use super::progress::Progress;
 use super::tasks::{Found, Tasks};
 use super::tools::{Apps, Offered, failed, named, result};
 use crate::value;
 
-const INSTRUCTIONS: &str = "These tools are abilities and jobs of running apps. A job may take long; it tells how far it \
-    is, and ends when the call is cancelled. What a tool answers with an error can be tried again.";
+const INSTRUCTIONS: &str = "These tools are the abilities and jobs of running apps. A job may take a long time; it reports \
+    progress, and cancelling the call aborts it.";
 
 /// What the assistant talks to.
 #[derive(Debug)]
@@ -34,11 +37,14 @@ pub(super) struct Server {
     /// What each tool is, as it was told last.
     known: Mutex<BTreeMap<String, Offered>>,
     tasks: Tasks,
+    /// Never marked as seen, so that a new listener cannot miss a change made while it subscribes.
+    changes: watch::Receiver<()>,
 }
 
 impl Server {
     pub(super) fn new(node: NApp, apps: watch::Receiver<Apps>, patience: Duration) -> Self {
         Self {
+            changes: changes::watch(&node, apps.clone()),
             node,
             apps,
             patience,
@@ -85,23 +91,25 @@ impl Server {
     ) -> CallToolResult {
         let job = self
             .node
-            .run_raw(offered.app.clone(), &offered.name, argument);
+            .run_raw(offered.app.clone(), &offered.name, argument)
+            .headers(Form::Readable.to_headers());
         let mut job = match job.await {
             Ok(job) => job,
             Err(error) => return failed(error),
         };
         let token = context.meta.get_progress_token();
-        let mut reports = 0_u32;
+        let mut progress = Progress::default();
         loop {
             tokio::select! {
                 item = job.next() => {
                     let Some(item) = item else { break };
-                    reports += 1;
                     let Some(token) = token.clone() else { continue };
-                    let progress = ProgressNotificationParam::new(token, reports.into());
-                    let progress = progress.with_message(value::shown(&item.payload).to_string());
-                    // Whoever has gone needs no news.
-                    let _ = context.peer.notify_progress(progress).await;
+                    let update = value::shown(&item.payload);
+                    let (done, total) = progress.advance(&update);
+                    let mut params = ProgressNotificationParam::new(token, done);
+                    (params.total, params.message) = (total, Some(update.to_string()));
+                    // This fails only if the client has left.
+                    let _ = context.peer.notify_progress(params).await;
                 }
                 () = context.ct.cancelled() => {
                     // It has ended if it does not hear it.
@@ -111,7 +119,7 @@ impl Server {
             }
         }
         match job.response::<Payload>().await {
-            Ok(payload) => result(&payload),
+            Ok(payload) => result(&payload, offered.has_output_schema),
             Err(error) => failed(error),
         }
     }
@@ -127,6 +135,37 @@ impl ServerHandler for Server {
         ServerConfig::new(capabilities)
             .with_server_info(Implementation::new("nacp-cli", env!("CARGO_PKG_VERSION")))
             .with_instructions(INSTRUCTIONS)
+    }
+
+    /// Clients from before `subscriptions/listen` expect notifications without asking.
+    async fn on_initialized(&self, context: NotificationContext<RoleServer>) {
+        let mut changes = self.changes.clone();
+        tokio::spawn(async move {
+            while changes.changed().await.is_ok()
+                && context.peer.notify_tool_list_changed().await.is_ok()
+            {}
+        });
+    }
+
+    fn accepted_subscription_filter(
+        &self,
+        requested: &SubscriptionFilter,
+    ) -> Option<SubscriptionFilter> {
+        Some(requested.supported_by(&self.get_info().capabilities))
+    }
+
+    async fn listen(&self, context: SubscriptionContext) -> Result<(), ErrorData> {
+        let mut changes = self.changes.clone();
+        let notifying = async {
+            while changes.changed().await.is_ok()
+                && context.sink().notify_tool_list_changed().await.is_ok()
+            {}
+        };
+        tokio::select! {
+            () = notifying, if context.accepted().tools_list_changed == Some(true) => {}
+            () = context.cancelled() => {}
+        }
+        Ok(())
     }
 
     async fn list_tools(
@@ -169,13 +208,18 @@ impl ServerHandler for Server {
         if offered.is_job {
             return Ok(self.run(&offered, argument, &context).await.into());
         }
-        let asking = self.node.request_raw(offered.app, &offered.name, argument);
+        let asking = self
+            .node
+            .request_raw(offered.app, &offered.name, argument)
+            .headers(Form::Readable.to_headers());
         let answered = tokio::select! {
             answered = asking => answered,
             () = context.ct.cancelled() => return Ok(failed("cancelled").into()),
         };
         Ok(answered
-            .map_or_else(failed, |payload| result(&payload))
+            .map_or_else(failed, |payload| {
+                result(&payload, offered.has_output_schema)
+            })
             .into())
     }
 
@@ -204,8 +248,15 @@ impl ServerHandler for Server {
     ) -> Result<(), ErrorData> {
         match self.tasks.find(&self.node, &request.task_id).await {
             Found::Task(_, followed) => {
-                followed.cancel();
-                Ok(())
+                let unconfirmed = |_| {
+                    ErrorData::internal_error(
+                        "the app has not confirmed the cancellation yet",
+                        None,
+                    )
+                };
+                timeout(self.patience, followed.cancel())
+                    .await
+                    .map_err(unconfirmed)
             }
             Found::Away(_) => Err(ErrorData::internal_error("its app is away now", None)),
             Found::Nothing => Err(no_task()),
@@ -219,24 +270,4 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 fn no_task() -> ErrorData {
     ErrorData::new(ErrorCode::INVALID_PARAMS, "there is no such task", None)
-}
-
-/// Tells the assistant when there may be other tools than before.
-pub(super) fn tell_changes(client: Peer<RoleServer>, node: &NApp, mut apps: watch::Receiver<Apps>) {
-    let mut links = node.watch_links();
-    tokio::spawn(async move {
-        loop {
-            let is_news = tokio::select! {
-                changed = apps.changed() => changed.is_ok(),
-                // One that has restarted may offer something else.
-                change = links.next() => match change {
-                    Some(change) if change.state != LinkState::Online => continue,
-                    change => change.is_some(),
-                },
-            };
-            if !is_news || client.notify_tool_list_changed().await.is_err() {
-                return;
-            }
-        }
-    });
 }

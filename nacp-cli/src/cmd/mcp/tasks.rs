@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use nacp::proto::AppId;
+use nacp::proto::{AppId, Form};
 use nacp::{Job, NApp, Payload, RequestError};
 use rmcp::model::{CallToolResult, DetailedTask, JsonObject, Task, TaskPayload, TaskStatus};
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,8 @@ pub(super) struct TaskId {
     job: String,
     key: String,
     created: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_output_schema: bool,
 }
 
 /// The jobs that are followed.
@@ -51,14 +53,19 @@ pub(super) struct Followed {
 struct State {
     /// The last report of progress.
     message: Option<String>,
-    updated: String,
+    updated: SystemTime,
     is_cancelled: bool,
+    /// Whether the worker has confirmed the abort.
+    is_aborted: bool,
     end: Option<End>,
 }
 
 #[derive(Debug, Clone)]
 enum End {
-    Answered(CallToolResult),
+    Succeeded(Payload),
+    Failed(String),
+    /// By this client or by anyone else.
+    Aborted,
     /// The worker did not know the job any more when it was asked for it.
     Forgotten,
 }
@@ -69,6 +76,9 @@ const LOOK: Duration = Duration::from_secs(1);
 /// How long a client is to wait between two looks, in milliseconds.
 const POLL_MS: u64 = 1000;
 
+/// How long a worker retains an outcome by default. Workers do not report their setting.
+const RETENTION: Duration = Duration::from_secs(600);
+
 /// Jobs that have ended and are remembered, for clients who ask again.
 const MAX_ENDED: usize = 1024;
 
@@ -78,7 +88,8 @@ impl TaskId {
             app: offered.app.clone(),
             job: offered.name.clone(),
             key: format!("mcp-{}", Uuid::new_v4().simple()),
-            created: now(),
+            created: timestamp(SystemTime::now()),
+            has_output_schema: offered.has_output_schema,
         }
     }
 
@@ -112,7 +123,9 @@ impl Tasks {
         cancelled: impl Future<Output = ()>,
     ) -> Result<Task, RequestError> {
         let id = TaskId::new(offered);
-        let asking = node.run_raw(id.app.clone(), &id.job, argument);
+        let asking = node
+            .run_raw(id.app.clone(), &id.job, argument)
+            .headers(Form::Readable.to_headers());
         let mut job = asking.key(&id.key).await?;
         let is_accepted = tokio::select! {
             accepted = job.accepted() => accepted.is_ok(),
@@ -185,11 +198,13 @@ impl Found {
         let payload = match &state.end {
             None => TaskPayload::Working,
             Some(End::Forgotten) => return None,
-            Some(End::Answered(result)) if state.is_cancelled && result.is_error == Some(true) => {
-                TaskPayload::Cancelled
-            }
-            Some(End::Answered(result)) => TaskPayload::Completed {
-                result: object(result),
+            Some(End::Aborted) => TaskPayload::Cancelled,
+            Some(End::Failed(_)) if state.is_cancelled => TaskPayload::Cancelled,
+            Some(End::Failed(error)) => TaskPayload::Completed {
+                result: object(&failed(error)),
+            },
+            Some(End::Succeeded(payload)) => TaskPayload::Completed {
+                result: object(&result(payload, id.has_output_schema)),
             },
         };
         Some(DetailedTask::new(state.task(id), payload))
@@ -200,10 +215,23 @@ impl State {
     fn new() -> Self {
         Self {
             message: None,
-            updated: now(),
+            updated: SystemTime::now(),
             is_cancelled: false,
+            is_aborted: false,
             end: None,
         }
+    }
+
+    /// MCP counts the TTL from creation and the worker from the end, so it grows while the job runs.
+    fn ttl_ms(&self, id: &TaskId) -> u64 {
+        let end = if self.end.is_some() {
+            self.updated
+        } else {
+            SystemTime::now()
+        };
+        let created = humantime::parse_rfc3339(&id.created).unwrap_or(end);
+        let ttl = end.duration_since(created).unwrap_or_default() + RETENTION;
+        ttl.as_millis().try_into().unwrap_or(u64::MAX)
     }
 
     fn task(&self, id: &TaskId) -> Task {
@@ -211,9 +239,11 @@ impl State {
             id.to_string(),
             TaskStatus::Working,
             &id.created,
-            &self.updated,
+            timestamp(self.updated),
         );
-        let task = task.with_poll_interval_ms(POLL_MS);
+        let task = task
+            .with_poll_interval_ms(POLL_MS)
+            .with_ttl_ms(self.ttl_ms(id));
         match &self.message {
             Some(message) => task.with_status_message(message),
             None => task,
@@ -222,9 +252,17 @@ impl State {
 }
 
 impl Followed {
-    /// The job is to end.
-    pub(super) fn cancel(&self) {
-        self.state.send_modify(|state| state.is_cancelled = true);
+    /// Aborts the job, and waits for the worker's confirmation so that the client may exit afterwards.
+    pub(super) async fn cancel(&self) {
+        // A finished task keeps its status.
+        self.state
+            .send_modify(|state| state.is_cancelled |= state.end.is_none());
+        let mut changes = self.state.subscribe();
+        drop(
+            changes
+                .wait_for(|state| state.is_aborted || state.end.is_some())
+                .await,
+        );
     }
 
     async fn run(self: Arc<Self>, mut job: Job) {
@@ -235,25 +273,26 @@ impl Followed {
                 item = job.next() => match item {
                     Some(item) => self.state.send_modify(|state| {
                         state.message = Some(value::shown(&item.payload).to_string());
-                        state.updated = now();
+                        state.updated = SystemTime::now();
                     }),
                     None => break,
                 },
                 () = cancelled(&mut changes), if may_be_cancelled => {
                     may_be_cancelled = false;
-                    // It has ended if it does not hear it.
-                    let _ = job.abort().await;
+                    let is_aborted = job.abort().await.is_ok();
+                    self.state.send_modify(|state| state.is_aborted = is_aborted);
                 }
             }
         }
         let end = match job.response::<Payload>().await {
-            Ok(payload) => End::Answered(result(&payload)),
+            Ok(payload) => End::Succeeded(payload),
+            Err(RequestError::Aborted(_)) => End::Aborted,
             Err(RequestError::NotFound(_)) if job.is_joined().is_none() => End::Forgotten,
-            Err(error) => End::Answered(failed(error)),
+            Err(error) => End::Failed(error.to_string()),
         };
         self.state.send_modify(|state| {
             state.end = Some(end);
-            state.updated = now();
+            state.updated = SystemTime::now();
         });
     }
 }
@@ -267,6 +306,6 @@ fn object(result: &CallToolResult) -> JsonObject {
     value.and_then(serde_json::from_value).unwrap_or_default()
 }
 
-fn now() -> String {
-    humantime::format_rfc3339_millis(SystemTime::now()).to_string()
+fn timestamp(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time).to_string()
 }

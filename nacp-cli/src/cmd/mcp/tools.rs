@@ -4,8 +4,9 @@ use std::sync::Arc;
 use nacp::proto::AppId;
 use nacp::{Entry, Payload};
 use rmcp::model::{CallToolResult, ContentBlock, JsonObject, Tool};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::schema::{self, Passing};
 use crate::value;
 
 /// The apps that are offered.
@@ -23,15 +24,15 @@ pub(super) struct Offered {
     pub(super) app: AppId,
     pub(super) name: String,
     pub(super) is_job: bool,
-    /// Whether the argument is no object, so that it is a property of one here.
-    is_wrapped: bool,
+    pub(super) has_output_schema: bool,
+    passing: Passing,
 }
-
-/// The property that an argument is which is no object.
-const ARGUMENT: &str = "argument";
 
 /// The longest name that clients take.
 const MAX_NAME: usize = 64;
+
+/// The part of a name that no numeric suffix displaces. Names that share it are numbered together.
+const MAX_STEM: usize = MAX_NAME - "_4294967295".len();
 
 impl Apps {
     pub(super) const fn new(targets: usize) -> Self {
@@ -71,23 +72,13 @@ impl Offered {
         } else {
             entry.name.to_string()
         };
-        let schema = |text: Option<&str>| match serde_json::from_str(text?) {
-            Ok(Value::Object(schema)) => Some(schema),
-            _ => None,
-        };
-        let takes = schema(entry.argument.as_deref()).map(if_given);
-        let is_wrapped = takes.as_ref().is_some_and(|schema| !is_of_object(schema));
-        let input = match takes {
-            Some(schema) if is_wrapped => wrapped(schema),
-            Some(schema) => schema,
-            None => object(json!({ "type": "object" })),
-        };
+        let (input, passing) = schema::input(entry.argument.as_deref());
         let tool = Tool::new(
             allowed(&name),
             entry.description.to_string(),
             Arc::new(input),
         );
-        let gives = schema(entry.result.as_deref()).filter(is_of_object);
+        let gives = schema::output(entry.result.as_deref());
         let tool = match gives {
             Some(schema) => tool.with_raw_output_schema(Arc::new(schema)),
             None => tool,
@@ -96,19 +87,15 @@ impl Offered {
             app: app.clone(),
             name: entry.name.to_string(),
             is_job,
-            is_wrapped,
+            has_output_schema: tool.output_schema.is_some(),
+            passing,
         };
         (tool, offered)
     }
 
     /// What the app is to get for the arguments of a call.
     pub(super) fn argument(&self, arguments: Option<JsonObject>) -> Result<Payload, String> {
-        let mut arguments = arguments.unwrap_or_default();
-        let argument = if self.is_wrapped {
-            arguments.remove(ARGUMENT).unwrap_or_default()
-        } else {
-            Value::Object(arguments)
-        };
+        let argument = self.passing.argument(arguments.unwrap_or_default());
         value::payload(&argument.to_string()).map_err(|error| error.to_string())
     }
 }
@@ -116,14 +103,15 @@ impl Offered {
 /// All tools by their names; of two that would have the same, the second gets a number.
 pub(super) fn named(offers: Vec<(Tool, Offered)>) -> (Vec<Tool>, BTreeMap<String, Offered>) {
     let mut known = BTreeMap::new();
+    let mut numbers = BTreeMap::new();
     let tools = offers.into_iter().map(|(mut tool, offered)| {
-        let taken = |name: &str| known.contains_key(name);
         let mut name = tool.name.to_string();
-        for number in 2.. {
-            if !taken(&name) {
-                break;
-            }
-            name = format!("{}_{number}", tool.name);
+        while known.contains_key(&name) {
+            let stem = format!("{:.MAX_STEM$}", tool.name);
+            let number = numbers.entry(stem).or_insert(1_u32);
+            *number += 1;
+            let suffix = format!("_{number}");
+            name = format!("{:.*}{suffix}", MAX_NAME - suffix.len(), tool.name);
         }
         known.insert(name.clone(), offered);
         tool.name = name.into();
@@ -134,8 +122,11 @@ pub(super) fn named(offers: Vec<(Tool, Offered)>) -> (Vec<Tool>, BTreeMap<String
 }
 
 /// What an app has answered, as a result: text for the assistant, and the value itself for programs.
-pub(super) fn result(payload: &Payload) -> CallToolResult {
-    let value = value::shown(payload);
+pub(super) fn result(payload: &Payload, has_output_schema: bool) -> CallToolResult {
+    let mut value = value::shown(payload);
+    if has_output_schema {
+        bytes_to_arrays(&mut value);
+    }
     if value.is_object() {
         return CallToolResult::structured(value);
     }
@@ -149,59 +140,23 @@ pub(super) fn failed(why: impl ToString) -> CallToolResult {
     CallToolResult::error(vec![ContentBlock::text(why.to_string())])
 }
 
-fn is_of_object(schema: &JsonObject) -> bool {
-    schema.get("type").and_then(Value::as_str) == Some("object")
-}
-
-/// Of an argument that may be left out, what it is if it is given: clients always give an object.
-fn if_given(schema: JsonObject) -> JsonObject {
-    let Some([one, other]) = schema
-        .get("anyOf")
-        .and_then(Value::as_array)
-        .map(Vec::as_slice)
-    else {
-        return schema;
-    };
-    let is_null = |schema: &Value| schema["type"] == "null";
-    let given = match (is_null(one), is_null(other)) {
-        (false, true) => one,
-        (true, false) => other,
-        _ => return schema,
-    };
-    let named = given["$ref"]
-        .as_str()
-        .and_then(|name| name.strip_prefix("#/$defs/"));
-    let definition = named.and_then(|name| schema.get("$defs")?.get(name));
-    let mut given = object(definition.unwrap_or(given).clone());
-    if let Some(definitions) = schema.get("$defs") {
-        given.insert("$defs".to_owned(), definitions.clone());
+/// Schemas describe bytes as an array of numbers, and clients validate results against them.
+fn bytes_to_arrays(value: &mut Value) {
+    if let Value::Array(items) = value {
+        items.iter_mut().for_each(bytes_to_arrays);
+    } else if let Value::Object(fields) = value {
+        let digits = fields.get("$bytes").filter(|_| fields.len() == 1);
+        match digits.and_then(|digits| hex::decode(digits.as_str()?).ok()) {
+            Some(bytes) => *value = bytes.into(),
+            None => fields.values_mut().for_each(bytes_to_arrays),
+        }
     }
-    given
-}
-
-/// The schema of an object whose only property is what the first describes. Its definitions stay at the top, where references
-/// look for them.
-fn wrapped(mut schema: JsonObject) -> JsonObject {
-    let definitions = schema.remove("$defs");
-    schema.remove("$schema");
-    let mut outer = object(json!({
-        "type": "object",
-        "properties": { ARGUMENT: schema },
-        "required": [ARGUMENT],
-    }));
-    if let Some(definitions) = definitions {
-        outer.insert("$defs".to_owned(), definitions);
-    }
-    outer
-}
-
-fn object(value: Value) -> JsonObject {
-    serde_json::from_value(value).unwrap_or_default()
 }
 
 /// A name with what clients take alone.
 fn allowed(name: &str) -> String {
     let is_plain = |letter: &char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-');
+    let name = if name.is_empty() { "_" } else { name };
     let letters = name.chars().take(MAX_NAME);
     letters
         .map(|letter| if is_plain(&letter) { letter } else { '_' })
@@ -210,6 +165,8 @@ fn allowed(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn entry(name: &str, argument: &Value) -> Entry {
@@ -248,7 +205,31 @@ mod tests {
         let schema = json!({ "anyOf": [{ "$ref": "#/$defs/Fail" }, { "type": "null" }], "$defs": { "Fail": fail } });
         let (tool, offered) = Offered::new(&app, &entry("fail", &schema), false, false);
         assert_eq!(tool.input_schema["properties"], fail["properties"]);
-        assert!(!offered.is_wrapped);
+        assert_eq!(offered.passing, Passing::Object);
+    }
+
+    #[test]
+    fn numbered_names_stay_within_the_limit() {
+        let app = AppId::new("a").unwrap();
+        let offer = |n| {
+            Offered::new(
+                &app,
+                &entry(&format!("{n:x>70}"), &Value::Null),
+                false,
+                false,
+            )
+        };
+        let (tools, known) = named((0..12).map(offer).collect());
+        assert_eq!(known.len(), 12);
+        assert!(tools.iter().all(|tool| tool.name.len() == 64));
+    }
+
+    #[test]
+    fn bytes_are_an_array_only_under_an_output_schema() {
+        let payload = value::payload(r#"{"a": [{"$bytes": "01ff"}]}"#).unwrap();
+        let content = |has_schema| result(&payload, has_schema).structured_content.unwrap();
+        assert_eq!(content(true), json!({ "a": [[1, 255]] }));
+        assert_eq!(content(false), json!({ "a": [{ "$bytes": "01ff" }] }));
     }
 
     #[test]
