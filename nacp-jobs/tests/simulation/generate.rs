@@ -46,7 +46,11 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
     let is_severe = faults == Faults::Severe;
     let mut config = Config::default();
     config.keep_results = Duration::from_secs(rng.pick(&[3, 20, 20]));
-    config.failover_delay = Duration::from_millis(FAILOVER_DELAY);
+    config.failover_delay = Duration::from_millis(if is_severe && rng.one_in(4) {
+        rng.pick(&[0, 100])
+    } else {
+        FAILOVER_DELAY
+    });
     if rng.one_in(8) {
         config.max_jobs_per_caller = 2;
     }

@@ -134,8 +134,11 @@ impl Group {
                     .for_each(|id| self.fail_over(cx, id, &app));
             }
         }
+        // Its queue is emptied by the next rebalancing, which may have to wait for the directory.
         self.workers.retain(|_, worker| {
-            worker.presence != Presence::Expired || !worker.assigned.is_empty()
+            worker.presence != Presence::Expired
+                || !worker.assigned.is_empty()
+                || !worker.queue.is_empty()
         });
     }
 

@@ -1,8 +1,10 @@
 //! Placement and failover (specification, 15.5).
 
+use std::time::Duration;
+
 use super::{CALLER, WORKER, cluster, direct, dispatched, isolate, work};
 use crate::history::Reply;
-use crate::scenario::{Action, CALLERS, Call, Command, JOBS, Quirk, WORKERS, Work};
+use crate::scenario::{Action, CALLERS, Call, Command, GATEWAYS, JOBS, Quirk, WORKERS, Work};
 
 #[test]
 fn calls_with_one_expired_key_all_fail_instead_of_following_each_other() {
@@ -165,4 +167,23 @@ fn an_aborted_call_that_meets_a_removed_handler_ends_as_aborted() {
     scenario.submit(100, dispatched());
     scenario.at(100, CALLER, Action::Call(0, Command::Abort));
     assert_eq!(scenario.run().reply(0), Reply::error("aborted"));
+}
+
+#[test]
+fn a_key_starts_after_its_worker_expired_and_returned_while_a_gateway_was_slow() {
+    let mut scenario = cluster(1);
+    (scenario.cluster.gateways, scenario.cluster.heartbeat) = (&GATEWAYS, Some(5000));
+    scenario.cluster.config.failover_delay = Duration::from_millis(100);
+    scenario.works.push(work(1));
+    scenario.at(50, GATEWAYS[1], Action::Suspend { time: 900 });
+    scenario.submit(100, dispatched());
+    scenario.submit(
+        150,
+        Call {
+            work: 1,
+            ..dispatched()
+        },
+    );
+    scenario.at(200, WORKER, Action::Crash { time: 300 });
+    assert_eq!(scenario.run().starts(), [(WORKER, 0); 2]);
 }
