@@ -1,0 +1,34 @@
+//! The job invariants (`docs/protocol.md`, section 15.7), checked through the public API.
+//!
+//! Damage to the store's file, its permissions and its upgrade are tested in `nacp-store`. The cost of queueing is measured
+//! in `nacp-jobs`.
+#![expect(
+    clippy::unwrap_used,
+    reason = "a test that fails in its set-up has failed"
+)]
+
+#[macro_use]
+mod cluster;
+mod disk;
+#[path = "../facade/faults.rs"]
+#[expect(dead_code, reason = "shared with the facade tests")]
+mod faults;
+mod logs;
+mod network;
+#[path = "../facade/wire.rs"]
+#[expect(dead_code, reason = "shared with the facade tests")]
+mod wire;
+mod work;
+
+mod aborts;
+mod arguments;
+#[cfg(target_os = "linux")]
+mod chaos;
+mod commits;
+mod failover;
+mod handles;
+mod isolation;
+mod outcomes;
+mod parts;
+mod quarantine;
+mod queueing;

@@ -1,0 +1,90 @@
+//! A network in memory on which each app listens under its name, and can be cut off.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use nacp::transport::Options;
+use nacp::{Channel, Listener, Stages, Target, Transport, TransportError};
+use tokio::sync::Notify;
+
+use crate::faults::{Faults, Flow};
+use crate::wire::Wire;
+
+#[derive(Debug, Default)]
+pub(crate) struct Network {
+    wire: Wire,
+    isolated: Mutex<BTreeSet<String>>,
+    /// The dialling app, the listening app, and the faults between them.
+    connections: Mutex<Vec<(String, String, Arc<Faults>)>>,
+    changed: Notify,
+}
+
+impl Network {
+    /// Closes an app's connections and prevents new ones.
+    pub(crate) fn isolate(&self, app: &str) {
+        self.isolated.lock().unwrap().insert(app.to_owned());
+        for (from, to, faults) in &*self.connections.lock().unwrap() {
+            if from == app || to == app {
+                faults.cut();
+            }
+        }
+    }
+
+    pub(crate) fn heal(&self, app: &str) {
+        self.isolated.lock().unwrap().remove(app);
+        self.changed.notify_waiters();
+    }
+
+    /// Discards what an app writes to its current connections.
+    pub(crate) fn mute(&self, app: &str) {
+        for (from, to, faults) in &*self.connections.lock().unwrap() {
+            if from == app {
+                faults.up(Flow::Swallow);
+            } else if to == app {
+                faults.down(Flow::Swallow);
+            }
+        }
+    }
+
+    fn connect(&self, from: &str, to: &str) -> Option<Channel> {
+        let isolated = self.isolated.lock().unwrap();
+        if isolated.contains(from) || isolated.contains(to) {
+            return None;
+        }
+        let (address, faults) = self.wire.line_to(to);
+        let stream = self.wire.connect(&address).ok()?;
+        self.connections
+            .lock()
+            .unwrap()
+            .push((from.to_owned(), to.to_owned(), faults));
+        Some(Channel::from_io(stream, &Options::default()).private())
+    }
+}
+
+/// One app's access to the network.
+#[derive(Debug)]
+pub(crate) struct Interface {
+    pub(crate) network: Arc<Network>,
+    pub(crate) app: String,
+}
+
+#[async_trait]
+impl Transport for Interface {
+    /// Waits instead of failing, which keeps the random reconnect backoff out of short outages.
+    async fn dial(&self, target: &Target, _: &Stages) -> Result<Channel, TransportError> {
+        loop {
+            let changed = self.network.changed.notified();
+            if let Some(channel) = self.network.connect(&self.app, target.address()) {
+                return Ok(channel);
+            }
+            changed.await;
+        }
+    }
+
+    async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
+        let listener = self.network.wire.listen(address).await;
+        self.network.changed.notify_waiters();
+        listener
+    }
+}
