@@ -85,8 +85,15 @@ impl Caller {
     }
 
     /// Creates a call that waits at the dispatcher.
-    pub(crate) fn create(&mut self, io: &mut Io, submission: Submission, place: u64) -> CallId {
+    pub(crate) fn create(
+        &mut self,
+        io: &mut Io,
+        submission: Submission,
+        place: u64,
+        is_idempotent: bool,
+    ) -> CallId {
         let (id, mut call) = (CallId(io.next_id()), Call::new(io, submission, true));
+        call.is_at_most_once = !is_idempotent && !call.has_key();
         call.status.place = Some(place);
         call.refresh(io, id);
         self.calls.insert(id, Box::new(call));

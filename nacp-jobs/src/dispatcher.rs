@@ -77,9 +77,12 @@ impl Dispatcher {
             .groups
             .entry(id)
             .or_insert_with(|| Group::new(cx, id, kind, name, submission.among.clone()));
-        let call = cx
-            .caller
-            .create(cx.io, submission, group.waiting() as u64 + 1);
+        let call = cx.caller.create(
+            cx.io,
+            submission,
+            group.waiting() as u64 + 1,
+            placement.is_idempotent,
+        );
         group.submit(cx, call, key, placement);
         self.by_call.insert(call, id);
         self.due.insert(id);

@@ -30,6 +30,8 @@ pub(super) struct Call {
     /// Its `to` is the current worker, and its `retries` are those that remain.
     pub(super) submission: Submission,
     pub(super) is_dispatched: bool,
+    /// Whether it is dispatched work that is neither keyed nor idempotent.
+    pub(super) is_at_most_once: bool,
     /// Whether the driver has stopped following the call.
     pub(super) is_released: bool,
     /// Whether the driver has been given an outcome.
@@ -74,6 +76,7 @@ impl Call {
                 .and_then(|limit| io.now.checked_add(limit)),
             submission,
             is_dispatched,
+            is_at_most_once: false,
             is_released: false,
             is_reported: false,
             request: None,
@@ -152,6 +155,9 @@ impl Call {
         let sent = io.send(Purpose::Call(id), |node, now, token| {
             node.request(now, &request, token)
         })?;
+        if self.is_at_most_once {
+            io.node.set_at_most_once(&request.to, &sent.0);
+        }
         self.parts.begin(self.has_key(), self.first.is_some());
         self.first.get_or_insert_with(|| sent.0.clone());
         self.status = Status::default();

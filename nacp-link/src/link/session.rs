@@ -80,6 +80,11 @@ impl Link {
                 self.fail(record, reason, out);
             }
         }
+        let may_have_run =
+            |record: &Record| record.went_out.is_some() && self.calls.is_at_most_once(&record.id);
+        for record in self.outbox.extract(|_, record| may_have_run(record)) {
+            self.fail(record, reason, out);
+        }
         // What arrived in this epoch may belong to the app's new session.
         let current = self.epoch;
         self.end_served(Some(current), reason, out);

@@ -109,6 +109,10 @@ impl Link {
         true
     }
 
+    pub(crate) fn set_at_most_once(&mut self, id: &MessageId) {
+        self.calls.set_at_most_once(id);
+    }
+
     /// Nobody waits for a request's answer, or for a signal's ACK, any more.
     pub(crate) fn abandon(&mut self, id: &MessageId, out: &mut Out) {
         self.calls.remove(id);

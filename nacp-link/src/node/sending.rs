@@ -86,6 +86,14 @@ impl Node {
         }
     }
 
+    /// Keeps a request from being replayed to a restarted app, whose previous process may have handled it without sending an
+    /// ACK. If it has been transmitted by then, it ends `session-lost` instead. Unknown ids are ignored.
+    pub fn set_at_most_once(&mut self, to: &AppId, id: &MessageId) {
+        if let Some(link) = self.by_app.get(to).and_then(|key| self.links.get_mut(*key)) {
+            link.set_at_most_once(id);
+        }
+    }
+
     /// Takes back a request that has never gone out: its token does not settle. `false` if it has gone out, and is not changed.
     pub fn withdraw(&mut self, now: Instant, to: &AppId, id: &MessageId) -> bool {
         self.out.set_now(now);

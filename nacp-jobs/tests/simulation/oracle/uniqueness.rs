@@ -139,10 +139,11 @@ impl Oracle<'_> {
             .runs_before(run.start)
             .filter(|earlier| earlier.call == run.call)
         {
-            // A link replays an unacknowledged request to a restarted worker (section 11).
-            let was_replayed = self
-                .arrivals(earlier.request, run.start)
-                .any(|(arrival, ..)| arrival.boot > earlier.start.boot);
+            // A link replays an unacknowledged request to a restarted worker (section 11), unless it was dispatched.
+            let was_replayed = call.worker.is_some()
+                && self
+                    .arrivals(earlier.request, run.start)
+                    .any(|(arrival, ..)| arrival.boot > earlier.start.boot);
             if was_replayed || earlier.end == Some(End::Declined) {
                 continue;
             }
