@@ -160,3 +160,39 @@ async fn a_dispatcher_uses_a_handler_that_javascript_adds_later() -> Outcome {
     assert_eq!(within("the result", job.into_future()).await?, 7);
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "needs node"]
+async fn both_implementations_name_the_job_limit_that_refuses() -> Outcome {
+    for (js_limit, rust_limit, max_jobs, per_caller) in [
+        ("maxJobs", "max_jobs", 1, 2),
+        ("maxJobsPerCaller", "max_jobs_per_caller", 2, 1),
+    ] {
+        let options = json!({"limits": {js_limit: 1}});
+        let worker = |app| {
+            endless(app, &Heard::default())
+                .max_jobs(max_jobs)
+                .max_jobs_per_caller(per_caller)
+        };
+        let pair = Pair::with(Kind::Tcp, options, worker).await;
+
+        let first = pair.rust.run(JS, "endless", &()).key("k").await?;
+        within("acceptance", first.accepted()).await?;
+        let mut second = pair.rust.run(JS, "endless", &()).key("other").await?;
+        let refusal = within("the refusal", second.response::<()>())
+            .await
+            .unwrap_err();
+        assert!(refusal.to_string().contains(js_limit), "{refusal}");
+
+        pair.call::<()>("start", json!({})).await?;
+        let refusal: Value = pair
+            .call("run", json!({"job": "film", "key": "other"}))
+            .await?;
+        assert_eq!(refusal["reason"], "limit-reached");
+        assert!(
+            refusal["payload"].to_string().contains(rust_limit),
+            "{refusal}"
+        );
+    }
+    Ok(())
+}
