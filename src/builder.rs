@@ -238,6 +238,14 @@ impl Builder {
         self
     }
 
+    /// Takes a WebSocket client's address from `X-Forwarded-For` if the connection comes from one of these reverse proxies.
+    /// Policies, per-source limits and refusal logs then use that address. By default no proxy is trusted.
+    #[cfg(feature = "ws")]
+    pub fn trusted_proxies(mut self, proxies: impl IntoIterator<Item = nacp_net::IpRange>) -> Self {
+        self.sockets = self.sockets.trusted_proxies(proxies);
+        self
+    }
+
     /// Makes connections by another transport than the sockets of this system.
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Arc::new(transport));

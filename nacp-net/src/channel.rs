@@ -2,12 +2,15 @@ use nacp_proto::AppId;
 use nacp_transport_tcp::{Connection, Options};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use crate::headers::HttpHeaders;
+
 /// A connection and what the transport knows about its peer.
 #[derive(Debug)]
 pub struct Channel {
     pub(crate) connection: Connection,
     pub(crate) remote: Option<String>,
     pub(crate) proof: Proof,
+    headers: HttpHeaders,
     pub(crate) is_private: bool,
     /// Set for loopback and in-memory connections, and by the deprecated `trust`.
     pub(crate) is_trusted: bool,
@@ -37,6 +40,7 @@ impl Channel {
             connection: Connection::from_io(io, options),
             remote: None,
             proof: Proof::default(),
+            headers: HttpHeaders::default(),
             is_private: false,
             is_trusted: false,
         }
@@ -62,6 +66,11 @@ impl Channel {
         &self.proof
     }
 
+    /// Returns the HTTP headers with which the peer opened the connection.
+    pub const fn peer_headers(&self) -> &HttpHeaders {
+        &self.headers
+    }
+
     /// Returns whether the connection is safe from eavesdropping.
     pub const fn is_private(&self) -> bool {
         self.is_private
@@ -82,6 +91,13 @@ impl Channel {
         self
     }
 
+    /// Sets the HTTP request headers, which register policies see.
+    #[must_use]
+    pub fn headers(mut self, headers: HttpHeaders) -> Self {
+        self.headers = headers;
+        self
+    }
+
     /// Sets the peer's address, for policies and logs.
     #[must_use]
     pub fn remote(mut self, address: impl Into<String>) -> Self {
@@ -97,6 +113,7 @@ impl From<Connection> for Channel {
         Self {
             remote: peer.map(|addr| addr.to_string()),
             proof: Proof::default(),
+            headers: HttpHeaders::default(),
             is_private: is_loopback,
             is_trusted: is_loopback,
             connection,

@@ -19,8 +19,12 @@ use crate::transport::{Listener, OnRefused};
 /// The server side of a handshake.
 #[async_trait]
 pub(crate) trait Handshake: fmt::Debug + Send + Sync + 'static {
-    /// Performs the handshake on an accepted connection.
-    async fn perform(&self, connection: Connection) -> io::Result<Channel>;
+    /// Performs the handshake on an accepted connection. Updates `from` if a trusted proxy names the client, even on failure.
+    async fn perform(
+        &self,
+        connection: Connection,
+        from: &mut Option<SocketAddr>,
+    ) -> io::Result<Channel>;
 
     /// Returns the address at which clients reach a listener bound to `addr`.
     fn address(&self, addr: Address) -> String;
@@ -91,8 +95,8 @@ async fn run(
     handshake: Arc<dyn Handshake>,
     refused: OnRefused,
 ) -> Option<Channel> {
-    let from = connection.peer_addr();
-    let result = timeout(TIMEOUT, handshake.perform(connection)).await;
+    let mut from = connection.peer_addr();
+    let result = timeout(TIMEOUT, handshake.perform(connection, &mut from)).await;
     match result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(channel) => Some(channel),
         Err(error) => {

@@ -7,6 +7,7 @@ mod compat;
 mod error;
 #[cfg(any(feature = "tls", feature = "ws"))]
 mod handshake;
+mod headers;
 mod memory;
 mod sockets;
 mod stages;
@@ -26,6 +27,7 @@ pub use channel::{Channel, Proof};
 #[cfg(feature = "tls")]
 pub use error::TlsError;
 pub use error::TransportError;
+pub use headers::HttpHeaders;
 pub use memory::MemoryTransport;
 pub use sockets::Sockets;
 pub use stages::{ConnectStage, Stages};
@@ -34,3 +36,5 @@ pub use target::{Target, TargetError};
 pub use tls::Tls;
 pub use transport::{Listener, OnRefused, Transport};
 pub use url::{Scheme, SocketUrl};
+#[cfg(feature = "ws")]
+pub use ws::{IpRange, IpRangeError};

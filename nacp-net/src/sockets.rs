@@ -15,7 +15,7 @@ use crate::transport::{Listener, Transport};
 use crate::unix;
 use crate::url::{Scheme, SocketUrl};
 #[cfg(feature = "ws")]
-use crate::ws::{Origins, WebEndpoint};
+use crate::ws::{IpRange, Origins, WebEndpoint};
 
 /// The default transport. The scheme of an address selects the protocol:
 ///
@@ -36,6 +36,8 @@ pub struct Sockets {
     encryption: Encryption,
     #[cfg(feature = "ws")]
     origins: Origins,
+    #[cfg(feature = "ws")]
+    trusted_proxies: Vec<IpRange>,
     unix_world_accessible: bool,
 }
 
@@ -80,6 +82,14 @@ impl Sockets {
         self
     }
 
+    /// Takes a WebSocket client's address from `X-Forwarded-For` if the connection comes from one of these reverse proxies.
+    /// Policies, per-source limits and refusal logs then use that address. By default no proxy is trusted.
+    #[cfg(feature = "ws")]
+    pub fn trusted_proxies(mut self, proxies: impl IntoIterator<Item = IpRange>) -> Self {
+        self.trusted_proxies = proxies.into_iter().collect();
+        self
+    }
+
     /// Creates Unix sockets with mode 0666 instead of 0600. Enable it only if peers are authenticated.
     pub const fn unix_world_accessible(mut self, enabled: bool) -> Self {
         self.unix_world_accessible = enabled;
@@ -91,6 +101,7 @@ impl Sockets {
         WebEndpoint {
             url: url.clone(),
             origins: self.origins.clone(),
+            trusted_proxies: self.trusted_proxies.clone(),
             #[cfg(feature = "tls")]
             encryption: url.is_encrypted().then(|| self.encryption.clone()),
         }

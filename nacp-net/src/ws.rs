@@ -2,8 +2,10 @@
 
 mod guard;
 mod origins;
+mod proxies;
 
 use std::io;
+use std::net::SocketAddr;
 
 use async_trait::async_trait;
 use nacp_proto::AppId;
@@ -14,9 +16,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::guard::CloseOnDrop;
 pub(crate) use self::origins::Origins;
+pub use self::proxies::{IpRange, IpRangeError};
 use crate::channel::{Channel, Proof};
 use crate::error::TransportError;
 use crate::handshake::{Handshake, HandshakeListener};
+use crate::headers::HttpHeaders;
 use crate::stages::Stages;
 use crate::tcp;
 use crate::transport::Listener;
@@ -27,6 +31,7 @@ use crate::url::SocketUrl;
 pub(crate) struct WebEndpoint {
     pub(crate) url: SocketUrl,
     pub(crate) origins: Origins,
+    pub(crate) trusted_proxies: Vec<IpRange>,
     #[cfg(feature = "tls")]
     pub(crate) encryption: Option<crate::tls::Encryption>,
 }
@@ -79,12 +84,42 @@ impl WebEndpoint {
             .map_err(into_io)
     }
 
-    async fn accept<S>(&self, stream: S, proof: &mut Proof) -> io::Result<CloseOnDrop<S>>
+    async fn upgrade(
+        &self,
+        connection: Connection,
+        headers: &mut HttpHeaders,
+    ) -> io::Result<Channel> {
+        let mut proof = Proof::default();
+        #[cfg(feature = "tls")]
+        if let Some(encryption) = &self.encryption {
+            let connecting = connection.wrap(async |stream| {
+                let (stream, presented) = encryption.accept(stream).await?;
+                proof = presented;
+                self.accept(stream, &mut proof, headers).await
+            });
+            let connection = connecting.await?;
+            return Ok(Channel::from(connection).private().proof(proof));
+        }
+        let connection =
+            connection.wrap(async |stream| self.accept(stream, &mut proof, headers).await);
+        Ok(Channel::from(connection.await?).proof(proof))
+    }
+
+    async fn accept<S>(
+        &self,
+        stream: S,
+        proof: &mut Proof,
+        headers: &mut HttpHeaders,
+    ) -> io::Result<CloseOnDrop<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let accepted = WebSocket::accept(stream, |request| self.decide(request, proof)).await;
+        let accepted = WebSocket::accept(stream, |request| {
+            *headers = request.headers().iter().collect();
+            self.decide(request, proof)
+        });
         accepted
+            .await
             .map(CloseOnDrop)
             .map_err(|error| match (&error, &proof.origin) {
                 // Reported like every refusal, so that the listener's owner can limit the log rate.
@@ -117,20 +152,24 @@ impl WebEndpoint {
 
 #[async_trait]
 impl Handshake for WebEndpoint {
-    async fn perform(&self, connection: Connection) -> io::Result<Channel> {
-        let mut proof = Proof::default();
-        #[cfg(feature = "tls")]
-        if let Some(encryption) = &self.encryption {
-            let connecting = connection.wrap(async |stream| {
-                let (stream, presented) = encryption.accept(stream).await?;
-                proof = presented;
-                self.accept(stream, &mut proof).await
-            });
-            let connection = connecting.await?;
-            return Ok(Channel::from(connection).private().proof(proof));
+    async fn perform(
+        &self,
+        connection: Connection,
+        from: &mut Option<SocketAddr>,
+    ) -> io::Result<Channel> {
+        let mut headers = HttpHeaders::default();
+        let upgraded = self.upgrade(connection, &mut headers).await;
+        let client = from.and_then(|peer| {
+            proxies::client(&self.trusted_proxies, peer, headers.get("x-forwarded-for")?)
+        });
+        *from = client.or(*from);
+        let mut channel = upgraded?.headers(headers);
+        if let Some(client) = client {
+            channel = channel.remote(client.to_string());
+            // It is the proxy that is on loopback, not the client.
+            channel.is_trusted = false;
         }
-        let connection = connection.wrap(async |stream| self.accept(stream, &mut proof).await);
-        Ok(Channel::from(connection.await?).proof(proof))
+        Ok(channel)
     }
 
     fn address(&self, addr: Address) -> String {

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use nacp_net::Proof;
+use nacp_net::{HttpHeaders, Proof};
 use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
 use tokio::sync::mpsc;
@@ -16,6 +16,7 @@ pub(crate) struct Peer {
     /// Where it is, for policies.
     pub(crate) remote: Option<String>,
     pub(crate) proof: Proof,
+    pub(crate) headers: HttpHeaders,
     pub(crate) is_proven: bool,
     /// The attempt that it was dialled for.
     pub(crate) attempt: Weak<Attempt>,

@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use nacp_link::{Authorize, Verdict as Decision};
-use nacp_net::Proof;
+use nacp_net::{HttpHeaders, Proof};
 use nacp_proto::{AppId, Decl, Payload};
 
 /// Decides who may come in. Whoever is admitted as an app *is* that app, and gets what waits
@@ -31,6 +31,8 @@ pub struct Applicant {
     pub remote: Option<String>,
     /// What its connection proves; of an app behind a gateway, nothing.
     pub proof: Proof,
+    /// The headers of its WebSocket handshake. Empty on other transports and for an app behind a gateway.
+    pub headers: HttpHeaders,
     /// The gateway that it comes through, if it does.
     pub gateway: Option<AppId>,
     #[doc(hidden)]
@@ -45,15 +47,18 @@ impl Applicant {
         authorize: Authorize,
         remote: Option<String>,
         proof: Proof,
+        headers: HttpHeaders,
         is_proven: bool,
     ) -> Self {
         let is_behind_gateway = authorize.gateway.is_some();
+        let (proof, headers) = if is_behind_gateway {
+            Default::default()
+        } else {
+            (proof, headers)
+        };
         Self {
-            proof: if is_behind_gateway {
-                Proof::default()
-            } else {
-                proof
-            },
+            proof,
+            headers,
             trust: if is_proven && !is_behind_gateway {
                 nacp_proto::Trust::Proven
             } else {

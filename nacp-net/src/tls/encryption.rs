@@ -1,4 +1,5 @@
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -91,7 +92,11 @@ impl Encryption {
 
 #[async_trait]
 impl Handshake for Encryption {
-    async fn perform(&self, connection: Connection) -> io::Result<Channel> {
+    async fn perform(
+        &self,
+        connection: Connection,
+        _: &mut Option<SocketAddr>,
+    ) -> io::Result<Channel> {
         let mut proof = Proof::default();
         let connection = connection.wrap(async |stream| {
             let (stream, presented) = self.accept(stream).await?;

@@ -50,6 +50,8 @@ pub(crate) struct Warnings {
 
 impl Warnings {
     pub(crate) fn capture() -> Self {
+        // Otherwise a thread without a subscriber can make tracing cache a callsite as disabled.
+        let _ = tracing::subscriber::set_global_default(tracing_subscriber::registry());
         let file = NamedTempFile::new().unwrap();
         let subscriber = tracing_subscriber::fmt()
             .with_max_level(tracing::Level::WARN)

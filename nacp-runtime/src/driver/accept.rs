@@ -56,12 +56,13 @@ impl Driver {
     /// Asks the policy about an app, in a task of its own.
     pub(super) fn ask_policy(self: &Arc<Self>, authorize: Authorize, known: Option<&Peer>) {
         let remote = known.and_then(|known| known.remote.clone());
-        let proof = known.map(|known| known.proof.clone());
+        let proof = known.map(|known| known.proof.clone()).unwrap_or_default();
+        let headers = known.map(|known| known.headers.clone()).unwrap_or_default();
         let is_proven = known.is_some_and(|known| known.is_proven);
         let driver = Arc::clone(self);
         self.spawn(async move {
             let id = authorize.id;
-            let applicant = Applicant::new(authorize, remote, proof.unwrap_or_default(), is_proven);
+            let applicant = Applicant::new(authorize, remote, proof, headers, is_proven);
             let verdict = driver.judge(&applicant).await;
             driver.drive(|state, now| state.node().handle_authorized(now, id, verdict));
         });

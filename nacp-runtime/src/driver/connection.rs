@@ -45,6 +45,7 @@ impl Driver {
             .upgrade()
             .map_or_else(Stages::default, |attempt| attempt.stages.clone());
         let is_proven = channel.is_proven();
+        let headers = channel.peer_headers().clone();
         let (connection, remote, proof) = channel.into_parts();
         let local = connection.local_addr();
         let (sender, mut receiver, writer) = connection.split();
@@ -65,6 +66,7 @@ impl Driver {
                 io: Arc::clone(&io),
                 remote,
                 proof,
+                headers,
                 is_proven,
                 attempt,
                 sent: 0,

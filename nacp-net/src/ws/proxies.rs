@@ -1,0 +1,111 @@
+//! Finds the client's address behind trusted reverse proxies.
+
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+
+use thiserror::Error;
+
+/// An IP address, or a network in CIDR notation: `127.0.0.1`, `10.0.0.0/8`, `fd00::/8`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct IpRange {
+    address: IpAddr,
+    host_bits: u32,
+}
+
+/// An error from parsing an [`IpRange`].
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("`{0}` is not an IP address or a network such as 10.0.0.0/8")]
+pub struct IpRangeError(String);
+
+impl IpRange {
+    fn contains(&self, address: IpAddr) -> bool {
+        // A dual-stack listener reports IPv4 peers as mapped IPv6 addresses.
+        let difference = match (self.address.to_canonical(), address.to_canonical()) {
+            (IpAddr::V4(a), IpAddr::V4(b)) => u128::from(a.to_bits() ^ b.to_bits()),
+            (IpAddr::V6(a), IpAddr::V6(b)) => a.to_bits() ^ b.to_bits(),
+            _ => return false,
+        };
+        difference.unbounded_shr(self.host_bits) == 0
+    }
+}
+
+impl FromStr for IpRange {
+    type Err = IpRangeError;
+
+    fn from_str(text: &str) -> Result<Self, IpRangeError> {
+        let parse = || {
+            let mut parts = text.trim().splitn(2, '/');
+            let address: IpAddr = parts.next()?.parse().ok()?;
+            let bits: u32 = if address.is_ipv4() { 32 } else { 128 };
+            let prefix = parts.next().map_or(Ok(bits), str::parse).ok()?;
+            Some(Self {
+                address,
+                host_bits: bits.checked_sub(prefix)?,
+            })
+        };
+        parse().ok_or_else(|| IpRangeError(text.to_owned()))
+    }
+}
+
+/// Returns the client that `peer` forwards for, if `peer` is trusted and names one. The port is 0 unless the header has it.
+///
+/// Each proxy appends its own peer to `X-Forwarded-For`, so entries left of the last untrusted address may be forged.
+pub(super) fn client(
+    trusted: &[IpRange],
+    peer: SocketAddr,
+    forwarded_for: &str,
+) -> Option<SocketAddr> {
+    let mut client = None;
+    for hop in forwarded_for.rsplit(',').map_while(parse_hop) {
+        let reporter = client.unwrap_or(peer).ip();
+        if !trusted.iter().any(|range| range.contains(reporter)) {
+            break;
+        }
+        client = Some(hop);
+    }
+    client
+}
+
+fn parse_hop(hop: &str) -> Option<SocketAddr> {
+    let hop = hop.trim();
+    let address = hop.trim_matches(['[', ']']).parse();
+    address
+        .map(|address| SocketAddr::new(address, 0))
+        .or_else(|_| hop.parse())
+        .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_client_is_the_last_untrusted_address() {
+        let trusted = ["127.0.0.1", "10.0.0.0/8", "fd00::/8"].map(|range| range.parse().unwrap());
+        for (peer, header, expected) in [
+            ("127.0.0.1:1", "192.0.2.1", "192.0.2.1:0"),
+            ("127.0.0.2:1", "192.0.2.1", ""),
+            ("127.0.0.1:1", "", ""),
+            ("127.0.0.1:1", "192.0.2.9, 192.0.2.1", "192.0.2.1:0"),
+            ("127.0.0.1:1", "junk,192.0.2.1, 10.255.0.1", "192.0.2.1:0"),
+            ("127.0.0.1:1", "192.0.2.1, 11.0.0.0", "11.0.0.0:0"),
+            ("127.0.0.1:1", "192.0.2.9, unknown", ""),
+            ("[::ffff:10.0.0.1]:1", "192.0.2.1:80", "192.0.2.1:80"),
+            ("[fd12::1]:1", "2001:db8::1", "[2001:db8::1]:0"),
+            ("[fd12::1]:1", "[2001:db8::1]:80", "[2001:db8::1]:80"),
+        ] {
+            let found = client(&trusted, peer.parse().unwrap(), header);
+            assert_eq!(found, expected.parse().ok(), "{peer} {header}");
+        }
+    }
+
+    #[test]
+    fn a_prefix_length_must_fit_its_address_family() {
+        for text in ["", "localhost", "10.0.0.0/", "10.0.0.0/33", "::/129"] {
+            assert_eq!(text.parse::<IpRange>(), Err(IpRangeError(text.into())));
+        }
+        let all: IpRange = "::/0".parse().unwrap();
+        assert!(all.contains("ffff::1".parse().unwrap()));
+        assert!(!all.contains("192.0.2.1".parse().unwrap()));
+    }
+}

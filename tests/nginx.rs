@@ -1,0 +1,184 @@
+//! Apps behind a real nginx, configured as the guide says. Only Linux routes all of 127.0.0.0/8 to loopback.
+#![cfg(target_os = "linux")]
+
+use std::fs;
+use std::future::IntoFuture as _;
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use async_trait::async_trait;
+use nacp::transport::Options;
+use nacp::websocket::WebSocket;
+use nacp::{
+    Applicant, Channel, Decision, HandlerError, Listener, NApp, Stages, Target, Transport,
+    TransportError,
+};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::process::{Child, Command};
+use tokio::sync::mpsc;
+use tokio::time::{interval, timeout};
+
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// A server that admits only the app `good`, and an nginx in front of it.
+struct Site {
+    address: SocketAddr,
+    applicants: mpsc::UnboundedReceiver<Applicant>,
+    _running: (NApp, Child, TempDir),
+}
+
+impl Site {
+    async fn start(trusted: &str) -> Result<Self> {
+        let (seen, applicants) = mpsc::unbounded_channel();
+        let server = NApp::builder("server")
+            .listen("ws://127.0.0.1:0")
+            .trusted_proxies([trusted.parse()?])
+            .policy(move |applicant: &Applicant| {
+                let _ = seen.send(applicant.clone());
+                if applicant.app.as_str() == "good" {
+                    Decision::Admit
+                } else {
+                    Decision::Refuse
+                }
+            })
+            .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
+            .start()
+            .await?;
+        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let folder = TempDir::new()?;
+        fs::write(
+            folder.path().join("nginx.conf"),
+            config(address, server.listen_addrs()[0])?,
+        )?;
+        let mut nginx = Command::new("nginx")
+            .env("PATH", std::env::var("PATH")? + ":/usr/sbin")
+            .args(["-e", "stderr", "-c", "nginx.conf", "-p"])
+            .arg(folder.path())
+            .kill_on_drop(true)
+            .spawn()?;
+        // nginx writes this file once it is listening.
+        let mut poll = interval(Duration::from_millis(10));
+        while !folder.path().join("pid").exists() {
+            ensure!(nginx.try_wait()?.is_none(), "nginx exited");
+            poll.tick().await;
+        }
+        Ok(Self {
+            address,
+            applicants,
+            _running: (server, nginx, folder),
+        })
+    }
+
+    async fn client(&self, name: &str, host: u8) -> Result<NApp> {
+        let route = Route {
+            from: ([127, 0, 0, host], 0).into(),
+            to: self.address,
+        };
+        Ok(NApp::builder(name).transport(route).start().await?)
+    }
+
+    async fn next_applicant(&mut self) -> Result<Applicant> {
+        timeout(DEADLINE, self.applicants.recv())
+            .await?
+            .context("the server stopped")
+    }
+}
+
+fn config(listen: SocketAddr, upstream: SocketAddr) -> Result<String> {
+    let mut blocks = include_str!("../docs/guide/proxy.md").split("```");
+    let location = blocks
+        .find_map(|block| block.strip_prefix("nginx"))
+        .context("no nginx block")?;
+    let location = location.replace("127.0.0.1:7420", &upstream.to_string());
+    let modules = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
+    let paths = modules
+        .map(|module| format!("{module}_temp_path {module};"))
+        .concat();
+    Ok(format!(
+        "daemon off; master_process off; pid pid; error_log stderr crit; events {{}}
+         http {{ access_log off; {paths} server {{ listen {listen}; {location} }} }}"
+    ))
+}
+
+const TARGET: &str = "server@ws://localhost/nacp";
+
+/// Dials nginx from a chosen source address.
+#[derive(Debug)]
+struct Route {
+    from: SocketAddr,
+    to: SocketAddr,
+}
+
+#[async_trait]
+impl Transport for Route {
+    async fn dial(&self, target: &Target, _: &Stages) -> Result<Channel, TransportError> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind(self.from)?;
+        let socket = WebSocket::connect(socket.connect(self.to).await?, target.address()).await;
+        Ok(Channel::from_io(
+            socket.map_err(io::Error::other)?,
+            &Options::default(),
+        ))
+    }
+
+    async fn listen(&self, _: &str) -> Result<Box<dyn Listener>, TransportError> {
+        Err(io::Error::from(io::ErrorKind::Unsupported).into())
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs nginx"]
+async fn a_policy_sees_the_headers_and_the_client_of_a_trusted_proxy() -> Result<()> {
+    for (trusted, expected) in [("127.0.0.1", "127.0.0.2"), ("127.0.0.9", "127.0.0.1")] {
+        let mut site = Site::start(trusted).await?;
+        let client = site.client("good", 2).await?;
+        client.connect(TARGET).await?;
+        assert_eq!(client.request::<u32>("server", "echo", &7).await?, 7);
+        let applicant = site.next_applicant().await?;
+        assert_eq!(applicant.headers.get("Host"), Some("localhost"));
+        let remote: SocketAddr = applicant.remote.context("no address")?.parse()?;
+        assert_eq!(remote.ip().to_string(), expected);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "needs nginx"]
+async fn refused_clients_do_not_delay_a_client_at_another_address() -> Result<()> {
+    let mut site = Site::start("127.0.0.1").await?;
+    let mut stale = Vec::new();
+    for n in 0..25 {
+        let client = site.client(&format!("stale{n}"), 2).await?;
+        stale.push((tokio::spawn(client.connect(TARGET).into_future()), client));
+    }
+    for _ in &stale {
+        site.next_applicant().await?;
+    }
+    let good = site.client("good", 3).await?;
+    good.connect(TARGET).await?;
+    // A shared throttle would hold this client back until fewer than 8 refusals remain.
+    let waiting = stale.iter().filter(|(task, _)| !task.is_finished()).count();
+    assert!(waiting >= 8, "{waiting}");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "needs nginx"]
+async fn a_plain_get_returns_426_instead_of_a_bad_gateway() -> Result<()> {
+    let site = Site::start("127.0.0.1").await?;
+    let mut stream = TcpStream::connect(site.address).await?;
+    stream
+        .write_all(b"GET /nacp HTTP/1.0\r\nHost: localhost\r\n\r\n")
+        .await?;
+    let mut response = String::new();
+    timeout(DEADLINE, stream.read_to_string(&mut response)).await??;
+    assert_eq!(
+        response.lines().next(),
+        Some("HTTP/1.1 426 Upgrade Required")
+    );
+    Ok(())
+}
