@@ -215,6 +215,12 @@ impl Node {
         self.link_of(app)?.native()
     }
 
+    /// Returns how many connections closed with [`Close::Refuse`] the driver may keep open until their peers close them. It
+    /// equals [`Config::max_unregistered_peers`].
+    pub fn max_lingering_peers(&self) -> usize {
+        self.config.max_unregistered_peers
+    }
+
     /// Enables [`Event::Unsent`].
     pub const fn report_unsent(&mut self) {
         self.out.reports_unsent = true;

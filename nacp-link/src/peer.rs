@@ -34,6 +34,9 @@ const MAX_JOINED_ACKS: usize = 256;
 /// Bytes of an unfinished message that came so lately are a sign of life.
 const LATELY: Duration = Duration::from_secs(1);
 
+/// A connection that accepts no relayed message for this long counts as stalled when memory is short.
+const STALLED: Duration = Duration::from_secs(1);
+
 /// How far a peer has come.
 #[derive(Debug)]
 pub(crate) enum Stage {
@@ -116,6 +119,8 @@ struct Relayed {
     /// Messages of the control lane, and their bytes.
     control: u64,
     control_bytes: u64,
+    /// The count of accepted bulk messages, and when a relay first saw that count.
+    progress: Option<(u64, Instant)>,
 }
 
 /// When a message is acknowledged. What is said to the peer before then takes the ACK along.
@@ -372,6 +377,7 @@ impl Peer {
         }
         if lane == Lane::Bulk {
             self.submit(encoded, Submitter::Relayed(from), out);
+            self.note_relay_progress(from, out.now());
             return true;
         }
         let bytes = encoded.len() as u64;
@@ -384,6 +390,32 @@ impl Peer {
         let sent = (self.sent.control, Control::Relayed(from, bytes));
         self.control.push_back(sent);
         true
+    }
+
+    /// Starts or restarts the stall clock for one sender. Returns how many of its bytes are waiting here.
+    pub(crate) fn note_relay_progress(&mut self, from: LinkKey, now: Instant) -> u64 {
+        let Some(relayed) = self.relayed.get_mut(&from) else {
+            return 0;
+        };
+        if relayed
+            .progress
+            .is_none_or(|(count, _)| count != self.accepted.bulk)
+        {
+            relayed.progress = Some((self.accepted.bulk, now));
+        }
+        relayed.bytes
+    }
+
+    /// Returns the relayed bytes that are waiting because the app has stopped reading.
+    pub(crate) fn stalled_bytes(&self, now: Instant) -> u64 {
+        let is_stalled = |(count, since)| {
+            count == self.accepted.bulk && now.saturating_duration_since(since) >= STALLED
+        };
+        let stalled = self
+            .relayed
+            .values()
+            .filter(|relayed| relayed.progress.is_some_and(is_stalled));
+        stalled.map(|relayed| relayed.bytes).sum()
     }
 
     /// A relayed message is accepted: `control` if it is one of that lane.

@@ -28,7 +28,8 @@ impl Reconnect {
         ..Self::after(SHORTEST)
     };
 
-    /// Reconnects, the first time after at most `wait`, which is capped at 4 s. The default is 100 ms.
+    /// Reconnects, the first time after at most `wait`, which is capped at 4 s. The default is 100 ms. With zero, the first
+    /// attempt is immediate and the backoff starts from 100 ms.
     pub const fn after(wait: Duration) -> Self {
         let is_capped = wait.as_nanos() > LONGEST.as_nanos();
         Self {
@@ -46,6 +47,10 @@ impl Reconnect {
     }
 
     pub(crate) fn next_delay(&self, delay: Duration) -> Duration {
+        if delay.is_zero() {
+            // No factor grows zero.
+            return SHORTEST.min(self.max_delay());
+        }
         scaled(delay, f64::from_bits(self.factor_bits)).min(self.max_delay())
     }
 

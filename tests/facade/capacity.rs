@@ -120,3 +120,25 @@ over_both! {
         Ok(())
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_immediate_reconnect_still_backs_off() -> Outcome {
+    let (net, clock) = (Net::Wire(Wire::default()), Clock::start());
+    let mut server = net.hands("server").await;
+    let client = net
+        .node("client")
+        .reconnect(nacp::Reconnect::after(Duration::ZERO))
+        .start()
+        .await?;
+    let connecting = tokio::spawn(client.connect(server.target()).into_future());
+    let mut first = server.accept().await;
+    first.admit().await;
+    connecting.await??;
+    first.cut();
+    for _ in 0..30 {
+        server.accept().await.cut();
+    }
+    // More than 20 delays are drawn from 0 to 4 s.
+    assert!(clock.ms() > 4000, "{clock:?}");
+    Ok(())
+}

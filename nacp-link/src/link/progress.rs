@@ -129,11 +129,12 @@ impl Link {
 
     /// After a reconnect, schedules the updates that may have been lost in transit.
     pub(super) fn repeat_reports(&mut self) {
-        let jobs = self.served.running.iter().filter_map(|(request, running)| {
-            self.needs_repeat(running.latest.as_ref()?)
-                .then(|| request.clone())
-        });
-        let mut jobs: Vec<_> = jobs.collect();
+        let is_due = |request: &&MessageId| {
+            self.served
+                .latest(request)
+                .is_some_and(|latest| self.needs_repeat(latest))
+        };
+        let mut jobs: Vec<_> = self.served.running.keys().filter(is_due).cloned().collect();
         // The map's order is random, and outputs must be reproducible.
         jobs.sort_unstable();
         for request in jobs {

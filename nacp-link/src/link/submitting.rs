@@ -58,9 +58,8 @@ impl Link {
             if !self.may_submit(next.record.rank, bytes, next.span.count, next.span.bytes) {
                 return Turn::Done;
             }
-            if !peer.has_room_for(bytes, &self.config.legacy)
-                && !(self.config.is_strict() && self.has_memory())
-            {
+            let ignores_window = self.config.is_strict() && self.has_memory();
+            if !ignores_window && !peer.has_room_for(bytes, &self.config.legacy) {
                 return Turn::NoRoom;
             }
             self.hand_over(place, peer, out);

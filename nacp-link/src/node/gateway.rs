@@ -401,6 +401,7 @@ impl Node {
         let way = link
             .and_then(|link| link.own_peer())
             .filter(|way| Some(*way) != from);
+        let way = way.filter(|way| self.has_memory_to_relay(source, *way, &decoded));
         let share = match decoded.message_type() {
             Some(MessageType::Notify) => self.config.relay_max_bytes / 2,
             _ => self.config.relay_max_bytes,

@@ -4,7 +4,10 @@ use std::cmp::Reverse;
 
 use super::*;
 use crate::report::Reason;
-use nacp_proto::Account;
+use nacp_proto::{Account, Decoded, MessageType};
+
+/// Relayed bytes that may wait for a destination even when memory is short.
+const RELAY_ALLOWANCE: u64 = 64 << 10;
 
 /// Who holds memory together, whatever links and connections there are at present.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -124,6 +127,13 @@ impl Node {
             return false;
         }
         let mut missing = held - self.memory.mark + self.memory.step();
+        let peers: Vec<_> = self.peers.keys().collect();
+        for peer in peers {
+            missing = missing.saturating_sub(self.expel_if_stalled(peer));
+            if missing == 0 {
+                return true;
+            }
+        }
         debtors.sort_unstable_by_key(|(held, _)| Reverse(*held));
         for ((_, own), debtor) in debtors {
             missing = missing.saturating_sub(self.collect(debtor, own, missing));
@@ -159,11 +169,58 @@ impl Node {
                 if link.is_some_and(|link| link.evict(bytes, &mut self.out)) {
                     return bytes;
                 }
-                self.expel(key);
+                self.expel_for_memory(key, holds, "it is the largest consumer");
             }
             Debtor::Stranger(peer) => self.close_for(peer, Reason::LimitReached.as_str()),
         }
         holds
+    }
+
+    /// Relayed bytes are charged to their sender, which must not be disconnected because a destination is slow. So near the
+    /// limit, a large sender's messages to such a destination are dropped, and a stalled destination is disconnected.
+    pub(super) fn has_memory_to_relay(
+        &mut self,
+        source: LinkKey,
+        to: PeerId,
+        message: &Decoded,
+    ) -> bool {
+        let is_short = self.memory.used() > self.memory.mark / 4 * 3;
+        let is_at_risk = is_short
+            && message.message_type() != Some(MessageType::Ack)
+            && self
+                .links
+                .get(source)
+                .is_some_and(|link| link.account().used() > self.memory.step());
+        if is_at_risk
+            && let Some(peer) = self.peers.get_mut(to)
+            && peer.note_relay_progress(source, self.out.now()) > RELAY_ALLOWANCE
+        {
+            self.expel_if_stalled(to);
+            return false;
+        }
+        true
+    }
+
+    /// Disconnects an app that does not read what is relayed to it. Returns the bytes that this frees.
+    fn expel_if_stalled(&mut self, peer: PeerId) -> u64 {
+        let Some(peer) = self.peers.get(peer) else {
+            return 0;
+        };
+        let bytes = peer.stalled_bytes(self.out.now());
+        if bytes > RELAY_ALLOWANCE
+            && let Stage::Bound(key) = *peer.stage()
+        {
+            self.expel_for_memory(key, bytes, "it does not read its messages");
+            return bytes;
+        }
+        0
+    }
+
+    fn expel_for_memory(&mut self, key: LinkKey, bytes: u64, why: &str) {
+        if let Some(link) = self.links.get(key) {
+            tracing::warn!(target: "nacp::refused", app = %link.app(), bytes, why, "disconnected to stay within memory_max");
+        }
+        self.expel(key);
     }
 
     /// An app is sent away, and everything that was kept for it goes.

@@ -53,6 +53,11 @@ impl Node {
             &to
         };
         if let Some(why) = self.register_refusal(&app, to, &register) {
+            if why == Reason::ExpectMismatch && to.is_any() {
+                // Asking for our name is the first step of an ordinary connect, not an error.
+                self.send_refusal(peer, (&app, &id), why);
+                return self.close_peer(peer, Close::Refuse);
+            }
             return self.refuse_register(peer, (&app, &id), why);
         }
         let applicant = Applicant::new(app, id, *register);
@@ -85,6 +90,13 @@ impl Node {
 
     /// ACK, an answer that says no, and the end of the peer.
     fn refuse_register(&mut self, peer: PeerId, (app, id): (&AppId, &MessageId), why: Reason) {
+        self.send_refusal(peer, (app, id), why);
+        self.out.totals.count(why);
+        self.out.register_error(Some(peer), Some(app), why.into());
+        self.close_peer(peer, Close::Refuse);
+    }
+
+    fn send_refusal(&mut self, peer: PeerId, (app, id): (&AppId, &MessageId), why: Reason) {
         if let Some(known) = self.peers.get_mut(peer) {
             if known
                 .applicant()
@@ -95,9 +107,6 @@ impl Node {
             let response = Response::not_ok(id.clone(), why.as_str());
             known.send_control(app, Body::Response(response), &mut self.out);
         }
-        self.out.totals.count(why);
-        self.out.register_error(Some(peer), Some(app), why.into());
-        self.close_peer(peer, Close::Refuse);
     }
 
     /// Refuses the register that waits on a peer.

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use nacp_link::{Admittance, Config, LinkState, MessageReport, Source, Verdict};
 use nacp_proto::{Body, Charge, RequestKind};
 
-use crate::support::{Hand, World, payload, quiet, secs};
+use crate::support::{Hand, Intake, World, app, payload, quiet, secs};
 
 const MIB: u64 = 1 << 20;
 
@@ -246,4 +246,48 @@ fn of_silent_strangers_those_from_where_most_come_give_way() {
     assert_eq!(world.peer_errors(0).len(), 93);
     assert!(flood[93..].iter().all(|hand| hand.is_open(&world)));
     slow.come(&mut world);
+}
+
+/// Relays 1 MiB to `reader`. The charge stands in for the transport's, which lasts until the message is written.
+fn relay(world: &mut World, sender: &Hand) -> Option<Charge> {
+    let before = world.node(0).totals().sent_of(None);
+    let to_reader = Hand {
+        node: app("reader"),
+        ..sender.clone()
+    };
+    to_reader.signal(world, &"x".repeat(MIB as usize));
+    world.run();
+    (world.node(0).totals().sent_of(None) > before).then(|| send(world, sender, MIB))
+}
+
+#[test]
+fn a_gateway_short_of_memory_disconnects_a_stalled_reader_but_no_sender_or_slow_reader() {
+    for is_reading in [false, true] {
+        let mut world = World::with([small("g").is_gateway(true)]);
+        let (sender, reader) = (world.native(0, "sender"), world.native(0, "reader"));
+        world.set_intake(reader.wire, 1, Intake::Stalled);
+        let held: Vec<_> = (0..10).filter_map(|_| relay(&mut world, &sender)).collect();
+        assert_eq!(held.len(), 5);
+        world.advance(secs(1));
+        world.accept(reader.wire, 1, usize::from(is_reading));
+        assert!(relay(&mut world, &sender).is_none());
+        assert_eq!(
+            (sender.is_open(&world), reader.is_open(&world)),
+            (true, is_reading)
+        );
+    }
+}
+
+#[test]
+fn a_stalled_reader_is_disconnected_before_the_largest_consumer() {
+    let mut world = World::with([small("g").is_gateway(true)]);
+    let (sender, reader) = (world.native(0, "sender"), world.native(0, "reader"));
+    world.set_intake(reader.wire, 1, Intake::Stalled);
+    let _held = [(); 4].map(|()| relay(&mut world, &sender));
+    world.advance(secs(1));
+    let _unfinished = send(&mut world, &sender, 3 * MIB);
+    assert_eq!(
+        (sender.is_open(&world), reader.is_open(&world)),
+        (true, false)
+    );
 }

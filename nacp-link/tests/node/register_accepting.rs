@@ -358,6 +358,7 @@ fn a_register_to_the_wildcard_or_to_another_app_is_told_who_is_here() {
         hand.say_as(&mut world, fresh, &app("a"), &to, body);
         world.run();
         assert_eq!(hand.heard(&world), refused("expect-mismatch"));
+        assert_eq!(world.register_errors(0).len(), usize::from(!to.is_any()));
         let answer = hand.last(&world, "answer register: expect-mismatch");
         assert_eq!(answer.from, app("b"));
         assert_eq!(world.state(0, "a"), None);
