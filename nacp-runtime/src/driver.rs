@@ -52,6 +52,7 @@ use crate::attempt::Attempt;
 use crate::clock::now;
 use crate::events::Value;
 use crate::inbox::Inbox;
+use crate::lingering::Lingering;
 use crate::links::WatchQueue;
 use crate::notices::Notices;
 use crate::peer::Peer;
@@ -148,6 +149,7 @@ struct State {
     endpoint: Endpoint,
     handlers: Handlers,
     peers: SecondaryMap<PeerId, Peer>,
+    lingering: Lingering,
     dials: SecondaryMap<DialId, Weak<Attempt>>,
     reconnectors: HashMap<AppId, Reconnector>,
     waiters: Waiters,
@@ -195,6 +197,7 @@ impl Driver {
                 endpoint,
                 handlers: table,
                 peers: SecondaryMap::new(),
+                lingering: Lingering::default(),
                 dials: SecondaryMap::new(),
                 reconnectors: HashMap::new(),
                 waiters: Waiters::default(),

@@ -9,6 +9,7 @@ mod connect_error;
 mod driver;
 mod events;
 mod inbox;
+mod lingering;
 mod links;
 mod notices;
 mod peer;

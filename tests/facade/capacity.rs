@@ -6,9 +6,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use nacp::{HandlerError, JobContext, LinkState, OverflowPolicy};
 use serde_json::Value;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 
 use crate::faults::Flow;
+use crate::hand::{Hand, fresh_id};
 use crate::support::{Clock, Heard, Net, Outcome, app, quick, sees, target, until, within};
 use crate::wire::Wire;
 
@@ -140,5 +142,35 @@ async fn an_immediate_reconnect_still_backs_off() -> Outcome {
     }
     // More than 20 delays are drawn from 0 to 4 s.
     assert!(clock.ms() > 4000, "{clock:?}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_connections_that_stay_open_are_limited() -> Outcome {
+    let (wire, clock) = (Wire::default(), Clock::start());
+    let server = Net::Wire(wire.clone())
+        .server("server")
+        .config(|config| config.max_unregistered_peers(4))
+        .start()
+        .await?;
+    let mut streams = Vec::new();
+    for _ in 0..20 {
+        // The test keeps the server's connection, and copies one register into it.
+        let (near, mut far) = tokio::io::duplex(4096);
+        let hand = Hand::over("client", "wrong-name", near);
+        hand.say([hand.register_message(fresh_id())]);
+        let mut register = Vec::with_capacity(4096);
+        far.read_buf(&mut register).await?;
+        let mut stream = wire.connect(&server.listen_addresses()[0])?;
+        stream.write_all(&register).await?;
+        assert_ne!(stream.read_to_end(&mut Vec::new()).await?, 0);
+        streams.push(stream);
+    }
+    clock.reach(0.5).await;
+    let mut open = Vec::new();
+    for (n, stream) in streams.iter_mut().enumerate() {
+        open.extend(stream.write_all(b"x").await.ok().map(|()| n));
+    }
+    assert_eq!(open, [16, 17, 18, 19]);
     Ok(())
 }

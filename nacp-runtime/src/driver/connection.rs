@@ -265,6 +265,12 @@ impl State {
             Transmit::Close { peer, how } => {
                 if let Some(known) = self.peers.get(peer) {
                     deferred.closes.push((Arc::clone(&known.io), how));
+                    let max = self.endpoint.node_mut().max_lingering_peers();
+                    if how == Close::Refuse
+                        && let Some(oldest) = self.lingering.push(&known.io, max)
+                    {
+                        deferred.closes.push((oldest, Close::Abort));
+                    }
                 }
                 self.order(peer, Order::Close);
             }
