@@ -3,11 +3,12 @@ use serde::Serialize;
 
 const NO_PROCESSOR: &str = "no-processor";
 
-/// The `kind` of a `processor-rejected` whose request was handled, but whose answer cannot get there.
+/// The `kind` of a `processor-rejected` response that replaces an undeliverable one. The handler has run.
 pub const ANSWER_LOST: &str = "answer-lost";
 
-/// The answer of a handler.
+/// A handler's response.
 #[derive(Debug, Clone, PartialEq)]
+#[doc(alias("response"))]
 pub struct Answer {
     outcome: Outcome,
     payload: Payload,
@@ -15,7 +16,7 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// It went well.
+    /// Creates a successful response.
     pub const fn ok(payload: Payload) -> Self {
         Self {
             outcome: Outcome::Ok,
@@ -24,7 +25,7 @@ impl Answer {
         }
     }
 
-    /// It did not, for a reason of the handler's own, or `no-processor`: there are no handlers of that kind.
+    /// Creates a failure with a custom reason. Use `no-processor` if there is no handler for the request's kind.
     pub fn not_ok(why: impl Into<Text>, payload: Payload) -> Self {
         Self {
             outcome: Outcome::NotOk {
@@ -52,7 +53,7 @@ impl Answer {
         Self::not_ok("processor-rejected", payload)
     }
 
-    /// Of a job with a key: whether it had been started before it was asked for.
+    /// For a keyed job, sets whether it had started before this request.
     pub fn joined(self, is_joined: bool) -> Self {
         Self {
             is_joined: Some(is_joined),
@@ -83,17 +84,17 @@ impl Answer {
         }
     }
 
-    /// The result, if it went well.
+    /// Returns the result of a successful response.
     pub fn result(&self) -> Option<&Payload> {
         self.outcome.is_ok().then_some(&self.payload)
     }
 
-    /// What goes with it, however it went.
+    /// Returns the payload, for success or failure.
     pub const fn payload(&self) -> &Payload {
         &self.payload
     }
 
-    /// What goes with it, however it went.
+    /// Returns the payload, for success or failure.
     pub fn into_payload(self) -> Payload {
         self.payload
     }

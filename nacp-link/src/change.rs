@@ -6,9 +6,9 @@ use nacp_proto::AppId;
 pub struct LinkChange {
     /// The remote app.
     pub app: AppId,
-    /// Its link's state from now on.
+    /// The new state.
     pub state: LinkState,
-    /// What moved it there.
+    /// The cause of the transition.
     pub cause: Cause,
     /// When it comes online: whether the other side still knows what it knew; `None` if that is not
     /// known yet. A new link, including one that replaces a dropped link, has `Some(false)`.
@@ -33,7 +33,7 @@ pub enum LinkState {
 }
 
 impl LinkState {
-    /// The specification's word.
+    /// Returns the name used in the specification.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Online => "online",
@@ -45,13 +45,13 @@ impl LinkState {
 
 macro_rules! causes {
     ($($(#[doc = $doc:literal])+ $variant:ident = $text:literal,)+) => {
-        /// What moved a link from one state to another.
+        /// The cause of a link's state transition.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         #[non_exhaustive]
         pub enum Cause { $($(#[doc = $doc])+ $variant,)+ }
 
         impl Cause {
-            /// The specification's word.
+            /// Returns the name used in the specification.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
@@ -63,19 +63,19 @@ macro_rules! causes {
 }
 
 causes! {
-    /// A register or an introduction went well.
+    /// A register or an introduction succeeded.
     Registered = "registered",
-    /// Its connection, or that of the gateway on the way, ended.
+    /// The app's connection ended, or our connection to its gateway did.
     Disconnected = "disconnected",
-    /// We closed its connection for a fault of the other side.
+    /// We closed the connection because of a peer fault.
     Fault = "fault",
     /// A message was not acknowledged in time.
     AckTimeout = "ack-timeout",
     /// A heartbeat was not answered in time.
     HeartbeatTimeout = "heartbeat-timeout",
-    /// An app behind a gateway may have forgotten us, and is asked.
+    /// An app behind a gateway may have lost its session; an introduction is checking.
     Reintroduced = "reintroduced",
-    /// The grace ended.
+    /// The reconnect grace period expired.
     GraceEnded = "grace-ended",
     /// No gateway knows the app.
     NoRoute = "no-route",
@@ -83,8 +83,8 @@ causes! {
     Unregistered = "unregistered",
     /// We disconnected.
     Disconnecting = "disconnecting",
-    /// It held most when memory or room for links ran short.
+    /// The app was the largest consumer, or had stopped reading, when a memory or link limit was reached.
     LimitReached = "limit-reached",
-    /// This node ended.
+    /// This node terminated.
     Terminated = "terminated",
 }

@@ -10,7 +10,7 @@ use crate::{Rights, Wish};
 
 pub(crate) use legacy::Legacy;
 
-/// Why a configuration makes no sense.
+/// An invalid configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -32,19 +32,19 @@ pub enum ConfigError {
     },
 }
 
-/// What happens to a send that finds no room in its link's backlog.
+/// What a send does when its link's backlog is full.
 ///
 /// A notify never evicts another message. Responses are exempt from the caps, except under [`Strict`](Self::Strict).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum OverflowPolicy {
-    /// While the link is online, or has never been, its caller waits; while it is offline older records make room:
-    /// notifies first, then the oldest.
+    /// Applies backpressure while the link is online or being established. While it is offline, evicts notifies first,
+    /// then the oldest messages.
     #[default]
     EvictOffline,
-    /// Its caller waits, also while the link is offline: nothing reliable is ever evicted.
+    /// Applies backpressure even while the link is offline. The caps never evict a reliable message.
     Wait,
-    /// Older records make room, also while the link is online, and of those that wait for their ACK.
+    /// Evicts older messages even while the link is online, including messages that await their ACK.
     Evict,
     /// Applies the queue rules of the NACP lifecycle literally, to each link.
     ///
@@ -54,14 +54,15 @@ pub enum OverflowPolicy {
     Strict,
 }
 
-/// Who may register (specification, section 10).
+/// The admission mode for registering apps (specification, section 10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
+#[doc(alias("admission"))]
 pub enum Admittance {
-    /// Everybody.
+    /// Admits every app.
     #[default]
     All,
-    /// Whom the driver's policy admits: each register is an [`Event::Authorize`](crate::Event::Authorize).
+    /// Asks the driver's policy: each register produces an [`Event::Authorize`](crate::Event::Authorize).
     Ask,
 }
 
@@ -69,8 +70,8 @@ macro_rules! options {
     ($($(#[doc = $doc:literal])+ $name:ident: $type:ty = $default:expr;)+) => {
         /// The options of a [`Node`](crate::Node).
         ///
-        /// `Duration::MAX` is never; the largest number of a count or size is no limit. A zero that
-        /// makes no sense is refused by name when the node is built.
+        /// `Duration::MAX` disables a timeout, and the maximum of a count or size disables that limit. Building the
+        /// node fails with the option's name if a value must not be zero.
         #[derive(Debug, Clone)]
         pub struct Config {
             pub(crate) app_id: AppId,
@@ -85,7 +86,7 @@ macro_rules! options {
                 Self { app_id, legacy: Legacy::default(), memory_max: None, $($name: $default,)+ }
             }
 
-            /// The same for a node of another name.
+            /// Changes the node's name.
             #[must_use]
             pub fn rename(self, app_id: AppId) -> Self {
                 Self { app_id, ..self }
@@ -108,7 +109,7 @@ options! {
     is_gateway: bool = false;
     /// At a gateway: whether it shares its apps with others, by [`Transmit::Carry`](crate::Transmit::Carry). Default `false`.
     has_fabric: bool = false;
-    /// The events and abilities told to peers. Default none.
+    /// The jobs and abilities declared to peers. Default none.
     decl: Decl = Decl::default();
     /// How long after its acceptance a reliable message may stay without an ACK before its link goes
     /// offline. Default 10 s.
@@ -117,23 +118,22 @@ options! {
     reconnect_grace: Duration = Duration::from_secs(120);
     /// Time from one heartbeat of ours to the next; `None` sends none and still answers. Default 60 s.
     heartbeat_interval: Option<Duration> = Some(Duration::from_secs(60));
-    /// How long one attempt to get an app online may take, from the first dial to the answer.
-    /// Default 10 s.
+    /// The timeout of a connection attempt, from the first dial to the register's response. Default 10 s.
     connect_timeout: Duration = Duration::from_secs(10);
     /// How long unregister, subscribe and unsubscribe wait for their answer, from the call; also how
     /// long [`Node::terminate`](crate::Node::terminate) waits in all. Default 10 s.
     response_timeout: Duration = Duration::from_secs(10);
     /// An accepted connection from which no register has come by then is closed. Default 5 s.
     handshake_timeout: Duration = Duration::from_secs(5);
-    /// How long the register of an app that is online elsewhere waits for a sign of life from there;
-    /// zero refuses it at once. Default 2 s.
+    /// How long an app's existing connection has to answer a probe when the app registers again. Zero refuses the new
+    /// register at once. Default 2 s.
     takeover_probe: Duration = Duration::from_secs(2);
     /// Records in the backlog of one link, and as many that wait for their ACK. Default 1024.
     queue_max_count: usize = 1024;
     /// Bytes in the backlog of one link, and as many that wait for their ACK. Default 4 GiB.
     queue_max_bytes: u64 = 4 << 30;
-    /// The largest message taken, in bytes. Native peers are told so, or an eighth of `memory_max` if that is less. Default
-    /// 1 GiB.
+    /// The largest message accepted, in bytes. Native peers are sent this limit, or an eighth of `memory_max` if that
+    /// is less. Default 1 GiB.
     max_message_bytes: u64 = 1 << 30;
     /// At a gateway: bytes of one sender that may wait for one destination, and half of it for its
     /// notifies. Default 64 MiB.
@@ -143,7 +143,7 @@ options! {
     system_memory: Option<u64> = None;
     /// Connections at once. Default 20 000.
     max_peers: usize = 20_000;
-    /// Connections at once that have not registered. Default 256.
+    /// Concurrent unregistered connections. As many refused connections may be closing in addition. Default 256.
     max_unregistered_peers: usize = 256;
     /// Links at once, offline ones included. Default 20 000.
     max_links: usize = 20_000;
@@ -156,9 +156,9 @@ options! {
     /// Requests of one link without an acknowledged answer; more are answered `processor-rejected`.
     /// Default 16 384.
     max_requests: usize = 16_384;
-    /// What a send does that finds no room. Default [`OverflowPolicy::EvictOffline`].
+    /// What a send does when the backlog is full. Default [`OverflowPolicy::EvictOffline`].
     overflow: OverflowPolicy = OverflowPolicy::EvictOffline;
-    /// What an app may do that has registered. Default everything.
+    /// The permissions of registered apps. By default everything is allowed.
     rights: Option<Arc<dyn Rights>> = None;
     /// Who may register. Default [`Admittance::All`].
     admittance: Admittance = Admittance::All;

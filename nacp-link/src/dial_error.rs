@@ -1,35 +1,35 @@
 use nacp_proto::{AppId, Text};
 use thiserror::Error;
 
-/// Why an attempt to get an app online failed.
+/// Why a connection attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum DialError {
-    /// No answer came in time. A foreign peer stays silent to a wrong AppId and to `*`.
+    /// No response arrived in time. A foreign peer ignores a register addressed to a wrong AppId or to `*`.
     #[error("response-timeout")]
     ResponseTimeout,
-    /// Another app answered than the one expected.
+    /// The response came from an unexpected app.
     #[error("expect-mismatch: {found} answered")]
     ExpectMismatch {
-        /// Who answered.
+        /// The app that responded.
         found: AppId,
     },
     /// The connection could not be made, or ended before the answer.
     #[error("transport-closed")]
     TransportClosed,
-    /// The other side said no.
+    /// The peer refused the register.
     #[error("{why}")]
     Refused {
         /// Its `whyNotOk`.
         why: Text,
     },
-    /// This node ended, or gave the app up.
+    /// This node terminated, or disconnected from the app.
     #[error("terminated")]
     Terminated,
 }
 
 impl DialError {
-    /// The reason in the specification's words; of a refusal, the other side's.
+    /// Returns the reason code; for a refusal, the one that the peer sent.
     pub fn as_str(&self) -> &str {
         match self {
             Self::ResponseTimeout => "response-timeout",

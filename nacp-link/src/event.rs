@@ -9,7 +9,7 @@ use crate::{
     AuthorizeId, DialId, PeerId, RunningId, StreamId, SubscriptionId, Tell, Token, Undelivered,
 };
 
-/// What the node tells its driver, from [`Node::poll_event`](crate::Node::poll_event).
+/// An event for the driver, returned by [`Node::poll_event`](crate::Node::poll_event).
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
@@ -18,17 +18,17 @@ pub enum Event {
     /// [`Node::handle_dial_failed`](crate::Node::handle_dial_failed). An attempt may want several, one
     /// after another.
     Dial(DialId),
-    /// A send or call has ended; the last that is heard of its token.
+    /// A send or call has completed. This is the last event with its token.
     Settled {
         /// The token given with the call.
         token: Token,
         /// How it ended.
         settlement: Settlement,
     },
-    /// A link's backlog has room again, after a send to its app was refused for want of it.
+    /// A link's backlog has capacity again, after a send was refused as full.
     Room(AppId),
-    /// The policy must say whether an app may come in: answer with
-    /// [`Node::handle_authorized`](crate::Node::handle_authorized).
+    /// The policy must admit or refuse an app. Call [`Node::handle_authorized`](crate::Node::handle_authorized) with
+    /// its verdict.
     Authorize(Box<Authorize>),
     /// A request for a handler. It has been acknowledged; answer it with
     /// [`Node::respond`](crate::Node::respond), exactly once.
@@ -37,20 +37,20 @@ pub enum Event {
     Signal {
         /// The request that started the job.
         running: RunningId,
-        /// The app that asked for it.
+        /// The caller.
         from: AppId,
-        /// What it is told.
+        /// The signal.
         signal: Signal,
     },
-    /// The handler of a request is no longer wanted: its link is dropped, its app has forgotten it, or
-    /// the node ends. Nothing is to be answered.
+    /// A handler is cancelled because its link was dropped, its caller lost the session, or the node terminated. No
+    /// response is needed.
     Cancelled {
         /// The request.
         running: RunningId,
-        /// Why.
+        /// The reason.
         reason: Undelivered,
     },
-    /// One process item of a job of ours.
+    /// A progress update of a job that we requested.
     Process {
         /// The request.
         request: MessageId,
@@ -61,58 +61,58 @@ pub enum Event {
         /// How many items before it did not arrive; `None` if that cannot be known.
         missed: Option<u64>,
     },
-    /// A job of ours tells us a part of its result, or how it stands, and waits: answer it with
-    /// [`Node::respond`](crate::Node::respond) when the user has taken it.
+    /// A partial result or the status of a job that we requested. The worker waits until
+    /// [`Node::respond`](crate::Node::respond) confirms that it was consumed.
     Told {
-        /// Names it in the answer.
+        /// The handle to respond with.
         running: RunningId,
         /// The token given with the job's request.
         token: Token,
-        /// Which of the two.
+        /// Whether it is a partial result or a status.
         what: Tell,
-        /// The part, or the state.
+        /// The partial result or status.
         payload: Payload,
     },
-    /// One hit of a subscription of ours.
+    /// An event that matches one of our subscriptions.
     Notified {
         /// The subscription.
         stream: StreamId,
-        /// The app that it is held at.
+        /// The app that emitted it.
         from: AppId,
-        /// The name that hit the pattern.
+        /// The event's name.
         hit_sub_name: Text,
         /// The event's value.
         payload: Payload,
-        /// How many hits before it did not arrive; `None` if that cannot be known.
+        /// How many events were lost before this one; `None` if unknown.
         missed: Option<u64>,
     },
-    /// A subscription of ours has ended, and was not asked to.
+    /// One of our subscriptions ended without an unsubscribe.
     StreamEnded {
         /// The subscription.
         stream: StreamId,
-        /// Why.
+        /// The reason.
         reason: StreamEnd,
     },
-    /// A remote app listens on our bus from now on.
+    /// A remote app subscribed to our bus.
     Subscribed {
-        /// Its subscription, to be given with each hit to [`Node::notify`](crate::Node::notify).
+        /// The handle to pass to [`Node::notify`](crate::Node::notify) with each matching event.
         subscription: SubscriptionId,
         /// The app.
         app: AppId,
-        /// What it listens for.
+        /// The pattern.
         pattern: Text,
     },
-    /// A remote app no longer listens.
+    /// A remote app's subscription ended.
     Unsubscribed {
         /// Its subscription.
         subscription: SubscriptionId,
     },
     /// A link has changed its state.
     Link(LinkChange),
-    /// An app has come, has gone or is another at a gateway of the [fabric](crate::Config::has_fabric):
-    /// [`Node::member`](crate::Node::member) tells what is known of it now.
+    /// An app connected, disconnected or changed at another gateway of the [fabric](crate::Config::has_fabric).
+    /// [`Node::member`](crate::Node::member) returns its current declarations.
     Elsewhere(AppId),
-    /// Something to report, of those that were asked for (specification, section 13).
+    /// A diagnostic report that the driver has enabled (specification, section 13).
     Report(Report),
     /// The node has ended: nothing follows.
     Terminated,
@@ -126,13 +126,13 @@ pub enum Event {
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Settlement {
-    /// A send reached the other side; a notify was taken.
+    /// The message was acknowledged, or a notify was accepted for sending.
     Delivered,
-    /// A send did not, or the request of a call was never acknowledged: it may not have arrived.
+    /// The message or request was never acknowledged. It may or may not have arrived.
     Undelivered(Undelivered),
     /// A call was acknowledged, and ended without an answer.
     Unanswered(Undelivered),
-    /// A call was answered, well or not.
+    /// A response arrived, with success or failure.
     Answered(Answered),
     /// An attempt ended with the app online.
     Connected(AppId),
@@ -141,7 +141,7 @@ pub enum Settlement {
 }
 
 impl Settlement {
-    /// Why there was no ACK, or no answer.
+    /// Returns why no ACK or response arrived.
     pub const fn undelivered(&self) -> Option<Undelivered> {
         match self {
             Self::Undelivered(reason) | Self::Unanswered(reason) => Some(*reason),
@@ -150,11 +150,11 @@ impl Settlement {
     }
 }
 
-/// The answer to a call.
+/// The response to a call.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Answered {
-    /// The response as it came.
+    /// The response as received.
     pub response: Response,
     /// For a job: how many process items did not arrive; `None` if that cannot be known.
     pub missed: Option<u64>,
@@ -166,42 +166,42 @@ pub struct Answered {
 pub enum StreamEnd {
     /// Its link ended.
     Undelivered(Undelivered),
-    /// The other side refused to make it again.
+    /// The peer refused the resubscription.
     Refused {
         /// `whyNotOk`, if it was given.
         why: Option<Text>,
     },
 }
 
-/// What a policy gets to see of an app that wants to come in.
+/// The details that a policy uses to authenticate an app.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Authorize {
-    /// Names the question in the answer.
+    /// The handle to pass back with the verdict.
     pub id: AuthorizeId,
-    /// The connection it came by.
+    /// The connection on which it arrived.
     pub peer: PeerId,
     /// The gateway that it came through, if it did.
     pub gateway: Option<AppId>,
-    /// Who wants to come in.
+    /// The name that the app claims.
     pub app: AppId,
-    /// What it tells of itself.
+    /// Its declarations and capabilities.
     pub info: PeerInfo,
     /// Its credential.
     pub auth: Option<Payload>,
 }
 
-/// A policy's answer.
+/// A policy's decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Verdict {
-    /// It may not come in.
+    /// Refuse the app.
     Refuse,
-    /// That cannot be told now: it is to try again later.
+    /// The policy cannot decide now; the app should retry.
     Later,
-    /// It is who it says it is.
+    /// Admit the app under the name that it claims.
     Admit,
-    /// The same, and it may speak for apps that have no connection here, if it is a gateway.
+    /// Admit the app and, if it is a gateway, accept the messages that it relays.
     AdmitAsGateway,
     /// Admits the app after dropping the link of an earlier instance, with everything queued for it.
     #[doc(hidden)]
@@ -209,22 +209,22 @@ pub enum Verdict {
     AdmitAnew,
 }
 
-/// A request for a handler of ours.
+/// An incoming request.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Requested {
-    /// Names it in every later call.
+    /// The handle to respond with.
     pub running: RunningId,
-    /// Who asks.
+    /// The caller.
     pub from: AppId,
     /// The request's message id.
     pub id: MessageId,
     /// Ability or event.
     pub kind: RequestKind,
-    /// The name asked for.
+    /// The name of the ability or job.
     pub target: Option<Text>,
     /// The argument.
     pub payload: Payload,
-    /// What a native app adds.
+    /// The timeout, key and headers that a native caller sent.
     pub options: Option<Box<RequestOptions>>,
 }

@@ -1,4 +1,4 @@
-//! What a remote subscriber may listen to (specification, sections 8 and 10).
+//! Which events may be forwarded to remote subscribers (specification, sections 8 and 10).
 
 use crate::Config;
 

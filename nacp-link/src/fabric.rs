@@ -1,4 +1,4 @@
-//! What a gateway knows of the others that share a fabric with it, and of their apps (specification, section 9).
+//! A gateway's view of the other gateways in its fabric, and of their apps (specification, section 9).
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -334,7 +334,11 @@ impl Fabric {
         self.others.retain(|gateway, other| {
             let is_there = other.lease.is_none_or(|end| now < end);
             if !is_there {
-                tracing::warn!(?gateway, apps = other.apps.len(), "a gateway is gone");
+                tracing::warn!(
+                    ?gateway,
+                    apps = other.apps.len(),
+                    "lost contact with a gateway"
+                );
                 gone.extend(std::mem::take(&mut other.apps).into_keys());
             }
             is_there

@@ -3,15 +3,15 @@ use nacp_proto::{Instance, MessageId, Text};
 slotmap::new_key_type! {
     /// One physical connection, named locally. Never used again after its end.
     pub struct PeerId;
-    /// One attempt of ours to get an app online.
+    /// Identifies an outgoing connection attempt.
     pub struct DialId;
-    /// One question to the policy.
+    /// Identifies a pending policy decision.
     pub struct AuthorizeId;
     /// One link: what the node remembers of one remote app.
     pub(crate) struct LinkKey;
 }
 
-/// One request that a handler of ours runs.
+/// Identifies an incoming request that is being handled.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RunningId {
     pub(crate) link: LinkKey,
@@ -26,14 +26,14 @@ pub struct SubscriptionId {
     pub(crate) subscribe: MessageId,
 }
 
-/// One subscription of ours at a remote app; stays the same when it is made again.
+/// Identifies one of our subscriptions at a remote app. It is stable across resubscriptions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct StreamId {
     pub(crate) link: LinkKey,
     pub(crate) number: u64,
 }
 
-/// The caller's own name for a call, given back when the call settles.
+/// A caller-chosen identifier that is returned when the call settles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);
 

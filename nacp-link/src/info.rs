@@ -1,4 +1,4 @@
-//! What a node holds and has done, as it is told to whoever asks (specification, section 13).
+//! Snapshots and counters (specification, section 13).
 
 use std::time::Duration;
 
@@ -8,17 +8,17 @@ use nacp_queue::Load;
 use crate::LinkState;
 use crate::report::Reason;
 
-/// The node as a whole.
+/// A snapshot of the node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeInfo {
     /// Connections.
     pub peers: usize,
-    /// Of them, those without an app.
+    /// Connections that have not registered.
     pub unregistered_peers: usize,
     /// Links, offline ones included.
     pub links: usize,
-    /// Bytes that all of them make the node keep.
+    /// Bytes held for all peers.
     pub memory: u64,
     /// Waiting to be submitted, including responses.
     pub backlog: Load,
@@ -36,7 +36,7 @@ pub struct NodeInfo {
     pub streams: usize,
 }
 
-/// One link.
+/// A snapshot of one link.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct LinkInfo {
@@ -48,11 +48,11 @@ pub struct LinkInfo {
     pub gateway: Option<AppId>,
     /// Whether the app is a gateway.
     pub is_gateway: bool,
-    /// Whether the app knows our additions to the wire.
+    /// Whether the app supports this implementation's protocol extensions.
     pub is_native: bool,
     /// What the app declares.
     pub decl: Decl,
-    /// Bytes that the app makes the node keep.
+    /// Bytes held for the app.
     pub memory: u64,
     /// Waiting to be submitted, including responses.
     pub backlog: Load,
@@ -66,15 +66,15 @@ pub struct LinkInfo {
     pub running: usize,
     /// Subscriptions that it holds here.
     pub subscriptions: usize,
-    /// Subscriptions of ours there.
+    /// Our subscriptions at the app.
     pub streams: usize,
-    /// From the last heartbeat to its answer.
+    /// The round-trip time of the last heartbeat.
     pub round_trip: Option<Duration>,
-    /// Messages that came from it.
+    /// Messages received from the app.
     pub messages_in: u64,
-    /// Messages given to a transport for it, replays included, the control lane's not.
+    /// Messages submitted for the app, including replays and excluding the control lane.
     pub messages_out: u64,
-    /// Of them, those that had gone out before.
+    /// How many of those were replays.
     pub replayed: u64,
     #[doc(hidden)]
     #[deprecated(note = "use `in_flight`")]
@@ -88,7 +88,7 @@ pub struct LinkInfo {
 /// Where messages of an unknown type are counted, and relayed ones.
 const OTHER: usize = 9;
 
-/// What a node has done since it was built.
+/// Counters since the node was created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Totals {
     received: [u64; OTHER + 1],
@@ -98,8 +98,9 @@ pub struct Totals {
     pub(crate) ack_times: Times,
 }
 
-/// How often something took how long, to a factor of two.
+/// A histogram of durations with power-of-two buckets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(alias("histogram"))]
 pub struct Times([u64; TIMES]);
 
 /// The last counts what takes longer than 2^25 µs, which is half a minute.
@@ -113,8 +114,7 @@ impl Times {
         self.0[(bits as usize).min(TIMES - 1)] += 1;
     }
 
-    /// Each longest time with how often something took so long, and longer than the one before: 1 µs, 2 µs, 4 µs and so on. The
-    /// last has no end.
+    /// Returns each bucket's inclusive upper bound and count: 1 µs, 2 µs, 4 µs and so on. The last bucket is unbounded.
     pub fn iter(&self) -> impl Iterator<Item = (Duration, u64)> + '_ {
         let times = (0..).map(|bits| Duration::from_micros(1 << bits));
         times.zip(self.0)
@@ -156,7 +156,7 @@ impl Totals {
         self.reasons[reason as usize]
     }
 
-    /// Every reason that has occurred, with how often it did.
+    /// Returns every reason that has occurred, with its count.
     pub fn reasons(&self) -> impl Iterator<Item = (Reason, u64)> + '_ {
         Reason::ALL
             .into_iter()
@@ -164,12 +164,12 @@ impl Totals {
             .filter(|(_, count)| *count > 0)
     }
 
-    /// How long it took from sending a message until its ACK came.
+    /// Returns the histogram of times from submission to ACK.
     pub const fn ack_times(&self) -> &Times {
         &self.ack_times
     }
 
-    /// Messages that went out again after a link came back.
+    /// Returns how many messages were replayed after a reconnect.
     pub const fn replayed(&self) -> u64 {
         self.replayed
     }

@@ -1,9 +1,8 @@
 //! The NACP node without I/O: links, timers, replay, gateways.
 //!
-//! A [`Node`] is the whole protocol as a plain data structure. It is fed with what happened (a
-//! connection came, a message was read, time has passed) and with what the application wants; it is
-//! drained of what has to be done next. It opens no socket, reads no clock, spawns no task and locks
-//! nothing: those are its driver's. The crate `nacp` is one such driver, for tokio.
+//! A [`Node`] is the protocol as a sans-IO state machine. Its driver feeds it connections, messages, time and commands,
+//! and polls it for transmissions and events. The node opens no socket, reads no clock, spawns no task and takes no
+//! lock. The `nacp` crate drives it on tokio.
 //!
 //! ```
 //! use std::time::Instant;
@@ -83,40 +82,35 @@
 //!   └── Peer, one for each connection ── lanes, what the transport has accepted
 //! ```
 //!
-//! A message is encoded once and put at the end of its link's outbox. Handing it to a transport, and the
-//! transport's taking it, move two marks over it; its ACK takes it out, and so does its answer, which implies
-//! the ACK. A lost connection sets both marks back to the start. When the app is back, everything goes out
-//! again: in its old order, with its old ids and bytes, so that the other side acknowledges repeats and
-//! handles none twice. Behind a gateway all this is the same; an introduction takes the place of the register.
+//! A message is encoded once and appended to its link's outbox. Submission and acceptance by the transport advance two
+//! cursors past it; its ACK or response removes it. A disconnect rewinds both cursors. After the reconnect, the outbox
+//! is replayed in order with the same ids and bytes, and the receiver deduplicates it. The same holds behind a gateway,
+//! where an introduction replaces the register.
 //!
 //! # Driving a node
 //!
-//! One loop, in this order: feed what was read and accepted, call
-//! [`handle_timeout`](Node::handle_timeout) if [`poll_timeout`](Node::poll_timeout) has come, drain
-//! [`poll_transmit`](Node::poll_transmit) and [`poll_event`](Node::poll_event), sleep. A driver that is
-//! late or lazy delays things; it breaks nothing. What it owes the node:
+//! Run one loop: feed what was read and accepted, call [`handle_timeout`](Node::handle_timeout) if
+//! [`poll_timeout`](Node::poll_timeout) is due, drain [`poll_transmit`](Node::poll_transmit) and
+//! [`poll_event`](Node::poll_event), then sleep. A late driver only causes delay. The driver must:
 //!
-//! - each [`Transmit::Send`] is written in the order of its lane, or its peer is reported ended;
-//! - the totals of what was accepted, by [`handle_accepted`](Node::handle_accepted): without them
-//!   windows stay shut, and ACK limits do not begin;
-//! - a connection, or its failure, for each [`Event::Dial`], and
-//!   [`handle_disconnected`](Node::handle_disconnected) when one ends;
-//! - [`handle_progress`](Node::handle_progress) while a large message arrives: it is a sign of life;
-//! - [`handle_authorized`](Node::handle_authorized) for each [`Event::Authorize`];
-//! - an answer to each [`Event::Request`] by [`respond`](Node::respond), also when its handler panicked or
-//!   gave none.
+//! - write each [`Transmit::Send`] in the order of its lane, or report that the connection ended;
+//! - report acceptance with [`handle_accepted`](Node::handle_accepted), which opens windows and starts ACK timeouts;
+//! - connect, or report the failure, for each [`Event::Dial`], and call
+//!   [`handle_disconnected`](Node::handle_disconnected) when a connection ends;
+//! - call [`handle_progress`](Node::handle_progress) while a large message arrives, which defers timeouts;
+//! - call [`handle_authorized`](Node::handle_authorized) for each [`Event::Authorize`];
+//! - [`respond`](Node::respond) to each [`Event::Request`], even if its handler panics.
 //!
 //! # Guarantees and limits
 //!
-//! - Every token that was taken settles exactly once. `undelivered` is not `never handled`.
-//! - Within one instance of the other side, a reliable message is handled at most once; while that
-//!   instance comes back within the grace, what was taken is handled, unless its token says why not.
-//! - What a peer sends costs at most that peer: nothing panics, and no table passes its cap.
-//! - Work per message does not grow with links or queue depth; deadlines cost O(log n).
-//! - The same seed and the same inputs give the same outputs.
+//! - The token of every accepted command settles exactly once. An undelivered message may still have been handled.
+//! - One instance of a native peer handles a reliable message at most once. If it reconnects within the grace period,
+//!   each message is handled or its token reports why not.
+//! - Invalid input affects at most the peer that sent it: nothing panics, and every table is bounded.
+//! - The work per message is independent of the number of links and of queue depth; deadlines cost O(log n).
+//! - The same seed and inputs produce the same outputs.
 //!
-//! The rules are those of the specification,
-//! [`docs/protocol.md`](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md).
+//! The specification is `docs/protocol.md` in the repository.
 #![warn(missing_docs)]
 
 mod answer;

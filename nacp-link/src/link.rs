@@ -1,11 +1,9 @@
-//! What a node remembers of one remote app, however that app is reached.
+//! The state kept for one remote app, whether it is reached directly or through a gateway.
 //!
-//! A message survives a broken connection like this: [`sending`] encodes it once and puts it into the
-//! outbox, from which [`Link::submit`] hands it to a transport. It stays there until its ACK or its answer
-//! takes it out. When the connection is lost, [`Link::go_offline`] sets the marks of the outbox back to its
-//! start; when the app is back, [`Link::come_online`] lets everything go out again, in its order, with its
-//! ids and bytes, so that the other side tells repeats by their ids. Whether the other side still knows
-//! what it knew is settled in [`session`].
+//! [`sending`] encodes a message once and appends it to the outbox, and [`Link::submit`] hands it to a transport. It
+//! stays until its ACK or response arrives. [`Link::go_offline`] rewinds the outbox, and [`Link::come_online`] replays
+//! it in order with the same ids, by which the receiver deduplicates. [`session`] detects whether the app has lost its
+//! state.
 
 // What it consists of.
 mod calls;

@@ -4,8 +4,8 @@ use hashbrown::HashMap;
 use nacp_proto::AppId;
 use serde::{Deserialize, Serialize};
 
-/// The apps that are online at a gateway, as they are told to whoever wants to know (specification, section 9): first all of
-/// them, then whoever has come or gone since. Each app costs one line, however often it has come and gone meanwhile.
+/// A gateway's membership log (specification, section 9). A reader receives all online apps first, then the changes.
+/// Each app takes one entry, however often it has changed.
 ///
 /// ```
 /// use nacp_link::{Members, Seen};
@@ -32,14 +32,15 @@ pub struct Members {
     forgotten: u64,
 }
 
-/// How far somebody has read. By default nothing.
+/// A reader's cursor in the membership log. The default is the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[expect(clippy::exhaustive_structs, reason = "the two numbers on the wire")]
+#[doc(alias("cursor"))]
 pub struct Seen {
-    /// The last change that he knows.
+    /// The last change that the reader has seen.
     pub up_to: u64,
-    /// The last there was when he began to read what he is reading.
+    /// The latest change when the reader began its current series of pages.
     pub began: u64,
 }
 
@@ -49,11 +50,11 @@ pub struct Seen {
 pub struct MembersPage {
     /// Each app with whether it is online, in the order of their changes.
     pub lines: Vec<(AppId, bool)>,
-    /// Whether the reader is to forget what he knew: this page begins anew.
+    /// Whether the reader must discard its list, because this page starts a full one.
     pub is_anew: bool,
     /// Whether there is another page now.
     pub has_more: bool,
-    /// How far it goes: what to ask with the next time.
+    /// The cursor for the next request.
     pub seen: Seen,
 }
 
@@ -67,7 +68,8 @@ impl Default for Members {
 }
 
 impl Members {
-    /// Counts on from here. After a restart a greater number than any before tells readers that they must begin anew.
+    /// Creates a log that starts at `number`. After a restart, a number above all earlier ones makes readers
+    /// resynchronise.
     pub fn starting_at(number: u64) -> Self {
         Self {
             last: number,
@@ -78,7 +80,7 @@ impl Members {
         }
     }
 
-    /// How far somebody has read who knows everything that there is now.
+    /// Returns the cursor of a reader that is up to date.
     pub const fn seen(&self) -> Seen {
         Seen {
             up_to: self.last,
@@ -86,7 +88,7 @@ impl Members {
         }
     }
 
-    /// An app has come online, or what it says of itself has changed; or it has gone.
+    /// Records that an app connected, changed its declarations or disconnected.
     pub fn changed(&mut self, app: &AppId, is_online: bool) {
         let before = self.changes.get(app).copied();
         if !is_online && !before.is_some_and(|(_, was_online)| was_online) {
@@ -105,12 +107,12 @@ impl Members {
         }
     }
 
-    /// Whether there is nothing new for whoever has read so far.
+    /// Returns whether the cursor is up to date.
     pub const fn is_seen(&self, seen: Seen) -> bool {
         seen.up_to == self.last && !self.must_begin(seen)
     }
 
-    /// What has changed since, the oldest first, in at most so many lines.
+    /// Returns up to `most` changes after the cursor, oldest first.
     pub fn since(&self, seen: Seen, most: usize) -> MembersPage {
         let is_anew = self.must_begin(seen);
         let (from, began) = if is_anew {

@@ -1,5 +1,4 @@
-//! The node: it knows who is who and how they are reached, and leaves every other rule to its links and
-//! peers.
+//! The node: it owns links and connections, and implements registration, routing and memory limits.
 
 mod dialling;
 mod ending;
@@ -42,26 +41,26 @@ use memory::Memory;
 /// stopped or slept, and has not read what lies in its sockets.
 const LATE: Duration = Duration::from_millis(50);
 
-/// How a connection came to be.
+/// Which side opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::exhaustive_enums, reason = "a connection has two ends")]
 pub enum Origin {
-    /// The other side dialled, from there.
+    /// The peer dialled from this source.
     Accepted(Source),
     /// We dialled, for this attempt.
     Dialled(DialId),
 }
 
-/// A node of the protocol: feed it, call it, drain it.
+/// The protocol state machine of one app.
 ///
-/// Four families of methods, as in all of its kind:
-/// - *inputs* `handle_*`: what happened to peers and time;
-/// - *commands*, plain verbs: what the application wants;
-/// - *outputs* `poll_*`: what the driver has to do next;
+/// Its methods form four groups:
+/// - *inputs*, `handle_*`: network and timer events;
+/// - *commands*, plain verbs: the application's requests;
+/// - *outputs*, `poll_*`: work for the driver;
 /// - *getters*.
 ///
-/// Nothing obliges the caller to drain between two calls; outputs keep their order. `now` must not
-/// go back; if it does, the node goes on as if no time had passed.
+/// Outputs keep their order, and need not be drained between calls. If `now` moves backwards, the node treats it as
+/// unchanged.
 #[derive(Debug)]
 pub struct Node {
     config: Arc<Config>,
@@ -124,14 +123,14 @@ enum Phase {
 }
 
 impl Node {
-    /// A node with no peers.
+    /// Creates a node with no peers.
     ///
     /// `unix_ms` is the wall clock at `now` in milliseconds since 1970, for the informative time
     /// in messages. `seed` must be random in production, since ids come from it; the same seed and
     /// inputs give the same outputs.
     ///
     /// # Errors
-    /// [`ConfigError`] names the option that makes no sense.
+    /// [`ConfigError`] names the invalid option.
     pub fn new(
         config: Config,
         now: Instant,
@@ -166,22 +165,22 @@ impl Node {
         })
     }
 
-    /// The node's own AppId.
+    /// Returns the node's AppId.
     pub fn app_id(&self) -> &AppId {
         &self.config.app_id
     }
 
-    /// The options it was built with.
+    /// Returns its configuration.
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// This start of the node, as its peers are told (specification, section 11).
+    /// Returns the id of this run of the node (specification, section 11).
     pub const fn instance(&self) -> Instance {
         self.instance
     }
 
-    /// Declares something else from now on. Whoever asks hears of it, and whoever registers.
+    /// Replaces the declarations that later registers and introductions carry.
     pub fn set_decl(&mut self, decl: Decl) {
         Arc::make_mut(&mut self.config).decl = decl;
     }
@@ -231,18 +230,17 @@ impl Node {
         self.config.may(app, wish)
     }
 
-    /// Says which reports are wanted; none at first. The others are never built.
+    /// Selects the reports to produce. Initially there are none.
     pub const fn set_interest(&mut self, interest: Interest) {
         self.out.set_interest(interest);
     }
 
     // ---- outputs
 
-    /// The next thing to do to a peer.
+    /// Returns the next action for a transport.
     ///
-    /// What was handled since it last was asked is acknowledged now, and what [`notify`](Self::notify) was
-    /// told goes out: whoever feeds all that one read has brought, or several events, before asking sends one
-    /// message for them.
+    /// Pending ACKs and events from [`notify`](Self::notify) are flushed here. Feed a whole read, or several events,
+    /// before polling, so that they are batched into one message.
     #[must_use = "a transmit that is dropped is lost"]
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.update_touched();
@@ -255,13 +253,13 @@ impl Node {
         self.out.poll_transmit()
     }
 
-    /// The next thing to tell the application.
+    /// Returns the next event for the application.
     #[must_use = "an event that is dropped is lost"]
     pub fn poll_event(&mut self) -> Option<Event> {
         self.out.poll_event()
     }
 
-    /// How many events [`poll_event`](Self::poll_event) has to tell.
+    /// Returns how many events are waiting for [`poll_event`](Self::poll_event).
     pub fn events(&self) -> usize {
         self.out.events()
     }
@@ -420,7 +418,7 @@ impl Node {
 
     // ---- peers
 
-    /// A connection has been made. One over a limit is closed at once.
+    /// Adds a new connection. It is closed at once if it exceeds a limit.
     pub fn handle_connected(&mut self, now: Instant, origin: Origin) -> PeerId {
         self.out.set_now(now);
         let source = match origin {
@@ -512,7 +510,7 @@ impl Node {
         Some(peer.enter(Stage::New, None, &mut self.out))
     }
 
-    /// The transport has accepted so many messages of each lane since the connection was made.
+    /// Reports how many messages of each lane the transport has accepted on this connection in total.
     ///
     /// Reports may come late, early or again; only a higher total counts. The last one comes before
     /// [`handle_disconnected`](Self::handle_disconnected).
@@ -544,8 +542,8 @@ impl Node {
         self.update_touched();
     }
 
-    /// The transport can never send one message of the bulk lane. `index`: how many it was given before
-    /// that one, on this connection.
+    /// Reports that a bulk message can never be sent. `index` is its position, from zero, in this connection's bulk
+    /// lane.
     pub fn handle_send_failed(&mut self, now: Instant, peer: PeerId, index: u64) {
         self.out.set_now(now);
         let submitted = self.peers.get(peer).and_then(|peer| peer.submitted(index));
@@ -563,7 +561,7 @@ impl Node {
 
     // ---- getters
 
-    /// What the node holds now.
+    /// Returns a snapshot of the node.
     pub fn info(&self) -> NodeInfo {
         let mut info = NodeInfo {
             peers: self.peers.len(),
@@ -596,30 +594,30 @@ impl Node {
         self.out.timers.len()
     }
 
-    /// The links now, in no particular order.
+    /// Returns a snapshot of each link, in no particular order.
     pub fn links(&self) -> impl Iterator<Item = LinkInfo> + '_ {
         self.links.values().map(|link| self.link_info(link))
     }
 
-    /// The link to one app.
+    /// Returns a snapshot of the link to one app.
     pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
         self.link_of(app).map(|link| self.link_info(link))
     }
 
-    /// The apps that are online by a connection of their own, with what they say of themselves.
+    /// Returns the directly connected apps and their register information.
     pub fn online(&self) -> impl Iterator<Item = (&AppId, &PeerInfo)> {
         let links = self.links.values();
         links.filter_map(|link| Some((link.app(), self.here(link.app())?)))
     }
 
-    /// What an app says of itself that is online by a connection of its own.
+    /// Returns the register information of a directly connected app.
     pub fn here(&self, app: &AppId) -> Option<&PeerInfo> {
         let link = self.link_of(app)?;
         let is_here = link.state() == LinkState::Online && link.gateway().is_none();
         link.peer_info().filter(|_| is_here)
     }
 
-    /// The native gateways that this node uses and that are online: those it was told to connect to.
+    /// Returns this node's native gateways that are online.
     pub fn gateways(&self) -> impl Iterator<Item = &AppId> {
         let links = self.gateways.iter().filter_map(|key| self.links.get(*key));
         links.filter_map(|link| {
@@ -633,7 +631,7 @@ impl Node {
         self.config.is_gateway
     }
 
-    /// How many messages to the app of a peer are not acknowledged, or wait to go out.
+    /// Returns how many messages to a connection's app are queued or unacknowledged.
     pub fn unacknowledged(&self, peer: PeerId) -> usize {
         let link = match self.peers.get(peer).map(|peer| peer.stage()) {
             Some(Stage::Bound(link)) => self.links.get(*link),
@@ -642,7 +640,7 @@ impl Node {
         link.map_or(0, |link| link.waiting())
     }
 
-    /// How the link to one app is.
+    /// Returns the state of the link to one app.
     pub fn link_state(&self, app: &AppId) -> Option<LinkState> {
         self.link_of(app).map(Link::state)
     }
@@ -652,7 +650,7 @@ impl Node {
         link.info(gateway.map(|gateway| gateway.app().clone()))
     }
 
-    /// What the node has done since it was built.
+    /// Returns the counters since the node was created.
     pub const fn totals(&self) -> &Totals {
         &self.out.totals
     }

@@ -1,5 +1,5 @@
-//! What a node's owners say: messages, events, alarms, reports. Handed down to them, so that none of them
-//! has to ask its way up.
+//! The node's outputs: messages, events, timers and reports. Links and peers borrow it, so they need no reference to
+//! the node.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::{Duration, Instant};

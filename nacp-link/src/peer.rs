@@ -1,4 +1,4 @@
-//! One physical connection: who speaks on it, its lanes, and what it has accepted.
+//! One connection: its registration state, lanes and acceptance counters.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

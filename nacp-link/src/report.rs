@@ -2,8 +2,7 @@ use nacp_proto::{AppId, Body, Decoded, Envelope, Message, MessageType, Text};
 
 use crate::{Cause, DialError, PeerId};
 
-/// Something that happened to a peer, link or message. What goes with each, the
-/// [specification](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#13-what-is-reported) tells.
+/// A diagnostic event about a connection, link or message (specification, section 13).
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Report {
@@ -21,19 +20,19 @@ pub enum Report {
     PeerError {
         /// The peer.
         peer: PeerId,
-        /// The fault, in the words of section 2.
+        /// The reason code (specification, section 2).
         reason: &'static str,
     },
     /// `nacp:inbound:{type}`, before any check.
     Inbound {
-        /// The peer it came on.
+        /// The connection on which it arrived.
         peer: PeerId,
         /// The message.
         subject: Box<Subject>,
     },
     /// `nacp:outbound:{type}`, at each attempt to submit.
     Outbound {
-        /// The peer it leaves by; `None` before a route error.
+        /// The outgoing connection; `None` before a route error.
         peer: Option<PeerId>,
         /// The message.
         subject: Box<Subject>,
@@ -44,20 +43,20 @@ pub enum Report {
         app: AppId,
         /// `bound`, `offline` or `dropped`.
         reason: Reason,
-        /// What moved its link there.
+        /// The cause of a link's state transition.
         cause: Cause,
         /// Whether it is a gateway.
         is_gateway: bool,
-        /// When bound: whether it still knows what it knew; `None` if that is not known yet.
+        /// For `bound`: whether both sides kept the link; `None` if not yet known.
         resumed: Option<bool>,
     },
     /// `nacp:internal:register:error`
     RegisterError {
-        /// The peer it came on.
+        /// The connection on which it arrived.
         peer: Option<PeerId>,
         /// The remote app, where it is known.
         from: Option<AppId>,
-        /// Why.
+        /// The reason.
         reason: DialError,
     },
     /// `nacp:internal:register:warning`
@@ -67,15 +66,15 @@ pub enum Report {
         /// `takeover-probe` or `session-lost`.
         reason: Reason,
     },
-    /// Everything else that has a message and a reason.
+    /// A report about one message.
     Message {
-        /// Which of them.
+        /// The report's kind.
         kind: MessageReport,
         /// The peer concerned, where there is one.
         peer: Option<PeerId>,
         /// The message.
         subject: Box<Subject>,
-        /// Why.
+        /// The reason.
         reason: Reason,
     },
 }
@@ -157,14 +156,14 @@ impl MessageReport {
 
 macro_rules! reasons {
     ($($variant:ident = $text:literal,)+) => {
-        /// The reasons of reports, in the specification's words.
+        /// The reason codes of reports.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         #[non_exhaustive]
         #[expect(missing_docs, reason = "each is its word")]
         pub enum Reason { $($variant,)+ }
 
         impl Reason {
-            /// The word.
+            /// Returns the name used in the specification.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
@@ -279,7 +278,7 @@ impl From<&Decoded> for Subject {
     }
 }
 
-/// Which reports are wanted: those that are not are never built.
+/// The set of reports to produce. Other reports are never built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub struct Interest(u64);
 
@@ -319,7 +318,7 @@ impl Interest {
         Self(1 << (MESSAGES + kind as u32))
     }
 
-    /// Either of the two.
+    /// Returns the union of both sets.
     #[must_use]
     pub const fn union(self, other: Self) -> Self {
         Self(self.0 | other.0)

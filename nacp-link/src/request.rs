@@ -2,11 +2,11 @@ use std::time::Duration;
 
 use nacp_proto::{AppId, Body, Headers, Payload, RequestKind, RequestOptions, Text};
 
-/// A request of ours: see [`Node::request`](crate::Node::request).
+/// An outgoing request, for [`Node::request`](crate::Node::request).
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::exhaustive_structs, reason = "built by whoever asks")]
 pub struct Request {
-    /// Whom it is for.
+    /// The destination app.
     pub to: AppId,
     /// Ability or event.
     pub kind: RequestKind,
@@ -14,11 +14,11 @@ pub struct Request {
     pub target: Text,
     /// The argument.
     pub payload: Payload,
-    /// How long to wait for the answer, from the call; `None` waits as long as the link is kept. The app is told.
+    /// The timeout, counted from the call and sent to the app. `None` waits as long as the link exists.
     pub limit: Option<Duration>,
-    /// The key of a job.
+    /// The idempotency key of a job.
     pub key: Option<Text>,
-    /// What goes beside the argument to a native app.
+    /// Metadata that is sent to a native app.
     pub headers: Headers,
 }
 

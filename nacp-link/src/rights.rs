@@ -2,12 +2,13 @@ use std::fmt;
 
 use nacp_proto::{AppId, RequestKind, Text};
 
-/// Decides what an app may do here that has been let in. A function of both is one.
+/// Authorization: the permissions of admitted apps. Implemented for closures.
 ///
-/// It is asked each time while the node is locked: it answers at once, and does not call the app. What it refuses is answered
-/// `forbidden`.
+/// It is called for each action while the node is locked, so it must return quickly and must not call the app. A denied
+/// action gets the response `forbidden`.
+#[doc(alias("authorization", "permissions"))]
 pub trait Rights: Send + Sync {
-    /// Whether an app may do this.
+    /// Returns whether the app may perform the action.
     fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool;
 
     /// Returns whether an app that declares an ability or a job may be given load-balanced requests for it, and with them
@@ -92,17 +93,18 @@ const OPEN: [&str; 10] = [
     "NApp.supersede",
 ];
 
-/// Something that an app wants to do.
+/// An action that needs authorization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(alias("action"))]
 pub enum Wish<'a> {
     /// Call this ability.
     Call(&'a str),
-    /// Have this job done, or join it.
+    /// Start or join this job.
     Run(&'a str),
-    /// Subscribe to this pattern, and hear this event: it is asked for both.
+    /// Subscribe to this pattern, or receive this event. Both are checked.
     Hear(&'a str),
-    /// See and steer the jobs of this name that others have asked for.
+    /// Inspect and control other callers' jobs of this name.
     Steer(&'a str),
 }
 
@@ -119,8 +121,8 @@ impl fmt::Debug for dyn Rights {
 }
 
 impl<'a> Wish<'a> {
-    /// What a request asks for; `None` if every app may, since the protocol needs it, or what it asks for has rights of
-    /// its own.
+    /// Returns the action of a request; `None` if the protocol allows it to every app, or its handler checks
+    /// permissions itself.
     pub fn of(kind: RequestKind, target: &'a str) -> Option<Self> {
         match kind {
             RequestKind::Ability if OPEN.contains(&target) => None,

@@ -1,10 +1,10 @@
-/// What a job tells whoever asked for it: see [`Node::tell`](crate::Node::tell).
+/// The kind of a reliable message from a job to its caller, for [`Node::tell`](crate::Node::tell).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[expect(clippy::exhaustive_enums, reason = "the wire knows these two")]
 pub enum Tell {
-    /// A part of its result.
+    /// A partial result.
     Part,
-    /// How it stands: what that means is between the apps.
+    /// The job's status. The node does not interpret it.
     State,
 }
 

@@ -2,7 +2,7 @@ use nacp_proto::{Close, Encoded, Instance, Lane};
 
 use crate::PeerId;
 
-/// What the driver has to do to a peer, from [`Node::poll_transmit`](crate::Node::poll_transmit), in this order.
+/// An action for a transport, returned by [`Node::poll_transmit`](crate::Node::poll_transmit). Perform them in order.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Transmit {
@@ -16,12 +16,12 @@ pub enum Transmit {
         /// Its bytes.
         encoded: Encoded,
     },
-    /// The peer's app has registered: lift the limits for strangers.
+    /// The peer has registered: lift the limits for unregistered connections.
     Registered {
         /// The peer.
         peer: PeerId,
-        /// Whether it knows our additions to the wire, and so takes chunks of 256 KiB. A foreign one
-        /// needs its TCP acknowledgements at once (specification, section 14).
+        /// Whether it supports our extensions, including 256 KiB chunks. A foreign peer needs immediate TCP
+        /// acknowledgements (specification, section 14).
         native: bool,
     },
     /// Stop reading from the peer until further notice.
@@ -29,7 +29,7 @@ pub enum Transmit {
         /// The peer.
         peer: PeerId,
     },
-    /// Read on.
+    /// Resume reading.
     Resume {
         /// The peer.
         peer: PeerId,
@@ -46,7 +46,7 @@ pub enum Transmit {
     Close {
         /// The peer.
         peer: PeerId,
-        /// In what manner.
+        /// How to close it.
         how: Close,
     },
 }

@@ -4,8 +4,7 @@ macro_rules! reasons {
     ($($(#[doc = $doc:literal])+ $variant:ident = $text:literal,)+) => {
         /// Why a send or a call ended without reaching the other side.
         ///
-        /// "Undelivered" is not "never handled": a message that was on its way when its waiter ended
-        /// may still arrive.
+        /// An undelivered message may still be handled, if it was already in transit.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Error)]
         #[non_exhaustive]
         pub enum Undelivered {
@@ -13,7 +12,7 @@ macro_rules! reasons {
         }
 
         impl Undelivered {
-            /// The specification's name of the reason.
+            /// Returns the name used in the specification.
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
@@ -28,35 +27,35 @@ reasons! {
     NoRoute = "no-route",
     /// The transport could not send it.
     SendFailed = "send-failed",
-    /// It is a notify and met a full backlog.
+    /// It is a notify, and the backlog was full.
     Refused = "refused",
-    /// It made room for another in a full backlog.
+    /// It was evicted from a full queue.
     Evicted = "evicted",
     /// The link was dropped: its grace ended, or one side disconnected.
     PeerGone = "peer-gone",
-    /// This node ended.
+    /// This node terminated.
     Terminated = "terminated",
-    /// The call's own limit passed.
+    /// The call's timeout expired.
     Timeout = "timeout",
-    /// It is larger than the other side, or a gateway on the way, takes.
+    /// It exceeds the size limit of the receiver or of a gateway on the route.
     TooLarge = "too-large",
-    /// The other side has forgotten the link, and with it what it had been sent.
+    /// The peer restarted or dropped the link, and lost what it had received.
     SessionLost = "session-lost",
     /// The connection broke, or the other side restarted, each time that it was sent alone.
     Poisoned = "poisoned",
-    /// What it belongs to is over: answered, cancelled or ended.
+    /// Its request or subscription has already ended.
     Discarded = "discarded",
 }
 
-/// Why a send was not taken. Nothing is left behind, and its token does not settle.
+/// Why a send was not queued. Its token never settles.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Error)]
 #[expect(
     clippy::exhaustive_enums,
     reason = "wait, or give up: there is no third"
 )]
 pub enum Refused {
-    /// The link's backlog has no room. [`Event::Room`](crate::Event::Room) tells when it has.
-    #[error("no room")]
+    /// The link's backlog is full. Retry after [`Event::Room`](crate::Event::Room).
+    #[error("the backlog is full")]
     Full,
     /// It cannot be sent.
     #[error(transparent)]

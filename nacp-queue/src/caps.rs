@@ -2,7 +2,7 @@ use thiserror::Error;
 
 use crate::load::Load;
 
-/// How much a part of an [`Outbox`](crate::Outbox) may hold.
+/// The count and byte limits of a part of an [`Outbox`](crate::Outbox).
 ///
 /// ```
 /// use nacp_queue::{Caps, CapsError};
@@ -30,7 +30,7 @@ impl Caps {
     ///
     /// # Errors
     ///
-    /// A cap of zero would hold nothing and is refused with the name of the option.
+    /// Returns an error that names the option if a cap is zero.
     pub const fn new(count: usize, bytes: u64) -> Result<Self, CapsError> {
         if count == 0 {
             return Err(CapsError::ZeroCount);
@@ -41,13 +41,13 @@ impl Caps {
         Ok(Self { count, bytes })
     }
 
-    /// The most records.
+    /// Returns the maximum number of records.
     #[must_use]
     pub const fn count(self) -> usize {
         self.count
     }
 
-    /// The most bytes.
+    /// Returns the maximum number of bytes.
     #[must_use]
     pub const fn bytes(self) -> u64 {
         self.bytes

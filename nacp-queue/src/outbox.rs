@@ -10,7 +10,7 @@ use crate::place::Place;
 use crate::record::{Rank, Record};
 use crate::row::{MOST, Row, Slot};
 
-/// A row of outgoing records with two marks in it.
+/// A queue of outgoing records with two cursors.
 ///
 /// ```text
 ///  oldest           accepted         submitted           newest
@@ -34,21 +34,20 @@ pub struct Outbox<R> {
     gone_out: Load,
 }
 
-/// The next record to go out.
+/// The next record to submit.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Next<'a, R> {
-    /// Its place.
+    /// Its queue position.
     pub place: Place,
     /// The record.
     pub record: &'a R,
-    /// What has gone out from the oldest un-acknowledged record up to this one, both with it: each record
-    /// once, also those acknowledged meanwhile, and no [droppable](Rank::Droppable) ones. So much a receiver
-    /// has to remember to know every repeat.
+    /// The records from the oldest unacknowledged one to this one, inclusive. It includes those acknowledged since, and
+    /// excludes [droppable](Rank::Droppable) ones. The receiver's deduplication window must be at least this large.
     pub span: Load,
 }
 
-/// A record that found no room, given back.
+/// A record that was refused because the backlog is full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the backlog is full")]
 pub struct Refused<R> {
@@ -57,9 +56,9 @@ pub struct Refused<R> {
 }
 
 impl<R: Record> Outbox<R> {
-    /// An empty outbox, which has allocated nothing.
+    /// Creates an empty outbox without allocating.
     ///
-    /// The backlog and the ack-pending part may each hold as much as the caps say.
+    /// The caps apply separately to the backlog and to the ack-pending part.
     #[must_use]
     pub const fn new(caps: Caps) -> Self {
         Self {
@@ -73,8 +72,8 @@ impl<R: Record> Outbox<R> {
         }
     }
 
-    /// The place that the next record will have if nothing is taken out before, for a record that
-    /// carries its own.
+    /// Returns the position that the next record will get if none is removed first, so that it can be embedded in the
+    /// record.
     #[must_use]
     pub fn next_place(&self) -> Place {
         self.row.next_place()
@@ -82,7 +81,7 @@ impl<R: Record> Outbox<R> {
 
     /// Whether [`push`](Self::push) would take a record of this size.
     ///
-    /// One above the cap on bytes fits when the backlog is empty.
+    /// A record above the byte cap fits if the backlog is empty.
     #[must_use]
     pub fn has_room_for(&self, bytes: u64) -> bool {
         let used = self.books.capped(Part::Backlog);
@@ -93,7 +92,7 @@ impl<R: Record> Outbox<R> {
     ///
     /// # Errors
     ///
-    /// Without room in the backlog the record is given back, unless it is [exempt](Rank::Exempt).
+    /// Returns the record if the backlog is full, unless it is [exempt](Rank::Exempt).
     pub fn push(&mut self, record: R) -> Result<Place, Refused<R>> {
         let (rank, bytes) = (record.rank(), record.bytes());
         let fits = match rank {
@@ -106,7 +105,7 @@ impl<R: Record> Outbox<R> {
         Ok(self.insert(record, rank, bytes))
     }
 
-    /// Adds a record at the end and evicts others from the backlog if it needs their room.
+    /// Appends a record, evicting others from the backlog as needed.
     ///
     /// [Droppable](Rank::Droppable) records go first, then [usual](Rank::Usual) ones, the oldest
     /// first, until the new one fits. A backlog that is over its caps already, because it was
@@ -114,7 +113,7 @@ impl<R: Record> Outbox<R> {
     ///
     /// # Errors
     ///
-    /// A droppable record evicts nothing: without room it is given back.
+    /// Returns a droppable record if the backlog is full: it never evicts another.
     pub fn push_evicting(&mut self, record: R) -> Result<(Place, Vec<R>), Refused<R>> {
         let (rank, bytes) = (record.rank(), record.bytes());
         if rank != Rank::Usual || !self.can_hold(bytes) {
@@ -145,7 +144,7 @@ impl<R: Record> Outbox<R> {
         Ok(self.insert(record, rank, bytes))
     }
 
-    /// The next record to go out.
+    /// Returns the next record to submit.
     #[must_use]
     pub fn peek(&self) -> Option<Next<'_, R>> {
         let at = self.next()?;
@@ -174,10 +173,10 @@ impl<R: Record> Outbox<R> {
         Some(Place::new(at, order))
     }
 
-    /// The transport has accepted this record, and with it all that were submitted before it.
+    /// Marks this record, and all submitted before it, as accepted by the transport.
     ///
-    /// They are ack-pending until `deadline` now. A [droppable](Rank::Droppable) record is done and
-    /// comes out, but only by its own acceptance. What is not in flight stays as it is.
+    /// They become ack-pending until `deadline`. A [droppable](Rank::Droppable) record is removed and returned, but
+    /// only by its own acceptance. Records that are not in flight are unchanged.
     pub fn accept(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
         // Also the place of a record that was taken out tells how far the transport is.
         let order = place.order_before(self.row.end());
@@ -195,22 +194,22 @@ impl<R: Record> Outbox<R> {
         self.take(place.slot())
     }
 
-    /// A transport tells late, after a [`set_back`](Self::set_back), that it had accepted a record before: the
-    /// receiver may have seen it, though it will go out again.
+    /// Records an acceptance that was reported after [`set_back`](Self::set_back). The receiver may have seen the
+    /// record, which will still be replayed.
     pub fn accepted_before(&mut self, place: Place) {
         if let Some(slot) = self.row.find(place) {
             self.ever_accepted = self.ever_accepted.max(slot.order + 1);
         }
     }
 
-    /// When the oldest ack-pending record falls due.
+    /// Returns the deadline of the oldest ack-pending record.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
         let (_, slot) = self.oldest_accepted()?;
         slot.deadline
     }
 
-    /// The oldest ack-pending record, if it has fallen due.
+    /// Returns the oldest ack-pending record if its deadline has passed.
     #[must_use]
     pub fn due(&self, now: Instant) -> Option<(Place, &R)> {
         let (place, slot) = self.oldest_accepted()?;
@@ -218,44 +217,44 @@ impl<R: Record> Outbox<R> {
         Some((place, slot.record.as_ref()?))
     }
 
-    /// The record at this place.
+    /// Returns the record at this position.
     #[must_use]
     pub fn get(&self, place: Place) -> Option<&R> {
         self.row.find(place)?.record.as_ref()
     }
 
-    /// The record at this place. Its size and rank stay what they were when it was pushed.
+    /// Returns the record at this position mutably. The outbox keeps the size and rank that it had when pushed.
     pub fn get_mut(&mut self, place: Place) -> Option<&mut R> {
         self.row.find(place)?;
         self.row.slot_mut(place.slot())?.record.as_mut()
     }
 
-    /// Where the record at this place is.
+    /// Returns the part that holds the record.
     #[must_use]
     pub fn part(&self, place: Place) -> Option<Part> {
         self.row.find(place).map(|slot| self.part_of(slot))
     }
 
-    /// Takes a record out, wherever it is: it was acknowledged, or given up.
+    /// Removes an acknowledged or cancelled record from any part.
     pub fn remove(&mut self, place: Place) -> Option<R> {
         self.row.find(place)?;
         self.take(place.slot())
     }
 
-    /// The connection is lost: everything is backlog again, in its old order. Evicts nothing.
+    /// Rewinds both cursors after a disconnect: all records return to the backlog in order. Evicts nothing.
+    #[doc(alias("rewind"))]
     pub fn set_back(&mut self) {
         self.row.set_back();
         self.books.set_back();
         (self.submitted, self.accepted) = (0, 0);
     }
 
-    /// The receiver is another one now, which has seen nothing:
-    /// [`drain_accepted`](Self::drain_accepted) starts anew.
+    /// Resets the history behind [`drain_accepted`](Self::drain_accepted), for a new receiver that has seen nothing.
     pub fn forget_accepted(&mut self) {
         self.ever_accepted = 0;
     }
 
-    /// Takes out, in order, what was ever accepted, also before the outbox was set back.
+    /// Removes, in order, all records that were ever accepted, including before a rewind.
     pub fn drain_accepted(&mut self) -> Vec<R> {
         let mut accepted = Vec::new();
         while let Some(at) = self.row.oldest(self.row.firsts(Part::AckPending))
@@ -267,7 +266,7 @@ impl<R: Record> Outbox<R> {
         accepted
     }
 
-    /// Takes out the oldest [usual](Rank::Usual) record of an ack-pending part that is over its caps.
+    /// Removes the oldest [usual](Rank::Usual) ack-pending record if that part exceeds its caps.
     pub fn evict_pending(&mut self) -> Option<R> {
         if self.caps.hold(self.books.capped(Part::AckPending)) {
             return None;
@@ -283,7 +282,7 @@ impl<R: Record> Outbox<R> {
         self.evict()
     }
 
-    /// Takes out, in order, all records that `goes` says yes to.
+    /// Removes, in order, all records for which `goes` returns `true`.
     pub fn extract(&mut self, mut goes: impl FnMut(Place, &R) -> bool) -> Vec<R> {
         let mut gone = Vec::new();
         let mut firsts = self.row.firsts(Part::AckPending);
@@ -298,18 +297,18 @@ impl<R: Record> Outbox<R> {
         gone
     }
 
-    /// Takes out all records, in order.
+    /// Removes all records, in order.
     pub fn drain(&mut self) -> Vec<R> {
         self.extract(|_, _| true)
     }
 
-    /// All records, in order.
+    /// Iterates over all records in order.
     pub fn iter(&self) -> impl Iterator<Item = (Place, &R)> {
         let mut firsts = self.row.firsts(Part::AckPending);
         std::iter::from_fn(move || self.entry(self.row.step(&mut firsts)?))
     }
 
-    /// What waits to be submitted.
+    /// Returns the size of the backlog, without exempt records.
     #[must_use]
     pub fn backlog(&self) -> Backlog {
         let used = self.books.capped(Part::Backlog);
@@ -326,13 +325,13 @@ impl<R: Record> Outbox<R> {
         self.books.all(part)
     }
 
-    /// What was submitted and is not accepted yet.
+    /// Returns the size of the submitted records that are not yet accepted.
     #[must_use]
     pub fn in_flight(&self) -> Load {
         self.books.all(Part::InFlight)
     }
 
-    /// What was accepted and is not acknowledged yet.
+    /// Returns the size of the accepted records that are not yet acknowledged.
     #[must_use]
     pub fn ack_pending(&self) -> AckPending {
         let used = self.books.all(Part::AckPending);
@@ -349,19 +348,19 @@ impl<R: Record> Outbox<R> {
         self.books.exempt()
     }
 
-    /// How many records there are.
+    /// Returns the number of records.
     #[must_use]
     pub fn len(&self) -> usize {
         self.books.total().count
     }
 
-    /// Whether there are none.
+    /// Returns whether the outbox is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The sum of all sizes.
+    /// Returns the total size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.books.total().bytes
@@ -390,8 +389,8 @@ impl<R: Record> Outbox<R> {
         self.row.oldest(self.row.firsts(Part::Backlog))
     }
 
-    /// Takes out the next record of the backlog that makes room for others: the oldest [droppable](Rank::Droppable) one, else
-    /// the oldest [usual](Rank::Usual) one.
+    /// Removes the oldest [droppable](Rank::Droppable) record of the backlog, or else the oldest [usual](Rank::Usual)
+    /// one.
     pub fn evict(&mut self) -> Option<R> {
         self.take(self.row.first_of(Rank::Droppable, Part::Backlog))
             .or_else(|| self.take(self.row.first_of(Rank::Usual, Part::Backlog)))

@@ -14,25 +14,25 @@ pub enum Part {
     Backlog,
 }
 
-/// What waits to be submitted, without [exempt](Rank::Exempt) records.
+/// The size of the backlog, without [exempt](Rank::Exempt) records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backlog {
-    /// How many records.
+    /// The number of records.
     pub count: usize,
     /// The sum of their sizes.
     pub bytes: u64,
-    /// What it may hold.
+    /// Its limits.
     pub caps: Caps,
 }
 
-/// What was accepted and is not acknowledged yet.
+/// The size of the ack-pending part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AckPending {
-    /// How many records, [exempt](Rank::Exempt) ones with them.
+    /// The number of records, including [exempt](Rank::Exempt) ones.
     pub count: usize,
     /// The sum of their sizes.
     pub bytes: u64,
-    /// What it may hold of [usual](Rank::Usual) records.
+    /// The limits, which apply to [usual](Rank::Usual) records.
     pub caps: Caps,
 }
 

@@ -1,10 +1,11 @@
 use std::fmt;
 
-/// Names a record of one [`Outbox`](crate::Outbox), and finds it without a search.
+/// A queue position: identifies a record of an [`Outbox`](crate::Outbox) for O(1) lookup.
 ///
-/// The place of a record that was taken out finds nothing, until 2^26 records later one may have the
-/// same place again. Who gets places from outside compares what they find.
+/// The position of a removed record matches nothing, but can be reused after 2^26 records. If positions come from a
+/// peer, verify the record that is found.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[doc(alias("position"))]
 pub struct Place(u64);
 
 impl Place {

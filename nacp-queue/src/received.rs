@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, Hash};
 
 use hashbrown::DefaultHashBuilder;
 
-/// The last keys that came, to tell a repeat from something new.
+/// A deduplication window of the most recent keys.
 ///
 /// ```
 /// use nacp_queue::Received;
@@ -20,6 +20,7 @@ use hashbrown::DefaultHashBuilder;
 /// Every operation is O(1), amortised over growth. Nothing is allocated while it is empty, nor once the
 /// window is full. The hash is seeded at random, so that a peer who chooses the keys cannot plan
 /// collisions, but it is not a cryptographic one.
+#[doc(alias("dedup"))]
 pub struct Received<K> {
     window: usize,
     /// The oldest first.
@@ -57,7 +58,7 @@ impl<K: Hash + Eq> Received<K> {
         }
     }
 
-    /// Remembers a key and says whether it is new: not among the last that came.
+    /// Inserts a key. Returns `false` if it is already in the window.
     pub fn insert(&mut self, key: K) -> bool {
         let hash = self.hasher.get_or_insert_default().hash_one(&key);
         if self.contains(&key, hash) {
@@ -74,7 +75,7 @@ impl<K: Hash + Eq> Received<K> {
         true
     }
 
-    /// Forgets all keys and gives the memory back.
+    /// Removes all keys and frees the memory.
     pub fn clear(&mut self) {
         *self = Self::new(self.window);
     }
@@ -121,13 +122,13 @@ impl<K: Hash + Eq> Received<K> {
 }
 
 impl<K> Received<K> {
-    /// How many keys are remembered.
+    /// Returns the number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.keys.len()
     }
 
-    /// Whether none is.
+    /// Returns whether the window is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()

@@ -1,20 +1,20 @@
-/// What an [`Outbox`](crate::Outbox) has to know of a record. It asks once, when the record is pushed.
+/// The properties of a record that an [`Outbox`](crate::Outbox) reads once, on push.
 pub trait Record {
     /// The size that counts against the cap on bytes.
     fn bytes(&self) -> u64;
 
-    /// What becomes of the record when room is short, and when it is done.
+    /// Returns the record's eviction and completion class.
     fn rank(&self) -> Rank;
 }
 
-/// What becomes of a record when room is short, and when it is done.
+/// The eviction and completion class of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[expect(
     clippy::exhaustive_enums,
     reason = "another rank changes what every caller promises"
 )]
 pub enum Rank {
-    /// Done once it is accepted, and the first to make room: progress, for instance.
+    /// Complete once accepted, and evicted first. Progress updates are an example.
     Droppable,
     /// Kept until it is acknowledged. Counts against the caps and may be evicted.
     Usual,

@@ -1,4 +1,4 @@
-//! Sending heartbeats, and what they find (specification, section 4.7).
+//! Sending heartbeats and evaluating their responses (specification, section 4.7).
 
 use std::time::Duration;
 

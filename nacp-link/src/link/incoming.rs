@@ -1,4 +1,4 @@
-//! The way in, once a message is known to be of this app and for this node (specification, section 8).
+//! Handling of messages that have passed the source check (specification, section 8).
 
 use nacp_proto::{
     Body, Envelope, Malformed, Message, MessageId, MessageType, Outcome, Payload, RequestKind,

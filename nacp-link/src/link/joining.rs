@@ -1,4 +1,4 @@
-//! Events that wait a moment for others, to go out in one message (specification, section 7).
+//! Batching of events into one message (specification, section 7).
 
 use nacp_proto::{Body, MessageId, Payload, Text};
 use nacp_queue::Rank;

@@ -1,4 +1,4 @@
-//! What is sent to the app, up to its place in the outbox (specification, sections 5 and 6).
+//! Encoding and queueing of outgoing messages (specification, sections 5 and 6).
 
 use nacp_proto::{
     Body, Envelope, MessageId, MessageType, Payload, RequestKind, Response, Signal, Text,

@@ -1,4 +1,4 @@
-//! Has the other side forgotten us? (specification, section 11)
+//! Detection and handling of session loss (specification, section 11).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! How a record ends, and with it whoever waits (specification, section 5).
+//! Completion of records and their waiters (specification, section 5).
 
 use nacp_proto::{Body, MessageId, MessageType};
 use nacp_queue::{Part, Place};

@@ -1,4 +1,4 @@
-//! From the outbox to the transport, and back when the connection is lost (specification, section 5).
+//! Submission to the transport, and rewinding after a disconnect (specification, section 5).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a job tells whoever asked for it, and waits until it is taken (specification, section 15).
+//! Reliable delivery of a job's partial results and status (specification, section 15).
 
 use nacp_proto::{Body, MessageId, Payload, RequestKind, RequestOptions, Text};
 use nacp_queue::Rank;

@@ -1,4 +1,4 @@
-//! What an app makes the node keep (specification, section 6).
+//! Memory accounting of a link (specification, section 6).
 
 use nacp_proto::{Account, Decl, RequestOptions, headers_len};
 

@@ -7,8 +7,8 @@ use crate::report::Reason;
 use nacp_proto::{Body, EnvelopeRef, Outcome, Payload, Response, Version};
 
 impl Node {
-    /// Wants an app online, or whoever answers at the address that is dialled. An app that is chosen so
-    /// and is a gateway is ours from then on.
+    /// Connects to `target`, or with `None` to any app at the dialled address. If that app is a gateway, this node uses
+    /// it from then on.
     ///
     /// The token settles as [`Settlement::Connected`] or [`Settlement::DialFailed`]. `auth` goes out with
     /// the register, but never to an unnamed target. Returns a new attempt, whose connections

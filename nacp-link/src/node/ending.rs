@@ -1,11 +1,11 @@
-//! Leaving apps, and the end of the node (specification, sections 4.5 and 12).
+//! Disconnecting and termination (specification, sections 4.5 and 12).
 
 use super::*;
 
 impl Node {
-    /// Leaves an app. What was sent before goes first; new sends to it end `peer-gone`. The token settles
-    /// as delivered once the link is dropped: after the answer, at the latest when the response timeout has
-    /// passed, at once for a link that is offline or unknown. An attempt to get the app online ends, too.
+    /// Unregisters from an app after the messages already queued, and cancels any connection attempt. New sends fail
+    /// with `peer-gone`. The token settles as delivered when the link is dropped: on the response, after the response
+    /// timeout, or at once if the link is offline or unknown.
     pub fn disconnect(&mut self, now: Instant, app: &AppId, token: Option<Token>) {
         self.out.set_now(now);
         self.chosen.remove(app);
@@ -41,9 +41,8 @@ impl Node {
         leaving.is_some()
     }
 
-    /// Ends the node politely: what waits on offline links settles, online ones are left under one
-    /// deadline, the response timeout; then everything ends as by [`terminate_now`](Self::terminate_now).
-    /// The token settles as delivered at the end.
+    /// Shuts down gracefully: drops offline links, unregisters from online ones within one response timeout, then acts
+    /// like [`terminate_now`](Self::terminate_now). The token settles as delivered at the end.
     pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
         self.out.set_now(now);
         match &mut self.phase {

@@ -13,7 +13,8 @@ const FABRIC: Text = Text::from_static("NApp.fabric");
 const ANSWERS: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// A message has come from another gateway: for an app here, or about the apps there. It never goes on to a third one.
+    /// Handles a message from another gateway: traffic for a local app, or a membership update. It is never forwarded
+    /// to a third gateway.
     pub fn handle_carried(&mut self, now: Instant, inbound: Inbound) {
         self.out.set_now(now);
         if self.fabric.is_none() || !self.is_running() {
@@ -36,7 +37,7 @@ impl Node {
         self.update_touched();
     }
 
-    /// The fabric brings what the others say from now on: they are asked who is there.
+    /// Reports that the fabric is connected. The node asks the other gateways for their members.
     pub fn handle_joined(&mut self, now: Instant) {
         self.out.set_now(now);
         if self.fabric.is_some() {
@@ -44,12 +45,12 @@ impl Node {
         }
     }
 
-    /// The fabric could not take a message.
+    /// Counts a message that the fabric dropped.
     pub const fn handle_not_carried(&mut self) {
         self.out.totals.count(Reason::Dropped);
     }
 
-    /// What an app declares that is online by a connection of its own, here or at another gateway of the fabric.
+    /// Returns the declarations of an app that is connected here or to another gateway of the fabric.
     pub fn member(&self, app: &AppId) -> Option<&Decl> {
         let here = self.here(app).map(|info| &info.decl);
         let elsewhere = || Some(&self.fabric.as_ref()?.find(app)?.1.decl);

@@ -1,4 +1,4 @@
-//! Gateways: apps behind ours, and what we do if we are one (specification, section 9).
+//! Routing through gateways, and relaying as a gateway (specification, section 9).
 
 use super::*;
 use crate::fabric::Place;

@@ -1,4 +1,4 @@
-//! How links come to be, get and lose their way, and end (specification, section 4).
+//! Creation, state transitions and removal of links (specification, section 4).
 
 use super::*;
 use crate::Admittance;

@@ -1,4 +1,4 @@
-//! Who makes the node keep how much, and who pays when that is too much (specification, section 6).
+//! Memory accounting and eviction across links (specification, section 6).
 
 use std::cmp::Reverse;
 
@@ -105,12 +105,12 @@ impl Memory {
 }
 
 impl Node {
-    /// What the app or stranger of a peer makes us hold is charged to this account.
+    /// Returns the account that is charged for memory held for a connection.
     pub fn account(&self, peer: PeerId) -> Option<&Account> {
         self.peers.get(peer).map(|peer| peer.account())
     }
 
-    /// What an app makes us hold is charged to this account, also by what we keep elsewhere for it.
+    /// Returns the account that is charged for memory held for an app, including memory outside the node.
     pub fn account_of(&self, app: &AppId) -> Option<&Account> {
         self.link_of(app).map(|link| link.account())
     }

@@ -1,4 +1,4 @@
-//! The way in, in the order of section 8 of the specification.
+//! The receive path (specification, section 8).
 
 use super::gateway::INTRODUCE;
 use super::*;
@@ -12,9 +12,9 @@ use nacp_proto::{
 const FAREWELL: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// One whole message has come from a peer.
+    /// Handles a complete message from a peer.
     ///
-    /// Whatever it says, it costs at most its peer. Messages of unknown peers are ignored.
+    /// An invalid message affects at most that peer. Messages from unknown peers are ignored.
     pub fn handle_message(&mut self, now: Instant, peer: PeerId, inbound: Inbound) {
         self.out.set_now(now);
         if self.peers.contains_key(peer) {
@@ -24,7 +24,7 @@ impl Node {
         }
     }
 
-    /// Body bytes of an unfinished message have come from a peer: a sign of life.
+    /// Reports that more bytes of an incomplete message have arrived, which defers the link's timeouts.
     pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {
         self.out.set_now(now);
         if let Some(peer) = self.peers.get_mut(peer)

@@ -1,4 +1,4 @@
-//! Registering, the accepting side, and who may come in (specification, sections 4.2 and 10).
+//! Registration and admission on the accepting side (specification, sections 4.2 and 10).
 
 use super::*;
 use crate::legacy_wire::is_legacy_register;
@@ -179,7 +179,7 @@ impl Node {
         self.out.tell(Event::Authorize(Box::new(authorize)));
     }
 
-    /// The policy has answered; for a peer that has gone meanwhile this does nothing.
+    /// Applies the policy's verdict. Does nothing if the peer has disconnected.
     #[expect(deprecated, reason = "implements `AdmitAnew`")]
     pub fn handle_authorized(&mut self, now: Instant, id: AuthorizeId, verdict: Verdict) {
         self.out.set_now(now);

@@ -1,4 +1,4 @@
-//! What the application wants sent.
+//! The application's send commands.
 
 use nacp_proto::{Body, Payload, Signal, Text};
 
@@ -58,11 +58,11 @@ impl Node {
     /// [`Settlement::Undelivered`](crate::Settlement::Undelivered), exactly once. Process items of an
     /// event come as [`Event::Process`] before that. Returns the request's id.
     ///
-    /// At its limit a request is given up: one that waits is not sent, one that has gone out does not go
-    /// out again; that may still be handled, and its answer then finds nobody.
+    /// When its timeout expires, a request is neither sent nor replayed any more. If it was already sent it may still
+    /// be handled, and its response is discarded.
     ///
     /// # Errors
-    /// [`Refused`], if it was not taken; its token does not settle then.
+    /// [`Refused`] if it was not queued. Its token then never settles.
     pub fn request(
         &mut self,
         now: Instant,
@@ -74,8 +74,7 @@ impl Node {
         self.send(link, |link, out| link.request(request, token, out))
     }
 
-    /// Gives up a request or a signal as at its limit: nobody waits for it any more, and its token does
-    /// not settle. Unknown ids are ignored.
+    /// Cancels a request or signal like a timeout, but without settling its token. Unknown ids are ignored.
     pub fn abandon(&mut self, now: Instant, to: &AppId, id: &MessageId) {
         self.out.set_now(now);
         if let Some(key) = self.by_app.get(to).copied()
@@ -94,7 +93,8 @@ impl Node {
         }
     }
 
-    /// Takes back a request that has never gone out: its token does not settle. `false` if it has gone out, and is not changed.
+    /// Removes a request that was never submitted, without settling its token. Otherwise returns `false` and changes
+    /// nothing.
     pub fn withdraw(&mut self, now: Instant, to: &AppId, id: &MessageId) -> bool {
         self.out.set_now(now);
         let link = self.by_app.get(to).and_then(|key| self.links.get_mut(*key));
@@ -103,8 +103,8 @@ impl Node {
         is_withdrawn
     }
 
-    /// Tells a job that another app does something. The token settles as delivered when it is ACKed,
-    /// whether or not something still runs there. Returns the signal's id.
+    /// Sends a signal to a job at another app, and returns the signal's id. The token settles as delivered on its ACK,
+    /// whether or not the job is still running.
     ///
     /// # Errors
     /// As [`request`](Self::request).
@@ -121,8 +121,7 @@ impl Node {
         self.send(link, |link, out| link.signal(request, signal, token, out))
     }
 
-    /// Listens on another app's bus. The token settles with the answer; hits come as
-    /// [`Event::Notified`].
+    /// Subscribes to another app's bus. The token settles with the response; events arrive as [`Event::Notified`].
     ///
     /// # Errors
     /// As [`request`](Self::request).
@@ -140,8 +139,8 @@ impl Node {
         Ok(StreamId { link, number })
     }
 
-    /// Ends a subscription of ours: no hit is told after this. The token settles with the answer, and as
-    /// delivered if there is nothing left to end.
+    /// Ends one of our subscriptions; no further event is delivered. The token settles with the response, or as
+    /// delivered if there is nothing to end.
     pub fn unsubscribe(&mut self, now: Instant, stream: StreamId, token: Option<Token>) {
         self.out.set_now(now);
         match self.links.get_mut(stream.link) {
@@ -151,8 +150,8 @@ impl Node {
         self.update_touched();
     }
 
-    /// Answers a request. It always finds room. The token settles as delivered when the answer is ACKed,
-    /// and as `discarded` if the request was answered or cancelled before.
+    /// Responds to a request, without backpressure. The token settles as delivered on the ACK, or as `discarded` if the
+    /// request was already answered or cancelled.
     ///
     /// An answer that is too large for the other side is replaced by `processor-rejected`, and settles
     /// `too-large`.
@@ -172,11 +171,11 @@ impl Node {
         self.update_touched();
     }
 
-    /// Sends one process item of a job to whoever asked for it. The token settles as delivered
-    /// when the item is taken; while the link is offline, when a transport has accepted it.
+    /// Sends a progress update with backpressure. The token settles as delivered when the update is queued; if the link
+    /// is offline or the policy is strict, when a transport accepts it.
     ///
     /// # Errors
-    /// As [`request`](Self::request); `discarded` if nothing runs any more, or an ability does.
+    /// As [`request`](Self::request); `discarded` if the request has ended or is not a job.
     pub fn process(
         &mut self,
         now: Instant,
@@ -194,7 +193,7 @@ impl Node {
     /// ends, and a native app receives it again after each reconnect.
     ///
     /// # Errors
-    /// `discarded` if nothing runs any more, or an ability does.
+    /// `discarded` if the request has ended or is not a job.
     pub fn progress(
         &mut self,
         now: Instant,
@@ -206,12 +205,12 @@ impl Node {
         })
     }
 
-    /// Tells whoever asked for a job something that must arrive, in its place among the job's process items. The
-    /// token settles as [`Settlement::Answered`](crate::Settlement::Answered) when the app's user has taken it. A
-    /// foreign app gets a part as a process item.
+    /// Sends a partial result or status reliably, in order with the job's progress. The token settles as
+    /// [`Settlement::Answered`](crate::Settlement::Answered) when the caller has consumed it. A foreign app receives a
+    /// partial result as a progress update.
     ///
     /// # Errors
-    /// As [`process`](Self::process); `refused` if a foreign app cannot be told a state.
+    /// As [`process`](Self::process); `refused` for a status to a foreign app.
     pub fn tell(
         &mut self,
         now: Instant,
@@ -224,15 +223,14 @@ impl Node {
         })
     }
 
-    /// An event of our bus has hit a remote app's subscription. The token settles as that of
-    /// [`process`](Self::process).
+    /// Forwards an event to a remote subscription. The token settles as for [`process`](Self::process).
     ///
-    /// It goes out when [`poll_transmit`](Self::poll_transmit) is asked next, to a native app in one message
-    /// with the others of the subscription until then.
+    /// The event is sent at the next [`poll_transmit`](Self::poll_transmit). For a native app it is batched with the
+    /// subscription's other events.
     ///
     /// # Errors
-    /// As [`request`](Self::request); `discarded` if the event must not leave the node, or the subscription
-    /// has ended. One that finds no room and does not wait for it is [missed](Self::miss).
+    /// As [`request`](Self::request); `discarded` if the event may not be forwarded or the subscription has ended.
+    /// After [`Refused::Full`], either retry or call [`miss`](Self::miss).
     pub fn notify(
         &mut self,
         now: Instant,
@@ -253,8 +251,8 @@ impl Node {
         sent
     }
 
-    /// Measures the round trips to apps that are online, to at most so many and to none that was measured just now.
-    /// [`LinkInfo::round_trip`](crate::LinkInfo::round_trip) has them when they have come.
+    /// Sends heartbeats on up to `most` online links that were not measured in the last 500 ms. The results appear in
+    /// [`LinkInfo::round_trip`](crate::LinkInfo::round_trip).
     pub fn measure(&mut self, now: Instant, most: usize) {
         self.out.set_now(now);
         let links = self.links.iter();

@@ -1,4 +1,4 @@
-//! The table of the lifecycle document names tests that exist.
+//! The lifecycle test index names tests that exist.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ fn rows() -> Vec<Vec<String>> {
     read("tests/node/lifecycle.md")
         .lines()
         .filter(|line| {
-            line.starts_with("| ") && !line.starts_with("| ---") && !line.starts_with("| sentence")
+            line.starts_with("| ") && !line.starts_with("| ---") && !line.starts_with("| rule")
         })
         .map(|line| {
             let inner = line.trim_start_matches("| ").trim_end_matches(" |");
@@ -22,10 +22,12 @@ fn rows() -> Vec<Vec<String>> {
 }
 
 #[test]
-fn every_test_that_the_table_of_the_lifecycle_document_names_exists() {
+fn every_lifecycle_rule_names_tests_that_exist() {
+    assert_eq!(rows().len(), 67);
     let mut missing = Vec::new();
     for row in rows() {
-        for name in row[2].split('`').filter(|part| part.contains("::")) {
+        assert!(row[1].contains("::"), "{row:?}");
+        for name in row[1].split('`').filter(|part| part.contains("::")) {
             let (module, test) = name.split_once("::").unwrap();
             let source = read(&format!("tests/node/{module}.rs"));
             if !source.contains(&format!("#[test]\nfn {test}()")) {
@@ -34,19 +36,4 @@ fn every_test_that_the_table_of_the_lifecycle_document_names_exists() {
         }
     }
     assert_eq!(missing, Vec::<String>::new());
-}
-
-/// Every sentence of the document, one a line: what the table may not lose.
-const SENTENCES: &str = include_str!("lifecycle.txt");
-
-#[test]
-fn every_sentence_of_the_lifecycle_document_has_a_meaning_and_a_test() {
-    let rows = rows();
-    let sentences: Vec<_> = rows.iter().map(|row| row[0].as_str()).collect();
-    assert_eq!(sentences, SENTENCES.lines().collect::<Vec<_>>());
-    for row in rows {
-        assert_eq!(row.len(), 3, "{row:?}");
-        assert!(!row[0].is_ascii() && row[1].is_ascii(), "{row:?}");
-        assert!(row[2].starts_with('`'), "{row:?}");
-    }
 }
