@@ -189,7 +189,8 @@ function showJobs(list) {
     const { row, state, report, bar, pause, resume } = parts;
     const place = job.state === "waits" ? `, place ${job.place}` : "";
     state.dataset.state = job.state;
-    state.textContent = `${job.state}${place}, ${age(job.ageMs)}`;
+    state.title = job.quarantined ?? "";
+    state.textContent = `${job.quarantined ? "quarantined" : job.state}${place}, ${age(job.ageMs)}`;
     [pause.hidden, resume.hidden] = [job.state === "paused", job.state !== "paused"];
     report.textContent = job.progress === undefined ? "" : shown(job.progress);
     parts.most ??= job.progress?.left;

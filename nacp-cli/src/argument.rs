@@ -1,16 +1,16 @@
-use std::io::{self, Read};
+use std::fs::File;
+use std::io;
 use std::time::Duration;
 
 use nacp::Payload;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
+use crate::escape::escaped;
 use crate::failure::Failure;
+use crate::input::{MAX_BYTES, read_text};
 use crate::interrupt::Interrupt;
 use crate::value;
-
-/// More than this is no argument that anybody meant.
-const MAX: u64 = 256 << 20;
 
 /// JSON, `@FILE`, or `-` for standard input, which must end within the limit.
 pub(crate) async fn argument(
@@ -27,7 +27,11 @@ pub(crate) async fn argument(
         }
         Some(data) => match data.strip_prefix('@') {
             Some(path) => interrupt.guard("input", read(Some(path))).await?,
-            None => data.to_owned(),
+            None => {
+                reject_option(data)?;
+                // `"$(cat FILE)"` keeps a byte order mark.
+                data.trim_start_matches('\u{feff}').to_owned()
+            }
         },
     };
     value::payload(&text).map_err(|error| Failure::usage(format!("the argument is {error}")))
@@ -48,10 +52,26 @@ pub(crate) fn endless(limit: Duration) -> Failure {
 async fn read(path: Option<&str>) -> Result<String, Failure> {
     let file = path.map(str::to_owned);
     let reading = spawn_blocking(move || match file {
-        Some(file) => std::fs::read_to_string(file),
-        None => io::read_to_string(io::stdin().lock().take(MAX)),
+        Some(file) => read_text(File::open(file)?, MAX_BYTES),
+        None => read_text(io::stdin(), MAX_BYTES),
     });
     let read = reading.await.unwrap_or_else(|error| Err(error.into()));
     let name = path.unwrap_or("standard input");
-    read.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))
+    let text = read.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+    if text.trim().is_empty() {
+        let failure = Failure::usage(format!("{name} is empty"));
+        return Err(failure.hint("to send an empty map, write {} or omit the argument"));
+    }
+    Ok(text)
+}
+
+/// Rejects a mistyped option. clap takes it for the argument, which may start with a hyphen.
+pub(crate) fn reject_option(word: &str) -> Result<(), Failure> {
+    match word.as_bytes() {
+        [b'-', next, ..] if !next.is_ascii_digit() => {
+            let failure = Failure::usage(format!("unknown option {}", escaped(word)));
+            Err(failure.hint("--help lists the options"))
+        }
+        _ => Ok(()),
+    }
 }

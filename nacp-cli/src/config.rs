@@ -5,8 +5,9 @@ mod secret;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{env, fs, io};
+use std::{env, io};
 
+use nacp::net::text;
 use nacp::proto::AppId;
 use serde::{Deserialize, Deserializer, de};
 
@@ -59,7 +60,7 @@ impl Context {
         let Some(path) = path() else {
             return Self::find(File::default(), name, Path::new("the config file"));
         };
-        let file = match fs::read_to_string(&path) {
+        let file = match text::read(&path) {
             Ok(text) => toml::from_str(&text).map_err(|error| {
                 Failure::usage(format!(
                     "{}: {}",

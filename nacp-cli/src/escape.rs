@@ -7,14 +7,28 @@ pub(crate) struct Escaped<T>(pub(crate) T);
 impl<T: AsRef<str>> fmt::Display for Escaped<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Padding and width are of use in tables only, where the text is made first.
+        let mut previous = None;
         for character in self.0.as_ref().chars() {
-            if matches!(character, '\'' | '"' | '\\') {
+            let attaches = previous
+                .replace(character)
+                .is_some_and(|base| attaches_to(base, character));
+            if attaches || matches!(character, '\'' | '"' | '\\') {
                 f.write_char(character)?;
             } else {
                 write!(f, "{}", character.escape_debug())?;
             }
         }
         Ok(())
+    }
+}
+
+/// Whether a non-ASCII character is legitimate after `base`, such as a combining mark or a joiner.
+fn attaches_to(base: char, character: char) -> bool {
+    match character {
+        '\0'..='\x7f' => false,
+        '\u{200c}' | '\u{200d}' => !base.is_ascii(),
+        // Unlike the method of `char`, that of `str` keeps combining marks after the first character.
+        _ => String::from_iter(['a', character]).escape_debug().nth(1) == Some(character),
     }
 }
 
@@ -59,6 +73,19 @@ mod tests {
         assert_eq!(shown, r#""a\u009b2J\u007f\u202e\u001bé\n""#);
         let read: String = serde_json::from_str(&shown).unwrap();
         assert_eq!(serde_json::to_string(&read).unwrap(), text);
+    }
+
+    #[test]
+    fn combining_marks_are_shown_as_written() {
+        for word in ["नमस्ते", "สวัสดี", "cafe\u{301}", "क्\u{200d}ष"]
+        {
+            assert_eq!(escaped(word), word);
+        }
+        assert_eq!(nacp::AppId::new("नमस्ते'\n").unwrap().to_string(), r"नमस्ते'\n");
+        assert_eq!(
+            escaped("é\u{202e}a\u{200d}\u{2028}"),
+            r"é\u{202e}a\u{200d}\u{2028}"
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 use std::io;
 use std::ops::{Deref, DerefMut};
 
+use nacp::{StartError, TransportError};
 use serde::Serialize;
 
 use crate::exit::Exit;
@@ -109,6 +110,32 @@ impl Failure {
         Self::new(Exit::TimedOut, stage, "timeout", message)
     }
 }
+
+impl From<StartError> for Failure {
+    fn from(error: StartError) -> Self {
+        let failure = |stage| Self::local(stage, error.to_string());
+        let StartError::Listen { address, why } = &error else {
+            return failure(if matches!(error, StartError::Jobs(_)) {
+                "store"
+            } else {
+                "start"
+            });
+        };
+        if let TransportError::Io(cause) = why
+            && matches!(
+                cause.kind(),
+                io::ErrorKind::AddrInUse | io::ErrorKind::AddrNotAvailable
+            )
+            && !address.starts_with("unix:")
+        {
+            return failure("listen").hint(PORT_HINT);
+        }
+        failure("listen")
+    }
+}
+
+const PORT_HINT: &str =
+    "another program may have this port, or this machine not this address; port 0 is a free one";
 
 impl Deref for Failure {
     type Target = Details;

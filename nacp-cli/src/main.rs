@@ -10,13 +10,17 @@ mod escape;
 mod exit;
 mod failure;
 mod http;
+mod input;
 mod interrupt;
 mod keys;
 mod latency;
+mod log;
 mod missed;
 mod output;
 mod reasons;
 mod run;
+#[cfg(test)]
+mod scaling;
 mod target;
 mod usage;
 mod value;

@@ -189,6 +189,13 @@ impl Output {
 }
 
 impl Notes {
+    /// For code that has no access to the output options.
+    pub(crate) const DEFAULT: Self = Self {
+        color: ColorChoice::Auto,
+        quiet: false,
+        no_progress: true,
+    };
+
     /// A word on what happens, unless it was asked to be quiet.
     pub(crate) fn note(self, line: impl fmt::Display) {
         if !self.quiet {

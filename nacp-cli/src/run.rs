@@ -1,14 +1,8 @@
-use anstream::{AutoStream, ColorChoice};
 use clap::CommandFactory;
 use nacp::Signal;
 use tokio::runtime::{Builder, Runtime};
-use tracing::{Level, Metadata};
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::filter_fn;
-use tracing_subscriber::layer::{Layer, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::args::{Args, Command, GlobalArgs, SteerArgs, Words};
+use crate::args::{Args, Command, SteerArgs, Words};
 use crate::cmd;
 use crate::dial::Plan;
 use crate::exit::Exit;
@@ -27,7 +21,7 @@ pub(crate) fn run(args: Args) -> u8 {
     let Some(command) = command else {
         return usage::written(Args::command().print_help()).number();
     };
-    log(&global, &command);
+    crate::log::init(&global, &command);
     let name = command.name();
     if command.is_stream() {
         output.stream();
@@ -128,47 +122,4 @@ fn runtime() -> std::io::Result<Runtime> {
         .worker_threads(2)
         .enable_all()
         .build()
-}
-
-/// Once: what happens to links; twice: each message, and what the libraries below tell. Who runs a door is told in any case
-/// who does not come in.
-fn log(global: &GlobalArgs, command: &Command) {
-    let has_door = matches!(command, Command::Gateway(_) | Command::Serve(_));
-    let filter = match global.verbose {
-        0 if has_door && !global.quiet => "nacp::refused=warn",
-        0 => return,
-        1 => "nacp=debug",
-        _ => "debug",
-    };
-    let (filter, has_messages) = match EnvFilter::try_from_default_env() {
-        Ok(asked) => (asked, true),
-        Err(_) => (EnvFilter::new(filter), global.verbose > 1),
-    };
-    let is_of_links = filter_fn(move |metadata| has_messages || !is_of_message(metadata));
-    let log = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
-        .with_target(global.verbose > 0)
-        .with_ansi(is_coloured(global))
-        .log_internal_errors(false)
-        .with_filter(is_of_links);
-    // Only the first subscriber of a process counts, and this is the first.
-    let _ = tracing_subscriber::registry()
-        .with(filter)
-        .with(log)
-        .try_init();
-}
-
-/// Whether it tells of one message, and not of a link or of a fault.
-fn is_of_message(metadata: &Metadata<'_>) -> bool {
-    metadata.fields().field("id").is_some() && *metadata.level() >= Level::DEBUG
-}
-
-fn is_coloured(global: &GlobalArgs) -> bool {
-    let asked = global.color();
-    let choice = if asked == ColorChoice::Auto {
-        AutoStream::choice(&std::io::stderr())
-    } else {
-        asked
-    };
-    choice != ColorChoice::Never
 }

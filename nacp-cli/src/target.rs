@@ -2,6 +2,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
+use nacp::TransportError;
+use nacp::net::{Scheme, SocketUrl};
 use nacp::proto::{AppId, AppIdError};
 use nacp::transport::{Address, AddressError};
 use thiserror::Error;
@@ -19,55 +21,46 @@ pub(crate) enum Place {
     Unix(String),
 }
 
-/// Reads `HOST:PORT`, which `read` does.
-fn address(
-    text: &str,
-    read: impl FnOnce(&str) -> Result<Address, AddressError>,
-) -> Result<Address, TargetError> {
-    if let Some((scheme, _)) = text.split_once("://")
-        && ["http", "https"].contains(&scheme.to_ascii_lowercase().as_str())
-    {
-        return Err(TargetError::Http);
-    }
-    if text.parse::<u16>().is_ok() {
-        return Err(TargetError::PortAlone(text.into()));
-    }
-    Ok(read(text)?)
-}
-
 /// Reads where to dial over plain TCP.
 pub(crate) fn address_to_dial(text: &str) -> Result<Address, TargetError> {
-    address(text, str::parse)
+    Place::read(text, str::parse)?.into_tcp()
 }
 
 /// Reads where to listen over plain TCP: port 0 is a free one.
 pub(crate) fn address_to_listen_on(text: &str) -> Result<Address, TargetError> {
-    address(text, Address::to_listen_on)
+    Place::to_listen_on(text)?.into_tcp()
 }
 
 impl Place {
-    /// Reads `HOST:PORT`, which `read` does, or what begins with `tls://`, `ws://`, `wss://` or `unix:`.
+    /// Parses an address with the library's parser, and explains common mistakes.
     fn read(
         text: &str,
-        read: impl FnOnce(&str) -> Result<Address, TargetError>,
+        parse: fn(&str) -> Result<SocketUrl, TransportError>,
     ) -> Result<Self, TargetError> {
-        if let Some(address) = text.strip_prefix("tls://") {
-            read(address).map(Self::Tls)
-        } else if let Some(rest) =
-            (text.strip_prefix("ws://")).or_else(|| text.strip_prefix("wss://"))
-        {
-            let address = rest.split('/').next().unwrap_or_default();
-            match read(address) {
-                // It has one of its own.
-                Ok(_) | Err(TargetError::Address(AddressError::MissingPort { .. })) => {
-                    Ok(Self::Web(text.to_owned()))
-                }
-                Err(error) => Err(error),
-            }
-        } else if let Some(path) = text.strip_prefix("unix:") {
-            Ok(Self::Unix(path.to_owned()))
-        } else {
-            read(text).map(Self::Tcp)
+        let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
+        if ["http", "https"].contains(&scheme.to_ascii_lowercase().as_str()) {
+            return Err(TargetError::Http);
+        }
+        if rest.parse::<u16>().is_ok() {
+            return Err(TargetError::PortAlone(rest.into()));
+        }
+        let url = match parse(text) {
+            Ok(url) => url,
+            Err(TransportError::Address { why, .. }) => return Err(why.into()),
+            Err(error) => return Err(TargetError::Other(error.to_string())),
+        };
+        Ok(match (url.scheme(), url.host()) {
+            (Scheme::Tcp, Some(host)) => Self::Tcp(host.clone()),
+            (Scheme::Tls, Some(host)) => Self::Tls(host.clone()),
+            (Scheme::Unix, _) => Self::Unix(url.path().to_owned()),
+            _ => Self::Web(url.to_string()),
+        })
+    }
+
+    fn into_tcp(self) -> Result<Address, TargetError> {
+        match self {
+            Self::Tcp(address) => Ok(address),
+            Self::Tls(_) | Self::Web(_) | Self::Unix(_) => Err(TargetError::NotTcp),
         }
     }
 
@@ -82,7 +75,7 @@ impl Place {
 
     /// Where to listen: port 0 is a free one.
     pub(crate) fn to_listen_on(text: &str) -> Result<Self, TargetError> {
-        Self::read(text, address_to_listen_on)
+        Self::read(text, SocketUrl::to_listen_on)
     }
 }
 
@@ -113,6 +106,8 @@ impl From<&Place> for nacp::Target {
 pub(crate) struct Target {
     pub(crate) app: Option<AppId>,
     pub(crate) address: Place,
+    /// Further addresses of the same app, written after commas.
+    pub(crate) fallbacks: Vec<Place>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -125,22 +120,56 @@ pub(crate) enum TargetError {
     PortAlone(Box<str>),
     #[error("the HTTP transport is not supported: use HOST:PORT, tls://, ws://, wss:// or unix:")]
     Http,
+    #[error("only plain TCP is supported here: write HOST:PORT")]
+    NotTcp,
+    #[error("{0}")]
+    Other(String),
 }
 
 impl FromStr for Target {
     type Err = TargetError;
 
-    /// An app's name may hold an `@`, an address never does: the last one counts.
     fn from_str(text: &str) -> Result<Self, TargetError> {
-        let (app, address) = match text.rsplit_once('@') {
-            Some(("*", address)) => (None, address),
-            Some((app, address)) => (Some(AppId::new(app)?), address),
-            None => (None, text),
+        let text = text.strip_prefix("*@").unwrap_or(text);
+        let target = match text.parse::<nacp::Target>() {
+            Ok(target) => target,
+            Err(nacp::TargetError::App(error)) => return Err(error.into()),
+            Err(nacp::TargetError::NoAddress) => return Err(AddressError::Empty.into()),
+            Err(error) => return Err(TargetError::Other(error.to_string())),
+        };
+        let read = |text: &str| Place::read(text, str::parse);
+        let others = target.addresses().iter().skip(1).map(|text| read(text));
+        let (address, fallbacks) = match (read(target.address())?, others.collect()) {
+            // The comma is part of a path.
+            (Place::Unix(_) | Place::Web(_), Err(_)) => {
+                (read(&target.addresses().join(","))?, Vec::new())
+            }
+            (first, others) => (first, others?),
         };
         Ok(Self {
-            app,
-            address: Place::read(address, address_to_dial)?,
+            app: target.app().cloned(),
+            address,
+            fallbacks,
         })
+    }
+}
+
+impl Target {
+    /// Returns all addresses in the order in which they are tried.
+    pub(crate) fn places(&self) -> impl Iterator<Item = &Place> {
+        std::iter::once(&self.address).chain(&self.fallbacks)
+    }
+
+    /// Returns the library's target for `app` at these addresses.
+    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::Target {
+        let mut target = nacp::Target::from(&self.address);
+        for place in &self.fallbacks {
+            target = target.or(nacp::Target::from(place).address());
+        }
+        match app {
+            Some(app) => target.expect(app.clone()),
+            None => target,
+        }
     }
 }
 
@@ -149,7 +178,10 @@ impl fmt::Display for Target {
         if let Some(app) = &self.app {
             write!(f, "{app}@")?;
         }
-        write!(f, "{}", self.address)
+        write!(f, "{}", self.address)?;
+        self.fallbacks
+            .iter()
+            .try_for_each(|place| write!(f, ",{place}"))
     }
 }
 
@@ -228,6 +260,19 @@ mod tests {
         }
         for pattern in ["clock:*", "*", "a>b:c#"] {
             assert_eq!(foreign_wildcard(pattern), None);
+        }
+    }
+
+    #[test]
+    fn addresses_are_accepted_as_people_type_them() {
+        for (typed, meant) in [
+            ("tls://gateway@h:1", "gateway@tls://h:1"),
+            ("tls://gateway@h:1,i:2", "gateway@tls://h:1,tls://i:2"),
+            ("a@TLS://h:1/", "a@tls://h:1"),
+            ("tcp://h:1/", "h:1"),
+            ("unix:/run/a,b", "unix:/run/a,b"),
+        ] {
+            assert_eq!(parse(typed).unwrap().to_string(), meant);
         }
     }
 

@@ -4,6 +4,7 @@
 //! `{"$bigint": "digits"}`, `{"$map": [[key, value], ..]}` and `{"$tag": number, "value": ..}`. All of
 //! them are read too.
 
+mod bigint;
 mod from_json;
 mod to_json;
 
@@ -31,7 +32,10 @@ pub(crate) fn payload(json: &str) -> Result<Payload, ValueError> {
     if json.trim().is_empty() {
         return Ok(Payload::empty());
     }
-    let value: serde_json::Value = serde_json::from_str(json)?;
+    let mut value: serde_json::Value = serde_json::from_str(json)?;
+    if let Some(exact) = bigint::quote_literals(json) {
+        value = serde_json::from_str(&exact)?;
+    }
     Ok(Payload::new(&from_json::from_json(value)?)?)
 }
 

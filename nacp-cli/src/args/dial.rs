@@ -73,7 +73,7 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) context: Option<String>,
 
-    /// File with the credential to register with, mode 0600; or NACP_AUTH
+    /// File with the credential to register with; or NACP_AUTH
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) auth_file: Option<PathBuf>,
 

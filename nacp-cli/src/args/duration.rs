@@ -13,6 +13,12 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 
 /// As [`duration`], and zero is allowed.
 pub(crate) fn interval(text: &str) -> Result<Duration, String> {
+    if text
+        .split(|c: char| !c.is_alphabetic())
+        .any(|unit| unit == "M")
+    {
+        return Err("`M` is ambiguous: write `m` for minutes, or `months`".to_owned());
+    }
     let duration = match text.parse::<f64>() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).map_err(|error| error.to_string()),
         Err(_) => humantime::parse_duration(text).map_err(|error| error.to_string()),

@@ -1,4 +1,4 @@
-use crate::argument::is_argument;
+use crate::argument::{is_argument, reject_option};
 use crate::failure::Failure;
 use crate::target::Target;
 
@@ -45,6 +45,10 @@ impl<'a> Words<'a> {
         let is_name = |word: &str| is_target && !is_argument(word);
         // clap reads `-dJSON` as a positional argument, because those may start with a hyphen.
         let [second, third] = [second, third].map(|word| word.map(without_short_flag));
+        second
+            .into_iter()
+            .chain(third)
+            .try_for_each(reject_option)?;
         let has_target = third.is_some() || second.is_some_and(is_name);
         let (name, data) = if has_target {
             (second, third)
@@ -77,7 +81,7 @@ impl<'a> Words<'a> {
 
 fn without_short_flag(word: &str) -> &str {
     let value = word.strip_prefix("-d=").or_else(|| word.strip_prefix("-d"));
-    value.unwrap_or(word)
+    value.filter(|value| is_argument(value)).unwrap_or(word)
 }
 
 fn unfit(first: &str, error: &impl ToString) -> Failure {

@@ -1,6 +1,6 @@
 //! Decodes recorded frames, messages or CBOR.
 
-mod diag;
+pub(crate) mod diag;
 mod frames;
 mod item;
 
@@ -90,7 +90,8 @@ fn input(args: &DecodeArgs) -> Result<Bytes, Failure> {
         )));
     }
     if args.hex {
-        digits(&String::from_utf8_lossy(&bytes))
+        let text = nacp::net::text::decode(bytes);
+        digits(&text.map_err(|error| Failure::usage(format!("not hexadecimal: {error}")))?)
     } else {
         Ok(bytes.into())
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use nacp::proto::AppId;
 use nacp::{Builder, NApp, NotifyError, Payload};
 use serde::Serialize;
-use tokio::io::{AsyncBufReadExt, BufReader, Lines, Stdin};
-use tokio::sync::Notify;
+use serde::de::IgnoredAny;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::args::EmitArgs;
@@ -17,6 +17,7 @@ use crate::dial::{Plan, Session};
 use crate::escape::escaped;
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
+use crate::input::stdin_lines;
 use crate::interrupt::Interrupt;
 use crate::output::Output;
 use crate::value;
@@ -111,7 +112,7 @@ impl<'a> Emitter<'a> {
             Source::One(name, payload) => self.emit(&name, payload, peer).await,
             Source::Lines(limit) => {
                 let ends = limit.map(|limit| (limit, Instant::now() + limit));
-                let mut lines = BufReader::new(tokio::io::stdin()).lines();
+                let mut lines = stdin_lines();
                 while let Some(line) = next(&mut lines, ends).await? {
                     if line.trim().is_empty() {
                         continue;
@@ -189,23 +190,27 @@ impl<'a> Emitter<'a> {
 
 /// The next line, if it comes before the end of the limit.
 async fn next(
-    lines: &mut Lines<BufReader<Stdin>>,
+    lines: &mut mpsc::Receiver<io::Result<String>>,
     ends: Option<(Duration, Instant)>,
 ) -> Result<Option<String>, Failure> {
     let unreadable =
         |error: io::Error| Failure::usage(format!("cannot read standard input: {error}"));
     let Some((limit, ends)) = ends else {
-        return lines.next_line().await.map_err(unreadable);
+        return lines.recv().await.transpose().map_err(unreadable);
     };
     tokio::select! {
         biased;
         () = sleep_until(ends) => Err(endless(limit)),
-        line = lines.next_line() => line.map_err(unreadable),
+        line = lines.recv() => line.transpose().map_err(unreadable),
     }
 }
 
 fn read(line: &str) -> Result<(String, Payload), Failure> {
     let line = line.trim();
+    if line == "{" || line == "[" || serde_json::from_str::<IgnoredAny>(line).is_ok() {
+        let failure = Failure::usage("a line of standard input is JSON without an event name");
+        return Err(failure.hint(r#"write NAME JSON on each line, as in: order:paid {"eur":9}"#));
+    }
     let (name, data) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let payload = value::payload(data)
         .map_err(|error| Failure::usage(format!("{}: the value is {error}", escaped(name))))?;

@@ -41,6 +41,8 @@ struct Job {
     state: JobState,
     #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<serde_json::Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    quarantined: Option<String>,
 }
 
 /// What has been done to a job.
@@ -93,6 +95,14 @@ pub(crate) async fn run(
     }
     for line in table(HEAD, jobs.iter().map(Job::cells), output.width()) {
         output.human(line)?;
+    }
+    for job in &jobs {
+        if let Some(why) = &job.quarantined {
+            let (title, why) = (job.title(), escaped(why));
+            output.notes().note(format_args!(
+                "{title} is quarantined: {why}; `nacp-cli resume` retries it"
+            ));
+        }
     }
     let app = app.as_str();
     Ok(output.document("jobs", Listed { app, jobs }, None)?)
@@ -308,6 +318,7 @@ impl Job {
             from: job.from.as_str().to_owned(),
             age_ms: job.age_ms,
             state: job.state,
+            quarantined: job.quarantined.clone(),
             progress: job.progress.as_ref().map(value::shown),
         }
     }
@@ -348,7 +359,10 @@ impl Job {
             self.key.as_deref().map(escaped).unwrap_or_default(),
             escaped(&self.from),
             age(Duration::from_millis(self.age_ms)),
-            self.state.to_string(),
+            match self.quarantined {
+                Some(_) => "quarantined".to_owned(),
+                None => self.state.to_string(),
+            },
             self.progress(),
         ]
     }
@@ -365,6 +379,18 @@ fn age(age: Duration) -> String {
 mod tests {
     use super::age;
     use std::time::Duration;
+
+    #[test]
+    fn a_quarantined_job_is_distinguished_from_a_paused_one() {
+        let info = serde_json::json!({"id": "1", "name": "scan", "from": "a", "ageMs": 0, "state": "paused", "quarantined": "crashed"});
+        let job = super::Job::new(&nacp::Payload::new(&info).unwrap().decode().unwrap());
+        assert_eq!(job.cells()[5], "quarantined");
+        let json = serde_json::json!(job);
+        assert_eq!(
+            [&json["state"], &json["quarantined"]],
+            ["paused", "crashed"]
+        );
+    }
 
     #[test]
     fn an_age_has_two_units_at_most() {

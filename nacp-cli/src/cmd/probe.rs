@@ -45,7 +45,7 @@ pub(crate) enum Mode {
     Shown,
     /// All stages, not printed.
     Silent,
-    /// Registration and heartbeats only, not printed.
+    /// Registration, heartbeats and health only, not printed.
     Brief,
 }
 

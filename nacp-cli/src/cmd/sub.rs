@@ -1,7 +1,7 @@
 //! Events of an app, as they come.
 
 mod recursion;
-mod template;
+pub(crate) mod template;
 
 use std::collections::BTreeSet;
 use std::time::Duration;

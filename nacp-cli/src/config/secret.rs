@@ -1,9 +1,11 @@
 use std::fmt;
 use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::Path;
 
 use crate::failure::Failure;
+use crate::input::read_text;
+use crate::output::Notes;
 
 /// A credential. It is shown nowhere.
 #[derive(Clone)]
@@ -17,25 +19,31 @@ impl Secret {
         Self(secret)
     }
 
-    /// Reads a file that nobody else may read, without the white space at its end.
+    /// Reads a secret without its trailing whitespace, and warns if the file is world-readable.
     ///
     /// # Errors
     ///
-    /// If it cannot be read, or others may.
+    /// If the file is unreadable, empty, too large or world-writable.
     pub(crate) fn from_file(path: &Path) -> Result<Self, Failure> {
-        let failure = |what: String| Failure::local("auth", format!("{}: {what}", path.display()));
-        let mut file = File::open(path).map_err(|error| failure(error.to_string()))?;
-        if is_open_to_others(&file).map_err(|error| failure(error.to_string()))? {
-            return Err(failure("others may read this secret".to_owned())
-                .hint(format!("chmod 600 {}", path.display())));
-        }
-        let mut secret = String::new();
-        let read = (&mut file).take(MAX_BYTES + 1).read_to_string(&mut secret);
-        let read = read.map_err(|error| failure(error.to_string()))?;
-        if read as u64 > MAX_BYTES {
-            return Err(failure(format!("a secret of more than {MAX_BYTES} bytes")));
-        }
+        let shown = path.display();
+        let failure = |what: String| Failure::local("auth", format!("{shown}: {what}"));
+        let file = File::open(path).map_err(|error| failure(error.to_string()))?;
+        let mode = mode(&file).map_err(|error| failure(error.to_string()))?;
+        let mut secret = read_text(file, MAX_BYTES).map_err(|error| failure(error.to_string()))?;
         secret.truncate(secret.trim_end().len());
+        if secret.is_empty() {
+            return Err(failure("the secret is empty".to_owned()));
+        }
+        if mode & 0o002 != 0 {
+            return Err(failure("every user can change this secret".to_owned())
+                .hint(format!("chmod 600 {shown}")));
+        }
+        // Not an error: Kubernetes and Docker mount secrets this way.
+        if mode & 0o004 != 0 {
+            Notes::DEFAULT.warning(format_args!(
+                "every user can read the secret in {shown}; chmod 600 protects it"
+            ));
+        }
         Ok(Self(secret))
     }
 
@@ -51,14 +59,14 @@ impl fmt::Debug for Secret {
 }
 
 #[cfg(unix)]
-fn is_open_to_others(file: &File) -> io::Result<bool> {
+fn mode(file: &File) -> io::Result<u32> {
     use std::os::unix::fs::PermissionsExt;
-    Ok(file.metadata()?.permissions().mode() & 0o077 != 0)
+    Ok(file.metadata()?.permissions().mode())
 }
 
 /// Elsewhere the folder's own rights must do.
 #[cfg(not(unix))]
 #[expect(clippy::unnecessary_wraps, reason = "as on the systems that can fail")]
-fn is_open_to_others(_: &File) -> io::Result<bool> {
-    Ok(false)
+fn mode(_: &File) -> io::Result<u32> {
+    Ok(0o600)
 }

@@ -50,8 +50,8 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
 
 /// What is wrong with TLS, if that is what is wrong.
 pub(super) fn of_tls(error: &ConnectError) -> Option<&TlsError> {
-    if let ConnectError::Transport(TransportError::Other(error)) = error {
-        error.downcast_ref()
+    if let ConnectError::Transport(error) = error {
+        error.tls()
     } else {
         None
     }
@@ -65,6 +65,20 @@ fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure
         TlsError::UnknownIssuer => failure("unknown-issuer"),
         TlsError::OtherName => failure("other-name"),
         TlsError::Distrusted => failure("distrusted"),
+        TlsError::NotTls => failure("unreachable").hint(match &target.address {
+            Place::Tls(address) => {
+                format!("does it speak TLS? Without it, the address is {address}")
+            }
+            Place::Tcp(_) | Place::Web(_) | Place::Unix(_) => "does it speak TLS?".to_owned(),
+        }),
+        TlsError::Expired
+        | TlsError::NotYetValid
+        | TlsError::SelfSigned
+        | TlsError::Invalid(_)
+        | TlsError::OwnExpired
+        | TlsError::Rejected => {
+            failure("handshake-failed").hint("`nacp-cli keys NAME` issues a new certificate")
+        }
         TlsError::NoApp => {
             Failure::usage(message).hint(format!("if it is a gateway: gateway@{}", target.address))
         }

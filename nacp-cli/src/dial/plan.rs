@@ -61,7 +61,7 @@ impl Plan {
                 .parse()
                 .map_err(|error| Failure::usage(format!("{error}")))?,
         };
-        tls.check(&own, std::iter::once(&target.address))?;
+        tls.check(&own, target.places())?;
         Ok(Self {
             auth,
             exposes_auth: args.expose_auth,

@@ -314,6 +314,8 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
         failure.payload = Some(value::shown(&rejection.payload));
         if matches!(error, RequestError::NotFound(_)) {
             failure.hint = Some("`nacp-cli ls` lists what the app offers".to_owned());
+        } else if matches!(error, RequestError::Expired(_)) {
+            failure.hint = Some("the job may have run; the same call starts it again".to_owned());
         } else if why == "processor-rejected" {
             let hint = match failure.kind() {
                 Some("bad-argument") => "`nacp-cli ls` shows what it takes, if the app tells",

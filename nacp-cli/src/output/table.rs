@@ -7,6 +7,9 @@ use super::wrapped;
 /// So much room the last column has at least.
 const LAST: usize = 16;
 
+/// A wider cell would pad every other row, so it selects the block layout even in a pipe.
+const MAX_COLUMN: usize = 1024;
+
 /// Lines with a head. Nothing is cut: what is in the last column goes on in the next line, and rows that
 /// do not fit beside each other become a block of lines each.
 pub(crate) fn table<const N: usize>(
@@ -30,7 +33,7 @@ pub(crate) fn table<const N: usize>(
         .collect();
     let before: usize = widths.iter().map(|(_, width)| width + 2).sum();
     let room = width.saturating_sub(before);
-    if room < LAST.min(widest(last)) {
+    if room < LAST.min(widest(last)) || widths.iter().any(|(_, width)| *width > MAX_COLUMN) {
         return rows
             .iter()
             .flat_map(|row| block(head, row, &columns, width))

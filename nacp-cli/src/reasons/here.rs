@@ -107,4 +107,11 @@ pub(super) const HERE: &[Known] = &[
         heals: "Only if another program stopped or killed one of its processes.",
         advice: "run `nacp-cli demo --json -v` and attach its output to a bug report",
     },
+    Known {
+        word: "unhealthy",
+        met: Met::Here,
+        meaning: "The app cannot write its job store, and refuses new keyed jobs.",
+        heals: "With the next successful write; the app keeps retrying.",
+        advice: "check the free space and the permissions of the store",
+    },
 ];

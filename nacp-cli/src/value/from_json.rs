@@ -99,18 +99,10 @@ fn float(word: &str) -> Result<Value> {
 }
 
 fn big_integer(digits: &str) -> Result<Value> {
-    let wide = ValueError::BadForm {
+    super::bigint::from_decimal(digits).ok_or(ValueError::BadForm {
         key: "$bigint",
-        expected: "an integer from -2^64 to 2^64 - 1",
-    };
-    let integer: i128 = digits.parse().map_err(|_| ValueError::BadForm {
-        key: "$bigint",
-        expected: "decimal digits",
-    })?;
-    match integer.try_into() {
-        Ok(integer) => Ok(Value::Integer(integer)),
-        Err(_) => Err(wide),
-    }
+        expected: "a decimal integer of up to 4096 bits",
+    })
 }
 
 fn pairs(list: serde_json::Value) -> Result<Value> {

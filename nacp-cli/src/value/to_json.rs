@@ -44,11 +44,15 @@ fn number(float: f64) -> serde_json::Value {
 }
 
 fn map(entries: &[(Value, Value)]) -> serde_json::Value {
-    let texts = entries
+    // Keys first: converting values before the form is known would double the work at each level of nesting.
+    let keys = entries
         .iter()
-        .map(|(key, value)| Some((key.as_text()?.to_owned(), to_json(value))));
-    match texts.collect::<Option<Map<_, _>>>() {
-        Some(object) => object.into(),
+        .map(|(key, _)| key.as_text().map(str::to_owned));
+    match keys.collect::<Option<Vec<_>>>() {
+        Some(keys) => {
+            let values = entries.iter().map(|(_, value)| to_json(value));
+            keys.into_iter().zip(values).collect::<Map<_, _>>().into()
+        }
         None => {
             let pairs = entries.iter();
             let pairs = pairs.map(|(key, value)| json!([to_json(key), to_json(value)]));
@@ -58,24 +62,9 @@ fn map(entries: &[(Value, Value)]) -> serde_json::Value {
 }
 
 fn tagged(tag: u64, inner: &Value) -> serde_json::Value {
-    if let (2 | 3, Value::Bytes(bytes)) = (tag, inner)
-        && let Some(magnitude) = magnitude(bytes)
-    {
-        let value = if tag == 2 { magnitude } else { -1 - magnitude };
-        return whole(value);
+    match super::bigint::from_tag(tag, inner) {
+        Some(integer) => i128::try_from(&integer)
+            .map_or_else(|_| json!({ "$bigint": integer.to_string() }), whole),
+        None => json!({ "$tag": tag, "value": to_json(inner) }),
     }
-    json!({ "$tag": tag, "value": to_json(inner) })
-}
-
-/// The number of a big integer, if it is below 2^127.
-fn magnitude(bytes: &[u8]) -> Option<i128> {
-    let significant = bytes
-        .iter()
-        .position(|byte| *byte != 0)
-        .unwrap_or(bytes.len());
-    let bytes = bytes.get(significant..)?;
-    let mut wide = [0; 16];
-    wide.get_mut(16_usize.checked_sub(bytes.len())?..)?
-        .copy_from_slice(bytes);
-    i128::try_from(u128::from_be_bytes(wide)).ok()
 }

@@ -350,7 +350,7 @@ fn a_flag_comes_before_the_environment_that_before_the_context_and_that_before_t
 }
 
 #[test]
-fn a_credential_is_sent_from_a_private_file_only() {
+fn a_credential_is_sent_unless_its_file_is_world_writable() {
     let (sender, credentials) = std::sync::mpsc::channel();
     let address = server(move |stream| {
         let mut peer = FakePeer::new(stream, "strict");
@@ -364,7 +364,7 @@ fn a_credential_is_sent_from_a_private_file_only() {
         }
     });
     let folder = Folder::new("secret");
-    let open = folder.write("open", "s3cret\n", 0o644);
+    let open = folder.write("open", "s3cret\n", 0o666);
     let private = folder.write("private", "s3cret\n", 0o600);
     let target = format!("strict@{address}");
     let with = |file: &PathBuf| {
@@ -400,7 +400,7 @@ fn a_context_refers_to_its_credential_and_never_holds_it() {
     });
     let folder = Folder::new("reference");
     folder.write("token", "of-file\n", 0o600);
-    folder.write("open-token", "of-open-file\n", 0o640);
+    folder.write("open-token", "of-open-file\n", 0o666);
     let context = |name: &str, reference: &str| {
         format!("[context.{name}]\ntarget = \"strict@{address}\"\n{reference}\n")
     };

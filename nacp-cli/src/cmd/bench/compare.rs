@@ -6,7 +6,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 
 pub(super) fn read(path: &Path) -> Result<Measured, Failure> {
-    let text = fs::read_to_string(path)
+    let text = nacp::net::text::read(path)
         .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
     serde_json::from_str(&text)
         .map_err(|error| Failure::usage(format!("{} is no saved result: {error}", path.display())))

@@ -20,12 +20,18 @@ pub(super) struct Items {
     #[serde(rename = "item_count")]
     count: u64,
     missed: Missed,
+    /// Parts of the result that did not arrive; null if unknown.
+    missed_parts: Option<u64>,
 }
 
 #[derive(Serialize)]
 struct Item {
     item: serde_json::Value,
     missed: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    part_number: Option<u64>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    repeat: bool,
 }
 
 /// Runs a job to its end, and shows its items on the way.
@@ -77,6 +83,12 @@ pub(super) async fn run(
         Ok(()) => running.answer().await,
         Err(stop) => Err(stop),
     };
+    items.missed_parts = running.response.missed_parts();
+    if let Some(missed @ 1..) = items.missed_parts {
+        output.notes().warning(format_args!(
+            "the output is incomplete; missing parts: {missed}"
+        ));
+    }
     if items.count == 0 {
         // Losses are only counted when a later item arrives.
         items.missed.add(None);
@@ -264,6 +276,11 @@ fn show(item: JobItem, items: &mut Items, output: &mut Output) -> std::io::Resul
             .notes()
             .note(format_args!("{missed} items are missing here"));
     }
+    if let Some(number) = item.part_number.filter(|_| item.is_repeat) {
+        output.notes().warning(format_args!(
+            "part {number} is repeated, because the job restarted"
+        ));
+    }
     let shown = value::shown(&item.payload);
     match output.format() {
         Format::Human => output.human(shown),
@@ -273,6 +290,8 @@ fn show(item: JobItem, items: &mut Items, output: &mut Output) -> std::io::Resul
                 "call-item",
                 Item {
                     item: shown,
+                    part_number: item.part_number,
+                    repeat: item.is_repeat,
                     missed,
                 },
             )

@@ -51,14 +51,9 @@ const POLICY: &str = "default-src 'self'; img-src data:; frame-ancestors 'none';
 
 impl Page {
     pub(super) fn new(plan: Plan) -> Self {
-        let target = plan.target.clone();
-        let at = nacp::Target::from(&target.address);
         let options = Options::default().connect_timeout(plan.connect_timeout);
         Self {
-            target: match target.app {
-                Some(app) => at.expect(app),
-                None => at,
-            },
+            target: plan.target.expecting(plan.target.app.as_ref()),
             sockets: Sockets::new(options).tls(plan.tls.clone()),
             token: Uuid::new_v4().simple().to_string(),
             failure: Mutex::default(),
@@ -141,7 +136,14 @@ impl Page {
     }
 
     async fn dial(&self) -> Result<Channel, String> {
-        let dialled = self.sockets.dial(&self.target, &Stages::default()).await;
+        let (mut target, stages) = (self.target.clone(), Stages::default());
+        let mut dialled = self.sockets.dial(&target, &stages).await;
+        for _ in &self.plan.target.fallbacks {
+            if dialled.is_err() {
+                target.rotate(1);
+                dialled = self.sockets.dial(&target, &stages).await;
+            }
+        }
         let channel = dialled.map_err(|error| error.to_string())?;
         let is_safe = self.plan.auth.is_none() || channel.is_private() || self.plan.exposes_auth;
         is_safe.then_some(channel).ok_or_else(|| {

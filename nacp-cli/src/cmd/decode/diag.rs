@@ -10,7 +10,7 @@ const MAX_DEPTH: usize = 128;
 
 /// Why bytes cannot be shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub(super) enum DiagError {
+pub(crate) enum DiagError {
     #[error("no item begins or goes on with the byte at {at}")]
     Syntax { at: usize },
     #[error("the item is not complete after {at} bytes")]
@@ -20,7 +20,7 @@ pub(super) enum DiagError {
 }
 
 /// Shows the first item of `cbor`, and says where it ends.
-pub(super) fn diag(cbor: &[u8]) -> Result<(String, usize), DiagError> {
+pub(crate) fn diag(cbor: &[u8]) -> Result<(String, usize), DiagError> {
     let mut writer = Writer {
         decoder: Decoder::from(cbor),
         out: String::new(),

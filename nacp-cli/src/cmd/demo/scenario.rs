@@ -77,6 +77,7 @@ async fn probe(
 ) -> Result<(), Stop> {
     let plan = Plan::with_defaults(Target {
         app: None,
+        fallbacks: Vec::new(),
         address: Place::Tcp(address.into()),
     });
     let args = ProbeArgs {

@@ -161,6 +161,28 @@ pub(super) async fn subscribe(probe: &Probe<'_>, peer: &AppId) -> Result<Stage, 
     }
 }
 
+/// Fails if the app reports that it is unhealthy. Foreign and older apps report nothing.
+pub(super) async fn health(probe: &Probe<'_>, peer: &AppId) -> Result<(), Failure> {
+    if !probe.link.as_ref().is_some_and(|link| link.is_native) {
+        return Ok(());
+    }
+    let request = probe.session.node.health(peer);
+    let error = match probe
+        .session
+        .answer("health", probe.deadline, request)
+        .await
+    {
+        Ok(health) => health.store_error,
+        Err(failure) if failure.exit == Exit::SaidNo => None,
+        Err(failure) => return Err(failure),
+    };
+    error.map_or(Ok(()), |error| {
+        let message = format!("{peer} cannot write its job store: {}", escaped(error));
+        Err(Failure::new(Exit::SaidNo, "health", "unhealthy", message)
+            .hint("check its disk; it refuses new keyed jobs until a write succeeds"))
+    })
+}
+
 /// Calls each ability with the same argument.
 pub(super) async fn call(
     probe: &Probe<'_>,

@@ -36,8 +36,8 @@ pub(super) async fn resume(probe: &Probe<'_>, peer: &AppId) -> Result<(Stage, Re
     let meanwhile = node.heartbeat(peer);
     let mut meanwhile = std::pin::pin!(meanwhile);
     let gateway = probe.link.as_ref().and_then(|link| link.gateway.as_ref());
-    let dialled = gateway.unwrap_or(peer).clone();
-    let target = nacp::Target::from(&probe.session.target.address).expect(dialled);
+    let dialled = gateway.unwrap_or(peer);
+    let target = probe.session.target.expecting(Some(dialled));
     let connecting = node.connect(target).into_future();
     let back = async {
         tokio::select! {

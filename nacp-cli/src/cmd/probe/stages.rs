@@ -77,7 +77,7 @@ impl<'a> Probe<'a> {
         self.link = self.session.node.link(&peer);
         let required = &self.scope.args.ability;
         if self.scope.mode == Mode::Brief {
-            self.heartbeats(&peer, output).await?;
+            self.heartbeats_and_health(&peer, output).await?;
             let decl = self.link.as_ref().map(|link| link.decl.clone());
             return Ok(link::has_abilities(
                 &peer,
@@ -89,7 +89,7 @@ impl<'a> Probe<'a> {
         let (stage, decl) = link::introduce(self, &peer, required).await?;
         self.decl = decl;
         self.stages.push(stage, output)?;
-        self.heartbeats(&peer, output).await?;
+        self.heartbeats_and_health(&peer, output).await?;
         self.enter("subscribe");
         let stage = link::subscribe(self, &peer).await?;
         self.stages.push(stage, output)?;
@@ -109,11 +109,17 @@ impl<'a> Probe<'a> {
         Ok(self.stages.push(stage, output)?)
     }
 
-    async fn heartbeats(&mut self, peer: &AppId, output: &mut Output) -> Result<(), Stop> {
+    async fn heartbeats_and_health(
+        &mut self,
+        peer: &AppId,
+        output: &mut Output,
+    ) -> Result<(), Stop> {
         self.enter("heartbeat");
         let (stage, summary) = link::heartbeat(self, peer, self.scope.args).await?;
         self.heartbeat = summary;
-        Ok(self.stages.push(stage, output)?)
+        self.stages.push(stage, output)?;
+        self.enter("health");
+        Ok(link::health(self, peer).await?)
     }
 
     /// What is usually advised is to run a probe.

@@ -19,10 +19,7 @@ impl Friend {
     ///
     /// If the operating system does not let it.
     pub(super) async fn start(builder: Builder, trouble: Trouble) -> Result<Self, Failure> {
-        let node = abilities::add_to(builder, trouble).start().await.map_err(|error| {
-            Failure::local("listen", error.to_string())
-                .hint("another program may have this port, or this machine not this address; port 0 is a free one")
-        })?;
+        let node = abilities::add_to(builder, trouble).start().await?;
         Ok(Self { node })
     }
 

@@ -7,7 +7,7 @@ use crate::missed::gap_text;
 
 /// Text with places for the parts of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Template(Vec<Part>);
+pub(crate) struct Template(Vec<Part>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Part {

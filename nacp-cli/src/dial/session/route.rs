@@ -66,14 +66,25 @@ impl Session {
             }
             result = self.after_silence(&second) => {
                 // The pending attempt must end before the same app is introduced through the gateway.
-                self.seen().cut();
-                let _ = direct.await;
+                self.abandon(direct).await;
                 let mut second = second.send_replace(Seen::default());
                 self.seen.send_modify(|seen| {
                     second.count_connections_of(seen);
                     *seen = second;
                 });
                 result
+            }
+        }
+    }
+
+    /// Closes each connection of an attempt until the attempt has run out of addresses.
+    async fn abandon(&self, mut attempt: impl Future + Unpin) {
+        let mut news = self.news();
+        loop {
+            self.seen().cut();
+            tokio::select! {
+                _ = &mut attempt => return,
+                _ = news.changed() => {}
             }
         }
     }
@@ -140,10 +151,7 @@ impl Session {
         app: Option<&AppId>,
         seen: &Arc<watch::Sender<Seen>>,
     ) -> Result<AppId, ConnectError> {
-        let mut target = nacp::Target::from(&self.target.address);
-        if let Some(app) = app {
-            target = target.expect(app.clone());
-        }
+        let target = self.target.expecting(app);
         let (first, second) = (Arc::clone(seen), Arc::clone(seen));
         let stages = Stages::new(move |stage| first.send_modify(|seen| seen.reached(stage)))
             .on_response(move |response| second.send_modify(|seen| seen.responded(&response)));

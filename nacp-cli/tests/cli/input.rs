@@ -1,0 +1,142 @@
+//! Input as people save and type it.
+
+use std::fs::{self, File};
+
+use serde_json::json;
+
+use crate::every::folder;
+use crate::support::native::NativePeer;
+use crate::support::{Run, Served, closed_port, command, finish, run, run_with_input};
+
+/// Returns the text with a byte order mark, in UTF-8, UTF-16LE and UTF-16BE.
+pub(crate) fn encodings(text: &str) -> [Vec<u8>; 3] {
+    let text = format!("\u{feff}{text}\r\n");
+    let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+    [
+        text.clone().into_bytes(),
+        utf16(u16::to_le_bytes),
+        utf16(u16::to_be_bytes),
+    ]
+}
+
+#[track_caller]
+pub(crate) fn assert_fails(run: &Run, code: i32, message: &str) {
+    assert_eq!(run.code, code, "{run:?}");
+    assert!(run.stderr.contains(message), "{run:?}");
+}
+
+#[test]
+fn the_encoding_of_an_argument_makes_no_difference() {
+    let (served, file) = (Served::start(), format!("{}/a.json", folder()));
+    for bytes in encodings("\"é\"") {
+        fs::write(&file, &bytes).unwrap();
+        assert_eq!(
+            run(&["call", &served.target, "echo", &format!("@{file}")]).stdout,
+            "\"é\"\n"
+        );
+        assert_eq!(
+            run_with_input(&["call", &served.target, "echo", "-"], &bytes).stdout,
+            "\"é\"\n"
+        );
+    }
+}
+
+#[test]
+fn emit_reads_names_in_any_encoding_and_rejects_json_lines() {
+    let emit = ["emit", "--listen", "127.0.0.1:0", "--timeout", "1s"];
+    for bytes in encodings("a:b 1") {
+        assert_fails(
+            &run_with_input(&emit, &bytes),
+            1,
+            "subscribed to a:b within",
+        );
+    }
+    for line in ["{\"a\":1}\n", "{\"a\": 1}\n", "[1]", "7\n"] {
+        assert_fails(
+            &run_with_input(&emit, line.as_bytes()),
+            2,
+            "write NAME JSON on each line",
+        );
+    }
+}
+
+#[test]
+fn mistakes_are_named_before_anything_is_dialled() {
+    let closed = closed_port().to_string();
+    for (args, message) in [
+        (&["call", "echo", "-"][..], "standard input is empty"),
+        (&["call", "echo", "@/dev/null"], "/dev/null is empty"),
+        (&["call", "echo", "--jsno"], "unknown option --jsno"),
+        (&["call", "echo", "{}", "--jsno"], "unknown option --jsno"),
+        (
+            &["call", "echo", "--timout", "1"],
+            "unknown option --timout",
+        ),
+        (&["signal", "job", "-x"], "unknown option -x"),
+        (&["emit", "a", "--jsno"], "unknown option --jsno"),
+        (&["ls", "--timeout", "2M"], "`M` is ambiguous"),
+    ] {
+        assert_fails(&run(&[&["-t", &closed], args].concat()), 2, message);
+    }
+    let mut endless = command();
+    endless
+        .args(["call", &closed, "echo", "-", "--timeout", "1m"])
+        .stdin(File::open("/dev/zero").unwrap());
+    assert_fails(&finish(endless.spawn().unwrap()), 2, "the limit of 256 MiB");
+}
+
+#[test]
+fn wide_integers_are_exact() {
+    let served = Served::start();
+    for digits in [
+        "18446744073709551617",
+        "-9223372036854775809",
+        "-18446744073709551617",
+        &"9".repeat(60),
+    ] {
+        let argument = format!(r#"["\"{digits}\\", {digits}, 1e30]"#);
+        let echoed = run(&["call", &served.target, "echo", &argument]);
+        assert_eq!(echoed.code, 0, "{echoed:?}");
+        assert_eq!(
+            echoed.json(),
+            json!([format!("\"{digits}\\"), {"$bigint": digits}, 1e30])
+        );
+    }
+}
+
+#[test]
+fn any_address_of_a_list_is_enough() {
+    let gateway = Served::gateway("gateway");
+    let w = NativePeer::start("w", |app| app);
+    w.runtime
+        .block_on(async { w.node.connect(&*gateway.target).await.unwrap() });
+    let (up, down) = (gateway.address(), closed_port());
+    for app in ["gateway", "w"] {
+        for target in [
+            format!("{app}@{down},tcp://{up}/"),
+            format!("{app}@{up},{down}"),
+        ] {
+            let run = run(&["check", &target, "--json"]);
+            assert_eq!((run.code, &run.json()["app"]), (0, &json!(app)), "{run:?}");
+        }
+    }
+}
+
+#[test]
+fn only_port_problems_get_a_hint_about_ports() {
+    let store = format!("{}/jobs", folder());
+    fs::write(&store, "not a store").unwrap();
+    for (args, code, cause) in [
+        (&["127.0.0.1:0", "--store", &store][..], 8, "store: "),
+        (&["unix:/dev/null/a.sock"], 8, "cannot listen"),
+        (
+            &[&format!("unix:/{}", "a".repeat(200))],
+            2,
+            "the socket path has 201 bytes",
+        ),
+    ] {
+        let run = run(&[&["serve"], args].concat());
+        assert_fails(&run, code, cause);
+        assert!(!run.stderr.contains("port"), "{run:?}");
+    }
+}
