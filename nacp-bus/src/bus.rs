@@ -5,7 +5,6 @@ mod listener;
 
 use std::fmt;
 use std::mem::forget;
-use std::num::NonZeroUsize;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
@@ -15,7 +14,6 @@ use smallvec::SmallVec;
 pub use self::event::{Emitted, Event};
 use self::listener::{Callback, Listener};
 pub use self::listener::{ListenerId, ListenerPanic};
-use crate::stream::{EventStream, channel};
 use crate::{Matcher, Pattern};
 
 /// Dispatches events to the listeners whose patterns match the event name.
@@ -144,20 +142,6 @@ impl<P> EventBus<P> {
             }
         };
         self.add(pattern, Arc::new(Listener::new(call, true)))
-    }
-
-    /// Returns a stream of the events that match `pattern`. It buffers up to `capacity` events and
-    /// drops the oldest when it is full.
-    ///
-    /// The stream counts as a listener until it is dropped. An event is buffered before `emit`
-    /// returns.
-    pub fn stream(&self, pattern: &Pattern, capacity: NonZeroUsize) -> EventStream<P>
-    where
-        P: Clone + Send + 'static,
-    {
-        let (sender, receiver) = channel(pattern, capacity);
-        let id = self.listen(pattern, move |event| sender.send(event));
-        EventStream::new(receiver, id, self.downgrade())
     }
 
     /// Removes a listener. Returns `false` if it was not registered.
@@ -317,7 +301,7 @@ impl<P> EventBus<P> {
         change(&mut listeners)
     }
 
-    fn downgrade(&self) -> WeakBus<P> {
+    pub(crate) fn downgrade(&self) -> WeakBus<P> {
         WeakBus {
             shared: Arc::downgrade(&self.shared),
         }

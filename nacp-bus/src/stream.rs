@@ -12,11 +12,11 @@ use futures_core::Stream;
 use futures_core::stream::FusedStream;
 use thiserror::Error;
 
-use crate::bus::WeakBus;
+use crate::bus::{EventBus, WeakBus};
 use crate::{Event, ListenerId, Pattern};
 
 /// A stream of matching events in emit order, returned by
-/// [`EventBus::stream`](crate::EventBus::stream).
+/// [`EventBus::stream`].
 ///
 /// The buffer is bounded, and an emit never waits for a slow reader. When the buffer is full, the
 /// oldest event is dropped and counted in the next item's [`missed`](StreamItem::missed).
@@ -73,6 +73,22 @@ pub enum TryRecvError {
     /// The buffer is empty and the stream has ended.
     #[error("the stream has ended")]
     Ended,
+}
+
+impl<P> EventBus<P> {
+    /// Returns a stream of the events that match `pattern`. It buffers up to `capacity` events and
+    /// drops the oldest when it is full.
+    ///
+    /// The stream counts as a listener until it is dropped. An event is buffered before `emit`
+    /// returns.
+    pub fn stream(&self, pattern: &Pattern, capacity: NonZeroUsize) -> EventStream<P>
+    where
+        P: Clone + Send + 'static,
+    {
+        let (sender, receiver) = channel(pattern, capacity);
+        let id = self.listen(pattern, move |event| sender.send(event));
+        EventStream::new(receiver, id, self.downgrade())
+    }
 }
 
 impl<P> EventStream<P> {

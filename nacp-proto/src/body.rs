@@ -1,7 +1,6 @@
-use std::collections::HashMap;
 use std::fmt;
 
-use crate::{AppId, MessageId, MessageType, Payload, Register, Text};
+use crate::{AppId, Headers, MessageId, MessageType, Payload, Register, Text};
 
 /// One NACP message (specification, section 3).
 #[derive(Debug, Clone, PartialEq)]
@@ -106,20 +105,6 @@ pub struct RequestOptions {
     pub limit_ms: Option<u64>,
     /// What the user sends beside the argument.
     pub headers: Headers,
-}
-
-/// Small texts by their names, that go beside the argument of a request: who else takes part in its trace (`traceparent`), for
-/// whom it is done. At most [`MAX_HEADERS`] bytes.
-pub type Headers = HashMap<String, String>;
-
-/// So many bytes headers may take in a message, as [`headers_len`] counts them.
-pub const MAX_HEADERS: usize = 8 << 10;
-
-/// Names and texts, and 5 bytes for the length of each.
-pub fn headers_len(headers: &Headers) -> usize {
-    let text = |text: &String| 5 + text.len();
-    let headers = headers.iter();
-    headers.map(|(name, value)| text(name) + text(value)).sum()
 }
 
 /// What a signal tells a job.

@@ -1,14 +1,11 @@
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::body::headers_len;
+use crate::encoded::JOINED_PAYLOAD;
+use crate::headers::headers_len;
 use crate::{
     Body, Encoded, Headers, Message, MessageId, Outcome, Payload, RequestKind, RequestOptions,
     Response, Signal, Version, write,
 };
-
-/// Payloads up to this many bytes are copied between the parts of the map around them; beyond, the
-/// copy costs more than a third piece in a vectored write.
-pub(crate) const JOINED_PAYLOAD: usize = 4096;
 
 /// Room for everything in a message but the texts of its sender and destination, names and payload.
 const FIXED_ROOM: usize = 256;

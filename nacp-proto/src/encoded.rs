@@ -1,5 +1,9 @@
 use bytes::Bytes;
 
+/// Payloads up to this many bytes are copied between the parts of the map around them; beyond, the
+/// copy costs more than a third piece in a vectored write.
+pub(crate) const JOINED_PAYLOAD: usize = 4096;
+
 /// The bytes of one encoded message, in one piece or three that go out one behind the other.
 ///
 /// A large payload stays where it is: only the map around it is written. Cloning copies no bytes.

@@ -94,6 +94,7 @@ mod fields;
 mod form;
 mod frame;
 mod frame_decoder;
+mod headers;
 mod message_id;
 mod message_type;
 mod payload;
@@ -107,10 +108,7 @@ mod write;
 
 pub use account::{Account, Charge};
 pub use app_id::{AppId, AppIdError};
-pub use body::{
-    Body, Headers, MAX_HEADERS, Message, Outcome, RequestKind, RequestOptions, Response, Signal,
-    headers_len,
-};
+pub use body::{Body, Message, Outcome, RequestKind, RequestOptions, Response, Signal};
 pub use chunker::{ChunkSize, ChunkSizeError, Chunker, Frame, Frames, OversizedMessage};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
@@ -121,6 +119,7 @@ pub use encoded::Encoded;
 pub use form::Form;
 pub use frame::{FrameError, FrameHeader, MsgId};
 pub use frame_decoder::FrameDecoder;
+pub use headers::{Headers, MAX_HEADERS, headers_len};
 pub use message_id::{MessageId, MessageIdError};
 pub use message_type::MessageType;
 pub use payload::{EpochMillis, Payload, PayloadError, PayloadReadError};

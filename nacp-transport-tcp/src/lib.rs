@@ -75,6 +75,7 @@ mod listener;
 mod lock;
 mod msg_ids;
 mod options;
+mod outbox;
 mod receiver;
 mod reuse;
 mod sender;

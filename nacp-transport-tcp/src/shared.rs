@@ -1,5 +1,4 @@
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::task::Waker;
 
@@ -8,6 +7,7 @@ use tracing::debug;
 use crate::io::{Io, Source};
 use crate::lanes::Lanes;
 use crate::lock::{lock, try_lock};
+use crate::outbox::Outbox;
 use crate::writer::{Turn, Writer};
 use crate::{Accepted, Close, Fault, Options};
 
@@ -16,10 +16,8 @@ use crate::{Accepted, Close, Fault, Options};
 /// Locks are taken in the order of the fields, and none is held across an await.
 pub(crate) struct Shared {
     writer: Mutex<Writer>,
-    lanes: Mutex<Lanes>,
+    pub(crate) outbox: Outbox,
     reader: Mutex<Reader>,
-    accepted_control: AtomicU64,
-    accepted_bulk: AtomicU64,
 }
 
 /// The reading side of a connection.
@@ -50,7 +48,7 @@ impl Shared {
         let (source, sink) = io.into_split();
         Self {
             writer: Mutex::new(Writer::new(sink, options.chunk_size)),
-            lanes: Mutex::new(Lanes::new(options.chunk_size)),
+            outbox: Outbox::new(options.chunk_size),
             reader: Mutex::new(Reader {
                 source: Some(source),
                 stopped: false,
@@ -59,8 +57,6 @@ impl Shared {
                 receiver: None,
                 lingerer: None,
             }),
-            accepted_control: AtomicU64::new(0),
-            accepted_bulk: AtomicU64::new(0),
         }
     }
 
@@ -69,7 +65,7 @@ impl Shared {
     }
 
     pub(crate) fn lanes(&self) -> MutexGuard<'_, Lanes> {
-        lock(&self.lanes)
+        self.outbox.lanes()
     }
 
     pub(crate) fn reader(&self) -> MutexGuard<'_, Reader> {
@@ -77,17 +73,7 @@ impl Shared {
     }
 
     pub(crate) fn accepted(&self) -> Accepted {
-        Accepted {
-            control: self.accepted_control.load(Ordering::Acquire),
-            bulk: self.accepted_bulk.load(Ordering::Acquire),
-        }
-    }
-
-    /// Only for who holds the writer's lock, so that the totals never go back.
-    pub(crate) fn publish(&self, accepted: Accepted) {
-        self.accepted_control
-            .store(accepted.control, Ordering::Release);
-        self.accepted_bulk.store(accepted.bulk, Ordering::Release);
+        self.outbox.accepted()
     }
 
     /// Writes what is queued, unless someone else is writing already.
@@ -101,7 +87,7 @@ impl Shared {
             if writer.in_task {
                 return;
             }
-            match writer.write(self, None) {
+            match writer.write(&self.outbox, None) {
                 Ok(Turn::Done) => drop(writer),
                 unfinished => return Self::leave_to_task(writer, unfinished.err()),
             }

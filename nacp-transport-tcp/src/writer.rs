@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker};
 use nacp_proto::{ChunkSize, Chunker};
 
 use crate::io::Sink;
-use crate::shared::Shared;
+use crate::outbox::Outbox;
 use crate::write_batch::WriteBatch;
 use crate::{Accepted, Fault};
 
@@ -69,19 +69,19 @@ impl Writer {
     /// a blocked stream takes more; without, nobody is.
     pub(crate) fn write(
         &mut self,
-        shared: &Shared,
+        outbox: &Outbox,
         mut cx: Option<&mut Context<'_>>,
     ) -> io::Result<Turn> {
         let mut left = Self::SHARE;
         loop {
             if self.batch.is_empty() {
-                if self.poll_flush(shared, cx.as_deref_mut())?.is_pending() {
+                if self.poll_flush(outbox, cx.as_deref_mut())?.is_pending() {
                     return Ok(Turn::Blocked);
                 }
                 if left == 0 {
                     return Ok(Turn::Spent);
                 }
-                self.fill(shared);
+                self.fill(outbox);
                 if self.batch.is_empty() {
                     return Ok(Turn::Done);
                 }
@@ -90,7 +90,7 @@ impl Writer {
                 return Ok(Turn::Blocked);
             };
             self.batch.advance(count, &mut self.accepted);
-            self.publish(shared);
+            self.publish(outbox);
             left = left.saturating_sub(count);
         }
     }
@@ -127,7 +127,7 @@ impl Writer {
 
     fn poll_flush(
         &mut self,
-        shared: &Shared,
+        outbox: &Outbox,
         cx: Option<&mut Context<'_>>,
     ) -> io::Result<Poll<()>> {
         let Some(sink) = self.sink.as_mut().filter(|_| self.unflushed) else {
@@ -138,23 +138,23 @@ impl Writer {
         };
         result?;
         self.unflushed = false;
-        shared.publish(self.accepted);
+        outbox.publish(self.accepted);
         Ok(Poll::Ready(()))
     }
 
     /// Tells what has been accepted, at once if the stream holds nothing back.
-    fn publish(&mut self, shared: &Shared) {
+    fn publish(&mut self, outbox: &Outbox) {
         if self.sink.as_ref().is_some_and(Sink::is_direct) {
-            shared.publish(self.accepted);
+            outbox.publish(self.accepted);
         } else {
             self.unflushed = true;
         }
     }
 
     /// Makes the next batch: the control lane, then frames of the other until it is full.
-    fn fill(&mut self, shared: &Shared) {
+    fn fill(&mut self, outbox: &Outbox) {
         {
-            let mut lanes = shared.lanes();
+            let mut lanes = outbox.lanes();
             lanes.hand_over(&mut self.batch, &mut self.bulk);
             self.chunk_size = lanes.chunk_size();
         }

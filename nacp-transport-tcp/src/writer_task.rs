@@ -151,7 +151,9 @@ impl WriterTask {
         if writer.sink.is_none() {
             return Ok(None);
         }
-        let turn = writer.write(&self.shared, Some(cx)).map_err(Fault::Io)?;
+        let turn = writer
+            .write(&self.shared.outbox, Some(cx))
+            .map_err(Fault::Io)?;
         writer.in_task = turn != Turn::Done;
         Ok(Some((turn, writer.written())))
     }

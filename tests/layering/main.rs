@@ -56,18 +56,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-guide", &["nacp"]),
 ];
 
-/// Crates whose modules do not import each other in a cycle.
-const ACYCLIC: &[&str] = &[
-    "nacp",
-    "nacp-jobs",
-    "nacp-runtime",
-    "nacp-fabric-nats",
-    "nacp-link",
-    "nacp-net",
-    "nacp-queue",
-    "nacp-store",
-    "nacp-transport-ws",
-];
+/// Workspace members that hold only fuzz targets and examples.
+const UNPUBLISHED: &[&str] = &["nacp-fuzz", "nacp-guide"];
 
 /// Crates that spawn no task and arm no timer.
 const PASSIVE: &[&str] = &[
@@ -98,7 +88,9 @@ const LINE_BUDGETS: &[(&str, usize)] = &[
 
 #[test]
 fn modules_form_no_import_cycle() {
-    assert_none(ACYCLIC, cycles::find);
+    let crates = ARROWS.iter().map(|(name, _)| *name);
+    let crates: Vec<_> = crates.filter(|name| !UNPUBLISHED.contains(name)).collect();
+    assert_none(&crates, cycles::find);
 }
 
 #[test]

@@ -2,7 +2,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::{encode::JOINED_PAYLOAD, write};
+use crate::{encoded::JOINED_PAYLOAD, write};
 
 /// The bytes of one item.
 #[derive(Debug, Clone)]

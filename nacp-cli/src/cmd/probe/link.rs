@@ -7,8 +7,7 @@ use nacp::{Decl, Payload};
 use tokio::time::timeout_at;
 use uuid::Uuid;
 
-use super::stage::Stage;
-use super::stages::Probe;
+use super::stage::{Context, Stage};
 use crate::args::ProbeArgs;
 use crate::dial::not_subscribed;
 use crate::escape::escaped;
@@ -21,7 +20,7 @@ const DELAYED_ACK: Duration = Duration::from_millis(35);
 
 /// Asks for what the app declares. A peer that keeps it to itself may be well in all else.
 pub(super) async fn introduce(
-    probe: &Probe<'_>,
+    probe: Context<'_>,
     peer: &AppId,
     wanted: &[String],
 ) -> Result<(Stage, Option<Decl>), Failure> {
@@ -79,7 +78,7 @@ fn listed(one: &str, many: &str, entries: &[nacp::Entry]) -> String {
 }
 
 pub(super) async fn heartbeat(
-    probe: &Probe<'_>,
+    probe: Context<'_>,
     peer: &AppId,
     args: &ProbeArgs,
 ) -> Result<(Stage, Option<Summary>), Failure> {
@@ -125,7 +124,7 @@ pub(super) async fn heartbeat(
     Ok((stage, Some(summary)))
 }
 
-fn is_local(probe: &Probe<'_>) -> bool {
+fn is_local(probe: Context<'_>) -> bool {
     let seen = probe.session.seen();
     let remote = seen
         .connected
@@ -135,7 +134,7 @@ fn is_local(probe: &Probe<'_>) -> bool {
 }
 
 /// Subscribes to a name that nobody else uses, and unsubscribes.
-pub(super) async fn subscribe(probe: &Probe<'_>, peer: &AppId) -> Result<Stage, Failure> {
+pub(super) async fn subscribe(probe: Context<'_>, peer: &AppId) -> Result<Stage, Failure> {
     let began = Instant::now();
     let name = format!("nacp-cli:probe:{}", Uuid::new_v4().simple());
     let there_and_back = async {
@@ -162,8 +161,8 @@ pub(super) async fn subscribe(probe: &Probe<'_>, peer: &AppId) -> Result<Stage, 
 }
 
 /// Fails if the app reports that it is unhealthy. Foreign and older apps report nothing.
-pub(super) async fn health(probe: &Probe<'_>, peer: &AppId) -> Result<(), Failure> {
-    if !probe.link.as_ref().is_some_and(|link| link.is_native) {
+pub(super) async fn health(probe: Context<'_>, peer: &AppId) -> Result<(), Failure> {
+    if !probe.link.is_some_and(|link| link.is_native) {
         return Ok(());
     }
     let request = probe.session.node.health(peer);
@@ -185,7 +184,7 @@ pub(super) async fn health(probe: &Probe<'_>, peer: &AppId) -> Result<(), Failur
 
 /// Calls each ability with the same argument.
 pub(super) async fn call(
-    probe: &Probe<'_>,
+    probe: Context<'_>,
     peer: &AppId,
     abilities: &[String],
     argument: &Payload,
@@ -207,7 +206,7 @@ pub(super) async fn call(
     Ok(Stage::ok("call", Some(began.elapsed()), details.join("\n")))
 }
 
-pub(super) async fn unregister(probe: &Probe<'_>, peer: &AppId) -> Result<Stage, Failure> {
+pub(super) async fn unregister(probe: Context<'_>, peer: &AppId) -> Result<Stage, Failure> {
     let began = Instant::now();
     let parting = probe.session.node.disconnect(peer);
     match timeout_at(probe.deadline, parting).await {

@@ -6,8 +6,7 @@ use nacp::{LinkState, LinkWatch};
 use serde::Serialize;
 use tokio::time::timeout_at;
 
-use super::stage::Stage;
-use super::stages::Probe;
+use super::stage::{Context, Stage};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::latency::millis;
@@ -27,7 +26,7 @@ const STAGE: &str = "resume";
 
 /// Cuts the connection under the link, sends a request meanwhile, registers again, and waits for
 /// the answer: what was queued must go out and be answered.
-pub(super) async fn resume(probe: &Probe<'_>, peer: &AppId) -> Result<(Stage, Resumed), Failure> {
+pub(super) async fn resume(probe: Context<'_>, peer: &AppId) -> Result<(Stage, Resumed), Failure> {
     let node = &probe.session.node;
     let mut changes = node.watch_links();
     let began = Instant::now();
@@ -35,7 +34,7 @@ pub(super) async fn resume(probe: &Probe<'_>, peer: &AppId) -> Result<(Stage, Re
     wait_for(LinkState::Offline, probe, &mut changes).await?;
     let meanwhile = node.heartbeat(peer);
     let mut meanwhile = std::pin::pin!(meanwhile);
-    let gateway = probe.link.as_ref().and_then(|link| link.gateway.as_ref());
+    let gateway = probe.link.and_then(|link| link.gateway.as_ref());
     let dialled = gateway.unwrap_or(peer);
     let target = probe.session.target.expecting(Some(dialled));
     let connecting = node.connect(target).into_future();
@@ -96,12 +95,12 @@ fn not_back(error: &str) -> Failure {
 /// Waits until the link is so; says whether it was resumed.
 async fn wait_for(
     state: LinkState,
-    probe: &Probe<'_>,
+    probe: Context<'_>,
     changes: &mut LinkWatch,
 ) -> Result<bool, Failure> {
     let waiting = async {
         while let Some(change) = changes.next().await {
-            if change.state == state && Some(&change.app) == probe.peer.as_ref() {
+            if change.state == state && Some(&change.app) == probe.peer {
                 return change.resumed.unwrap_or(true);
             }
         }

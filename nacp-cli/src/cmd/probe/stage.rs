@@ -1,12 +1,23 @@
 use std::io;
 use std::time::Duration;
 
+use nacp::{AppId, LinkInfo};
 use serde::Serialize;
 use textwrap::core::display_width;
 
+use crate::dial::Session;
 use crate::failure::Failure;
 use crate::latency::millis;
 use crate::output::{Output, Tone, hung};
+
+/// What a stage tests, and the deadline of the whole probe.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Context<'a> {
+    pub(super) session: &'a Session,
+    pub(super) peer: Option<&'a AppId>,
+    pub(super) link: Option<&'a LinkInfo>,
+    pub(super) deadline: tokio::time::Instant,
+}
 
 /// How a stage went.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]

@@ -3,7 +3,7 @@ use std::time::Instant;
 use nacp::proto::AppId;
 use nacp::{Decl, LinkInfo};
 
-use super::stage::{Stage, Stages};
+use super::stage::{Context, Stage, Stages};
 use super::{Mode, Scope, connection, link, resume};
 use crate::dial::Session;
 use crate::failure::{Failure, Stop};
@@ -86,26 +86,26 @@ impl<'a> Probe<'a> {
             )?);
         }
         self.enter("introduce");
-        let (stage, decl) = link::introduce(self, &peer, required).await?;
+        let (stage, decl) = link::introduce(self.context(), &peer, required).await?;
         self.decl = decl;
         self.stages.push(stage, output)?;
         self.heartbeats_and_health(&peer, output).await?;
         self.enter("subscribe");
-        let stage = link::subscribe(self, &peer).await?;
+        let stage = link::subscribe(self.context(), &peer).await?;
         self.stages.push(stage, output)?;
         if let Some(argument) = &self.scope.argument {
             self.enter("call");
-            let stage = link::call(self, &peer, required, argument).await?;
+            let stage = link::call(self.context(), &peer, required, argument).await?;
             self.stages.push(stage, output)?;
         }
         if self.scope.args.resume {
             self.enter("resume");
-            let (stage, resumed) = resume::resume(self, &peer).await?;
+            let (stage, resumed) = resume::resume(self.context(), &peer).await?;
             self.resumed = Some(resumed);
             self.stages.push(stage, output)?;
         }
         self.enter("unregister");
-        let stage = link::unregister(self, &peer).await?;
+        let stage = link::unregister(self.context(), &peer).await?;
         Ok(self.stages.push(stage, output)?)
     }
 
@@ -115,11 +115,11 @@ impl<'a> Probe<'a> {
         output: &mut Output,
     ) -> Result<(), Stop> {
         self.enter("heartbeat");
-        let (stage, summary) = link::heartbeat(self, peer, self.scope.args).await?;
+        let (stage, summary) = link::heartbeat(self.context(), peer, self.scope.args).await?;
         self.heartbeat = summary;
         self.stages.push(stage, output)?;
         self.enter("health");
-        Ok(link::health(self, peer).await?)
+        Ok(link::health(self.context(), peer).await?)
     }
 
     /// What is usually advised is to run a probe.
@@ -128,6 +128,15 @@ impl<'a> Probe<'a> {
             let advice = "the link stands and this stage is slow: give it more time with --timeout; the \
                  app's log should tell what it does meanwhile";
             failure.hint = Some(advice.to_owned());
+        }
+    }
+
+    const fn context(&self) -> Context<'_> {
+        Context {
+            session: &self.session,
+            peer: self.peer.as_ref(),
+            link: self.link.as_ref(),
+            deadline: self.deadline,
         }
     }
 
