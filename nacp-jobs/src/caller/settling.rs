@@ -189,7 +189,8 @@ impl Call {
             !self.is_mark_refused && self.mode(io).is_some() && self.wire >= wire::MARKED;
         match class {
             // The job failed before the abort arrived. Another caller's retry would revive it.
-            FailureClass::Failed | FailureClass::Panicked
+            // Or it is stored and waits for a handler, and only a marked request can reach it.
+            FailureClass::Failed | FailureClass::Panicked | FailureClass::NotFound
                 if can_mark && self.mark != Some(Mode::Abort) =>
             {
                 Some(Next::Resubmit(Duration::ZERO))

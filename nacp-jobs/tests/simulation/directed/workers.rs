@@ -2,7 +2,7 @@
 
 use super::{CALLER, WORKER, cluster, direct, isolate, join, work};
 use crate::history::{Fact, Reply};
-use crate::scenario::{Action, CALLERS, Call, Command, Faults, Quirk, Work};
+use crate::scenario::{Action, Boundary, CALLERS, Call, Command, Faults, JOBS, Quirk, Work};
 use crate::world::World;
 
 #[test]
@@ -159,4 +159,37 @@ fn a_suspect_that_pauses_is_not_blamed_for_the_next_crash() {
         [world.reply(0), world.reply(1)],
         [world.result(10), Reply::error("quarantined")]
     );
+}
+
+#[test]
+fn an_abort_reaches_a_stored_job_that_waits_for_its_handler() {
+    // In some seeds the ACK is lost with the crash, so that the unmarked request is replayed.
+    for seed in 0..8 {
+        let mut scenario = cluster(1);
+        scenario.seed = seed;
+        scenario.at(
+            50,
+            WORKER,
+            Action::CrashAtWrite {
+                skip: 0,
+                boundary: Boundary::AfterCommit,
+                time: 500,
+            },
+        );
+        scenario.submit(100, direct());
+        scenario.at(
+            200,
+            WORKER,
+            Action::RemoveHandler {
+                name: JOBS[0],
+                time: 2000,
+            },
+        );
+        scenario.at(300, CALLER, Action::Call(0, Command::Abort));
+        let world = scenario.run();
+        assert_eq!(
+            (world.starts(), world.reply(0)),
+            (vec![], Reply::error("aborted"))
+        );
+    }
 }
