@@ -118,6 +118,9 @@ impl Supervisor {
     }
 
     async fn is_healthy(&self, worker: &str) -> Option<bool> {
+        for (name, process) in &mut *self.processes.borrow_mut() {
+            assert_eq!(process.exit_status(), None, "{name} has exited");
+        }
         let health = timeout(4 * POLL, self.observer.health(worker))
             .await
             .ok()?
