@@ -472,6 +472,14 @@ fn establishes_route(decoded: &Decoded) -> bool {
 
 /// ACKs and heartbeats overtake at a gateway, too.
 fn lane_of(decoded: &Decoded, bytes: usize) -> Lane {
+    // A heartbeat from an outbox is an ordinary call. If it overtook the response to an introduction, it would be dropped.
+    if let Decoded::Message(Message { id, body, .. }) = decoded
+        && matches!(body, Body::Request { .. })
+        && id.sequence().is_some()
+        && !is_aside(id)
+    {
+        return Lane::Bulk;
+    }
     let is_control = match decoded.body() {
         Some(Body::Ack { .. }) => true,
         Some(Body::Request { target, .. }) => target.as_deref() == Some(HEARTBEAT),

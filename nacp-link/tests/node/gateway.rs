@@ -1,7 +1,7 @@
 //! A node that is a gateway: a switch (specification, section 9).
 
 use nacp_link::{LinkState, MessageReport};
-use nacp_proto::{AppId, Body, Lane, Message, RequestKind, Signal};
+use nacp_proto::{AppId, Body, Lane, Message, MessageId, RequestKind, Signal};
 use serde_json::json;
 
 use crate::support::{ACCEPTOR, Hand, Intake, World, ack, app, id, payload, quiet, secs};
@@ -87,6 +87,23 @@ fn acks_and_heartbeats_overtake_at_a_gateway_too() {
     let heartbeat = world.crossings_since(0, a.wire, ACCEPTOR);
     let lanes: Vec<_> = heartbeat.map(|crossing| crossing.lane).collect();
     assert_eq!(lanes[2..], [Lane::Control, Lane::Control, Lane::Bulk]);
+}
+
+#[test]
+fn a_heartbeat_from_an_outbox_keeps_its_place_at_a_gateway() {
+    let (mut world, a, c) = start();
+    world.set_intake(a.wire, ACCEPTOR, Intake::Stalled);
+    to(&mut world, &c, "a", "one", signal("x1"));
+    let heartbeat = Body::Request {
+        kind: RequestKind::Ability,
+        target: Some("NApp.heartbeat".into()),
+        payload: payload("c"),
+        options: None,
+    };
+    let queued = MessageId::sequenced(1, 7);
+    c.say_as(&mut world, queued, &c.app, &app("a"), heartbeat);
+    world.run();
+    assert_eq!(world.waiting(a.wire, ACCEPTOR), ["signal x1", "heartbeat"]);
 }
 
 #[test]
