@@ -22,6 +22,8 @@ struct InFlight {
     instance: Option<Instance>,
     /// Whether its request has ended, so that an ACK proves nothing.
     is_orphaned: bool,
+    /// Whether a later signal has followed a newer request, so that repeating this one would reorder them.
+    is_overtaken: bool,
 }
 
 /// Both tables are ordered by sequence number.
@@ -69,7 +71,13 @@ impl Signals {
                         to: to.clone(),
                         instance,
                         is_orphaned: false,
+                        is_overtaken: false,
                     };
+                    self.in_flight
+                        .range_mut(..sequence)
+                        .rev()
+                        .take_while(|(_, earlier)| earlier.is_orphaned)
+                        .for_each(|(_, earlier)| earlier.is_overtaken = true);
                     self.in_flight.insert(sequence, flight);
                 }
                 Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
@@ -114,7 +122,7 @@ impl Signals {
             .is_some_and(|now| Some(now) != flight.instance);
         let may_repeat =
             !was_sent || has_restarted || !matches!(flight.pending.signal, Signal::Normal(_));
-        if may_repeat && failure.is_none_or(is_transient) {
+        if may_repeat && !flight.is_overtaken && failure.is_none_or(is_transient) {
             self.waiting.insert(sequence, flight.pending);
         } else {
             settle(io, flight.pending.token, Err(reason));

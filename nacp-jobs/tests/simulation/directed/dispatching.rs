@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{CALLER, WORKER, cluster, direct, dispatched, isolate, work};
-use crate::history::Reply;
+use crate::history::{Fact, Reply};
 use crate::scenario::{Action, CALLERS, Call, Command, GATEWAYS, JOBS, Quirk, WORKERS, Work};
 
 #[test]
@@ -186,4 +186,26 @@ fn a_key_starts_after_its_worker_expired_and_returned_while_a_gateway_was_slow()
     );
     scenario.at(200, WORKER, Action::Crash { time: 300 });
     assert_eq!(scenario.run().starts(), [(WORKER, 0); 2]);
+}
+
+#[test]
+fn input_for_a_lost_worker_does_not_follow_later_input_to_the_next() {
+    let mut scenario = cluster(2);
+    scenario.works[0].step_time = 5000;
+    let mut call = dispatched();
+    call.placement.any_slot = true;
+    scenario.submit(4000, call);
+    scenario.at(5000, CALLER, Action::Call(0, Command::Input));
+    scenario.at(5000, WORKER, Action::Crash { time: 5000 });
+    scenario.at(9000, CALLER, Action::Call(0, Command::Input));
+    let world = scenario.run();
+    let inputs = world
+        .history()
+        .iter()
+        .filter(|entry| matches!(entry.fact, Fact::Input { .. }));
+    assert!(
+        inputs
+            .map(|entry| (entry.host, entry.at))
+            .eq([(WORKERS[1], 9001)])
+    );
 }

@@ -30,7 +30,7 @@ impl Oracle<'_> {
         let has_joined = |run: &Run<'_>| {
             self.scenario.calls[run.call].work == call.work
                 && self.before(entry).any(|arrival| {
-                    matches!(arrival.fact, Fact::Received { call, .. } if call == index)
+                    matches!(&arrival.fact, Fact::Received { call, request, .. } if *call == index && self.arrivals(request, run.start).next().is_none())
                         && arrival.same_process(run.start)
                         && arrival.seq > run.start.seq
                 })
@@ -47,7 +47,7 @@ impl Oracle<'_> {
                         Fact::Link(_, LinkState::Offline | LinkState::Dropped)
                     )
             });
-            if may_be_left_behind && was_lost {
+            if (may_be_left_behind && was_lost) || self.was_refused(run) {
                 continue;
             }
             let is_interrupted = self.before(entry).any(|earlier| matches!(earlier.fact, Fact::Interrupted { run: name, .. } if name == run.start.seq));
@@ -57,6 +57,20 @@ impl Oracle<'_> {
                 run.start,
             );
         }
+    }
+
+    /// Returns whether the job was refused for a write that had taken effect, and was then restored (15.4.2).
+    fn was_refused(&self, run: &Run<'_>) -> bool {
+        let is_stored = |entry: &&Entry| matches!(&entry.fact, Fact::Stored(_, Record::Unfinished { request, .. }) if request == run.request);
+        let report = self
+            .history
+            .iter()
+            .skip_while(|entry| !is_stored(entry))
+            .find(|entry| !matches!(entry.fact, Fact::Stored(..)));
+        report.is_some_and(|entry| {
+            matches!(entry.fact, Fact::Written { is_ok: false, .. })
+                && !entry.same_process(run.start)
+        })
     }
 
     /// While a worker retains an abort, only an unmarked request starts the key there.
