@@ -60,6 +60,7 @@ pub(super) enum Input {
 
 impl State {
     /// Returns the next state, or `None` if the input has no effect.
+    #[expect(clippy::use_self, reason = "short names keep the table readable")]
     pub(super) const fn on(self, input: Input) -> Option<Self> {
         use {Input as I, State as S};
         Some(match (self, input) {
