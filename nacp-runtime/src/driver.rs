@@ -276,12 +276,10 @@ impl Driver {
         may_batch: bool,
         input: impl FnOnce(&mut State, Instant) -> R,
     ) -> R {
-        let mut deferred = Deferred {
-            may_batch,
-            ..Deferred::default()
-        };
+        let mut deferred = Deferred::reuse(may_batch);
         let result = self.feed(&mut deferred, input);
         self.finish(&mut deferred);
+        deferred.recycle();
         result
     }
 

@@ -9,6 +9,7 @@ use nacp_proto::{Account, FrameDecoder, FrameError, Inbound, Message, Reassembly
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::budget::{Budget, Share};
+use crate::reuse::Activity;
 use crate::shared::Shared;
 use crate::{Fault, Options};
 
@@ -32,6 +33,7 @@ pub struct Receiver {
     /// Whether TCP acknowledges each read at once.
     quickack: bool,
     share: Option<Share>,
+    activity: Activity,
 }
 
 /// How the peer's stream ended.
@@ -72,6 +74,7 @@ impl Receiver {
             timer: None,
             away_since: None,
             quickack: false,
+            activity: Activity::default(),
             share: options.budget.clone().map(Budget::share),
         }
     }
@@ -156,6 +159,9 @@ impl Receiver {
 
     /// Lets go of what is empty: most connections are idle most of the time.
     fn rest(&mut self) {
+        if self.activity.busy_until().is_some() && self.decoder.poll_timeout().is_none() {
+            return;
+        }
         self.decoder.rest();
         self.batch.messages = Vec::new();
     }
@@ -211,6 +217,7 @@ impl Receiver {
     /// that always has something to read must not hide a message that stays unfinished.
     fn decode(&mut self) {
         let now = Instant::now().into_std();
+        self.activity.note_read(now);
         self.has_more = false;
         while self.end.is_none() && !self.has_more {
             match self.decoder.poll_message(now) {
@@ -260,7 +267,11 @@ impl Receiver {
 
     /// Waits until a message has been unfinished for too long, or a buffer was kept for nothing.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        let Some(due) = self.decoder.poll_timeout().map(Instant::from_std) else {
+        let due = self
+            .decoder
+            .poll_timeout()
+            .or_else(|| self.activity.busy_until());
+        let Some(due) = due.map(Instant::from_std) else {
             self.timer = None;
             return Poll::Pending;
         };
@@ -275,6 +286,7 @@ impl Receiver {
             }
             timer.as_mut().reset(due);
         }
+        self.activity = Activity::default();
         self.check_timeout(Instant::now().into_std());
         Poll::Ready(())
     }

@@ -54,6 +54,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-cli", &["nacp", "nacp-fabric-nats"]),
     ("nacp-fuzz", &["nacp-link", "nacp-proto"]),
     ("nacp-guide", &["nacp"]),
+    ("nacp-call-path", &["nacp"]),
 ];
 
 /// Workspace members that hold only fuzz targets and examples.

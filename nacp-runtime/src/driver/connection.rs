@@ -174,7 +174,7 @@ impl Reader {
         let is_progress = batch.progress > 0;
         let mut messages = batch.messages.drain(..);
         loop {
-            let mut deferred = Deferred::default();
+            let mut deferred = Deferred::reuse(false);
             self.driver.feed(&mut deferred, |state, now| {
                 if is_progress {
                     state.node().handle_progress(now, self.peer);
@@ -197,6 +197,7 @@ impl Reader {
             let may_block = self.driver.serve(&mut deferred).await;
             let tight = std::mem::take(&mut deferred.congested);
             self.driver.finish(&mut deferred);
+            deferred.recycle();
             self.wait_for_readers(&tight).await;
             if may_block {
                 // With this thread the runtime would lose sight of all sockets: another one is to look.

@@ -1,11 +1,12 @@
 //! The work that waits until the lock is released.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::sync::Arc;
 use std::task::Waker;
 
 use nacp_link::{Answer, PeerId, Settlement};
-use nacp_proto::{Close, Encoded, Instance, Payload};
+use nacp_proto::{Accepted, Close, Encoded, Instance, Payload};
 use tokio::sync::oneshot;
 
 use super::Driver;
@@ -32,6 +33,15 @@ pub(super) struct Deferred {
     pub(super) congested: Vec<Arc<Pace>>,
     /// Whether writing may be left to the writer tasks.
     pub(super) may_batch: bool,
+    accepted: Vec<(PeerId, Accepted)>,
+}
+
+/// Buffers that have grown beyond so many entries are freed instead of reused.
+const MAX_REUSED: usize = 256;
+
+thread_local! {
+    /// Kept for each thread rather than each connection, because most connections are idle.
+    static SPARE: Cell<Option<Box<Deferred>>> = const { Cell::new(None) };
 }
 
 /// A handler to start.
@@ -54,6 +64,33 @@ pub(super) enum Wake {
 }
 
 impl Deferred {
+    /// Returns empty buffers, already allocated if this thread has used some before.
+    pub(super) fn reuse(may_batch: bool) -> Box<Self> {
+        let mut deferred = SPARE
+            .try_with(Cell::take)
+            .ok()
+            .flatten()
+            .unwrap_or_default();
+        deferred.may_batch = may_batch;
+        deferred
+    }
+
+    /// Keeps the buffers for the next operation. Their work must be [finished](Driver::finish).
+    pub(super) fn recycle(mut self: Box<Self>) {
+        self.congested.clear();
+        let capacities = [
+            self.flushes.capacity(),
+            self.closes.capacity(),
+            self.carried.capacity(),
+            self.starts.capacity(),
+            self.wakes.capacity(),
+        ];
+        if capacities.iter().all(|capacity| *capacity <= MAX_REUSED) {
+            // This fails only while the thread exits.
+            let _ = SPARE.try_with(|spare| spare.set(Some(self)));
+        }
+    }
+
     /// Checks only the last entry, since nearly everything in one batch goes to one peer.
     pub(super) fn flush(&mut self, peer: PeerId, io: &Arc<PeerIo>) {
         if self.flushes.last().is_none_or(|(last, _)| *last != peer) {
@@ -127,20 +164,20 @@ impl Driver {
                 self.lock().node().handle_not_carried();
             }
         }
-        let flushes = std::mem::take(&mut deferred.flushes);
-        let written = flushes
-            .iter()
-            .filter_map(|(peer, io)| Some((*peer, io.flush(deferred.may_batch)?)));
-        let written: Vec<_> = written.collect();
+        let mut written = std::mem::take(&mut deferred.accepted);
+        let flushes = deferred.flushes.drain(..);
+        written
+            .extend(flushes.filter_map(|(peer, io)| Some((peer, io.flush(deferred.may_batch)?))));
         for (io, how) in deferred.closes.drain(..) {
             io.sender.close(how);
         }
         if !written.is_empty() {
             self.feed(deferred, |state, now| {
-                for (peer, accepted) in written {
+                for (peer, accepted) in written.drain(..) {
                     state.accepted(now, peer, accepted);
                 }
             });
         }
+        deferred.accepted = written;
     }
 }

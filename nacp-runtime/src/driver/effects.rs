@@ -20,10 +20,18 @@ impl State {
             while let Some(transmit) = self.node().poll_transmit() {
                 self.transmit(now, transmit, deferred);
             }
-            match self.endpoint.poll_effect(now) {
-                Some(Effect::Node(event)) => self.handle_event(now, event, driver, deferred),
-                Some(effect) => self.handle_effect(now, effect, driver, deferred),
-                None => break,
+            let mut is_drained = true;
+            while let Some(effect) = self.endpoint.poll_effect(now) {
+                if let Effect::Node(event) = effect {
+                    self.handle_event(now, event, driver, deferred);
+                } else {
+                    // The node's own events cause no transmits.
+                    is_drained = false;
+                    self.handle_effect(now, effect, driver, deferred);
+                }
+            }
+            if is_drained {
+                break;
             }
         }
         let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().unacknowledged(*peer) > 1;

@@ -1,0 +1,78 @@
+//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|awaiting CALLS [threads]`.
+//!
+//! Both apps share one thread and the clock stands still, so that callgrind's slowness fires no timers and its count
+//! is repeatable. With `threads`, each app has two worker threads and the real clock, for timing the process instead.
+
+use std::time::Duration;
+
+use nacp::{AppId, HandlerError, NApp, Payload};
+use tokio::runtime::{Builder, Handle};
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+fn main() -> Result<(), Error> {
+    let args: Vec<_> = std::env::args().skip(1).collect();
+    let [workload, calls, rest @ ..] = args.as_slice() else {
+        return Err("usage: nacp-call-path lone|pipelined|awaiting CALLS [threads]".into());
+    };
+    if rest == ["threads"] {
+        let runtime = || {
+            Builder::new_multi_thread()
+                .worker_threads(2)
+                .enable_all()
+                .build()
+        };
+        let (server, client) = (runtime()?, runtime()?);
+        return client.block_on(run(server.handle(), workload, calls.parse()?));
+    }
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()?;
+    // Tokio advances a paused clock when it is idle, unless a blocking task is running.
+    let (_running, stopped) = std::sync::mpsc::channel::<()>();
+    runtime.spawn_blocking(move || stopped.recv());
+    runtime.block_on(run(runtime.handle(), workload, calls.parse()?))
+}
+
+async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), Error> {
+    let (in_flight, awaits) = match workload {
+        "lone" => (1, false),
+        "pipelined" => (64, false),
+        "awaiting" => (1, true),
+        other => return Err(format!("unknown workload `{other}`").into()),
+    };
+    let server = NApp::builder("server")
+        .listen("127.0.0.1:0")
+        .ability_raw("echo", async |_, payload| Ok(payload))
+        .ability("await", async |text: String| {
+            tokio::task::yield_now().await;
+            Ok::<_, HandlerError>(text)
+        });
+    let server = server_runtime.spawn(server.start()).await??;
+    let client = NApp::builder("client").start().await?;
+    let to = client
+        .connect(format!("server@{}", server.listen_addresses().concat()))
+        .await?;
+    let spawn = |_| tokio::spawn(call(client.clone(), to.clone(), calls / in_flight, awaits));
+    for task in (0..in_flight).map(spawn).collect::<Vec<_>>() {
+        task.await??;
+    }
+    Ok(())
+}
+
+async fn call(client: NApp, to: AppId, calls: u32, awaits: bool) -> Result<(), Error> {
+    let text = "x".repeat(64);
+    let payload = Payload::new(&text)?;
+    for _ in 0..calls {
+        if awaits {
+            client
+                .request::<String>(&to, "await", &text)
+                .timeout(Duration::from_secs(10))
+                .await?;
+        } else {
+            client.request_raw(&to, "echo", payload.clone()).await?;
+        }
+    }
+    Ok(())
+}
