@@ -202,37 +202,35 @@ impl JobContext {
         Ok(self.invocation.send_progress(payload).await?)
     }
 
-    /// Hands over a part of the result. Parts are acknowledged, sent again after a cut, never skipped, and come in their
-    /// place among the reports of progress. Completes when whoever asked has taken it out of his job's stream, so that a
-    /// handler is no faster than its reader; at once if he reads no stream. A foreign peer gets a report instead, as by
-    /// [`progress_and_wait`](Self::progress_and_wait).
+    /// Sends a partial result, and waits until the caller has read it or is not reading the stream. Parts are acknowledged,
+    /// replayed after a disconnect, and ordered with progress updates. A foreign peer receives a progress update instead.
     ///
-    /// Of a job with a key everybody gets it who waits for the job. While that is nobody, it waits for the first. Whoever does
-    /// not take it, as one for whom it is too large, is answered with an error, and the job goes on for the others.
+    /// A keyed job sends one part at a time to all its callers, and waits for a caller if it has none. It does not wait for
+    /// one that is offline while another reads: that caller may see a gap, which [`JobItem`](crate::JobItem) reports. A
+    /// caller that cannot receive the part gets an error, and the job continues for the others.
     ///
     /// # Errors
     ///
-    /// [`SendError::Encode`] if the value is none for the wire; [`SendError::Undelivered`] if the
-    /// request is answered, cancelled, or its link has ended.
+    /// [`SendError::Encode`] if the value cannot be encoded; [`SendError::Undelivered`] if the job has responded or was
+    /// cancelled, or its link has ended.
     ///
     /// # Cancel safety
     ///
-    /// A part that waits for room when its future is dropped is not sent; later it arrives all the same.
+    /// Cancelling withdraws the part unless a link has taken it.
     pub async fn part<T: Serialize + ?Sized>(&self, part: &T) -> Result<(), SendError> {
         Ok(self.invocation.send_part(self.form().encode(part)?).await?)
     }
 
-    /// Keeps how far a job with a key is, in place of what was kept before. If the app stores its jobs, this is what the
-    /// job gets from [`last_checkpoint`](Self::last_checkpoint) when it is started again, and completes when it would
-    /// survive a power cut. What a handler does after its last checkpoint may be done again, once for each restart.
+    /// Records the state from which a keyed job resumes, replacing the previous one. With a job store, it completes when
+    /// the checkpoint is durable; failed writes are retried meanwhile. Work after the last checkpoint runs at least once.
     ///
     /// # Errors
     ///
-    /// [`CheckpointError`], and what was kept before stays.
+    /// [`CheckpointError`] if the value cannot be encoded, or a write fails while the job is stopping.
     ///
     /// # Cancel safety
     ///
-    /// A checkpoint that was polled once may be kept.
+    /// Once polled, the checkpoint may be stored.
     pub async fn checkpoint<T: Serialize + ?Sized>(
         &self,
         state: &T,
@@ -243,12 +241,12 @@ impl JobContext {
             .map_err(|error| CheckpointError::Storage(error.into()))
     }
 
-    /// How far the job was when its last process ended; `None` if it had kept nothing, or this is its first start.
+    /// Returns the checkpoint that this run resumes from, if there is one.
     ///
     /// # Errors
     ///
-    /// [`PayloadReadError`] if it is no value of this type, as after a new version of the program. Return the error, and
-    /// the job fails instead of starting from zero.
+    /// [`PayloadReadError`] if it is not of this type, for example after an upgrade. If the handler of a restored job
+    /// returns the error, the job is [quarantined](crate::JobInfo::quarantined) until a release can read it.
     pub fn last_checkpoint<T: DeserializeOwned>(&self) -> Result<Option<T>, PayloadReadError> {
         let checkpoint = self
             .invocation

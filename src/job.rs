@@ -351,9 +351,19 @@ impl Job {
         self.response.send(Signal::Resume).await
     }
 
-    /// Asks the job to end.
+    /// Aborts the job; no retry or automatic resubmission revives it. Waits for an unreachable worker, and for a stored
+    /// job until the abort is durable.
     ///
-    /// Errors and cancel safety are those of [`signal`](Self::signal).
+    /// A job from [`run_any`](crate::NApp::run_any) waits only for the [failover delay](crate::Builder::failover_delay). A
+    /// worker that is unreachable for longer keeps running it until it returns.
+    ///
+    /// # Errors
+    ///
+    /// [`SendError`] if the abort was not delivered or not permitted.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, the abort may take effect.
     pub async fn abort(&self) -> Result<(), SendError> {
         self.response.send(Signal::Abort).await
     }
