@@ -3,6 +3,7 @@
 //! Each check compares one large input with many small ones of the same total size. It measures the CPU time of its own thread, so
 //! neither the speed nor the load of the machine matters.
 #![cfg(all(test, unix))]
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 use std::collections::HashMap;
 use std::hint::black_box;

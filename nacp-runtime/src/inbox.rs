@@ -21,6 +21,9 @@ pub enum Item {
     Part(Part),
 }
 
+/// An item, how many were missed before it, and the receipt of a part whose handler waits.
+type Taken = (Item, Option<u64>, Option<RunningId>);
+
 /// The last known status of a call.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
@@ -110,18 +113,15 @@ impl Inbox {
         [self.items.end(()), self.parts.end(())]
     }
 
-    /// Returns the next item, how many were missed before it, and the receipt of a part whose handler waits.
-    pub(crate) fn poll(
-        &self,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<(Item, Option<u64>, Option<RunningId>)>> {
+    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Taken>> {
         self.is_buffering.store(false, Ordering::Release);
         // Checked first: whatever preceded a part or the end is then certain to be visible.
         let has_part = self.parts.is_ready(cx);
-        match self.items.poll(cx) {
-            Poll::Ready(Some((item, missed))) => return Poll::Ready(Some((item, missed, None))),
-            _ if !has_part => return Poll::Pending,
-            _ => {}
+        if let Poll::Ready(Some((item, missed))) = self.items.poll(cx) {
+            return Poll::Ready(Some((item, missed, None)));
+        }
+        if !has_part {
+            return Poll::Pending;
         }
         let part = ready!(self.parts.poll(cx));
         Poll::Ready(part.map(|((part, receipt), missed)| (Item::Part(part), missed, Some(receipt))))

@@ -57,8 +57,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-call-path", &["nacp"]),
 ];
 
-/// Workspace members that hold only fuzz targets and examples.
-const UNPUBLISHED: &[&str] = &["nacp-fuzz", "nacp-guide"];
+/// Workspace members that hold only benchmarks, fuzz targets and examples.
+const UNPUBLISHED: &[&str] = &["nacp-call-path", "nacp-fuzz", "nacp-guide"];
 
 /// Crates that spawn no task and arm no timer.
 const PASSIVE: &[&str] = &[

@@ -130,7 +130,7 @@ impl Peer {
             app: app.as_str().to_owned(),
             version: seen.version.clone(),
             gateway: link.map_or(info.is_gateway, |link| link.is_gateway),
-            native: link.map_or(info.native.is_some(), |link| link.is_native),
+            native: link.map_or_else(|| info.native.is_some(), |link| link.is_native),
             max_message_bytes: info.native.map(|native| native.max_message_bytes),
             abilities: decl.map(|decl| in_brief(&decl.abilities)),
             jobs: decl.map(|decl| in_brief(&decl.events)),
