@@ -20,6 +20,8 @@ pub(crate) struct Record {
     pub(crate) went_out: Option<Instant>,
     /// Nobody waits for its answer any more: it does not go out again.
     pub(crate) is_given_up: bool,
+    /// Whether it must not be replayed to a new instance of the app.
+    pub(crate) is_at_most_once: bool,
 }
 
 impl nacp_queue::Record for Record {

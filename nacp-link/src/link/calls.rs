@@ -12,8 +12,6 @@ use crate::link::items::Items;
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
     limits: BTreeSet<(Instant, MessageId)>,
-    /// The calls whose requests must not be replayed to a new instance of the app.
-    at_most_once: BTreeSet<MessageId>,
 }
 
 #[derive(Debug)]
@@ -48,20 +46,7 @@ impl Calls {
         if let Some(limit) = call.limit {
             self.limits.remove(&(limit, id.clone()));
         }
-        if !self.at_most_once.is_empty() {
-            self.at_most_once.remove(id);
-        }
         Some(call)
-    }
-
-    pub(crate) fn set_at_most_once(&mut self, id: &MessageId) {
-        if self.waiting.contains_key(id) {
-            self.at_most_once.insert(id.clone());
-        }
-    }
-
-    pub(crate) fn is_at_most_once(&self, id: &MessageId) -> bool {
-        self.at_most_once.contains(id)
     }
 
     /// The limit of an unsubscribe has come: nobody waits for it any more, but it stays. `None` if the call is none.

@@ -69,6 +69,7 @@ impl Link {
             epoch: self.epoch,
             went_out: None,
             is_given_up: false,
+            is_at_most_once: false,
         })
     }
 

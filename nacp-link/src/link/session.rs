@@ -80,8 +80,7 @@ impl Link {
                 self.fail(record, reason, out);
             }
         }
-        let may_have_run =
-            |record: &Record| record.went_out.is_some() && self.calls.is_at_most_once(&record.id);
+        let may_have_run = |record: &Record| record.went_out.is_some() && record.is_at_most_once;
         for record in self.outbox.extract(|_, record| may_have_run(record)) {
             self.fail(record, reason, out);
         }

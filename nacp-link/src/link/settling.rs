@@ -110,7 +110,12 @@ impl Link {
     }
 
     pub(crate) fn set_at_most_once(&mut self, id: &MessageId) {
-        self.calls.set_at_most_once(id);
+        if let Some(record) = self
+            .place_of(id)
+            .and_then(|place| self.outbox.get_mut(place))
+        {
+            record.is_at_most_once = true;
+        }
     }
 
     /// Nobody waits for a request's answer, or for a signal's ACK, any more.
