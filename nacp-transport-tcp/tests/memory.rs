@@ -105,6 +105,12 @@ fn idle_and_formerly_busy() -> (usize, usize) {
             }
             wait([near, far]);
         }
+        // A busy connection keeps its read buffers for up to 100 ms.
+        tokio::time::pause();
+        tokio::time::sleep(std::time::Duration::from_millis(101)).await;
+        for [near, far] in &mut ends {
+            wait([near, far]);
+        }
         let formerly_busy = dhat::HeapStats::get().curr_bytes - before;
         (idle / (2 * PAIRS), formerly_busy / (2 * PAIRS))
     })
