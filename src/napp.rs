@@ -298,7 +298,7 @@ impl NApp {
     }
 
     /// Calls `callback` with each event on this app's bus whose name a pattern matches: its own
-    /// [`emit`](Self::emit)s and [what the node reports](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#13-what-is-reported).
+    /// [`emit`](Self::emit)s and what the node reports (`docs/protocol.md`, section 13).
     ///
     /// Callbacks run on the thread that emits, outside of every lock: they may use the app as they
     /// like, and should be brief. Panics are contained.
@@ -338,7 +338,7 @@ impl NApp {
         self.driver.bus().off(listener)
     }
 
-    /// [Everything that the node reports](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#13-what-is-reported), as a stream.
+    /// Everything that the node reports (`docs/protocol.md`, section 13), as a stream.
     pub fn events(&self) -> Events {
         self.driver.events()
     }

@@ -1,4 +1,4 @@
-//! T-22: a listener that panics ends nothing but its own call.
+//! A listener that panics ends nothing but its own call.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
 use std::panic::panic_any;

@@ -12,7 +12,7 @@ fn pattern(text: &str) -> Pattern {
     Pattern::parse(text).unwrap()
 }
 
-/// Pattern, name, whether they match: lines 1 to 6 of T-19.
+/// Pattern, name, whether they match.
 const EDGES: [(&str, &str, bool); 28] = [
     ("a:*:c", "a:b:c", true),
     ("a:*:c", "a::c", true),

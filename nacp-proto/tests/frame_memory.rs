@@ -1,4 +1,4 @@
-//! T-01: memory grows by no more than twice the bytes that came, plus 1 MiB, whatever the frames.
+//! Memory grows by no more than twice the bytes that came, plus 1 MiB, whatever the frames.
 //!
 //! One test alone in its binary, because the heap of a process is counted.
 #![expect(clippy::unwrap_used, reason = "a test that fails should say where")]

@@ -1,5 +1,4 @@
 //! Frame headers, and the decoder that cuts a stream into messages.
-//! Scenarios T-01 and T-02, as far as they concern frames.
 #![expect(clippy::unwrap_used, reason = "a test that fails should say where")]
 
 use std::time::Instant;
@@ -200,7 +199,6 @@ fn bytes_that_came_do_not_come_again() {
     );
 }
 
-/// T-02, line 1.
 #[test]
 fn stream_cut_anywhere_gives_the_same_messages() {
     // All positions where they are cheap; with the large message, all residues of its frames.
@@ -292,7 +290,6 @@ fn before_a_register_a_whole_message_counts_beside_unfinished_ones_wherever_a_re
     }
 }
 
-/// T-02, line 6.
 #[test]
 fn end_of_the_stream_is_clean_between_two_frames_only() {
     let bytes = frame(0, 3, b"abc");
@@ -339,7 +336,7 @@ fn large_body_is_read_into_the_buffer_that_is_handed_on() {
     assert_eq!(came[0].as_ptr() as usize + 560_000, read_to);
 }
 
-/// T-01: memory follows the bytes that came, not the sizes that were declared.
+/// Memory follows the bytes that came, not the sizes that were declared.
 #[test]
 fn declared_size_reserves_no_memory() {
     let mut decoder = decoder();

@@ -1,4 +1,4 @@
-//! Frames of several messages mixed, in any order, and the limits: scenarios T-01 and T-03.
+//! Frames of several messages mixed, in any order, and the limits.
 #![expect(clippy::unwrap_used, reason = "a test that fails should say where")]
 
 use std::time::{Duration, Instant};
@@ -61,7 +61,6 @@ fn assert_nothing_left(reassembler: &Reassembler) {
     assert_eq!(reassembler.poll_timeout(), None);
 }
 
-/// T-03, line 1.
 #[test]
 fn message_of_whole_frames_has_no_frame_more_or_less() {
     for (len, count) in [
@@ -82,7 +81,6 @@ fn message_of_whole_frames_has_no_frame_more_or_less() {
     }
 }
 
-/// T-03, line 2.
 #[test]
 fn frames_of_several_messages_may_be_mixed() {
     let (x, y, z) = (message(1, 100), message(2, 100), message(3, 16));
@@ -99,7 +97,6 @@ fn frames_of_several_messages_may_be_mixed() {
     assert_nothing_left(&reassembler);
 }
 
-/// T-03, line 3.
 #[test]
 fn frames_may_come_in_any_order() {
     let long = message(1, 1600);
@@ -132,7 +129,6 @@ fn permutations(items: &mut [usize; 5], fixed: usize, visit: &mut impl FnMut(&[u
     }
 }
 
-/// T-03, line 4.
 #[test]
 fn one_msg_id_on_two_peers_is_two_messages() {
     let (x, y) = (message(1, 100), message(2, 100));
@@ -147,7 +143,6 @@ fn one_msg_id_on_two_peers_is_two_messages() {
     assert_nothing_left(&at_y);
 }
 
-/// T-03, line 5.
 #[test]
 fn msg_id_may_be_used_again_when_its_message_is_complete() {
     let messages = [message(1, 100), message(2, 16), message(3, 50)];
@@ -160,7 +155,6 @@ fn msg_id_may_be_used_again_when_its_message_is_complete() {
     assert_nothing_left(&reassembler);
 }
 
-/// T-01, line 1.
 #[test]
 fn message_above_the_limit_is_refused_by_its_first_header() {
     let limits = ReassemblyLimits::default();
@@ -191,7 +185,6 @@ const fn too_large(limit: u64) -> FrameError {
     FrameError::MessageTooLarge { limit }
 }
 
-/// T-01, line 3.
 #[test]
 fn one_more_unfinished_message_than_allowed_is_refused() {
     let mut reassembler = reassembler();
@@ -276,7 +269,6 @@ fn frames_that_came_too_early_are_counted_with_what_it_costs_to_keep_them() {
     assert_eq!(reassembler.held_bytes(), 2000);
 }
 
-/// T-01, line 6.
 #[test]
 fn empty_frames_are_no_progress() {
     let start = now();

@@ -27,7 +27,7 @@ pub enum ConnectError {
         "the other side does not speak the protocol: {reason} (do its addresses begin with `tls://` or `ws://`?)"
     )]
     Fault {
-        /// The fault, by [its name on the wire](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#2-nact-framing).
+        /// The fault, by its name on the wire (`docs/protocol.md`, section 2).
         reason: &'static str,
     },
     /// The register was refused, or not answered.

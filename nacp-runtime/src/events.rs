@@ -23,7 +23,7 @@ enum Kind {
 }
 
 impl Value {
-    /// As a payload. What that is of a report, the [specification](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#13-what-is-reported) tells.
+    /// As a payload. What that is of a report, the specification (`docs/protocol.md`, section 13) tells.
     pub fn to_payload(&self) -> Payload {
         match &self.0 {
             Kind::Payload(payload) => payload.clone(),
@@ -95,7 +95,7 @@ impl NodeEvent {
     }
 }
 
-/// [Everything that a node reports](https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md#13-what-is-reported), in order, as a stream.
+/// Everything that a node reports (`docs/protocol.md`, section 13), in order, as a stream.
 ///
 /// It holds a bounded number of events; the oldest makes room, and the next says how many were
 /// lost. Ends with the node. While it lives, the node builds every report, also about each message.

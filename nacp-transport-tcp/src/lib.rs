@@ -57,10 +57,8 @@
 //!
 //! A message that was queued is written whole, or the connection ends. Messages of a lane keep their
 //! order. What is queued is bounded by the caller alone; what is received is bounded by
-//! [`Options`]. Faults carry the reasons of the [specification], section 2: [`Fault::reason`]. What
+//! [`Options`]. Faults carry the reasons of the specification (`docs/protocol.md`), section 2: [`Fault::reason`]. What
 //! lies in the operating system's send buffer cannot be overtaken (specification, section 7).
-//!
-//! [specification]: https://github.com/nacp-rs/nacp/blob/main/docs/protocol.md
 #![warn(missing_docs)]
 
 mod address;

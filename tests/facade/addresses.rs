@@ -1,4 +1,4 @@
-//! Addresses with colons in them, from what a user writes to a link that is online (T-24).
+//! Addresses with colons in them, from what a user writes to a link that is online.
 
 use nacp::transport::ConnectError as TcpError;
 use nacp::{ConnectError, NApp, StartError, Target, TransportError};
@@ -39,7 +39,6 @@ fn is_unresolved(error: &ConnectError) -> bool {
 
 #[tokio::test]
 async fn numbers_with_a_port_are_dialled_and_without_one_a_port_is_asked_for() -> Outcome {
-    // T-24, 1.
     let app = NApp::builder("app").start().await?;
     for listening in ["127.0.0.1:0", "[::1]:0"] {
         let server = NApp::builder("server").listen(listening).start().await?;
@@ -57,7 +56,6 @@ async fn numbers_with_a_port_are_dialled_and_without_one_a_port_is_asked_for() -
 
 #[tokio::test]
 async fn a_scope_is_kept_or_refused_by_name() -> Outcome {
-    // T-24, 2.
     let app = NApp::builder("app").start().await?;
     let asked = "port is missing: write [fe80::1%lo]:PORT";
     assert_eq!(usage(&app, "fe80::1%lo").await, asked);
@@ -74,7 +72,7 @@ async fn a_scope_is_kept_or_refused_by_name() -> Outcome {
 
 #[tokio::test]
 async fn a_name_is_resolved_when_it_is_dialled_each_time_anew() -> Outcome {
-    // T-24, 3: whatever `localhost` is on this machine.
+    // Whatever `localhost` is on this machine.
     let server = NApp::builder("server")
         .listen("localhost:0")
         .start()
@@ -100,7 +98,6 @@ async fn a_name_is_resolved_when_it_is_dialled_each_time_anew() -> Outcome {
 
 #[tokio::test]
 async fn what_is_no_address_is_told_before_any_dial() -> Outcome {
-    // T-24, 4.
     let app = NApp::builder("app").start().await?;
     for (text, expected) in [
         ("", "the target has no address"),
@@ -155,7 +152,6 @@ async fn an_app_without_a_policy_listens_for_other_machines_only_if_it_says_so()
 
 #[tokio::test]
 async fn what_a_node_prints_where_it_listens_can_be_dialled() -> Outcome {
-    // T-24, 5.
     let app = NApp::builder("app").start().await?;
     for listening in ["[::1]:0", "127.0.0.1:0", "[::]:0"] {
         let server = NApp::builder("server").listen(listening).admit_everybody();

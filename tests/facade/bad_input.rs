@@ -153,7 +153,7 @@ async fn a_frame_that_ends_with_its_stream_is_a_fault_and_a_whole_one_before_it_
 
 #[tokio::test]
 async fn a_payload_that_is_nested_too_deep_is_refused_with_one_report() -> Outcome {
-    // T-01, 5: arrays in arrays, and tags on tags, from an app that has registered.
+    // Arrays in arrays, and tags on tags, from an app that has registered.
     for nesting in [0x81, 0xc1] {
         let (server, healthy, addr) = besieged().await?;
         let mut hand = Hand::over("stranger", "server", TcpStream::connect(addr).await?);
@@ -220,7 +220,7 @@ async fn declared_sizes_take_no_memory_before_their_bytes_come() -> Outcome {
     if passed_in_own_process() {
         return Ok(());
     }
-    // T-01, 1 to 3: 1 GiB each on a hundred connections and in 63 messages of a registered app.
+    // 1 GiB each on a hundred connections and in 63 messages of a registered app.
     let (server, healthy, addr) = besieged_by_patient_ones(LONG).await?;
     let mut registered = TcpStream::connect(addr).await?;
     registered

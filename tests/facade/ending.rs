@@ -1,4 +1,4 @@
-//! The end of a node, from wherever it comes (T-26).
+//! The end of a node, from wherever it comes.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex};
@@ -27,7 +27,7 @@ impl Wake for WatchOnWake {
 
 #[tokio::test]
 async fn a_watch_that_begins_while_the_node_ends_ends_too() -> Outcome {
-    // T-26: whoever waits, and from whenever.
+    // Whoever waits, and from whenever.
     let client = NApp::builder("client").start().await?;
     let nobody = app("nobody");
     let watching = Arc::new(WatchOnWake(client.to_unowned(), Mutex::default()));
@@ -235,7 +235,7 @@ async fn a_dial_and_a_register_that_are_under_way_end_with_the_node() -> Outcome
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn terminate_beside_a_disconnect_takes_no_longer_than_one_limit() -> Outcome {
-    // T-35: the other side has stopped reading, and more is to be written than any buffer takes.
+    // The other side has stopped reading, and more is to be written than any buffer takes.
     const LIMIT: Duration = Duration::from_secs(2);
     for waits_for_disconnect in [false, true] {
         let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await?;

@@ -1,4 +1,4 @@
-//! Nodes that listen to traffic which their listening causes (T-29).
+//! Nodes that listen to traffic which their listening causes.
 
 use std::time::Duration;
 
@@ -37,7 +37,6 @@ async fn come_to_rest(nodes: &[&NApp]) {
 
 over_both! {
     async fn patterns_that_cover_internal_traffic_get_the_users_own_events_alone(net: Net) -> Outcome {
-        // T-29, 1.
         let b = quiet(net.server("b")).start().await?;
         let a = quiet(net.node("a")).start().await?;
         a.connect(target(&b)).await?;
@@ -62,7 +61,7 @@ over_both! {
     }
 
     async fn a_loop_of_the_users_own_keeps_links_alive_and_ends_with_the_node(net: Net) -> Outcome {
-        // T-29, 5: each `x:1` makes the next.
+        // Each `x:1` makes the next.
         let a = net.server("a").start().await?;
         let b = net.node("b").start().await?;
         b.connect(target(&a)).await?;
@@ -87,7 +86,6 @@ over_both! {
 
 #[tokio::test(start_paused = true)]
 async fn two_that_listen_to_each_other_come_to_rest() -> Outcome {
-    // T-29, 1 and 2.
     for pattern in ["nacp:*:notify", "*:inbound:*", "*:*:*"] {
         let net = Net::Wire(Wire::default());
         let b = quiet(net.server("b")).start().await?;
@@ -107,7 +105,6 @@ async fn two_that_listen_to_each_other_come_to_rest() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn a_ring_of_three_that_listen_to_all_comes_to_rest() -> Outcome {
-    // T-29, 3.
     let net = Net::Wire(Wire::default());
     let mut nodes = Vec::new();
     for name in ["a", "b", "c"] {

@@ -1,4 +1,4 @@
-//! Apps that meet at a gateway (T-30), and who may come in.
+//! Apps that meet at a gateway, and who may come in.
 
 use std::time::Duration;
 
@@ -123,7 +123,6 @@ over_both! {
     }
 
     async fn a_policy_that_panics_lets_nobody_in(net: Net) -> Outcome {
-        // T-22, 3.
         let server = net.server("server").policy(Panics).start().await?;
         let client = net.node("client").start().await?;
         let refused = within("the refusal", client.connect(target(&server)).into_future()).await;
@@ -186,7 +185,7 @@ impl RegisterPolicy for Waits {
 
 #[tokio::test]
 async fn what_goes_through_a_gateway_survives_the_cut_behind_it() -> Outcome {
-    // T-30, 1: ten signals, and the connection between the gateway and b breaks meanwhile.
+    // Ten signals, and the connection between the gateway and b breaks meanwhile.
     let gateway = NApp::builder("gateway")
         .gateway()
         .listen("127.0.0.1:0")
@@ -238,7 +237,6 @@ async fn what_goes_through_a_gateway_survives_the_cut_behind_it() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn a_request_to_an_app_that_no_gateway_knows_ends_at_once() -> Outcome {
-    // T-30, 6.
     let net = Net::Memory(nacp::MemoryTransport::new());
     let gateway = net.server("gateway").gateway().start().await?;
     let a = net.node("a").start().await?;

@@ -1,4 +1,4 @@
-//! Handlers that panic, are dropped, block, and call back with every table full (T-22, T-25).
+//! Handlers that panic, are dropped, block, and call back with every table full.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,7 +20,6 @@ fn burst() -> Result<(), HandlerError> {
 
 over_both! {
     async fn a_panic_is_answered_and_harms_nobody(net: Net) -> Outcome {
-        // T-22, 2.
         let server = net
             .server("server")
             .ability("panic", async |(): ()| burst())
@@ -54,7 +53,7 @@ over_both! {
     }
 
     async fn listeners_that_panic_do_not_stop_the_others_or_the_node(net: Net) -> Outcome {
-        // T-22, 1 and 3; a policy that panics is among the gateways' tests.
+        // A policy that panics is among the gateways' tests.
         let server = net.server("server").start().await?;
         let client = net.node("client").start().await?;
         let heard: [Arc<AtomicUsize>; 2] = Default::default();
@@ -95,7 +94,6 @@ over_both! {
     }
 
     async fn a_listener_uses_the_node_as_it_likes(net: Net) -> Outcome {
-        // T-25, 3.
         let server = net.server("server").start().await?;
         let client = net.node("client").start().await?;
         client.connect(target(&server)).await?;
@@ -138,7 +136,6 @@ over_both! {
     }
 
     async fn a_link_callback_sends_connects_and_disconnects(net: Net) -> Outcome {
-        // T-25, 4.
         let server = net.server("server").start().await?;
         let client = net.node("client").start().await?;
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
@@ -168,7 +165,6 @@ over_both! {
     }
 }
 
-/// T-25, 1.
 async fn hundred_signals(net: &Net, policy: OverflowPolicy) -> Outcome {
     const CALLS: usize = 50;
     const SIGNALS: u32 = 100;
@@ -235,7 +231,6 @@ async fn hundred_signals(net: &Net, policy: OverflowPolicy) -> Outcome {
     Ok(())
 }
 
-/// T-25, 2.
 async fn eight_deep(net: &Net, policy: OverflowPolicy) -> Outcome {
     async fn deeper(ctx: AbilityContext, depth: u32) -> Result<u32, HandlerError> {
         if depth == 0 {
@@ -271,7 +266,6 @@ async fn eight_deep(net: &Net, policy: OverflowPolicy) -> Outcome {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_handler_that_blocks_its_thread_holds_up_nobody_else() -> Outcome {
-    // T-25, 5.
     let (release, held) = std::sync::mpsc::channel::<()>();
     let held = Arc::new(Mutex::new(held));
     let server = NApp::builder("server")
@@ -328,7 +322,6 @@ async fn a_handler_that_blocks_its_thread_holds_up_nobody_else() -> Outcome {
 
 #[test]
 fn a_handler_whose_runtime_drops_it_is_answered_for() {
-    // T-22, 4.
     let far = tokio::runtime::Runtime::new().unwrap();
     let near = tokio::runtime::Runtime::new().unwrap();
     let hosted = tokio::runtime::Runtime::new().unwrap();

@@ -1,4 +1,4 @@
-//! Process items around the final answer, as the wire and broken lines have them (T-28).
+//! Process items around the final answer, as the wire and broken lines have them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -56,7 +56,7 @@ async fn by_hand(net: &Net) -> Result<(NApp, Hand), Box<dyn std::error::Error>> 
 
 over_lines! {
     async fn a_thousand_jobs_yield_every_item_before_their_answer(net: Net) -> Outcome {
-        // T-28, 1: fifty at a time, in whatever order tasks run.
+        // Fifty at a time, in whatever order tasks run.
         let b = net.server("b").job("count", count).start().await?;
         let a = net.node("a").start().await?;
         a.connect(target(&b)).await?;
@@ -79,7 +79,6 @@ over_lines! {
     }
 
     async fn an_item_after_the_answer_or_for_nothing_is_reported_and_the_peer_stays(net: Net) -> Outcome {
-        // T-28, 2.
         let (a, mut b) = by_hand(&net).await?;
         let mut events = a.events();
         let mut job = a.run("b", "x", &()).await?;
@@ -106,7 +105,7 @@ over_lines! {
     }
 
     async fn items_of_a_job_that_nobody_holds_go_nowhere_and_nothing_is_said_for_it(net: Net) -> Outcome {
-        // T-28, 4: once the stream alone is dropped, once the whole run.
+        // Once the stream alone is dropped, once the whole run.
         let (a, mut b) = by_hand(&net).await?;
         let (items, mut response) = a.run("b", "x", &()).await?.split();
         drop(items);
@@ -133,7 +132,6 @@ async fn a_million_items_that_nobody_reads_leave_the_newest_and_disturb_nobody()
     if passed_in_own_process() {
         return Ok(());
     }
-    // T-28, 3.
     const ITEMS: u64 = 1_000_000;
     let net = Net::Wire(Wire::default());
     let (a, mut b) = by_hand(&net).await?;
@@ -250,7 +248,7 @@ async fn stepping(
 
 #[tokio::test(start_paused = true)]
 async fn items_wait_for_an_app_that_is_away_and_come_in_order() -> Outcome {
-    // T-28, 5: offline at the 50th, back at the 60th; once all fit the backlog, once four do.
+    // Offline at the 50th, back at the 60th; once all fit the backlog, once four do.
     for (queue, missing) in [(1024, 0), (4, 6)] {
         let (a, b, line, go, there) = stepping(queue).await?;
         let mut job = a.run("b", "steps", &()).await?;
@@ -287,7 +285,7 @@ async fn items_wait_for_an_app_that_is_away_and_come_in_order() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_ends_with_the_reason_of_its_link_or_node_once() -> Outcome {
-    // T-28, 6: dropped in the middle by either side, or ended with the node.
+    // Dropped in the middle by either side, or ended with the node.
     let gone = Undelivered::PeerGone;
     for (how, reason) in [(0, gone), (1, gone), (2, Undelivered::Terminated)] {
         let (a, b, _line, _go, _there) = stepping(1024).await?;

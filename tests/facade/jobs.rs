@@ -1,4 +1,4 @@
-//! Events: process items, signals, answers (T-28).
+//! Events: process items, signals, answers.
 
 use std::time::Duration;
 

@@ -200,7 +200,7 @@ async fn a_subscription_survives_a_cut_and_a_restart() -> Outcome {
     for _ in 0..3 {
         streams.push(client.subscribe("server", "e:*").await?);
     }
-    // T-21, 1: what is emitted meanwhile comes behind the reconnect, and nothing is subscribed again.
+    // What is emitted meanwhile comes behind the reconnect, and nothing is subscribed again.
     let subscribes = || {
         client
             .totals()
@@ -319,7 +319,7 @@ async fn a_link_with_a_dead_connection_goes_offline_by_its_acks_and_comes_back_w
         .map(|n| client.request::<u32>("server", "echo", &n))
         .collect();
     let answers = tokio::spawn(futures_util::future::join_all(requests));
-    // T-11: the first limit, one report, and nothing of the others.
+    // The first limit, one report, and nothing of the others.
     let timeout = reported(&mut events, "nacp:internal:ack:warning", "timeout").await;
     assert!(timeout.value.report().is_some());
     reported(&mut events, "nacp:internal:napp:success", "offline").await;
@@ -355,7 +355,7 @@ async fn a_peer_that_does_not_answer_a_heartbeat_goes_offline() -> Outcome {
 
 #[tokio::test]
 async fn an_app_that_moves_to_another_connection_takes_its_link_along() -> Outcome {
-    // T-14, 1: the old connection is dead and the server has not noticed.
+    // The old connection is dead and the server has not noticed.
     let (server, proxy) = behind_proxy(
         Net::Tcp
             .server("server")

@@ -1,4 +1,4 @@
-//! The edges of the pattern, the same for a pattern alone, on a bus and across a connection (T-19).
+//! The edges of the pattern, the same for a pattern alone, on a bus and across a connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +9,7 @@ use nacp::{NApp, SubscribeError};
 
 use crate::support::{Net, Outcome, target, within};
 
-/// A line of T-19: its number, a pattern, and names with whether it matches them.
+/// A case: its number, a pattern, and names with whether it matches them.
 type Row = (u8, &'static str, &'static [(&'static str, bool)]);
 
 const TABLE: [Row; 10] = [
@@ -62,7 +62,7 @@ fn a_pattern_matches_what_the_table_says() {
             assert_eq!(
                 parsed.matches(name),
                 *matches,
-                "T-19, {line}: {pattern} {name}"
+                "case {line}: {pattern} {name}"
             );
         }
     }
@@ -81,11 +81,7 @@ async fn a_listener_hears_what_the_table_says() -> Outcome {
             let before = heard.load(Ordering::SeqCst);
             node.emit(name, &())?;
             let hits = heard.load(Ordering::SeqCst) - before;
-            assert_eq!(
-                hits,
-                usize::from(*matches),
-                "T-19, {line}: {pattern} {name}"
-            );
+            assert_eq!(hits, usize::from(*matches), "case {line}: {pattern} {name}");
         }
         assert!(node.off(listener));
     }
@@ -94,7 +90,7 @@ async fn a_listener_hears_what_the_table_says() -> Outcome {
 
 #[tokio::test]
 async fn a_star_in_a_name_is_a_literal_segment() -> Outcome {
-    // T-19, 7: three listeners at once.
+    // Three listeners at once.
     let node = NApp::builder("node").start().await?;
     let heard = Arc::new(std::sync::Mutex::new(Vec::new()));
     for pattern in ["a:*:c", "a:b:c", "*:*:*"] {
@@ -113,7 +109,7 @@ over_both! {
         client.connect(target(&server)).await?;
         for (line, pattern, names) in TABLE {
             if pattern.is_empty() {
-                // T-19, 5: there is no subscription to the empty name.
+                // There is no subscription to the empty name.
                 let refused = client.subscribe("server", pattern).await.unwrap_err();
                 let why = Some("bad-target-sub-name".into());
                 assert_eq!(refused, SubscribeError::Rejected { why });
@@ -122,7 +118,7 @@ over_both! {
             let mut stream = client.subscribe("server", pattern).await?;
             let mut expected = Vec::new();
             for (name, matches) in names {
-                assert_eq!(server.emit(name, &())?, usize::from(*matches), "T-19, {line}: {name}");
+                assert_eq!(server.emit(name, &())?, usize::from(*matches), "case {line}: {name}");
                 expected.extend(matches.then_some(*name));
             }
             for name in expected {
@@ -130,14 +126,13 @@ over_both! {
             }
             // Behind every event that the server has sent.
             client.heartbeat("server").await?;
-            assert_eq!(stream.next().now_or_never(), None, "T-19, {line}: {pattern}");
+            assert_eq!(stream.next().now_or_never(), None, "case {line}: {pattern}");
             within("the answer", stream.unsubscribe()).await?;
         }
         Ok(())
     }
 
     async fn patterns_have_a_longest_length_and_any_number_of_segments(net: Net) -> Outcome {
-        // T-19, 8.
         let server = net.server("server").start().await?;
         let client = net.node("client").start().await?;
         client.connect(target(&server)).await?;
@@ -154,7 +149,7 @@ over_both! {
     }
 
     async fn ten_thousand_patterns_with_stars_in_common_places_cost_what_they_match(net: Net) -> Outcome {
-        // T-19, 8: twenty segments in common, half of them stars; were every star tried, 2^20 ways.
+        // Twenty segments in common, half of them stars; were every star tried, 2^20 ways.
         let server = net.server("server").config(|config| config.max_subscriptions(5000)).start().await?;
         let client = net.node("client").start().await?;
         client.connect(target(&server)).await?;

@@ -1,4 +1,4 @@
-//! What comes close beside a register, its answer and its policy (T-15).
+//! What comes close beside a register, its answer and its policy.
 
 use std::time::Duration;
 
@@ -98,13 +98,13 @@ async fn all_in_one_write(net: &Net, rounds: u32) -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn what_comes_in_one_write_with_the_register_answer_is_handled_in_order() -> Outcome {
-    // T-15, 1 and 2: in turn with the ACK first and with the response first.
+    // In turn with the ACK first and with the response first.
     all_in_one_write(&Net::Wire(Wire::default()), 1000).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_comes_in_one_read_with_the_register_answer_is_handled_in_order() -> Outcome {
-    // T-15, 1 and 2: tasks in whatever order two threads take them.
+    // Tasks in whatever order two threads take them.
     all_in_one_write(&Net::Tcp, 1000).await
 }
 
@@ -126,7 +126,6 @@ async fn guarded(net: &Net) -> Result<NApp, Box<dyn std::error::Error>> {
 
 #[tokio::test(start_paused = true)]
 async fn a_second_register_during_the_policy_is_answered_with_the_first() -> Outcome {
-    // T-15, 3.
     let net = Net::Wire(Wire::default());
     let b = guarded(&net).await?;
     let mut watch = b.watch_links();
@@ -163,7 +162,6 @@ async fn a_second_register_during_the_policy_is_answered_with_the_first() -> Out
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_that_ends_during_the_policy_is_never_bound() -> Outcome {
-    // T-15, 3.
     let net = Net::Wire(Wire::default());
     let b = guarded(&net).await?;
     let mut watch = b.watch_links();
@@ -212,7 +210,6 @@ async fn a_policy_that_does_not_decide_in_ten_seconds_leaves_it_for_later() -> O
 
 #[tokio::test(start_paused = true)]
 async fn a_node_that_ends_during_the_policy_settles_at_once() -> Outcome {
-    // T-15, 3.
     let net = Net::Wire(Wire::default());
     let b = guarded(&net).await?;
     let mut a = net.hand("a", &b).await;

@@ -1,4 +1,4 @@
-//! Callers that wait for room, and calls that nobody waits for any more (T-25, T-33, T-39).
+//! Callers that wait for room, and calls that nobody waits for any more.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ over_both! {
     }
 
     async fn a_slow_handler_gets_every_signal_that_was_acknowledged(net: Net) -> Outcome {
-        // T-39: far more than any queue holds, before the first is read.
+        // Far more than any queue holds, before the first is read.
         const SIGNALS: u32 = 5000;
         let read = std::sync::Arc::new(tokio::sync::Semaphore::new(0));
         let may_read = std::sync::Arc::clone(&read);
@@ -74,7 +74,7 @@ over_both! {
 
 #[tokio::test(start_paused = true)]
 async fn calls_that_were_given_up_on_a_dead_line_leave_what_is_out_and_no_more() -> Outcome {
-    // T-33, 1: each is dropped after a millisecond, 64 at a time.
+    // Each is dropped after a millisecond, 64 at a time.
     const QUEUE: usize = 1024;
     let net = Net::Wire(Wire::default());
     let server = net.server("server").start().await?;

@@ -1,4 +1,4 @@
-//! Events of another app's bus: subscribe, emit, notify (T-20, T-29).
+//! Events of another app's bus: subscribe, emit, notify.
 
 use nacp::{NotifyError, StreamEnd, SubscribeError, Undelivered};
 

@@ -169,7 +169,6 @@ async fn a_node_that_nobody_uses_does_nothing() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn durations_without_end_are_never() -> Outcome {
-    // T-09, 3.
     let net = Net::Memory(MemoryTransport::new());
     let endless = |builder: nacp::Builder| {
         builder

@@ -1,4 +1,4 @@
-//! Large messages, slow lines, and futures dropped half-way (T-16, T-23).
+//! Large messages, slow lines, and futures dropped half-way.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ fn examiner(name: &str) -> nacp::Builder {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_message_on_a_slow_line_starves_nobody() -> Outcome {
-    // T-16 in small, with the buffers of real sockets: 3 MiB at 1 MiB a second each way, heartbeats twice
+    // Scaled down, with the buffers of real sockets: 3 MiB at 1 MiB a second each way, heartbeats twice
     // a second, limits of two seconds. The full size takes more than a minute and is done in virtual
     // time below.
     const LEN: usize = 3 << 20;
@@ -142,7 +142,7 @@ fn changes(watch: &mut LinkWatch) -> Vec<Cause> {
 #[tokio::test(start_paused = true)]
 async fn sixty_four_mebibytes_each_way_on_a_slow_line_starve_neither_heartbeats_nor_acks_nor_others()
 -> Outcome {
-    // T-16, 1 and 2, in full: 1 MiB a second each way.
+    // At full size: 1 MiB a second each way.
     let net = Net::Wire(Wire::default());
     let (at_a, at_b) = (Heard::default(), Heard::default());
     let b = examining(net.server("b"), &at_b).start().await?;
@@ -218,7 +218,7 @@ async fn sixty_four_mebibytes_each_way_on_a_slow_line_starve_neither_heartbeats_
 
 #[tokio::test(start_paused = true)]
 async fn one_frame_of_sixty_four_mebibytes_counts_as_life_while_it_comes() -> Outcome {
-    // T-16, 3: the other side is made by hand and speaks as the reference does: one frame of 100 MiB
+    // The other side is made by hand and speaks as the reference does: one frame of 100 MiB
     // at most, whatever else waits behind it.
     let net = Net::Wire(Wire::default());
     let Net::Wire(wire) = &net else {
@@ -296,13 +296,12 @@ fn send(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_futures_tear_no_frame_and_leave_no_waiter() -> Outcome {
-    // T-23, 1, 2 and 4.
     give_up_half_way(Net::Tcp, 1000, None).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_futures_tear_no_frame_while_the_link_goes_and_comes() -> Outcome {
-    // T-23, 3: fewer rounds, because each cut sends anew whatever was not acknowledged.
+    // Fewer rounds, because each cut sends anew whatever was not acknowledged.
     give_up_half_way(Net::Tcp, 200, Some(10)).await
 }
 

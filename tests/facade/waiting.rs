@@ -1,4 +1,4 @@
-//! Everybody who can wait for a node, at once, and each way in which that ends (T-26).
+//! Everybody who can wait for a node, at once, and each way in which that ends.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -141,7 +141,7 @@ async fn acknowledge(hand: &mut Hand, count: usize) -> Vec<MessageId> {
     ids
 }
 
-/// What T-26 sets up; what waits for an answer has this limit.
+/// The shared setup; what waits for an answer has this limit.
 async fn site(limit: Duration) -> Result<Site, Box<dyn std::error::Error>> {
     let net = Net::Wire(Wire::default());
     let d = net.server("d").heartbeat_interval(None).start().await?;
@@ -298,7 +298,7 @@ async fn ends<F: Future<Output = ()>>(
     left.memory = 0;
     assert_eq!(left, nacp::NodeInfo::default(), "nothing is left");
     assert_eq!(watch.next().await.unwrap().cause, at_d);
-    // T-26, 3; every other call is tried in `ending`.
+    // Every other call is tried in `ending`.
     let late = site.a.request::<()>("d", "x", &()).await;
     assert_eq!(late.reason(), Some(Undelivered::Terminated));
     let again = site.net.server("a").start().await?;
@@ -308,7 +308,7 @@ async fn ends<F: Future<Output = ()>>(
 
 #[tokio::test(start_paused = true)]
 async fn terminate_settles_every_waiter_within_the_shared_limit() -> Outcome {
-    // T-26, 1: b never answers; d answers its unregister at once.
+    // App b never answers; d answers its unregister at once.
     ends(
         async |a: NApp| a.terminate().await,
         10.0,
@@ -319,7 +319,6 @@ async fn terminate_settles_every_waiter_within_the_shared_limit() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn terminating_again_and_at_once_settles_every_waiter_once() -> Outcome {
-    // T-26, 1.
     let twice = async |a: NApp| {
         tokio::join!(a.terminate(), a.terminate());
         a.terminate().await;
@@ -329,13 +328,12 @@ async fn terminating_again_and_at_once_settles_every_waiter_once() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn the_last_handle_that_is_dropped_settles_every_waiter_at_once() -> Outcome {
-    // T-26, 1.
     ends(async |a: NApp| drop(a), 0.0, Cause::Disconnected).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn terminate_from_inside_a_handler_settles_every_waiter() -> Outcome {
-    // T-26, 1: d asks for it.
+    // App d asks for it.
     let mut site = site(Duration::from_secs(10)).await?;
     let clock = Clock::start();
     let answer = site.d.request::<()>("a", "terminate", &()).await;
@@ -347,7 +345,7 @@ async fn terminate_from_inside_a_handler_settles_every_waiter() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn the_end_of_one_app_settles_its_waiters_and_no_others() -> Outcome {
-    // T-26, 2: the grace of c ends; c unregisters; a disconnects from b.
+    // The grace of c ends; c unregisters; a disconnects from b.
     let mut first = site(Duration::from_secs(1000)).await?;
     Clock::start().reach(120.5).await;
     first.only(Of::C, Undelivered::PeerGone).await;
@@ -379,7 +377,7 @@ async fn the_end_of_one_app_settles_its_waiters_and_no_others() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn sends_that_wait_for_room_settle_with_the_node() -> Outcome {
-    // T-26, 1: two of them, under `Wait`.
+    // Two of them, under `Wait`.
     let net = Net::Wire(Wire::default());
     let a = net
         .server("a")

@@ -3,13 +3,6 @@
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// Addresses of this repository: what follows is a path in it.
-const OURS: [&str; 3] = [
-    "https://github.com/nacp-rs/nacp/blob/main/",
-    "https://github.com/nacp-rs/nacp/tree/main/",
-    "https://raw.githubusercontent.com/nacp-rs/nacp/main/",
-];
-
 /// The page without its code.
 fn prose(text: &str) -> String {
     let mut is_code = false;
@@ -59,14 +52,13 @@ fn has_heading(page: &Path, wanted: &str) -> bool {
 
 /// Where a link of a page leads, if that is in the repository.
 fn place(root: &Path, page: &Path, link: &str) -> Option<PathBuf> {
-    let path = match OURS.iter().find_map(|ours| link.strip_prefix(ours)) {
+    if link.contains("://") {
+        return None;
+    }
+    let path = match link.strip_prefix('/') {
         Some(path) => root.join(path),
-        None if link.contains("://") || link.starts_with("mailto:") => return None,
-        None if link.is_empty() => return Some(page.to_owned()),
-        None => match link.strip_prefix('/') {
-            Some(path) => root.join(path),
-            None => page.parent()?.join(link),
-        },
+        None if link.is_empty() => page.to_owned(),
+        None => page.parent()?.join(link),
     };
     let mut plain = PathBuf::new();
     for part in path.components() {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 /// Links a program. Its text stands in the fence below.
-const LINK: &str = "](https://github.com/nacp-rs/nacp/blob/main/examples/guide/";
+const LINK: &str = "](../../examples/guide/";
 
 /// The files of a folder whose names end so.
 fn files(folder: &Path, end: &str) -> Vec<PathBuf> {

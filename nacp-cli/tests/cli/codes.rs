@@ -1,4 +1,4 @@
-//! T-31: every command that dials, against every peer that is not well: one exit code, whatever the form, in
+//! Every command that dials, against every peer that is not well: one exit code, whatever the form, in
 //! its time.
 
 use std::io::{Read, Write};

@@ -465,7 +465,7 @@ fn a_process_that_slept_does_not_take_a_foreign_app_for_a_forgetful_one() {
     assert_eq!(world.outcome(0, token), "pending");
 }
 
-/// T-30, 2: the link goes offline at 11 s, also when others use the gateway's line.
+/// The link goes offline at 11 s, also when others use the gateway's line.
 #[test]
 fn large_messages_of_others_are_no_sign_of_life_of_an_app_behind_a_gateway() {
     let mut world = World::with([quiet("a"), quiet("b"), quiet("g").is_gateway(true)]);
@@ -500,7 +500,7 @@ fn an_app_behind_a_gateway_may_answer_no_route_itself() {
     assert_eq!(world.outcome(0, token), "not ok: no-route");
 }
 
-/// T-17, 5: apps with a connection here notice nothing of names behind a gateway.
+/// Apps with a connection here notice nothing of names behind a gateway.
 #[test]
 fn names_behind_a_gateway_push_out_no_app_with_a_connection_here() {
     let mut world = World::with([quiet("a").max_links(5)]);

@@ -1,4 +1,4 @@
-//! Lengths and depths that only a hostile peer writes (T-01).
+//! Lengths and depths that only a hostile peer writes.
 
 use std::thread;
 

@@ -1,4 +1,4 @@
-//! AppIds and message ids are opaque, whatever they spell (T-05).
+//! AppIds and message ids are opaque, whatever they spell.
 
 use std::collections::{BTreeSet, HashMap};
 

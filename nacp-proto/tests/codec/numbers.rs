@@ -1,4 +1,4 @@
-//! Dates, wide integers and floats between languages (T-04).
+//! Dates, wide integers and floats between languages.
 
 use std::collections::BTreeMap;
 

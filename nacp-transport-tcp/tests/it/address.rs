@@ -1,4 +1,4 @@
-//! Scenario T-24: addresses with colons in them.
+//! Addresses with colons in them.
 
 use std::net::SocketAddr;
 

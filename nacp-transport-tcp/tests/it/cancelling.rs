@@ -1,4 +1,4 @@
-//! The transport's part of T-23: nothing that is dropped tears a frame.
+//! Nothing that is dropped tears a frame.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ fn seed() -> u64 {
     seed
 }
 
-/// T-23, lines 1 and 4: sends in tasks that are aborted, to a peer that reads slowly.
+/// Sends in tasks that are aborted, to a peer that reads slowly.
 #[tokio::test(start_paused = true)]
 async fn aborted_senders_leave_every_message_whole_or_absent() {
     let mut random = numbers(seed());

@@ -1,4 +1,4 @@
-//! What peers do wrong: T-01 and T-02 over loopback.
+//! What peers do wrong, over loopback.
 
 use std::io;
 use std::pin::Pin;
@@ -60,7 +60,6 @@ async fn reason(bytes: &[u8]) -> &'static str {
     attack(&Options::default(), bytes).await.1
 }
 
-/// T-02, lines 2 to 5.
 #[tokio::test]
 async fn frames_that_lie_are_faults_by_their_names() {
     let two = |first: Vec<u8>, second: Vec<u8>| [first, second].concat();
@@ -92,7 +91,6 @@ async fn frames_that_lie_are_faults_by_their_names() {
     );
 }
 
-/// T-01, lines 1, 3 and 4.
 #[tokio::test]
 async fn declared_sizes_are_not_believed() {
     assert_eq!(

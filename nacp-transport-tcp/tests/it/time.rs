@@ -76,7 +76,6 @@ async fn stall_limit_of_duration_max_is_never() {
     assert!(!end.writer.is_finished());
 }
 
-/// T-01, line 6.
 #[tokio::test(start_paused = true)]
 async fn empty_frames_do_not_keep_a_message_alive() {
     let (mut peer, far) = duplex(1000);
