@@ -1,12 +1,12 @@
 use nacp_proto::{AppId, AppIdError};
 
-/// What can name an app: an [`AppId`], or a text that is one.
+/// A value that can be converted into an [`AppId`], such as a string.
 pub trait IntoAppId {
-    /// The name.
+    /// Converts the value into an app id.
     ///
     /// # Errors
     ///
-    /// [`AppIdError`] if the text is no name of an app.
+    /// [`AppIdError`] if the string is not a valid app id.
     fn into_app_id(self) -> Result<AppId, AppIdError>;
 }
 

@@ -24,55 +24,56 @@ use crate::{
     RegisterPolicy, Sockets, StorageError, Transport, TransportError,
 };
 
-/// Why an app could not be started.
+/// An error returned by [`Builder::start`].
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// Its name is none.
+    /// The app id is invalid.
     #[error(transparent)]
     App(#[from] AppIdError),
-    /// An option makes no sense.
+    /// An option is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// Two handlers have one name.
+    /// Two handlers have the same name, or a handler has a reserved name.
     #[error(transparent)]
     DuplicateHandler(#[from] DuplicateHandler),
-    /// The credential cannot go over the wire.
+    /// The credential cannot be encoded.
     #[error("cannot encode the credential: {0}")]
     Auth(PayloadError),
-    /// It can be reached from other machines, and nobody says who may come in.
+    /// The app would listen on a non-loopback address without authentication.
     #[error(
-        "anybody could come in at `{address}`: set a policy, listen on this machine alone, or say `admit_everybody`"
+        "refusing to listen on `{address}` without authentication: set a policy, bind to \
+         loopback, or call `admit_everybody`"
     )]
     Open {
-        /// Where it would listen.
+        /// The listen address.
         address: String,
     },
-    /// A name of this kind cannot be kept.
-    #[error("cannot keep a name for `{kind}`: {why}")]
+    /// An app id could not be reserved for a name prefix such as `render/*`.
+    #[error("cannot reserve an app id for `{kind}`: {why}")]
     Name {
-        /// The kind.
+        /// The name prefix.
         kind: AppId,
-        /// What the operating system says.
+        /// The underlying error.
         why: std::io::Error,
     },
-    /// It cannot listen.
+    /// A listener could not be bound.
     #[error("cannot listen on `{address}`: {why}")]
     Listen {
-        /// The address.
+        /// The listen address.
         address: String,
-        /// Why not.
+        /// The underlying error.
         why: TransportError,
     },
-    /// The jobs that are stored cannot be read.
+    /// The job store could not be read.
     #[error("cannot load the stored jobs: {0}")]
     Jobs(StorageError),
-    /// The operating system gave no random bytes, which ids come from.
+    /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
 }
 
-/// Puts an app together. What is wrong with any part is told by [`start`](Self::start).
+/// Configures and starts an [`NApp`]. Invalid settings are reported by [`start`](Self::start).
 ///
 /// ```
 /// use std::time::Duration;
@@ -97,24 +98,16 @@ pub enum StartError {
 /// # }
 /// ```
 ///
-/// | what | default |
-/// | --- | --- |
-/// | who may come in | this machine; from elsewhere nobody without a [`policy`](Self::policy) |
-/// | how long an app without a connection is remembered | 2 minutes |
-/// | how long a message may be without an ACK | 10 s, then its connection counts as lost |
-/// | messages that wait for one app | 1024, and 4 GiB |
-/// | the largest message | 1 GiB, and no more than an eighth of `memory_max` |
-/// | what all others make it keep, `memory_max` | 24 GiB, or half of the machine's memory if that is less; 4 GiB outside Linux |
-/// | results of jobs with a key | kept for 10 minutes |
+/// The guide's Configuration page lists all defaults and limits. Some options need a Cargo feature:
 ///
-/// | feature | for |
+/// | Feature | Enables |
 /// | --- | --- |
-/// | `store` | [`jobs`](Self::jobs) in a file: `JobStore` |
-/// | `tls` | `tls://` addresses, and apps that are known by certificates |
+/// | `store` | `JobStore`, which persists [`jobs`](Self::jobs) in a file |
+/// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
-/// | `schema` | JSON Schemas of what handlers take and give |
-/// | `metrics` | metrics for the recorder of that crate |
-#[must_use = "nothing happens before the app is started"]
+/// | `schema` | JSON Schemas for handler arguments and results |
+/// | `metrics` | reporting through the `metrics` crate |
+#[must_use = "a builder does nothing until `start` is called"]
 pub struct Builder {
     config: Result<Config, StartError>,
     listens: Vec<String>,
@@ -151,34 +144,38 @@ macro_rules! forwarded {
 }
 
 forwarded! {
-    /// How long a message that has gone out may be without an acknowledgement. Then its connection counts as lost. Default
-    /// 10 s; not zero.
+    /// Sets how long a transmitted message may remain unacknowledged before its connection is
+    /// considered lost. Default 10 s; must not be zero.
     ack_timeout: Duration;
-    /// How long an app without a connection is remembered, with all that waits for it. What still waits then fails. Default
-    /// 120 s; not zero.
+    /// Sets how long a disconnected app's link and queued messages are retained. Pending operations
+    /// fail when this period expires. Default 120 s; must not be zero.
     reconnect_grace: Duration;
-    /// The time from one heartbeat to the next, by which a silent connection is found to be lost. `None` sends none, and still
-    /// answers those of others. Default 60 s; not zero.
+    /// Sets the interval between heartbeats, which detect dead connections. With `None`, the app
+    /// sends no heartbeats but still responds to them. Default 60 s; must not be zero.
     heartbeat_interval: Option<Duration>;
-    /// How long a subscription and its end, and [`disconnect`](NApp::disconnect), wait for the other side's answer. Also how
-    /// long [`terminate`](NApp::terminate) waits for all of them. Default 10 s; not zero.
+    /// Sets how long subscribing, unsubscribing and [`disconnect`](NApp::disconnect) wait for a
+    /// response, and how long [`terminate`](NApp::terminate) waits in total. Default 10 s; must not
+    /// be zero.
     response_timeout: Duration;
-    /// A connection from elsewhere is closed if no app has registered on it by then. Default 5 s.
+    /// Sets how long an inbound connection has to register before it is closed. Default 5 s.
     handshake_timeout: Duration;
-    /// When an app comes that seems to be connected already, its old connection has this long for a sign of life. If there is
-    /// one, the newcomer is refused; else he takes its place. Zero refuses him at once. Default 2 s.
+    /// Sets how long to probe an existing connection when its app id registers again. The new
+    /// connection is refused if the old one responds, and replaces it otherwise. Zero refuses the
+    /// new connection immediately. Default 2 s.
     takeover_probe: Duration;
-    /// What happens to a message when as many wait for its app as [`queue_max_count`](Self::queue_max_count) says. Default
+    /// Sets what happens when a link's backlog is [full](Self::queue_max_count). Default
     /// [`OverflowPolicy::EvictOffline`].
     overflow: OverflowPolicy;
 }
 
 impl NApp {
-    /// Begins to build an app of this name. One that ends with `/*` is a kind: the app gets a name of its own that begins so,
-    /// `render/7f3a9c0144d2e6b1`, which no other app has that runs on this machine, and which is there again for the next one when it
-    /// has ended.
+    /// Returns a builder for an app with the given id.
     ///
-    /// A name that is none is told by [`Builder::start`].
+    /// An id that ends in `/*` is a name prefix: `render/*` generates an id such as
+    /// `render/7f3a9c0144d2e6b1`. It is unique among the running apps on this machine, and is
+    /// reused after the app exits (see [`Builder::names_in`]).
+    ///
+    /// [`Builder::start`] returns an error if the id is invalid.
     pub fn builder(app: impl IntoAppId) -> Builder {
         Builder::new(app.into_app_id())
     }
@@ -210,28 +207,29 @@ impl Builder {
         }
     }
 
-    /// Sets options of the node: see [`Config`]. Its declarations, its admittance and what has a
-    /// method of its own here are set by the builder.
+    /// Modifies the link layer's [`Config`]. The builder derives the declarations from the handlers
+    /// and the admittance from the policy. Prefer a builder method where one exists.
     pub fn config(mut self, set: impl FnOnce(Config) -> Config) -> Self {
         self.config = self.config.map(set);
         self
     }
 
-    /// Sets options of TCP connections. Of no use with another transport.
+    /// Modifies the socket options. Has no effect with a custom [`transport`](Self::transport).
     pub fn tcp(mut self, set: impl FnOnce(Options) -> Options) -> Self {
         self.sockets = self.sockets.options(set);
         self
     }
 
-    /// Says who this app is, and whom it trusts, where it listens on or dials `tls://…` and `wss://…`.
+    /// Sets the TLS identity and trust roots for `tls://` and `wss://` addresses.
     #[cfg(feature = "tls")]
     pub fn tls(mut self, tls: crate::Tls) -> Self {
         self.sockets = self.sockets.tls(tls);
         self
     }
 
-    /// Lets pages of these origins connect over WebSocket, such as `https://example.org`; `*` is every page. By default only
-    /// those may that this machine has served: a browser would let any page use what its user can reach.
+    /// Allows WebSocket connections from pages with these origins, such as `https://example.org`,
+    /// or `*` for any. By default only loopback origins are allowed, because browsers let any page
+    /// connect to any host that the user can reach.
     #[cfg(feature = "ws")]
     pub fn origins<O: Into<String>>(mut self, origins: impl IntoIterator<Item = O>) -> Self {
         self.sockets = self.sockets.origins(origins);
@@ -246,21 +244,23 @@ impl Builder {
         self
     }
 
-    /// Makes connections by another transport than the sockets of this system.
+    /// Replaces the default [`Sockets`] transport.
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Arc::new(transport));
         self
     }
 
-    /// Listens on an address, from the start to the end; may be called several times. What an address can be, [`Sockets`]
-    /// tells. Port 0 is a free one, told by [`NApp::listen_addrs`]. To a Unix socket only processes of the same user can
-    /// connect, unless there is a policy.
+    /// Adds an address to listen on for the app's lifetime. See [`Sockets`] for the syntax.
+    ///
+    /// Port 0 picks a free port, which [`NApp::listen_addrs`] returns. Without a policy, a Unix
+    /// socket is accessible only to the same user.
+    #[doc(alias = "bind")]
     pub fn listen(mut self, address: impl ToString) -> Self {
         self.listens.push(address.to_string());
         self
     }
 
-    /// Takes handlers over that were put together elsewhere.
+    /// Adds a set of [`Handlers`].
     pub fn handlers(mut self, handlers: Handlers) -> Self {
         self.handlers.append(handlers);
         self
@@ -276,41 +276,46 @@ impl Builder {
         self.config(|config| config.is_gateway(true))
     }
 
-    /// Makes the app a [gateway](Self::gateway) that shares its apps with others: each app can be reached at all of them, and
-    /// goes on by another when its own is gone. Gateways of one fabric should have one name, so that an app can dial any of them.
+    /// Makes the app a [gateway](Self::gateway) in a cluster. Each app is reachable through every
+    /// gateway and can fail over between them. Give all gateways of a fabric the same id, so that
+    /// apps can dial any of them.
+    #[doc(alias = "cluster")]
     pub fn fabric(mut self, fabric: impl Fabric) -> Self {
         self.fabric = Some(Arc::new(fabric));
         self.gateway().config(|config| config.has_fabric(true))
     }
 
-    /// Asks this policy who may come in. Without one everybody may, but then the app listens on this machine alone,
-    /// unless [`admit_everybody`](Self::admit_everybody) says otherwise.
+    /// Sets the policy that authenticates registering apps. Without one, every app is admitted and
+    /// listeners are restricted to loopback; see [`admit_everybody`](Self::admit_everybody).
+    #[doc(alias = "authentication")]
     pub fn policy(mut self, policy: impl RegisterPolicy) -> Self {
         self.policy = Some(Arc::new(policy));
         self
     }
 
-    /// Lets an app without a policy listen for other machines: whoever can connect may be any app.
+    /// Allows non-loopback listeners without authentication. Any client can then claim any app id.
+    #[doc(alias = "insecure")]
     pub const fn admit_everybody(mut self) -> Self {
         self.admits_everybody = true;
         self
     }
 
-    /// Sends credentials also where others can read them: over plain TCP to other machines. By default
-    /// [`connect`](NApp::connect) fails there if there is one to send.
+    /// Allows sending credentials over unencrypted connections to other machines. By default,
+    /// [`connect`](NApp::connect) fails instead.
     pub const fn expose_auth(mut self) -> Self {
         self.exposes_auth = true;
         self
     }
 
-    /// Says what an app may do that has been let in, such as by [`Grants`](crate::Grants), or by a function. Without it,
-    /// everything.
+    /// Sets the permissions of admitted apps, as [`Grants`](crate::Grants) or a function. By
+    /// default everything is allowed. A check that panics denies the action.
+    #[doc(alias("authorization", "permissions"))]
     pub fn rights(self, rights: impl Rights + 'static) -> Self {
         let rights: Arc<dyn Rights> = Arc::new(DenyOnPanic(rights));
         self.config(|config| config.rights(Some(rights)))
     }
 
-    /// The credential for the policies of the apps that are dialled.
+    /// Sets the credential that this app presents when it connects.
     pub fn auth(mut self, credential: &(impl Serialize + ?Sized)) -> Self {
         match Payload::new(credential) {
             Ok(credential) => self.auth = Some(credential),
@@ -319,31 +324,31 @@ impl Builder {
         self
     }
 
-    /// How apps that were dialled are kept online. Default [`Reconnect::default`]: on.
+    /// Sets the reconnect policy for outbound connections. Reconnecting is enabled by default.
     pub fn reconnect(mut self, reconnect: Reconnect) -> Self {
         self.reconnect = reconnect;
         self
     }
 
-    /// How many messages may wait for one app, and as many again for its acknowledgement; also how many items a stream holds
-    /// for its reader. Default 1024; not zero.
+    /// Limits each link's backlog, its unacknowledged messages, and each stream's unread items to
+    /// `count` each. Default 1024; must not be zero.
     pub fn queue_max_count(mut self, count: usize) -> Self {
         self.stream_capacity = count;
         self.config(|config| config.queue_max_count(count))
     }
 
-    /// The folder where names are kept that are drawn for a kind of apps. By default that of the service (`STATE_DIRECTORY`), or
-    /// one for the user's state.
+    /// Sets the directory that records the ids generated from a name prefix. Defaults to `nacp` in
+    /// the service's `STATE_DIRECTORY` or the user's state directory.
     ///
-    /// An app takes any name there that nobody has at the moment. One that stores jobs is to come back with the name that it had:
-    /// give it a folder of its own.
+    /// An app takes any unused id from the directory. An app with a job store needs the same id
+    /// after a restart, so give it its own directory.
     pub fn names_in(mut self, folder: impl Into<PathBuf>) -> Self {
         self.names = Some(folder.into());
         self
     }
 
-    /// The largest message taken, in bytes, by the node and by its connections. Default 1 GiB, but see
-    /// [`memory_max`](Self::memory_max).
+    /// Limits the size of an inbound message, in bytes. Default 1 GiB;
+    /// [`memory_max`](Self::memory_max) can lower the limit announced to peers.
     pub fn max_message_bytes(mut self, bytes: u64) -> Self {
         self.max_message_bytes = Some(bytes);
         self.config(|config| config.max_message_bytes(bytes))
@@ -352,7 +357,7 @@ impl Builder {
     /// Limits the bytes held for peers. The default leaves room for the queue caps if half of the machine's or container's
     /// memory allows it; outside Linux it is 4 GiB. See [`Config::memory_max`].
     ///
-    /// Native peers are told to send no message of more than an eighth.
+    /// The message size limit announced to native peers is at most an eighth of this value.
     pub fn memory_max(self, bytes: u64) -> Self {
         self.config(|config| config.memory_max(bytes))
     }
@@ -362,19 +367,19 @@ impl Builder {
         self
     }
 
-    /// Starts the app on the runtime of the caller.
+    /// Starts the app on the current tokio runtime.
     ///
     /// # Errors
     ///
-    /// [`StartError`], for the first part that is wrong; nothing is left running then.
+    /// [`StartError`] for the first failure. Nothing is left running.
     ///
     /// # Panics
     ///
-    /// Outside of a tokio runtime with its timer on, as everything of tokio.
+    /// Panics if called outside a tokio runtime with timers enabled.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves nothing behind.
+    /// Dropping the future has no side effects.
     pub async fn start(self) -> Result<NApp, StartError> {
         let (decl, handlers) = (self.handlers.decl(), self.handlers.checked()?);
         let config = self.config?;
@@ -451,7 +456,7 @@ async fn bind(
     Ok(listeners)
 }
 
-/// An app that takes everybody is not to be reached from other machines.
+/// Rejects non-loopback listeners, for an app without authentication.
 fn refuse_open(listeners: &[Box<dyn Listener>]) -> Result<(), StartError> {
     for listener in listeners {
         let addr = listener.local_addr();

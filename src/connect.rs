@@ -7,16 +7,18 @@ use nacp_runtime::{Dial, Driver};
 
 use crate::{ConnectError, ConnectStage, Reconnect, Stages, Target, TargetError};
 
-/// A wish to have an app online. Await it; it completes with the app's name once the app is.
+/// A connection attempt, returned by [`NApp::connect`](crate::NApp::connect). Resolves to the
+/// peer's id once it is online, immediately if it is already connected.
 ///
-/// One attempt is made at each address of the target, until one succeeds, or one under way is joined; if that is at another
-/// address and fails, an own one follows. Afterwards the link is kept as [`Reconnect`] says. An app that has a connection
-/// already completes it at once.
+/// Each address of the target is tried once, until one succeeds. An attempt already in progress is
+/// joined; if it used a different address and fails, this one follows. [`Reconnect`] then maintains
+/// the link.
 ///
 /// # Cancel safety
 ///
-/// An attempt that has begun goes on, and the app is kept online if it succeeds.
-#[must_use = "nothing is done before it is awaited"]
+/// Dropping the future does not stop an attempt in progress. If it succeeds, the link is
+/// maintained.
+#[must_use = "connection attempts do nothing unless awaited"]
 pub struct Connect {
     driver: Arc<Driver>,
     pub(crate) target: Result<Target, TargetError>,
@@ -32,21 +34,21 @@ impl Connect {
         }
     }
 
-    /// The credential for the other side's policy, in place of the builder's. It is never sent to a
-    /// target without an app, nor when the link to whoever answered there is made again.
+    /// Overrides the builder's credential. A credential is never sent to a target without an app
+    /// id, not even on reconnect.
     pub fn auth(mut self, auth: Payload) -> Self {
         self.dial.auth = Some(auth);
         self
     }
 
-    /// How the app is kept online, in place of the builder's way.
+    /// Overrides the builder's reconnect policy.
     pub fn reconnect(mut self, reconnect: Reconnect) -> Self {
         self.dial.reconnect = reconnect;
         self
     }
 
-    /// Calls `listener` with each stage of this attempt at the moment when it is reached, on whatever thread that happens;
-    /// it should be brief. An attempt that is joined tells nothing.
+    /// Calls `listener` as the attempt reaches each stage. It may run on any thread and must not
+    /// block. It is not called when an attempt in progress is joined.
     pub fn on_stage(mut self, listener: impl Fn(ConnectStage) + Send + Sync + 'static) -> Self {
         self.dial.stages = Stages::new(listener);
         self
@@ -58,11 +60,13 @@ impl Connect {
         self
     }
 
-    /// Waits for an app that is not up yet, or cannot be reached now: tries again, after at most 100 ms, then up to every
-    /// 4 s, until the app is online or says what waiting does not heal, as [`Reconnect`] lists. What only a change of the
-    /// configuration heals ends it at once, if there is no other address: a certificate that is not trusted, or an address that can
-    /// never be dialled. Each other failure is told `tracing` once, as a warning; one of them is that another app of this name is
-    /// connected there.
+    /// Retries until the app is online or refuses permanently (see [`Reconnect`]), with exponential
+    /// backoff from at most 100 ms up to 4 s.
+    ///
+    /// An untrusted certificate or an invalid address fails immediately unless the target has
+    /// another address. Every other failure, including an app id that is in use, is retried and
+    /// logged once as a warning.
+    #[doc(alias = "retry")]
     pub const fn keep_trying(mut self) -> Self {
         self.dial.keeps_trying = true;
         self

@@ -3,36 +3,36 @@ use nacp_link::Undelivered;
 use nacp_proto::{AppIdError, PayloadError};
 use thiserror::Error;
 
-/// Why an event was not emitted.
+/// An error returned by [`NApp::emit`](crate::NApp::emit).
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum EmitError {
-    /// The value cannot go over the wire.
+    /// The value cannot be encoded.
     #[error(transparent)]
     Encode(#[from] PayloadError),
 }
 
-/// Why a listener was not registered.
+/// An error returned by [`NApp::listen`](crate::NApp::listen).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ListenError {
-    /// The text is no pattern.
+    /// The pattern is invalid.
     #[error(transparent)]
     Pattern(#[from] PatternError),
 }
 
-/// Why an app was not notified.
+/// An error returned by [`NApp::notify`](crate::NApp::notify).
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum NotifyError {
-    /// It is no name of an app.
+    /// The destination is not a valid app id.
     #[error(transparent)]
     App(#[from] AppIdError),
-    /// The value cannot go over the wire.
+    /// The value cannot be encoded.
     #[error(transparent)]
     Encode(#[from] PayloadError),
     /// The app holds no subscription that matches the name.
-    #[error("the app does not listen to that name")]
+    #[error("the app is not subscribed to this event")]
     NotSubscribed,
     /// A notify for one of its subscriptions was not delivered.
     #[error("undelivered: {0}")]

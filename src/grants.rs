@@ -5,8 +5,10 @@ use hashbrown::HashMap;
 use nacp_link::{JobAccess, JobAction, Rights, Wish};
 use nacp_proto::{AppId, Text};
 
-/// What each app may do here that has been let in: nothing but what is said. Clones are the same; what is changed counts from
-/// the next call on, and [`NApp::revise_rights`](crate::NApp::revise_rights) ends what is no longer allowed.
+/// A table of per-app permissions that denies whatever it does not list.
+///
+/// Clones share the table. Changes apply from the next request;
+/// [`NApp::revise_rights`](crate::NApp::revise_rights) applies them to running work.
 ///
 /// ```
 /// use nacp::{Allowed, AppId, Grants, NApp};
@@ -17,6 +19,7 @@ use nacp_proto::{AppId, Text};
 /// let builder = NApp::builder("worker").rights(grants);
 /// # Ok::<(), nacp::AppIdError>(())
 /// ```
+#[doc(alias("acl", "permissions"))]
 #[derive(Debug, Clone, Default)]
 pub struct Grants(Arc<RwLock<Granted>>);
 
@@ -34,7 +37,7 @@ impl Granted {
     }
 }
 
-/// What an app may do: see [`Grants`]. `*` is every name.
+/// One app's permissions in [`Grants`]. The name `*` matches every ability or job.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Allowed {
@@ -49,7 +52,7 @@ pub struct Allowed {
 }
 
 impl Allowed {
-    /// All that there is.
+    /// Allows every action.
     pub fn everything() -> Self {
         Self {
             is_everything: true,
@@ -57,25 +60,28 @@ impl Allowed {
         }
     }
 
-    /// To call this ability.
+    /// Allows calling this ability.
     pub fn call(mut self, ability: impl Into<String>) -> Self {
         self.calls.push(ability.into());
         self
     }
 
-    /// To have this job done, and to join it under a key.
+    /// Allows starting this job and joining it by key.
     pub fn run(mut self, job: impl Into<String>) -> Self {
         self.runs.push(job.into());
         self
     }
 
-    /// To hear the events that this pattern matches, and to subscribe to whatever is no wider.
+    /// Allows subscribing to this pattern or a narrower one, and receiving the matching events.
+    #[doc(alias = "subscribe")]
     pub fn hear(mut self, pattern: impl Into<String>) -> Self {
         self.hears.push(pattern.into());
         self
     }
 
-    /// To see and [steer](crate::NApp::steer) the jobs of this name that others have asked for. Its own it always may.
+    /// Allows listing and [controlling](crate::NApp::steer) other callers' jobs of this name. An
+    /// app needs no permission for its own jobs.
+    #[doc(alias = "control")]
     pub fn steer(mut self, job: impl Into<String>) -> Self {
         self.steers.push(job.into());
         self
@@ -133,7 +139,7 @@ fn covers(pattern: &str, other: &str) -> bool {
 }
 
 impl Grants {
-    /// This is what every app may that is not [named](Self::set).
+    /// Creates a table in which `others` applies to every app without an [entry](Self::set).
     pub fn new(others: Allowed) -> Self {
         let apps = HashMap::new();
         Self(Arc::new(RwLock::new(Granted {
@@ -143,18 +149,18 @@ impl Grants {
         })))
     }
 
-    /// This is what an app may from now on, in the place of what it was allowed before. `render/*` is whoever has a name that
-    /// begins with `render/`, and nothing of his own here.
+    /// Replaces an app's permissions. A prefix such as `render/*` applies to every app under it
+    /// that has no entry of its own.
     ///
-    /// Whoever may come in by a certificate or secret of the kind `render/*` may take any name of that kind: what `render/boss` alone
-    /// may do, all of them can. Give such rights to names outside of the kind.
+    /// A certificate or secret for `render/*` can claim any id under that prefix, including a
+    /// privileged `render/boss`. Keep privileged ids outside shared prefixes.
     pub fn set(&self, app: AppId, allowed: Allowed) {
         let mut granted = self.write();
         granted.restricts_offers |= !allowed.offers.is_empty();
         granted.apps.insert(app, allowed);
     }
 
-    /// An app may no more than all others from now on.
+    /// Removes an app's entry, so that its prefix's entry or the default applies.
     pub fn reset(&self, app: &AppId) {
         self.write().apps.remove(app);
     }

@@ -26,7 +26,7 @@ use crate::{IntoAppId, Job, NApp, RequestError};
 /// # Cancel safety
 ///
 /// Dropping the future withdraws the request unless it has been transmitted.
-#[must_use = "nothing is sent before it is awaited"]
+#[must_use = "requests do nothing unless awaited"]
 pub struct AnyRequest<R> {
     driver: Arc<Driver>,
     request: Result<nacp_link::Request, RequestError>,
@@ -145,7 +145,7 @@ impl<R> fmt::Debug for AnyRequest<R> {
 }
 
 impl NApp {
-    /// Calls an ability of whoever has it.
+    /// Calls an ability on any available worker. See [`AnyRequest`] for the load-balancing rules.
     ///
     /// # Errors
     ///
@@ -154,7 +154,7 @@ impl NApp {
         self.any(RequestKind::Ability, name, Payload::new(args))
     }
 
-    /// Has a job done by whoever can.
+    /// Runs a job on any available worker. See [`AnyRequest`] for the load-balancing rules.
     ///
     /// ```
     /// # async fn example(hub: nacp::NApp) -> Result<(), nacp::RequestError> {
@@ -177,7 +177,7 @@ impl NApp {
         name: &str,
         payload: Result<Payload, PayloadError>,
     ) -> AnyRequest<R> {
-        // Whoever gets it is named when it is handed out.
+        // A placeholder: the dispatcher sets the destination.
         let nobody = Ok(self.app_id().clone());
         AnyRequest {
             driver: Arc::clone(self.driver()),

@@ -6,7 +6,7 @@ use nacp_runtime::{Handler, Invocation};
 
 use crate::{AbilityContext, JobContext, Rejection};
 
-/// Answers the requests for one ability.
+/// Handles the requests for one ability.
 ///
 /// Requests run concurrently. A panic fails only its own request, with `processor-failed`.
 /// [`Builder::ability`](crate::Builder::ability) turns an async closure over serde types into a handler.
@@ -29,16 +29,15 @@ use crate::{AbilityContext, JobContext, Rejection};
 /// with a free worker thread.
 #[async_trait]
 pub trait AbilityHandler: Send + Sync + 'static {
-    /// Answers one request.
+    /// Handles one request.
     ///
     /// # Errors
     ///
-    /// What the caller is told instead of a result.
+    /// The error is sent to the caller.
     async fn handle(&self, ctx: AbilityContext, payload: Payload) -> Result<Payload, HandlerError>;
 }
 
-/// Runs the requests for one job: reports its progress, listens to signals, and answers at the
-/// end.
+/// Handles the requests for one job, which can report progress and receive signals.
 ///
 /// Concurrency, start order and panics are as for an [`AbilityHandler`].
 #[async_trait]
@@ -47,35 +46,36 @@ pub trait JobHandler: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// What the caller is told instead of a result.
+    /// The error is sent to the caller.
     async fn run(&self, ctx: JobContext, payload: Payload) -> Result<Payload, HandlerError>;
 }
 
-/// What a handler's caller is told when there is no result.
+/// An error that a handler returns to its caller.
 ///
-/// `?` in a handler makes it from every [`std::error::Error`], from a text, and from the errors of `anyhow`; for the same
-/// reason it is no error itself. The caller gets the error's text with the causes behind it, so keep secrets out.
+/// `?` converts any [`std::error::Error`], string or `anyhow` error into this type, which therefore
+/// cannot implement `Error` itself. The caller receives the message and its source chain, so keep
+/// secrets out of both.
 #[derive(Clone)]
 pub struct HandlerError {
     answer: Answer,
 }
 
 impl HandlerError {
-    /// `processor-failed`, with this text.
+    /// Creates a `processor-failed` error with this message.
     pub fn failed(error: impl Into<String>) -> Self {
         Self {
             answer: Failure::new(error).failed(),
         }
     }
 
-    /// `processor-rejected`, with this text: the request was refused before anything was done.
+    /// Creates a `processor-rejected` error, for a request that was refused before any work began.
     pub fn rejected(error: impl Into<String>) -> Self {
         Self {
             answer: Failure::new(error).rejected(),
         }
     }
 
-    /// The same: nobody else who does this could read the argument.
+    /// Rejects an undecodable argument, which any other worker would also reject.
     pub(crate) fn bad_argument(error: &PayloadReadError) -> Self {
         let text = format!("cannot read the argument: {error}");
         Self {
@@ -83,7 +83,7 @@ impl HandlerError {
         }
     }
 
-    /// The same in the place of an answer: what was asked for has been done.
+    /// Reports that the handler succeeded but its result cannot be encoded.
     pub(crate) fn answer_lost(error: &PayloadError) -> Self {
         let text = format!("cannot encode the answer: {error}");
         Self {
@@ -91,7 +91,7 @@ impl HandlerError {
         }
     }
 
-    /// A reason of the handler's own, with a payload.
+    /// Creates an error with an application-defined reason code and payload.
     pub fn custom(why: impl Into<Text>, payload: Payload) -> Self {
         Self {
             answer: Answer::not_ok(why, payload),
@@ -106,7 +106,7 @@ impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for HandlerError
         let mut source = error.source();
         while let Some(cause) = source {
             let cause_text = cause.to_string();
-            // Many errors tell their cause themselves.
+            // Many errors already include their source in their message.
             if !text.contains(&cause_text) {
                 text.push_str(": ");
                 text.push_str(&cause_text);

@@ -12,8 +12,8 @@ use crate::{
     NApp,
 };
 
-/// Handlers for abilities and jobs, put together apart from an app: by a module that brings its own, or
-/// [for an app that runs](crate::NApp::add_handlers). A [`Builder`](crate::Builder) has the same methods.
+/// A set of ability and job handlers, for modules that define their own or for [adding to a running
+/// app](crate::NApp::add_handlers). [`Builder`](crate::Builder) has the same methods.
 ///
 /// ```
 /// use nacp::{HandlerError, Handlers, NApp};
@@ -27,26 +27,26 @@ use crate::{
 /// let builder = NApp::builder("calculator").handlers(sums());
 /// ```
 #[derive(Debug, Default)]
-#[must_use = "they answer nothing before an app has them"]
+#[must_use = "handlers do nothing until they are added to an app"]
 pub struct Handlers {
     registrations: Vec<Registration>,
 }
 
-/// Two handlers have one name.
+/// Two handlers have the same name, or a handler has a reserved name.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("there are two handlers for the {kind} `{name}`")]
+#[error("duplicate handler for the {kind} `{name}`")]
 #[non_exhaustive]
 pub struct DuplicateHandler {
     /// `ability` or `job`.
     pub kind: &'static str,
-    /// The name.
+    /// The conflicting name.
     pub name: String,
 }
 
 macro_rules! handlers_of {
     ($type:ident) => {
         impl $type {
-            /// Has an ability, answered by an async closure over serde types: see [`IntoAbility`].
+            /// Registers an ability handled by an async closure; see [`IntoAbility`].
             pub fn ability<Shape>(self, name: &str, closure: impl IntoAbility<Shape>) -> Self {
                 let mut entry = entry(name);
                 closure.declare(&mut entry);
@@ -54,7 +54,7 @@ macro_rules! handlers_of {
                 self.with(|handlers| handlers.insert_ability(entry, handler))
             }
 
-            /// Has an ability, answered by a closure over payloads as they are.
+            /// Registers an ability whose closure takes and returns encoded payloads.
             pub fn ability_raw<F, Fut>(self, name: &str, closure: F) -> Self
             where
                 F: Fn(AbilityContext, Payload) -> Fut + Send + Sync + 'static,
@@ -63,13 +63,13 @@ macro_rules! handlers_of {
                 self.ability_with(name, Raw(closure))
             }
 
-            /// Has an ability, answered by this handler.
+            /// Registers an ability handled by an [`AbilityHandler`].
             pub fn ability_with(self, name: &str, handler: impl AbilityHandler) -> Self {
                 let handler = Box::new(handler);
                 self.with(|handlers| handlers.insert_ability(entry(name), handler))
             }
 
-            /// Can run a job, by an async closure over serde types: see [`IntoJob`].
+            /// Registers a job handled by an async closure; see [`IntoJob`].
             pub fn job<Shape>(self, name: &str, closure: impl IntoJob<Shape>) -> Self {
                 let mut entry = entry(name);
                 closure.declare(&mut entry);
@@ -77,7 +77,7 @@ macro_rules! handlers_of {
                 self.with(|handlers| handlers.insert_job(entry, handler))
             }
 
-            /// Can run a job, by a closure over payloads as they are.
+            /// Registers a job whose closure takes and returns encoded payloads.
             pub fn job_raw<F, Fut>(self, name: &str, closure: F) -> Self
             where
                 F: Fn(JobContext, Payload) -> Fut + Send + Sync + 'static,
@@ -86,20 +86,23 @@ macro_rules! handlers_of {
                 self.job_with(name, Raw(closure))
             }
 
-            /// Can run a job, by this handler.
+            /// Registers a job handled by a [`JobHandler`].
             pub fn job_with(self, name: &str, handler: impl JobHandler) -> Self {
                 let handler = Box::new(handler);
                 self.with(|handlers| handlers.insert_job(entry(name), handler))
             }
 
-            /// What peers are told of the ability or job of that name. Without it a description is the name.
+            /// Sets the description that peers see for a registered handler. Defaults to its name.
             pub fn describe(self, name: &str, description: &str) -> Self {
                 self.with(|handlers| handlers.set_description(name, description))
             }
 
-            /// Lets the job that was named last run at most so many times at once. The others wait in the order in
-            /// which they were asked for, and [are told](crate::Job::watch) their place. What
-            /// [`run_any`](crate::NApp::run_any) gives away does not wait here while others are free.
+            /// Limits the concurrency of the most recently registered job; 0 counts as 1.
+            ///
+            /// Further requests wait in FIFO order, and callers can [watch](crate::Job::watch)
+            /// their queue position. [`run_any`](crate::NApp::run_any) uses workers with a free
+            /// slot.
+            #[doc(alias = "concurrency")]
             pub fn at_most(self, runs: usize) -> Self {
                 self.with(|handlers| handlers.set_limit(runs))
             }
@@ -179,8 +182,8 @@ impl Handlers {
 }
 
 impl NApp {
-    /// Has more abilities and jobs from now on, all or none. Stored jobs that nothing has run since the last restart go on.
-    /// Who [asks](Self::introduce) what this app declares hears of them.
+    /// Registers handlers atomically on a running app and adds them to its
+    /// [declarations](Self::introduce). Stored jobs that were waiting for one of them resume.
     ///
     /// ```
     /// # async fn example(app: nacp::NApp) -> Result<(), nacp::DuplicateHandler> {
@@ -195,19 +198,20 @@ impl NApp {
     ///
     /// # Errors
     ///
-    /// [`DuplicateHandler`] if there is one of a name already.
+    /// [`DuplicateHandler`] if a name is taken. No handler is added in that case.
     pub fn add_handlers(&self, handlers: Handlers) -> Result<(), DuplicateHandler> {
         self.driver()
             .add_handlers(handlers.checked()?)
             .map_err(|(kind, name)| duplicate(kind, &name))
     }
 
-    /// Has this ability no more; `false` if it had none of that name. Requests that are being answered go on.
+    /// Removes an ability. Returns `false` if it was not registered. Calls in progress continue.
     pub fn remove_ability(&self, name: &str) -> bool {
         self.driver().remove_handler(RequestKind::Ability, name)
     }
 
-    /// Can run this job no more; `false` if it could run none of that name. Those that run or wait go on.
+    /// Removes a job handler. Returns `false` if it was not registered. Running and queued jobs
+    /// continue.
     pub fn remove_job(&self, name: &str) -> bool {
         self.driver().remove_handler(RequestKind::Event, name)
     }

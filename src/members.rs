@@ -6,19 +6,20 @@ use nacp_runtime::Driver;
 
 use crate::{Member, MemberChange, NApp};
 
-/// The changes of who can be reached, from now on. If they are not read for a while, each app is told once, as it is then.
-#[must_use = "it tells nothing by itself"]
+/// Membership changes, returned by [`NApp::watch_members`]. Unread changes are coalesced into the
+/// latest state of each app.
+#[must_use = "a watch does nothing unless it is read"]
 pub struct MemberWatch {
     driver: Arc<Driver>,
     cursor: MemberCursor,
 }
 
 impl MemberWatch {
-    /// The next change; `None` when the node has ended.
+    /// Receives the next change, or `None` once the app has terminated.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no change.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<MemberChange> {
         self.driver.next_member_change(&mut self.cursor).await
     }
@@ -31,23 +32,24 @@ impl fmt::Debug for MemberWatch {
 }
 
 impl NApp {
-    /// The apps that can be reached now, in the order of their names: those with a connection here, and the members of gateways
-    /// that this app was told to connect to. It waits until these have told them, 10 s at most.
+    /// Returns the reachable apps, sorted by id: direct peers and the members of gateways that this
+    /// app dialled. Waits up to 10 s for those gateways' member lists.
     ///
-    /// An app that is not here may still get messages: they wait for it.
+    /// Messages to an app that is temporarily unreachable, and so not listed, can still be queued.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
+    #[doc(alias = "discovery")]
     pub async fn members(&self) -> Vec<Member> {
         self.driver().members().await
     }
 
-    /// Who comes and goes, from now on.
+    /// Watches apps join and leave.
     ///
     /// # Cancel safety
     ///
-    /// As of [`members`](Self::members).
+    /// This method is cancel safe.
     pub async fn watch_members(&self) -> MemberWatch {
         MemberWatch {
             cursor: self.driver().member_cursor().await,

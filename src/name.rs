@@ -1,4 +1,4 @@
-//! Names for apps that are many of a kind.
+//! App ids generated from a name prefix.
 
 use std::env;
 use std::fs::{self, File, TryLockError};
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use nacp_proto::AppId;
 
-/// A name that was drawn for a kind of apps: `render/7f3a9c0144d2e6b1` for `render/*`. It is a file, which whoever has the name locks.
+/// A generated id, such as `render/7f3a9c0144d2e6b1` for `render/*`, reserved by a file lock.
 #[derive(Debug)]
 pub(crate) struct Name {
     pub(crate) app: AppId,
@@ -15,13 +15,13 @@ pub(crate) struct Name {
 }
 
 impl Name {
-    /// Takes a name that an app has had which runs no more, or a new one.
+    /// Reserves the id of an app that has exited, or generates a new one.
     pub(crate) fn draw(kind: &AppId, folder: Option<&Path>) -> io::Result<Self> {
         let folder = folder.map_or_else(state_folder, Path::to_owned);
         let stem = kind.as_str().trim_end_matches('*');
         let own = stem.trim_end_matches('/').replace(['/', '\\'], "%");
         if matches!(own.as_str(), "" | "." | "..") {
-            let error = "a kind has a name before its `/*`";
+            let error = "the prefix before `/*` must not be empty, `.` or `..`";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, error));
         }
         let folder = folder.join(own);
@@ -49,7 +49,7 @@ impl Name {
     }
 }
 
-/// Where this user, or this service, keeps what outlives a process.
+/// Returns the state directory of this service or user.
 fn state_folder() -> PathBuf {
     let of = |variable: &str| {
         let paths = env::var_os(variable)?;
@@ -67,7 +67,7 @@ fn state_folder() -> PathBuf {
 
 fn random() -> String {
     let mut bytes = [0; 8];
-    // Without randomness two may draw the same, and the lock tells them apart.
+    // If this fails, the file lock still prevents duplicate ids.
     let _ = getrandom::fill(&mut bytes);
     format!("{:016x}", u64::from_be_bytes(bytes))
 }

@@ -16,7 +16,7 @@ use crate::{
     Target, TargetError, Value,
 };
 
-/// A running app: dials and is dialled, calls and is called.
+/// A handle to a running app, which can act as both client and server.
 ///
 /// ```
 /// use nacp::{HandlerError, NApp};
@@ -27,7 +27,7 @@ use crate::{
 /// let greeter = NApp::builder("greeter").listen("127.0.0.1:0").ability("greet", greet);
 /// let greeter = greeter.start().await?;
 ///
-/// // Another program, elsewhere.
+/// // Typically in another process:
 /// let visitor = NApp::builder("visitor").start().await?;
 /// visitor.connect(format!("greeter@{}", greeter.listen_addresses()[0])).await?;
 /// let greeting: String = visitor.request("greeter", "greet", "world").await?;
@@ -37,16 +37,16 @@ use crate::{
 /// # }
 /// ```
 ///
-/// A handle: clones are the same app. When the last one is dropped, the app ends as by
-/// [`terminate_now`](Self::terminate_now). Handlers get a handle from their context, which does not
-/// keep the app alive.
+/// Clones refer to the same app. Dropping the last handle calls
+/// [`terminate_now`](Self::terminate_now). Handles from a handler's context do not keep the app
+/// alive.
 #[derive(Clone)]
 pub struct NApp {
     driver: Arc<Driver>,
     _owner: Option<Arc<Owner>>,
 }
 
-/// Ends the node when the last handle is dropped.
+/// Terminates the app when the last handle is dropped.
 struct Owner(Arc<Driver>);
 
 impl Drop for Owner {
@@ -74,44 +74,47 @@ impl NApp {
         &self.driver
     }
 
-    /// A handle that does not keep the app alive. When the app has ended, every call by it fails as
-    /// `terminated`.
+    /// Returns a weak handle, which does not keep the app alive. Its operations fail with
+    /// `terminated` once the app has stopped.
+    #[doc(alias = "downgrade")]
     #[must_use]
     pub fn to_unowned(&self) -> Self {
         Self::unowned(Arc::clone(&self.driver))
     }
 
-    /// The app's name.
+    /// Returns the app's id.
     pub fn app_id(&self) -> &AppId {
         self.driver.app_id()
     }
 
-    /// Where it listens, with the real ports: each can be dialled. Empty for a transport without
-    /// addresses of the internet.
+    /// Returns the bound IP addresses and ports. Listeners without one are omitted.
+    #[doc(alias = "local_addr")]
     pub fn listen_addrs(&self) -> Vec<SocketAddr> {
         let listens = self.driver.listening().iter();
         listens.filter_map(|(_, addr)| *addr).collect()
     }
 
-    /// Where it listens, in the transport's form: each can be dialled.
+    /// Returns the address of every listener, in the form that [`connect`](Self::connect) accepts.
     pub fn listen_addresses(&self) -> Vec<String> {
         let listens = self.driver.listening().iter();
         listens.map(|(address, _)| address.clone()).collect()
     }
 
-    /// Ends what the [rights](crate::Builder::rights) allow no more: jobs and requests of apps that may not ask for them now are
-    /// answered `forbidden`. A job with a key goes on without them. New calls and events are judged by the rights as they
-    /// are, without this.
+    /// Rechecks running work against the current [permissions](crate::Builder::rights).
+    ///
+    /// Requests that are no longer allowed fail with `forbidden`; a keyed job continues without
+    /// those callers. New requests and events are always checked against the current permissions.
+    #[doc(alias = "revoke")]
     pub fn revise_rights(&self) {
         self.driver.revise_rights();
     }
 
-    /// Wants an app online: `[APP@]ADDRESS`, or whatever else is a [`Target`].
+    /// Connects to a [`Target`], usually given as `[APP@]ADDRESS`.
     ///
     /// # Errors
     ///
-    /// Once awaited: [`ConnectError`](crate::ConnectError), with the stage that failed. Whatever the
-    /// link was before, it still is.
+    /// Once awaited: [`ConnectError`](crate::ConnectError), with the stage that failed. An existing
+    /// link is unchanged.
     pub fn connect<T>(&self, target: T) -> Connect
     where
         T: TryInto<Target>,
@@ -121,8 +124,8 @@ impl NApp {
         Connect::new(Arc::clone(&self.driver), target)
     }
 
-    /// Takes a connection over that was accepted elsewhere, such as by an HTTP server that shares its port. Who may come in
-    /// the policy decides; without one, everybody who can connect there.
+    /// Adopts a connection that was accepted elsewhere, for example by an HTTP server. The policy
+    /// authenticates it; without a policy, any client is admitted.
     ///
     /// ```
     /// # #[cfg(feature = "ws")]
@@ -131,7 +134,7 @@ impl NApp {
     /// use nacp::transport::Options;
     /// use nacp::websocket::WebSocket;
     ///
-    /// // A stream that an HTTP server has given away after an upgrade.
+    /// // `stream` comes from an HTTP upgrade.
     /// app.accept(Channel::from_io(WebSocket::server(stream), &Options::default()));
     /// # }
     /// ```
@@ -139,24 +142,25 @@ impl NApp {
         self.driver.accept(channel);
     }
 
-    /// Completes when an app is online, at once if it is.
+    /// Waits until `app` is online.
     ///
     /// # Errors
     ///
-    /// [`Undelivered::Terminated`] if this app ends first.
+    /// [`Undelivered::Terminated`] if the local app terminates first.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves nothing behind.
+    /// Dropping the future has no side effects.
     pub async fn wait_online(&self, app: &AppId) -> Result<(), Undelivered> {
         self.driver.wait_online(app).await
     }
 
-    /// Calls an ability of another app, with its argument and result as serde types.
+    /// Calls an ability of another app, serializing the argument and deserializing the result.
     ///
     /// # Errors
     ///
     /// Once awaited: [`RequestError`].
+    #[doc(alias("call", "rpc"))]
     pub fn request<R>(
         &self,
         to: impl IntoAppId,
@@ -167,7 +171,7 @@ impl NApp {
         Request::new(driver, to.into_app_id(), name, Payload::new(args))
     }
 
-    /// Calls an ability of another app, with payloads as they are.
+    /// Calls an ability of another app with an encoded payload, and returns the result undecoded.
     ///
     /// # Errors
     ///
@@ -177,12 +181,12 @@ impl NApp {
         RawRequest(Request::new(driver, to.into_app_id(), name, Ok(payload)))
     }
 
-    /// Has a job done by another app.
+    /// Starts a job on another app.
     ///
     /// # Errors
     ///
-    /// Once awaited: [`RequestError`], if it was not sent. What happens later, the job's response
-    /// tells.
+    /// Once awaited: [`RequestError`] if the request was not sent.
+    /// [`Job::response`](crate::Job::response) returns later failures.
     pub fn run(
         &self,
         to: impl IntoAppId,
@@ -193,7 +197,7 @@ impl NApp {
         JobRequest::new(driver, to.into_app_id(), name, Payload::new(args))
     }
 
-    /// [`run`](Self::run) with a payload as it is.
+    /// Like [`run`](Self::run), with an encoded payload.
     ///
     /// # Errors
     ///
@@ -203,8 +207,7 @@ impl NApp {
         JobRequest::new(driver, to.into_app_id(), name, Ok(payload))
     }
 
-    /// Joins a job with a [key](JobRequest::key) that another app does, or gets the result that it keeps; no job starts if
-    /// there is none.
+    /// Joins a job by its [key](JobRequest::key), or gets its retained result. Never starts a job.
     ///
     /// # Errors
     ///
@@ -214,12 +217,11 @@ impl NApp {
         self.run(to, JOIN, name).key(key)
     }
 
-    /// Listens to the events of another app's bus whose names a pattern matches. Completes with the
-    /// other side's answer, within the response timeout.
+    /// Subscribes to another app's events that match `pattern`, and waits for its confirmation.
     ///
     /// # Errors
     ///
-    /// [`SubscribeError`].
+    /// [`SubscribeError`] if the peer refuses or does not respond within the response timeout.
     ///
     /// # Cancel safety
     ///
@@ -232,32 +234,34 @@ impl NApp {
         Subscription::make(&self.driver, to.into_app_id()?, pattern).await
     }
 
-    /// Emits an event on this app's bus: to its listeners, one after another, and to the apps that
-    /// have subscribed. Returns how many there were.
+    /// Publishes an event to local listeners, which run sequentially, and to remote subscribers.
+    /// Returns the number of recipients.
     ///
     /// # Errors
     ///
-    /// [`EmitError::Encode`] if the value is none for the wire.
+    /// [`EmitError::Encode`] if the value cannot be encoded.
+    #[doc(alias = "publish")]
     pub fn emit(&self, name: &str, value: &(impl Serialize + ?Sized)) -> Result<usize, EmitError> {
         Ok(self.emit_raw(name, Payload::new(value)?))
     }
 
-    /// [`emit`](Self::emit) with a payload as it is.
+    /// Like [`emit`](Self::emit), with an encoded payload.
     pub fn emit_raw(&self, name: &str, payload: Payload) -> usize {
         self.driver.emit(name, payload)
     }
 
-    /// Sends an event to one app alone, if it has subscribed to that name. Completes when there is room for it among what
-    /// waits for the app; while the link is offline, when it is back and the event has gone out. Returns how many of the
-    /// app's subscriptions it hit.
+    /// Sends an event to one subscribed app and returns the number of matching subscriptions.
+    ///
+    /// Waits for queue capacity or, while the link is offline, until the event is transmitted.
+    /// Events are not acknowledged, so success does not prove receipt.
     ///
     /// # Errors
     ///
-    /// [`NotifyError`].
+    /// [`NotifyError`] if an argument is invalid, no subscription matches, or sending fails.
     ///
     /// # Cancel safety
     ///
-    /// Dropped while it waits, it gives up what has not gone out: one of several subscriptions may have been hit.
+    /// Dropping the future withdraws what is unsent. Some subscriptions may already have the event.
     pub async fn notify(
         &self,
         to: impl IntoAppId,
@@ -275,16 +279,16 @@ impl NApp {
         }
     }
 
-    /// Tells a job that another app does something. Completes when the other side has
-    /// acknowledged it, whether or not it still runs there.
+    /// Sends a signal to the job started by `request` and waits for the ACK, which does not imply
+    /// that the job is still running.
     ///
     /// # Errors
     ///
-    /// [`SendError`].
+    /// [`SendError`] if the app id is invalid or the signal is not acknowledged.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future gives the signal up: if it has not gone out, it is not sent.
+    /// Dropping the future withdraws the signal unless it has been transmitted.
     pub async fn signal(
         &self,
         to: impl IntoAppId,
@@ -300,12 +304,12 @@ impl NApp {
     /// Calls `callback` with each event on this app's bus whose name a pattern matches: its own
     /// [`emit`](Self::emit)s and what the node reports (`docs/protocol.md`, section 13).
     ///
-    /// Callbacks run on the thread that emits, outside of every lock: they may use the app as they
-    /// like, and should be brief. Panics are contained.
+    /// Callbacks run on the emitting thread with no lock held. They may use the app but should not
+    /// block. Panics are caught.
     ///
     /// # Errors
     ///
-    /// [`ListenError`] if the text is no pattern.
+    /// [`ListenError`] if the pattern is invalid.
     pub fn listen<F>(&self, pattern: &str, callback: F) -> Result<ListenerId, ListenError>
     where
         F: Fn(&Event<'_, Value>) + Send + Sync + 'static,
@@ -316,11 +320,11 @@ impl NApp {
             .listen(&Pattern::parse(pattern)?, callback))
     }
 
-    /// [`listen`](Self::listen) for the next event alone.
+    /// Like [`listen`](Self::listen), but removes the listener after one event.
     ///
     /// # Errors
     ///
-    /// [`ListenError`] if the text is no pattern.
+    /// [`ListenError`] if the pattern is invalid.
     pub fn listen_once<F>(&self, pattern: &str, callback: F) -> Result<ListenerId, ListenError>
     where
         F: FnOnce(&Event<'_, Value>) + Send + 'static,
@@ -343,32 +347,33 @@ impl NApp {
         self.driver.events()
     }
 
-    /// The links now, in no particular order.
+    /// Returns a snapshot of every link, in no particular order.
     pub fn links(&self) -> Vec<LinkInfo> {
         self.driver.links()
     }
 
-    /// The link to one app.
+    /// Returns a snapshot of the link to `app`, if there is one.
     pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
         self.driver.link(app)
     }
 
-    /// The changes of all links from now on.
+    /// Watches the state changes of all links.
     pub fn watch_links(&self) -> LinkWatch {
         self.driver.watch_links()
     }
 
-    /// What the node holds now.
+    /// Returns a snapshot of the node's resource usage.
     pub fn info(&self) -> NodeInfo {
         self.driver.info()
     }
 
-    /// What the node has done since it was started.
+    /// Returns the node's cumulative counters.
+    #[doc(alias = "stats")]
     pub fn totals(&self) -> Totals {
         self.driver.totals()
     }
 
-    /// Asks another app what it declares.
+    /// Fetches another app's declarations: the abilities and jobs that it offers.
     ///
     /// # Errors
     ///
@@ -377,14 +382,14 @@ impl NApp {
     /// # Cancel safety
     ///
     /// As for every [`Request`].
+    #[doc(alias = "reflection")]
     pub async fn introduce(&self, app: impl IntoAppId) -> Result<Decl, RequestError> {
         let request = self.request_raw(app, "NApp.introduce", Payload::empty());
         Ok(request.await?.decode()?)
     }
 
-    /// Asks another app for a sign of life; returns how long it took to come. It takes its turn
-    /// behind what was sent before. The node's own heartbeats overtake that:
-    /// [`LinkInfo::round_trip`] tells of them.
+    /// Pings another app and returns the round-trip time, including time queued behind earlier
+    /// messages. Automatic heartbeats bypass the queue; see [`LinkInfo::round_trip`].
     ///
     /// # Errors
     ///
@@ -393,6 +398,7 @@ impl NApp {
     /// # Cancel safety
     ///
     /// As for every [`Request`].
+    #[doc(alias = "ping")]
     pub async fn heartbeat(&self, app: impl IntoAppId) -> Result<Duration, RequestError> {
         #[derive(Serialize)]
         struct Heartbeat<'a> {
@@ -406,49 +412,54 @@ impl NApp {
         Ok(now().saturating_duration_since(sent))
     }
 
-    /// Unregisters at an app: what was sent to it before goes first, new sends settle `peer-gone`.
-    /// Completes when its link is dropped, at the latest after the response timeout; at once for one
-    /// that is offline or unknown. The app is not dialled again.
+    /// Disconnects gracefully from an app and stops reconnecting to it.
+    ///
+    /// Queued messages are sent first; new ones fail with `peer-gone`. Completes when the link is
+    /// dropped: within the response timeout, or immediately if the app is offline or unknown.
     ///
     /// # Errors
     ///
-    /// [`SendError::App`] if it is no name of an app.
+    /// [`SendError::App`] if the app id is invalid.
     ///
     /// # Cancel safety
     ///
-    /// Once polled, it goes on.
+    /// Once polled, the disconnect proceeds even if the future is dropped.
     pub async fn disconnect(&self, app: impl IntoAppId) -> Result<(), SendError> {
         Ok(self.driver.disconnect(&app.into_app_id()?).await?)
     }
 
-    /// Ends the app politely: no more calls are taken, what waits for offline apps settles, online
-    /// ones are unregistered at, within 10 s in all. Then everything else settles `terminated`, and
-    /// its sockets are closed. Completes when all that is done.
+    /// Shuts the app down gracefully and waits for the shutdown to finish.
     ///
-    /// Again, at once or later, it completes with the first. Handlers may call it.
+    /// Stops accepting calls, fails operations queued for offline peers, and unregisters from
+    /// online peers within the [response timeout](crate::Builder::response_timeout). Remaining
+    /// operations then fail with `terminated`, and all sockets are closed.
+    ///
+    /// Repeated calls wait for the same shutdown. Handlers may call this method.
     ///
     /// # Cancel safety
     ///
-    /// Once polled, the app ends.
+    /// Once polled, the shutdown proceeds even if the future is dropped.
+    #[doc(alias = "shutdown")]
     pub async fn terminate(&self) {
         self.driver.terminate().await;
     }
 
-    /// Ends the app when its jobs are through, at the latest after `limit`: for a worker that is to be replaced. No more
-    /// jobs begin. Those that are [stored](crate::Builder::jobs) are told to stop, and may keep a last checkpoint: they go on
-    /// at the next start, as do those that are asked for meanwhile. The others have until the limit to end. Then it
-    /// [terminates](Self::terminate).
+    /// Stops starting jobs, waits up to `limit` for running ones, then
+    /// [terminates](Self::terminate). Use it to replace a worker.
+    ///
+    /// [Stored](crate::Builder::jobs) jobs are interrupted and may write a final checkpoint. They
+    /// resume at the next start, along with those stored during the drain.
     ///
     /// # Cancel safety
     ///
-    /// Once polled, no more jobs begin.
+    /// Once polled, no more jobs start. Dropping the future before they finish skips termination.
     pub async fn drain(&self, limit: Duration) {
         self.driver.drain(limit).await;
         self.terminate().await;
     }
 
-    /// Ends the app at once: every call settles `terminated`, every peer is closed without a word.
-    /// Again it does nothing.
+    /// Stops the app immediately: pending operations fail with `terminated`, and connections close
+    /// without unregistering. Repeated calls do nothing.
     pub fn terminate_now(&self) {
         self.driver.terminate_now();
     }

@@ -23,12 +23,12 @@ impl NApp {
         self.request(app, HEALTH, &()).await
     }
 
-    /// The jobs that another app does now, or this one: those that run and those that wait for their turn, the oldest
-    /// first. An app sees its own, and those of others that the [rights](crate::Builder::rights) let it steer.
+    /// Lists the running and queued jobs of this app or another, oldest first. The list contains
+    /// the caller's own jobs and those that it has [permission](crate::Builder::rights) to see.
     ///
     /// # Errors
     ///
-    /// [`RequestError`]; `NotFound` from a foreign app, which does not tell.
+    /// [`RequestError`]; `NotFound` from a foreign peer, which cannot list jobs.
     ///
     /// # Cancel safety
     ///
@@ -41,17 +41,18 @@ impl NApp {
         self.request(app, JOBS, &()).await
     }
 
-    /// Pauses, resumes or aborts a job that another app does, or this one, or gives it some input, whoever asked for it. Completes when
-    /// the job has paused or ended; for a resume and for input, when it has been told.
+    /// Controls a job on this app or another, regardless of which caller started it. A pause or
+    /// abort completes when it has taken effect; a resume or input, when it has been delivered.
     ///
     /// # Errors
     ///
-    /// [`RequestError`]: `NotFound` if no such job runs there, and `Failed` with `not-yet` if the handler has not done it
-    /// within 5 s. It has been told all the same.
+    /// [`RequestError`]: `NotFound` if there is no such job, or `Failed` with `not-yet` if the
+    /// handler has not reacted within 5 s. In that case the signal remains in effect.
     ///
     /// # Cancel safety
     ///
     /// As for every [`Request`](crate::Request).
+    #[doc(alias = "control")]
     pub async fn steer(
         &self,
         app: impl IntoAppId,

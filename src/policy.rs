@@ -9,8 +9,9 @@ use subtle::ConstantTimeEq;
 
 use crate::{Applicant, Decision, RegisterPolicy};
 
-/// Admits each app that shows a certificate with its name, or with that of its [kind](AppId::kind): see `Tls` (of the feature
-/// `tls`).
+/// Authenticates apps by a client certificate that names their id or its [prefix](AppId::kind). See
+/// `Tls` (feature `tls`).
+#[doc(alias = "mtls")]
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::exhaustive_structs, reason = "there is nothing to set")]
 pub struct Certificates;
@@ -24,14 +25,14 @@ impl RegisterPolicy for Certificates {
     }
 }
 
-/// Admits each app whose process is that of its user, over Unix sockets.
+/// Authenticates apps on Unix sockets by the user id of their process.
 #[derive(Debug, Clone, Default)]
 pub struct Users {
     users: HashMap<AppId, u32>,
 }
 
 impl Users {
-    /// These apps, each with the number of its user, and no others.
+    /// Creates a policy that admits only these pairs of app id and user id.
     pub fn new(users: impl IntoIterator<Item = (AppId, u32)>) -> Self {
         Self {
             users: users.into_iter().collect(),
@@ -55,16 +56,16 @@ const fn admit_if(is_good: bool) -> Decision {
     }
 }
 
-/// Admits the apps of a list.
+/// Admits the listed app ids without authenticating them.
 ///
-/// A name proves nothing by itself: use it where whoever can connect is to be trusted.
+/// Any client can claim any id, so use this only on a trusted network.
 #[derive(Debug, Clone, Default)]
 pub struct Allowlist {
     apps: HashSet<AppId>,
 }
 
 impl Allowlist {
-    /// These and no others.
+    /// Creates a policy that admits only these ids or name prefixes.
     pub fn new(apps: impl IntoIterator<Item = AppId>) -> Self {
         Self {
             apps: apps.into_iter().collect(),
@@ -80,17 +81,18 @@ impl RegisterPolicy for Allowlist {
     }
 }
 
-/// Admits each app that knows its own secret: the register's `auth` must be it, as text or as bytes.
+/// Authenticates each app by its own secret, sent in `auth` as a string or as bytes.
 ///
-/// Compared in constant time. A secret goes only where nobody else can read it: see
-/// [`expose_auth`](crate::Builder::expose_auth).
+/// Secrets are compared in constant time. By default they are sent only over encrypted or local
+/// connections; see [`expose_auth`](crate::Builder::expose_auth).
 #[derive(Clone, Default)]
 pub struct Secrets {
     secrets: HashMap<AppId, Box<[u8]>>,
 }
 
 impl Secrets {
-    /// These apps, each with its secret, and no others. `render/*` has the secret of all whose names begin with `render/`.
+    /// Creates a policy that admits only these apps. A prefix such as `render/*` sets one secret
+    /// for all ids under it.
     pub fn new<S: AsRef<[u8]>>(secrets: impl IntoIterator<Item = (AppId, S)>) -> Self {
         let secrets = secrets.into_iter();
         Self {

@@ -1,4 +1,4 @@
-//! What an app offers describes itself.
+//! JSON Schemas in handler declarations.
 
 use nacp_proto::{Entry, Text};
 use schemars::JsonSchema;
@@ -6,14 +6,15 @@ use schemars::generate::SchemaSettings;
 
 use crate::{AbilityHandler, IntoAbility, IntoJob, JobHandler, With};
 
-/// A handler that tells peers the JSON Schemas of its argument and result: see [`with_schema`].
+/// A handler that declares JSON Schemas, returned by [`with_schema`].
 #[derive(Debug, Clone)]
 pub struct WithSchema<H>(H);
 
-/// Has an ability or a job tell the JSON Schemas of its argument and result to whoever
-/// [asks what the app declares](crate::NApp::introduce): `nacp-cli` shows them, and checks an argument before it sends it.
-/// Both types are [`JsonSchema`]. The schemas describe the [readable form](nacp_proto::Form), which a handler always accepts and
-/// returns on request.
+/// Adds the JSON Schemas of a handler's argument and result to its
+/// [declaration](crate::NApp::introduce). Both types must implement [`JsonSchema`].
+///
+/// `nacp-cli` displays the schemas and validates arguments against them. They describe the
+/// [readable form](nacp_proto::Form), which a handler always accepts and returns on request.
 ///
 /// ```
 /// use nacp::{HandlerError, NApp, schemars, with_schema};

@@ -4,22 +4,22 @@ use thiserror::Error;
 
 use crate::{NotifyError, SubscribeError};
 
-/// Why something that is sent without an answer did not reach the other side.
+/// An error from sending a message that has no response.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SendError {
-    /// The destination is no name of an app.
+    /// The destination is not a valid app id.
     #[error(transparent)]
     App(#[from] AppIdError),
-    /// The value cannot go over the wire.
+    /// The value cannot be encoded.
     #[error(transparent)]
     Encode(#[from] PayloadError),
-    /// It was not delivered, as far as this node can know.
+    /// Delivery failed or could not be confirmed.
     #[error("undelivered: {0}")]
     Undelivered(Undelivered),
 }
 
-/// The errors tell the reason themselves, so it is not their source: nobody is to read it twice.
+/// Unlike `#[from]`, this sets no source: the message already includes the reason.
 macro_rules! from_undelivered {
     ($($error:ty),+) => {
         $(impl From<Undelivered> for $error {

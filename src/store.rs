@@ -1,8 +1,8 @@
-//! Where jobs with a key outlive their process (specification, section 15).
+//! Checkpoint errors.
 
 use thiserror::Error;
 
-/// Why the state of a job was not stored.
+/// An error returned by [`JobContext::checkpoint`](crate::JobContext::checkpoint).
 #[derive(Debug, Clone, Error)]
 #[non_exhaustive]
 pub enum CheckpointError {

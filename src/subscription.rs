@@ -9,33 +9,33 @@ use nacp_runtime::{Driver, EventStream};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// Why a subscription was not made.
+/// An error from subscribing or unsubscribing.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum SubscribeError {
-    /// The destination is no name of an app.
+    /// The destination is not a valid app id.
     #[error(transparent)]
     App(#[from] AppIdError),
-    /// The other side said no.
+    /// The peer refused the request.
     #[error("rejected: {}", why.as_deref().unwrap_or("without a reason"))]
     Rejected {
-        /// Its `whyNotOk`: `not-exposed`, `limit-reached`, …
+        /// The reason code (`whyNotOk`), such as `not-exposed` or `limit-reached`.
         why: Option<Text>,
     },
-    /// It ended without an answer; the other side does not keep it.
+    /// No response arrived. The peer does not retain the subscription.
     #[error("undelivered: {0}")]
     Undelivered(Undelivered),
 }
 
-/// One event of another app's bus.
+/// An event received through a [`Subscription`].
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Notification {
-    /// The app.
+    /// The publisher.
     pub from: AppId,
     /// The event's name.
     pub name: Text,
-    /// What it carries.
+    /// The event's value.
     pub payload: Payload,
     /// The number of events lost since the previous one, in transit or because this stream was full.
     ///
@@ -44,7 +44,7 @@ pub struct Notification {
     pub missed: Option<u64>,
 }
 
-/// A hit as it comes: who, which name, what.
+/// An event's publisher, name and value.
 type Hit = (AppId, Text, Payload);
 
 impl Notification {
@@ -57,17 +57,17 @@ impl Notification {
         }
     }
 
-    /// Reads the payload as any deserializable type.
+    /// Deserializes the payload.
     ///
     /// # Errors
     ///
-    /// [`PayloadReadError`] if it is no such value.
+    /// [`PayloadReadError`] if the payload is not a valid `T`.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         self.payload.decode()
     }
 }
 
-/// The events of another app's bus that a pattern matches, as a stream.
+/// A stream of another app's events that match a pattern.
 ///
 /// ```
 /// use nacp::{MemoryTransport, NApp};
@@ -86,9 +86,9 @@ impl Notification {
 /// # }
 /// ```
 ///
-/// It survives broken connections: what was emitted meanwhile comes behind the reconnect, as far
-/// as it fits the other side's queue, and [`missed`](field@Notification::missed) tells the rest. If the
-/// other side has forgotten it, it is made again. It ends when its link is dropped.
+/// A subscription survives reconnects. Events emitted in the meantime are delivered if they fit in
+/// the publisher's queue; [`missed`](field@Notification::missed) counts the rest. It is renewed if
+/// the publisher has lost it, and ends when the link is dropped.
 ///
 /// Dropping it unsubscribes.
 #[derive(Debug)]
@@ -113,27 +113,27 @@ impl Subscription {
         self.stream.source()
     }
 
-    /// The next event; `None` when the subscription has ended, and [`ended`](Self::ended) says why.
+    /// Receives the next event, or `None` once the subscription has [ended](Self::ended).
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no event.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Notification> {
         std::future::poll_fn(|cx| self.stream.poll_event(cx))
             .await
             .map(Notification::new)
     }
 
-    /// Why the subscription has ended; `None` while it has not. Events may still be there to read.
+    /// Returns why the subscription ended, or `None` if it is active. Unread events may remain.
     pub fn ended(&self) -> Option<StreamEnd> {
         self.stream.ended()
     }
 
-    /// Unsubscribes, and completes with the other side's answer.
+    /// Unsubscribes and waits for the publisher's confirmation.
     ///
     /// # Errors
     ///
-    /// [`SubscribeError`] if no answer came.
+    /// [`SubscribeError`] if the publisher refuses or does not respond.
     ///
     /// # Cancel safety
     ///
