@@ -1,4 +1,4 @@
-//! The lifecycle of a link and of its messages from end to end, as the lifecycle document tells it.
+//! The lifecycle of a link and of its messages, end to end.
 
 use std::time::Duration;
 

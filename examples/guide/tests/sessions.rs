@@ -28,7 +28,7 @@ struct Running {
 }
 
 impl Running {
-    fn start(command: &str, folder: &Path) -> Self {
+    fn start(command: &str, folder: &Path, default_target: &str) -> Self {
         let command = command.replace("cargo run --bin ", "").replace(" -- ", " ");
         let programs = Path::new(env!("CARGO_BIN_EXE_greeter")).parent().unwrap();
         let path = format!("{}:{}", programs.display(), env::var("PATH").unwrap());
@@ -38,6 +38,8 @@ impl Running {
             .current_dir(folder)
             .env("PATH", path)
             .env("HOME", folder)
+            .env("NACP_TARGET", default_target)
+            .env_remove("XDG_CONFIG_HOME")
             .env_remove("XDG_STATE_HOME")
             .stdin(Stdio::null())
             .stdout(input.try_clone().unwrap())
@@ -154,7 +156,7 @@ fn play(page: &Path) {
                 if let Some(before) = terminals.remove(&terminal) {
                     Running::end(before);
                 }
-                let running = Running::start(&real(command), &folder);
+                let running = Running::start(&real(command), &folder, &real("127.0.0.1:7420"));
                 terminals.insert(terminal.clone(), running);
                 continue;
             }
