@@ -58,7 +58,7 @@ pub use nacp_runtime::{
     Applicant, Arrivals, ConnectError, Events, Fabric, LinkWatch, NodeEvent, Reconnect,
     RegisterPolicy, Value,
 };
-pub use nacp_store::{Change, Entries, JobStorage, StorageError};
+pub use nacp_store::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
 #[cfg(feature = "store")]
 pub use nacp_store::{JobStore, OpenError, OpenErrorKind};
 

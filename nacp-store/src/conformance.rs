@@ -1,14 +1,15 @@
-//! Checks that an implementation meets the contract of [`JobStorage`].
+//! Checks that an implementation meets the contracts of [`JobStorage`] and [`HubStorage`].
 //!
 //! The checks run on any executor. They cannot cut the power, so they do not prove that a write reached the disk.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use thiserror::Error;
 
-use crate::storage::{Change, JobStorage, StorageError};
+use crate::storage::{Change, HubStorage, JobStorage, StorageError};
 
-/// A rule of [`JobStorage`] that an implementation broke.
+/// A rule that an implementation broke.
 #[derive(Debug, Error)]
 #[error("storage violates the rule \"{rule}\": {cause}")]
 #[non_exhaustive]
@@ -71,6 +72,51 @@ pub async fn check_recovery(
     let written = model.write(storage, vec![put(b"c", b"3")]).await;
     written.map_err(violates("a failed write has no lasting effect"))
 }
+
+/// Checks point reads and scans after each kind of write.
+///
+/// `storage` must be empty, and no other handle may have acquired it.
+///
+/// # Errors
+///
+/// Returns the first violation.
+pub async fn check_reads(storage: &impl HubStorage) -> Result<(), Violation> {
+    let acquired = storage.acquire().await;
+    acquired.map_err(violates("an unused storage can be acquired"))?;
+    let mut model = Model::default();
+    for (rule, batch) in batches() {
+        let mut keys: Vec<_> = batch.iter().rev().map(|(key, _)| key.clone()).collect();
+        keys.push(b"missing".to_vec());
+        model.write(storage, batch).await.map_err(violates(rule))?;
+        for keys in [keys, Vec::new()] {
+            let compared = model.compare_get(storage, keys).await;
+            compared.map_err(violates("`get` returns one result per key, in order"))?;
+        }
+        for (rule, range, limit) in SCANS {
+            let compared = model.compare_scan(storage, range, limit).await;
+            compared.map_err(violates(rule))?;
+        }
+    }
+    Ok(())
+}
+
+const SCANS: [(&str, Range<&[u8]>, usize); 7] = [
+    ("a scan ascends in byte order", b""..b"\xff\xff", usize::MAX),
+    (
+        "a scan includes its start and excludes its end",
+        b"k"..b"k ",
+        9,
+    ),
+    ("a scan can start and end between keys", b"L"..b"z", 9),
+    (
+        "a scan returns the first entries up to its limit",
+        b""..b"z",
+        3,
+    ),
+    ("a limit of zero returns nothing", b""..b"z", 0),
+    ("an empty range returns nothing", b"a"..b"a", 9),
+    ("a reversed range returns nothing", b"z"..b"a", 9),
+];
 
 fn batches() -> [(&'static str, Vec<Change>); 11] {
     let bytes: Vec<u8> = (0..=255).collect();
@@ -135,6 +181,33 @@ impl Model {
         self.compare(storage).await
     }
 
+    async fn compare_get(
+        &self,
+        storage: &impl HubStorage,
+        keys: Vec<Vec<u8>>,
+    ) -> Result<(), StorageError> {
+        let expected: Vec<_> = keys.iter().map(|key| self.0.get(key).cloned()).collect();
+        same(&storage.get(keys).await?, &expected)
+    }
+
+    async fn compare_scan(
+        &self,
+        storage: &impl HubStorage,
+        range: Range<&[u8]>,
+        limit: usize,
+    ) -> Result<(), StorageError> {
+        let range = range.start.to_vec()..range.end.to_vec();
+        let entries = self
+            .0
+            .iter()
+            .filter(|(key, _)| range.contains(*key))
+            .take(limit);
+        let expected: Vec<_> = entries
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        same(&storage.scan(range, limit).await?, &expected)
+    }
+
     async fn compare(&self, storage: &impl JobStorage) -> Result<(), StorageError> {
         let differs = |key: &[u8], how| Err(format!("key `{}` {how}", key.escape_ascii()).into());
         let mut expected: BTreeMap<_, _> = self.0.iter().collect();
@@ -150,6 +223,19 @@ impl Model {
             .next()
             .map_or(Ok(()), |key| differs(key, "is missing"))
     }
+}
+
+fn same<T: PartialEq>(found: &[T], expected: &[T]) -> Result<(), StorageError> {
+    if found.len() != expected.len() {
+        return Err(format!("expected {} results, found {}", expected.len(), found.len()).into());
+    }
+    let wrong = found
+        .iter()
+        .zip(expected)
+        .position(|(found, expected)| found != expected);
+    wrong.map_or(Ok(()), |index| {
+        Err(format!("result {index} is wrong").into())
+    })
 }
 
 fn violates(rule: &'static str) -> impl Fn(StorageError) -> Violation {

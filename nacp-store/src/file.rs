@@ -9,21 +9,23 @@ mod open;
 mod tests;
 mod verify;
 
+use std::ops::Range;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
 use self::engine::Engine;
 use self::error::{AccessError, Fault};
 pub use self::error::{OpenError, OpenErrorKind};
-use crate::storage::{Change, Entries, JobStorage, StorageError};
+use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError};
 
-/// A [`JobStorage`] in one redb file, which stays locked until the last clone is dropped.
+/// A [`JobStorage`] and [`HubStorage`] in one redb file, which stays locked until the last clone is dropped.
 ///
 /// Each batch costs one `fsync`, on tokio's blocking pool. A job needs two batches, one before it starts and one for its
-/// result; concurrent jobs share them.
+/// result; concurrent jobs share them. Operations run one at a time, in order. The page cache takes at most 16 MiB.
 ///
 /// A failed write is rolled back, and the next call reopens the database without releasing the lock. If the process exits
 /// while the disk also refuses the rollback, the next process may find the whole batch applied.
@@ -64,9 +66,9 @@ impl JobStore {
         operation: impl FnOnce(&mut Engine) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, StorageError> {
         let Self { path, engine } = self.clone();
-        let task = spawn_blocking(move || {
-            operation(&mut engine.lock().unwrap_or_else(PoisonError::into_inner))
-        });
+        // Locking before spawning keeps a cancelled write from running after a later one.
+        let mut engine = engine.lock_owned().await;
+        let task = spawn_blocking(move || operation(&mut engine));
         Ok(task.await?.map_err(|fault| AccessError { path, fault })?)
     }
 }
@@ -79,5 +81,17 @@ impl JobStorage for JobStore {
 
     async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError> {
         self.run(move |engine| engine.write(&changes)).await
+    }
+}
+
+#[async_trait]
+impl HubStorage for JobStore {
+    async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        self.run(move |engine| engine.get(&keys)).await
+    }
+
+    async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {
+        self.run(move |engine| engine.scan(&range.start[..]..&range.end[..], limit))
+            .await
     }
 }

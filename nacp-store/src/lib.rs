@@ -13,4 +13,4 @@ mod storage;
 
 #[cfg(feature = "redb")]
 pub use file::{JobStore, OpenError, OpenErrorKind};
-pub use storage::{Change, Entries, JobStorage, StorageError};
+pub use storage::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};

@@ -1,4 +1,7 @@
+use std::ops::Range;
+
 use async_trait::async_trait;
+use thiserror::Error;
 
 /// An error from a storage backend.
 pub type StorageError = Box<dyn std::error::Error + Send + Sync>;
@@ -27,7 +30,61 @@ pub trait JobStorage: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Fails if the batch was not committed. It must not be applied in part, and later calls must succeed once the cause
-    /// is gone.
+    /// Fails if the batch was not committed, or with [`WriteError::OutcomeUnknown`] if it may have been. It must not be
+    /// applied in part, and later calls must succeed once the cause is gone.
     async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError>;
+}
+
+/// The storage of a hub, which reads jobs on demand and may share the storage with standby hubs.
+///
+/// Reads may overlap each other and a write. A read sees every write that succeeded before it began, and all or none of a
+/// write that it overlaps.
+///
+/// After a failed write, the hub writes a batch that covers the same keys. A write that failed or was cancelled must
+/// therefore never take effect after a later one.
+#[async_trait]
+pub trait HubStorage: JobStorage {
+    /// Waits as a standby until this handle is the only writer. The hub calls it before any other method.
+    ///
+    /// The default completes at once, which suits a storage that only one process can open.
+    ///
+    /// # Errors
+    ///
+    /// Fails if waiting cannot help, for example because the storage has an unsupported version.
+    async fn acquire(&self) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// Completes once another hub has taken over, even if this handle is idle. Writes then fail with [`WriteError::Fenced`].
+    ///
+    /// The default never completes. Implementations must be cancel safe.
+    async fn fenced(&self) {
+        std::future::pending().await
+    }
+
+    /// Returns the value of each key, in the order of `keys`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the values cannot be read. Later calls must succeed once the cause is gone.
+    async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError>;
+
+    /// Returns the first `limit` entries in `range`, in ascending byte order. Fewer entries mean that the range has no more.
+    ///
+    /// # Errors
+    ///
+    /// As for [`get`](Self::get).
+    async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError>;
+}
+
+/// A write failure that needs special handling. Find it with `downcast_ref` on a [`StorageError`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum WriteError {
+    /// Another writer has taken over the storage. Retrying cannot succeed.
+    #[error("another hub has taken over the store")]
+    Fenced,
+    /// The batch may or may not be committed, because the reply was lost. It cannot take effect after a later write.
+    #[error("the store did not confirm the write, which may or may not be committed")]
+    OutcomeUnknown,
 }

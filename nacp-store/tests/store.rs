@@ -43,6 +43,14 @@ async fn the_file_store_conforms() {
         .unwrap();
 }
 
+#[tokio::test]
+async fn the_file_store_serves_point_reads_and_scans() {
+    let (_directory, path) = scratch();
+    conformance::check_reads(&JobStore::open(path).unwrap())
+        .await
+        .unwrap();
+}
+
 type Bug = fn(&mut Vec<Change>);
 
 struct Buggy(JobStore, Bug);

@@ -1,3 +1,4 @@
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use redb::{Database, ReadableTable as _, StorageBackend as _, TableDefinition};
@@ -10,7 +11,7 @@ use crate::storage::{Change, Entries};
 
 pub(super) const JOBS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("jobs");
 
-/// Entries are read once, at start, so redb's default of 1 GiB would only duplicate the worker's memory.
+/// redb's default of 1 GiB would mostly duplicate the operating system's cache, in memory that cannot be reclaimed.
 const CACHE_BYTES: usize = 16 << 20;
 
 /// A redb database that recovers from failed operations. All methods block.
@@ -49,6 +50,29 @@ impl Engine {
 
     pub(super) fn load(&mut self) -> Result<Entries, Fault> {
         self.run(|_, database| read_all(database))
+    }
+
+    pub(super) fn get(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
+        self.run(|_, database| {
+            let table = database.begin_read()?.open_table(JOBS)?;
+            keys.iter()
+                .map(|key| {
+                    Ok(table
+                        .get(key.as_slice())?
+                        .map(|value| value.value().to_vec()))
+                })
+                .collect()
+        })
+    }
+
+    pub(super) fn scan(&mut self, range: Range<&[u8]>, limit: usize) -> Result<Entries, Fault> {
+        if range.is_empty() {
+            return Ok(Vec::new());
+        }
+        self.run(|_, database| {
+            let table = database.begin_read()?.open_table(JOBS)?;
+            collect(table.range(range)?, limit)
+        })
     }
 
     pub(super) fn write(&mut self, changes: &[Change]) -> Result<(), Fault> {
@@ -108,8 +132,15 @@ fn recover(disk: &Disk) -> Result<Database, Fault> {
 
 pub(super) fn read_all(database: &Database) -> Result<Entries, Fault> {
     let table = database.begin_read()?.open_table(JOBS)?;
+    collect(table.iter()?, usize::MAX)
+}
+
+fn collect(
+    range: redb::Range<'_, &'static [u8], &'static [u8]>,
+    limit: usize,
+) -> Result<Entries, Fault> {
     let mut entries = Vec::new();
-    for entry in table.iter()? {
+    for entry in range.take(limit) {
         let (key, value) = entry?;
         entries.push((key.value().to_vec(), value.value().to_vec()));
     }
