@@ -1,9 +1,12 @@
+use std::any::Any;
 use std::fmt;
 use std::future::Future;
 use std::marker::PhantomData;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use nacp_proto::{Entry, Form, Payload};
+use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -194,7 +197,7 @@ where
     E: Into<HandlerError> + Send + 'static,
 {
     async fn handle(&self, ctx: AbilityContext, payload: Payload) -> Result<Payload, HandlerError> {
-        let args = decode(&payload)?;
+        let args = decode(&ctx.invocation, &payload)?;
         drop(payload);
         let form = ctx.form();
         encode(form, (self.closure)(ctx, args).await)
@@ -211,22 +214,35 @@ where
     E: Into<HandlerError> + Send + 'static,
 {
     async fn run(&self, ctx: JobContext, payload: Payload) -> Result<Payload, HandlerError> {
-        let args = decode(&payload)?;
+        let args = decode(&ctx.invocation, &payload)?;
         drop(payload);
         let form = ctx.form();
         encode(form, (self.closure)(ctx, args).await)
     }
 }
 
-fn decode<A: DeserializeOwned>(payload: &Payload) -> Result<A, HandlerError> {
-    (payload.decode()).map_err(|error| HandlerError::bad_argument(&error))
+fn decode<A: DeserializeOwned + 'static>(
+    invocation: &Invocation,
+    payload: &Payload,
+) -> Result<A, HandlerError> {
+    // serde can only copy into `Bytes`.
+    let mut argument: Option<A> = None;
+    if let Some(bytes) = <dyn Any>::downcast_mut(&mut argument) {
+        *bytes = invocation.detach_bytes(payload);
+    }
+    argument
+        .map_or_else(|| payload.decode(), Ok)
+        .map_err(|error| HandlerError::bad_argument(&error))
 }
 
-fn encode<R: Serialize, E: Into<HandlerError>>(
+fn encode<R: Serialize + 'static, E: Into<HandlerError>>(
     form: Form,
     result: Result<R, E>,
 ) -> Result<Payload, HandlerError> {
     let result = result.map_err(Into::into)?;
+    if let Some(bytes) = <dyn Any>::downcast_ref::<Bytes>(&result) {
+        return Ok(Payload::byte_string(bytes.clone()));
+    }
     form.encode(&result)
         .map_err(|error| HandlerError::answer_lost(&error))
 }

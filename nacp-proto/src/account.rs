@@ -1,3 +1,5 @@
+mod large;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -31,7 +33,7 @@ struct Books {
 #[derive(Debug)]
 enum Of {
     /// It is the whole, with this limit.
-    Nothing(u64),
+    Nothing(u64, Box<large::Buffers>),
     Account(Account),
 }
 
@@ -39,7 +41,7 @@ impl Account {
     /// An account that is part of no other. Nothing keeps it within its limit but who looks at what is
     /// [free](Self::free).
     pub fn new(limit: u64) -> Self {
-        Self::made(Of::Nothing(limit))
+        Self::made(Of::Nothing(limit, Box::default()))
     }
 
     /// A new part of this account.
@@ -61,7 +63,7 @@ impl Account {
     /// Bytes that the whole has left.
     pub fn free(&self) -> u64 {
         match &self.0.of {
-            Of::Nothing(limit) => limit.saturating_sub(self.used()),
+            Of::Nothing(limit, _) => limit.saturating_sub(self.used()),
             Of::Account(of) => of.free(),
         }
     }
@@ -70,7 +72,7 @@ impl Account {
     pub fn payer(&self) -> Option<&Self> {
         match &self.0.of {
             Of::Account(of) if matches!(of.0.of, Of::Account(_)) => Some(of),
-            Of::Account(_) | Of::Nothing(_) => None,
+            Of::Account(_) | Of::Nothing(..) => None,
         }
     }
 

@@ -132,8 +132,7 @@ impl FrameDecoder {
                 let taken = self.reassembler.handle_body(now, &self.read)?;
                 self.read.advance(taken);
                 if let Some(message) = self.reassembler.finish_frame() {
-                    let charge = self.account().charge(message.len() as u64);
-                    return Ok(Some(charged(message, &Arc::new(charge))));
+                    return Ok(Some(self.account().charge_message(message)));
                 }
                 if let Some(missing) = self.reassembler.missing() {
                     self.sizing.before_body(missing);

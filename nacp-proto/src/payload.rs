@@ -1,3 +1,4 @@
+mod buffer;
 mod cbor;
 mod epoch_millis;
 mod portable;
@@ -23,6 +24,7 @@ use crate::{
 pub use epoch_millis::EpochMillis;
 pub use read::PayloadReadError;
 
+use buffer::Buffer;
 use cbor::Cbor;
 
 /// A larger payload is not read a second time.
@@ -134,21 +136,23 @@ impl Payload {
         if let Ok(bytes) = bytes.or_else(|value| cast!(value, &[u8])) {
             return Ok(Self::byte_string(bytes.to_vec()));
         }
-        let mut cbor = Vec::with_capacity(128);
+        let mut cbor = Buffer::new();
         ciborium::into_writer(value, &mut cbor).map_err(|error| PayloadError::Refused {
             message: error.to_string().into(),
         })?;
-        let form = portable::check(&cbor)?;
+        let form = portable::check(cbor.filled())?;
         if form.has_bytes_as_numbers {
             warn_of_numbers();
         }
         for at in form.wide_integers {
-            wide_integer::write_as_float(&mut cbor, at);
+            wide_integer::write_as_float(cbor.filled(), at);
         }
         if form.is_definite {
-            Ok(Self::from_scanned(cbor.into()))
+            Ok(Self::from_scanned(cbor.freeze()))
         } else {
-            Ok(Self::from_scanned(rewrite::rewrite(&cbor)?.freeze()))
+            Ok(Self::from_scanned(
+                rewrite::rewrite(cbor.filled())?.freeze(),
+            ))
         }
     }
 

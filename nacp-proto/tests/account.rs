@@ -64,3 +64,18 @@ fn a_large_message_is_charged_while_it_comes_and_while_it_is_held() {
     decoder.rest();
     assert_eq!((account.used(), other.used()), (0, 3 << 20));
 }
+
+#[test]
+fn a_detached_slice_shares_the_buffer_and_not_the_charge() {
+    let whole = Account::default();
+    let sent = vec![7; 2 << 20];
+    let message = feed(&mut decoder(&whole.part()), 2 << 20, &sent).unwrap();
+    assert!(whole.detach(&sent).is_none(), "another buffer");
+    assert!(whole.detach(&message[..1000]).is_none(), "a small part");
+    let detached = whole.part().detach(&message[100..]).unwrap();
+    assert_eq!(detached.as_ptr_range(), message[100..].as_ptr_range());
+    assert_eq!(whole.used(), 2 << 20);
+    drop(message);
+    assert_eq!(whole.used(), 0);
+    assert!(detached.is_unique());
+}

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
 use nacp_jobs::{Endpoint, Interrupted, RunId};
 use nacp_link::{Answer, Token, Undelivered};
-use nacp_proto::{AppId, Headers, MessageId, Payload, Signal};
+use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 use tokio::time::timeout_at;
 
 use super::Driver;
@@ -47,6 +48,19 @@ impl Invocation {
     /// Returns the headers of the request.
     pub fn headers(&self) -> &Headers {
         &self.run.headers
+    }
+
+    /// Returns an argument that is one large byte string, without a copy and no longer charged to the caller.
+    pub fn detach_bytes(&self, argument: &Payload) -> Option<Bytes> {
+        if argument.len() < Account::MIN_DETACHED {
+            return None;
+        }
+        let bytes = argument.as_byte_string()?;
+        self.driver
+            .lock()
+            .node()
+            .account_of(self.caller())?
+            .detach(&bytes)
     }
 
     /// Returns when the caller stops waiting, if it has said so.
