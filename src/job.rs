@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
+use futures_util::{StreamExt as _, future};
 use nacp_jobs::{Outcome, Submission};
 use nacp_link::Undelivered;
 use nacp_proto::{
@@ -337,6 +338,32 @@ impl Job {
             .await
     }
 
+    /// Sends every item of a stream as a [`signal`](Self::signal), in order, and completes when all are acknowledged.
+    ///
+    /// Items that are ready together are sent in one write; none waits for a batch to fill. The stream is not read while 512
+    /// signals or 1 MiB are unacknowledged. The worker receives ordinary signals, so it can be of any version. An ACK means
+    /// that the worker has queued the signal, not that the handler has read it.
+    ///
+    /// ```
+    /// # async fn example(job: nacp::Job) -> Result<(), nacp::SendError> {
+    /// job.signal_all(futures_util::stream::iter(0..10_000)).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// [`SendError::Encode`] if an item cannot be encoded; exactly the items before it have been delivered.
+    /// [`SendError::Undelivered`] if a signal was not acknowledged; any item taken from the stream may still have arrived.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future discards the items that it has taken from the stream and not transmitted.
+    #[doc(alias = "sink", alias = "send_all")]
+    pub async fn signal_all(&self, inputs: impl Stream<Item: Serialize>) -> Result<(), SendError> {
+        self.response.signal_all(inputs).await
+    }
+
     /// Asks the job to pause.
     ///
     /// Errors and cancel safety are those of [`signal`](Self::signal).
@@ -517,6 +544,20 @@ impl JobResponse {
     /// Dropped before it has gone out, it is not sent.
     pub async fn send(&self, signal: Signal) -> Result<(), SendError> {
         Ok(self.call.signal(signal).await?)
+    }
+
+    /// Sends every item of a stream as input, with the errors and cancel safety of [`Job::signal_all`].
+    pub async fn signal_all(&self, inputs: impl Stream<Item: Serialize>) -> Result<(), SendError> {
+        let mut encoded = Ok(());
+        let payloads = inputs.scan((), |(), input| {
+            future::ready(
+                Payload::new(&input)
+                    .map_err(|error| encoded = Err(error))
+                    .ok(),
+            )
+        });
+        self.call.signal_all(payloads).await?;
+        Ok(encoded?)
     }
 }
 

@@ -1,5 +1,7 @@
 //! The handle of a submitted job.
 
+mod signals;
+
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
