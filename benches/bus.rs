@@ -1,7 +1,7 @@
-//! Criterion benches of `nacp-bus`: what an emit costs, beside two floors.
+//! Benchmarks of `nacp-bus`: the cost of an emit, against two baselines.
 //!
-//! `exact_map` is the least a bus can do: it knows exact names only, one hash map from name to a
-//! list of callbacks, no lock. `linear` is the naive design: every pattern is tried.
+//! `exact_map` is the lower bound: an unlocked hash map from exact names to callbacks. `linear` is
+//! the naive design, which tries every pattern.
 
 use std::collections::HashMap;
 use std::hint::black_box;
@@ -211,7 +211,7 @@ fn emit_shared_beginning(c: &mut Criterion) {
     group.finish();
 }
 
-/// What an event costs that nobody listens to, beside 100 000 listeners to others.
+/// Emits an event that matches none of 100 000 listeners.
 fn nobody_listens(c: &mut Criterion) {
     let mut group = c.benchmark_group("bus/nobody_listens");
     let patterns: Vec<Pattern> = (0..100_000)

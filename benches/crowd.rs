@@ -1,5 +1,5 @@
-//! What many idle links cost a gateway, beside as many connections of a NATS server: memory, CPU, and how long a call takes
-//! between two apps there.
+//! Measures the memory, CPU time and call latency of a gateway with many idle links, against a NATS
+//! server with as many connections.
 //!
 //!     cargo bench -p nacp-fabric-nats --bench crowd
 #![expect(clippy::print_stdout, reason = "its output is its purpose")]

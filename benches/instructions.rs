@@ -1,4 +1,5 @@
-//! The hot paths, each so many times: `.ci/instructions` counts what they execute, which a busy machine does not change.
+//! Runs each hot path a fixed number of times for `.ci/instructions`, whose counts do not depend on
+//! machine load.
 #![expect(clippy::unwrap_used, reason = "a bench ends where it cannot go on")]
 
 mod pair;

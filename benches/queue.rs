@@ -1,5 +1,4 @@
-//! Criterion benches of `nacp-queue`, and beside each in the same run what the operation costs with
-//! plain collections: no caps, no marks, no books.
+//! Benchmarks of `nacp-queue`, against plain collections without caps, cursors or accounting.
 //!
 //! Ids read `queue/operation/variant/resident`. Time is per iteration: one record in and one out,
 //! unless the throughput says otherwise.

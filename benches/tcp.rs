@@ -169,7 +169,7 @@ async fn raw_near(far: Far) -> Raw {
     framed(TcpStream::connect(raw_far(far)).await.expect("it listens"))
 }
 
-/// Times `run`, which is told how many messages to send.
+/// Times `run`, which takes the number of messages to send.
 fn measure<N>(
     bencher: &mut Bencher<'_>,
     near: impl AsyncFn() -> N,
@@ -263,8 +263,8 @@ fn in_flight(c: &mut Criterion) {
     group.finish();
 }
 
-/// Messages that nobody answers, each flushed by itself, no more than 1024 of them unaccepted; a
-/// round trip for every 1024 ends a measurement.
+/// Sends one-way messages, each flushed separately, with at most 1024 unaccepted. Every 1024
+/// messages end with a round trip.
 fn one_way(c: &mut Criterion) {
     const EVERY: usize = 1024;
     let mut group = c.benchmark_group("tcp/one_way");

@@ -1,4 +1,4 @@
-//! What a call takes while others keep the same node busy, each over a connection of its own.
+//! Call latency while other connections load the same node.
 
 use std::io::Write as _;
 use std::sync::{Arc, Mutex};
@@ -36,7 +36,7 @@ impl Latencies {
         self.0.lock().unwrap().record(micros).unwrap();
     }
 
-    /// Criterion tells the mean alone.
+    /// Prints the latency distribution, since Criterion reports only the mean.
     pub(super) fn tell(&self, what: &str) {
         let latencies = self.0.lock().unwrap();
         let [half, most, all] = [0.5, 0.99, 1.0].map(|part| latencies.value_at_quantile(part));

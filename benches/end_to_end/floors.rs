@@ -1,4 +1,4 @@
-//! The same without the protocol: what any design can reach at most.
+//! Baselines without the protocol, which bound what any design can achieve.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -72,7 +72,7 @@ pub(crate) async fn serve_by_hand() -> SocketAddr {
     addr
 }
 
-/// Calls by number: a batching writer task, a reader task that wakes whoever waits.
+/// Numbered calls, with a batching writer task and a reader task that wakes the callers.
 #[derive(Default)]
 pub(crate) struct Calls {
     shared: Mutex<Shared>,

@@ -1,5 +1,5 @@
-//! The whole path between two nodes over loopback TCP, beside two floors in the same run: an echo with
-//! `LengthDelimitedCodec`, and the same calls written by hand over raw bytes.
+//! End-to-end benchmarks over loopback TCP, against two baselines: an echo with
+//! `LengthDelimitedCodec`, and minimal calls over raw bytes.
 //!
 //! Each side has a runtime of its own, as two processes would.
 #![expect(

@@ -1,4 +1,4 @@
-//! The same over plain TCP, over TLS with certificates on both sides, and over a Unix socket.
+//! Compares plain TCP, mutual TLS and Unix sockets.
 
 use criterion::{Criterion, Throughput};
 use nacp::{NApp, Reconnect, Tls};

@@ -1,4 +1,4 @@
-//! What plain collections cost.
+//! Baselines that use plain collections.
 
 use std::collections::VecDeque;
 use std::hint::black_box;

@@ -1,7 +1,7 @@
-//! What must hold whatever bytes come.
+//! Invariants that must hold for any input.
 //!
-//! Each function takes the input of a fuzzer and panics if a promise is broken. `cargo fuzz` looks for such
-//! inputs; `tests/corpus.rs` runs those that are kept, on any toolchain.
+//! Each function takes a fuzzer's input and panics if an invariant is violated. `cargo fuzz`
+//! searches for such inputs; `tests/corpus.rs` replays the saved corpus on any toolchain.
 #![expect(clippy::unwrap_used, reason = "whatever cannot go on is a finding")]
 #![expect(
     clippy::wildcard_enum_match_arm,

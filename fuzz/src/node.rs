@@ -18,9 +18,9 @@ use self::pair::Pair;
 use self::strangers::Strangers;
 use self::support::secs;
 
-/// Whatever strangers do to the nodes of two honest apps and of their gateway, to the two everything happens
-/// as it does without them, each call ends, and nothing is left of the strangers when they have been gone for
-/// a while. They may say anything at any time, but not register in the name of the two or of the gateway.
+/// Checks that hostile peers cannot affect two honest apps or their gateway: the apps observe the
+/// same events, every call completes, and no state remains once the peers have expired. The peers
+/// may send anything except a register for one of the honest ids.
 pub fn node(data: &[u8]) {
     let mut input = Input::new(data);
     let is_behind = input.below(2) == 1;
@@ -30,10 +30,10 @@ pub fn node(data: &[u8]) {
     assert_eq!(told.1, expected.1, "something is left of the strangers");
 }
 
-/// What the two are told in the end, and what each node holds.
+/// The events that the honest apps observed, and each node's final resource usage.
 type Told = (Vec<String>, Vec<NodeInfo>);
 
-/// The same without strangers, connected and behind a gateway.
+/// The outcome without hostile peers, for a direct link and through a gateway.
 static ALONE: LazyLock<[Told; 2]> =
     LazyLock::new(|| [false, true].map(|is_behind| play(is_behind, &mut Input::new(&[]))));
 

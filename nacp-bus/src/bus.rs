@@ -308,8 +308,8 @@ impl<P> EventBus<P> {
     }
 }
 
-/// Retired while the lock is held, so that nobody finds a listener gone that may still be called. To
-/// be dropped after it: what the callback holds may come back to the bus.
+/// Retires the listener under the lock, so that removal and retirement are observed together. Drop
+/// the result after unlocking, because the callback's destructor may re-enter the bus.
 fn take_out<P>(listeners: &mut Listeners<P>, id: ListenerId) -> Option<Arc<Listener<Callback<P>>>> {
     let removed = listeners.remove(id.0);
     removed.inspect(|listener| listener.retire())

@@ -3,7 +3,7 @@
 //!     cargo run -p nacp-fabric-nats --example worker -- gateway@127.0.0.1:7421,127.0.0.1:7422,127.0.0.1:7423
 //!     nacp-cli call -t worker@127.0.0.1:7423 double 21
 //!
-//! End the gateway that it is at: it goes on by another.
+//! Stop its gateway, and the worker fails over to another.
 
 use std::io::{self, Write as _};
 

@@ -10,8 +10,8 @@ pub struct LinkChange {
     pub state: LinkState,
     /// The cause of the transition.
     pub cause: Cause,
-    /// When it comes online: whether the other side still knows what it knew; `None` if that is not
-    /// known yet. A new link, including one that replaces a dropped link, has `Some(false)`.
+    /// For a link that comes online, whether the peer kept its session; `None` if not yet known. A
+    /// new link, including one that replaces a dropped link, has `Some(false)`.
     pub resumed: Option<bool>,
     /// Whether the app is a gateway.
     pub is_gateway: bool,
@@ -28,7 +28,7 @@ pub enum LinkState {
     Online,
     /// Unreachable, kept for the grace period.
     Offline,
-    /// Forgotten.
+    /// Removed, with everything queued for it.
     Dropped,
 }
 

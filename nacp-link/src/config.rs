@@ -107,7 +107,8 @@ macro_rules! options {
 options! {
     /// Whether this node forwards messages between its links. Default `false`.
     is_gateway: bool = false;
-    /// At a gateway: whether it shares its apps with others, by [`Transmit::Carry`](crate::Transmit::Carry). Default `false`.
+    /// Whether this gateway belongs to a cluster, which it reaches through
+    /// [`Transmit::Carry`](crate::Transmit::Carry). Default `false`.
     has_fabric: bool = false;
     /// The jobs and abilities declared to peers. Default none.
     decl: Decl = Decl::default();
@@ -116,51 +117,54 @@ options! {
     ack_timeout: Duration = Duration::from_secs(10);
     /// How long an offline link is kept. Default 120 s.
     reconnect_grace: Duration = Duration::from_secs(120);
-    /// Time from one heartbeat of ours to the next; `None` sends none and still answers. Default 60 s.
+    /// The interval between heartbeats. With `None`, the node sends none but still responds to
+    /// them. Default 60 s.
     heartbeat_interval: Option<Duration> = Some(Duration::from_secs(60));
     /// The timeout of a connection attempt, from the first dial to the register's response. Default 10 s.
     connect_timeout: Duration = Duration::from_secs(10);
-    /// How long unregister, subscribe and unsubscribe wait for their answer, from the call; also how
-    /// long [`Node::terminate`](crate::Node::terminate) waits in all. Default 10 s.
+    /// The timeout of unregister, subscribe and unsubscribe, measured from the call, and of
+    /// [`Node::terminate`](crate::Node::terminate) as a whole. Default 10 s.
     response_timeout: Duration = Duration::from_secs(10);
-    /// An accepted connection from which no register has come by then is closed. Default 5 s.
+    /// How long an inbound connection has to register before it is closed. Default 5 s.
     handshake_timeout: Duration = Duration::from_secs(5);
     /// How long an app's existing connection has to answer a probe when the app registers again. Zero refuses the new
     /// register at once. Default 2 s.
     takeover_probe: Duration = Duration::from_secs(2);
-    /// Records in the backlog of one link, and as many that wait for their ACK. Default 1024.
+    /// The maximum number of messages in a link's backlog and, separately, in its ack-pending
+    /// table. Default 1024.
     queue_max_count: usize = 1024;
-    /// Bytes in the backlog of one link, and as many that wait for their ACK. Default 4 GiB.
+    /// The maximum bytes in a link's backlog and, separately, in its ack-pending table. Default 4
+    /// GiB.
     queue_max_bytes: u64 = 4 << 30;
     /// The largest message accepted, in bytes. Native peers are sent this limit, or an eighth of `memory_max` if that
     /// is less. Default 1 GiB.
     max_message_bytes: u64 = 1 << 30;
-    /// At a gateway: bytes of one sender that may wait for one destination, and half of it for its
-    /// notifies. Default 64 MiB.
+    /// The maximum bytes that a gateway buffers per sender and destination. Notifies may use half.
+    /// Default 64 MiB.
     relay_max_bytes: u64 = 64 << 20;
     /// Bytes of memory in the machine or container, which set the default of [`memory_max`](Self::memory_max). Default
     /// `None`: unknown.
     system_memory: Option<u64> = None;
-    /// Connections at once. Default 20 000.
+    /// The maximum number of connections. Default 20 000.
     max_peers: usize = 20_000;
     /// Concurrent unregistered connections. As many refused connections may be closing in addition. Default 256.
     max_unregistered_peers: usize = 256;
-    /// Links at once, offline ones included. Default 20 000.
+    /// The maximum number of links, including offline ones. Default 20 000.
     max_links: usize = 20_000;
-    /// Subscriptions that one link may hold here. Default 4096.
+    /// The maximum number of inbound subscriptions per link. Default 4096.
     max_subscriptions: usize = 4096;
-    /// Length of a subscription's pattern, in bytes. Default 1024.
+    /// The maximum length of a subscription pattern, in bytes. Default 1024.
     max_pattern_bytes: usize = 1024;
-    /// Length of a peer's declarations, in bytes. Default 64 KiB.
+    /// The maximum size of a peer's declarations, in bytes. Default 64 KiB.
     max_decl_bytes: usize = 64 << 10;
-    /// Requests of one link without an acknowledged answer; more are answered `processor-rejected`.
-    /// Default 16 384.
+    /// The maximum number of inbound requests per link without an acknowledged response. Further
+    /// requests get `processor-rejected`. Default 16 384.
     max_requests: usize = 16_384;
     /// What a send does when the backlog is full. Default [`OverflowPolicy::EvictOffline`].
     overflow: OverflowPolicy = OverflowPolicy::EvictOffline;
     /// The permissions of registered apps. By default everything is allowed.
     rights: Option<Arc<dyn Rights>> = None;
-    /// Who may register. Default [`Admittance::All`].
+    /// The admission mode. Default [`Admittance::All`].
     admittance: Admittance = Admittance::All;
 }
 
@@ -205,7 +209,7 @@ impl Config {
         self.rights.as_deref()
     }
 
-    /// What is left of the memory that all share when somebody has to pay for it.
+    /// Returns the headroom left in the shared budget when eviction begins.
     pub(crate) fn memory_reserve(&self) -> u64 {
         self.memory_limit() / 4
     }

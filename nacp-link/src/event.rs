@@ -30,8 +30,8 @@ pub enum Event {
     /// The policy must admit or refuse an app. Call [`Node::handle_authorized`](crate::Node::handle_authorized) with
     /// its verdict.
     Authorize(Box<Authorize>),
-    /// A request for a handler. It has been acknowledged; answer it with
-    /// [`Node::respond`](crate::Node::respond), exactly once.
+    /// A request for a handler, already acknowledged. Call [`Node::respond`](crate::Node::respond)
+    /// exactly once.
     Request(Requested),
     /// A signal for a job.
     Signal {
@@ -114,7 +114,7 @@ pub enum Event {
     Elsewhere(AppId),
     /// A diagnostic report that the driver has enabled (specification, section 13).
     Report(Report),
-    /// The node has ended: nothing follows.
+    /// The node has terminated. This is the last event.
     Terminated,
     /// A request or signal was discarded before any transport saw it, so it cannot have been handled. Precedes its
     /// [`Settled`](Self::Settled). Emitted only after [`Node::report_unsent`](crate::Node::report_unsent), and not when a
@@ -130,7 +130,7 @@ pub enum Settlement {
     Delivered,
     /// The message or request was never acknowledged. It may or may not have arrived.
     Undelivered(Undelivered),
-    /// A call was acknowledged, and ended without an answer.
+    /// A call was acknowledged but got no response.
     Unanswered(Undelivered),
     /// A response arrived, with success or failure.
     Answered(Answered),
@@ -156,7 +156,7 @@ impl Settlement {
 pub struct Answered {
     /// The response as received.
     pub response: Response,
-    /// For a job: how many process items did not arrive; `None` if that cannot be known.
+    /// For a job, the number of progress updates lost; `None` if unknown.
     pub missed: Option<u64>,
 }
 

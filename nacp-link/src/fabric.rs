@@ -11,19 +11,20 @@ use crate::ids::PeerId;
 use crate::timers::{Alarm, Timer};
 use crate::{Members, Seen};
 
-/// How often a gateway says that it is there, among [`FEW`] others.
+/// The heartbeat interval in a fabric of up to [`FEW`] gateways.
 const BEAT: Duration = Duration::from_secs(1);
 
-/// Among more gateways each says so less often: whoever hears all of them hears no more than so many each second.
+/// In a larger fabric the interval grows, so that each gateway receives at most this many
+/// heartbeats per second.
 const FEW: usize = 100;
 
-/// A gateway that has missed so many beats is gone, and so are its apps.
+/// After this many missed heartbeats, a gateway and its apps are considered gone.
 const MISSED: u32 = 4;
 
-/// No gateway is waited for longer, whatever it says.
+/// The upper bound on a lease, regardless of the interval that a gateway announces.
 const LONGEST_LEASE: Duration = Duration::from_secs(120);
 
-/// News that come so soon after others gather before they are told, unless a message goes out before.
+/// The window for batching membership changes. Relaying a message flushes them early.
 const GATHER: Duration = Duration::from_millis(20);
 
 /// Lines of a page: a declaration has 64 KiB at most, and usually less than one.
@@ -32,7 +33,7 @@ const MOST: usize = 512;
 /// Apps that have gone lately and are remembered.
 const MAX_GONE: usize = 20_000;
 
-/// What a gateway tells the others.
+/// A control message between gateways.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Word {
     pub(crate) by: [u8; 16],
@@ -42,13 +43,13 @@ pub(crate) struct Word {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub(crate) enum Says {
-    /// Who has come and gone at this gateway: also a sign of life.
+    /// The sender's membership changes. Also serves as its heartbeat.
     Members(Page),
-    /// Somebody has missed something, and has read so far.
+    /// A request to resend the changes after this cursor.
     Missed(Seen),
-    /// An app of this name wants to come in elsewhere: is the one here alive?
+    /// Asks whether an app is still alive, because its id is registering at the sender.
     Probe(AppId),
-    /// It is, or there is none.
+    /// The response to a probe.
     Probed { app: AppId, is_alive: bool },
 }
 
@@ -88,10 +89,10 @@ struct Other {
     lease: Option<Instant>,
     /// Its changes that are known here.
     seen: Seen,
-    /// When it was last told that something was missed.
+    /// When missing changes were last requested from it.
     asked: Option<Instant>,
     apps: HashMap<AppId, Member>,
-    /// While it lists its apps anew: those that it has not named yet.
+    /// During a full resynchronisation, the apps that it has not listed yet.
     unnamed: BTreeSet<AppId>,
 }
 
@@ -126,11 +127,11 @@ pub(crate) struct Read {
 pub(crate) struct Fabric {
     /// The apps that are online here.
     members: Members,
-    /// Up to where the others have been told of them.
+    /// The cursor of the last broadcast.
     told: Seen,
-    /// Whether there is more to tell them.
+    /// Whether there are changes to broadcast.
     pub(crate) has_news: bool,
-    /// When they may be told again.
+    /// The earliest time of the next broadcast.
     pub(crate) next_news: Option<Instant>,
     others: HashMap<Instance, Other>,
     /// Where the apps of the others are: an app with several connections where it came last.
@@ -235,7 +236,7 @@ impl Fabric {
         Some((gateway, self.others.get(&gateway)?.apps.get(app)?))
     }
 
-    /// Another gateway tells of its apps. `until`: how long those that have gone are remembered.
+    /// Applies another gateway's membership page. Departed apps are remembered until `until`.
     pub(crate) fn read(
         &mut self,
         by: Instance,

@@ -17,17 +17,17 @@
 //! let mut asker = Node::new(Config::new(AppId::new("asker")?), now, 0.0, [1; 32])?;
 //! let mut adder = Node::new(Config::new(AppId::new("adder")?), now, 0.0, [2; 32])?;
 //!
-//! // The asker dials: to the nodes a connection is a name that both ends have for it.
+//! // The asker dials. Each node identifies the connection by its own `PeerId`.
 //! let to = AppId::new("adder")?;
 //! let dial = asker.connect(now, Some(to.clone()), None, None).ok_or("online already")?;
 //! let at_asker = asker.handle_connected(now, Origin::Dialled(dial));
 //! let at_adder = adder.handle_connected(now, Origin::Accepted(Source::Unknown));
 //!
-//! // A request needs a link, which comes with the app: before, it would end `no-route`.
+//! // Register first: without a link, a request fails with `no-route`.
 //! let mut sum = None;
 //! let mut asked = false;
 //! for _ in 0..8 {
-//!     // Whatever one end wants to send, the other end is fed with.
+//!     // Feed each node's output to the other.
 //!     carry(now, &mut asker, at_adder, &mut adder)?;
 //!     carry(now, &mut adder, at_asker, &mut asker)?;
 //!

@@ -179,7 +179,7 @@ mod tests {
         AppId::new(format!("app-{n}")).unwrap()
     }
 
-    /// Somebody who keeps a list of his own.
+    /// A reader that maintains its own member list.
     #[derive(Default)]
     struct Reader {
         seen: Seen,

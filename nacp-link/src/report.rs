@@ -227,7 +227,7 @@ impl std::fmt::Display for Reason {
     }
 }
 
-/// The message that a report is about. A register's `auth` is cut out.
+/// The message that a report is about. A register's `auth` is redacted.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Subject {
     /// Id, source, destination and time.

@@ -103,8 +103,10 @@ pub enum Wish<'a> {
     /// Start or join this job.
     Run(&'a str),
     /// Subscribe to this pattern, or receive this event. Both are checked.
+    #[doc(alias = "subscribe")]
     Hear(&'a str),
     /// Inspect and control other callers' jobs of this name.
+    #[doc(alias = "control")]
     Steer(&'a str),
 }
 

@@ -9,7 +9,7 @@ pub enum Tell {
 }
 
 impl Tell {
-    /// The ability by which it is told.
+    /// Returns the name of the ability that carries it.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Part => "NApp.part",
@@ -17,7 +17,7 @@ impl Tell {
         }
     }
 
-    /// What a request to this ability tells, if anything.
+    /// Returns the kind that a request for this ability carries, if any.
     pub(crate) fn of(target: Option<&str>) -> Option<Self> {
         let target = target?;
         [Self::Part, Self::State]

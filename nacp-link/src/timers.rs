@@ -9,7 +9,7 @@ pub(crate) enum Timer {
     Link(LinkKey),
     Peer(PeerId),
     Dial(DialId),
-    /// ACKs that nobody waits for.
+    /// Delayed ACKs.
     Acks,
     /// The ACKs of heartbeats.
     Beats,
@@ -21,8 +21,8 @@ pub(crate) enum Timer {
 
 /// When an owner of deadlines is called next.
 ///
-/// Deadlines that move back, as that of the oldest ACK does with every ACK, leave it alone: the owner is
-/// called early once, finds nothing due, and sets it anew.
+/// A postponed deadline, such as the oldest ACK's, does not move the alarm. The owner wakes early
+/// once, finds nothing due, and re-arms it.
 #[derive(Debug)]
 pub(crate) struct Alarm {
     owner: Timer,

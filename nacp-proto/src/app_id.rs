@@ -5,11 +5,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::escape::write_escaped;
 
-/// The name of an app: 1 to 255 bytes of UTF-8, never `*`.
+/// An app's identifier: 1 to 255 bytes of UTF-8, other than `*`.
 ///
-/// Names are compared byte by byte: two spellings of one accented word are two apps, and so are `A`
-/// and `a`. A name is never cut, and a zero byte inside is a byte like any other. Cloning is cheap;
-/// up to 23 bytes live inline. `Display` and `Debug` escape control characters, [`as_str`] does not.
+/// Ids are compared byte for byte, without case folding or Unicode normalisation. They are never
+/// truncated and may contain NUL. Cloning is cheap, and up to 23 bytes are stored inline. `Display`
+/// and `Debug` escape control characters; [`as_str`] does not.
 ///
 /// ```
 /// use nacp_proto::{AppId, AppIdError};
@@ -25,35 +25,35 @@ use crate::escape::write_escaped;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AppId(Text);
 
-/// Why a text is no [`AppId`].
+/// An error from parsing an [`AppId`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum AppIdError {
-    /// There is no app without a name.
-    #[error("an app id is not empty")]
+    /// The string is empty.
+    #[error("app id must not be empty")]
     Empty,
-    /// The text is longer than [`AppId::MAX_BYTES`].
-    #[error("an app id has at most 255 bytes, this one has {bytes}")]
+    /// The string is longer than [`AppId::MAX_BYTES`].
+    #[error("app id must be at most 255 bytes, but has {bytes}")]
     TooLong {
-        /// Length of the refused text.
+        /// The string's length in bytes.
         bytes: usize,
     },
-    /// `*` means any app and names none; see [`AppId::any`].
-    #[error("`*` names no app")]
+    /// The string is the reserved wildcard `*`; see [`AppId::any`].
+    #[error("app id must not be `*`")]
     Wildcard,
 }
 
 impl AppId {
-    /// The longest name, in bytes of UTF-8.
+    /// The maximum length in bytes.
     pub const MAX_BYTES: usize = 255;
 
     const ANY: Text = Text::from_static("*");
 
-    /// A name.
+    /// Creates an app id.
     ///
     /// # Errors
     ///
-    /// Refuses the empty text, more than [`MAX_BYTES`](Self::MAX_BYTES) bytes, and `*`.
+    /// Fails if `name` is empty, longer than [`MAX_BYTES`](Self::MAX_BYTES), or `*`.
     pub fn new(name: impl AsRef<str>) -> Result<Self, AppIdError> {
         let app = Self::from_wire(name.as_ref())?;
         if app.is_any() {
@@ -63,8 +63,8 @@ impl AppId {
         }
     }
 
-    /// The wildcard `*`: as the destination of a register it means "whoever you are".
-    /// It names no app anywhere else.
+    /// Returns the wildcard `*`. It is meaningful only as the destination of a register, where it
+    /// matches any app.
     pub const fn any() -> Self {
         Self(Self::ANY)
     }
@@ -74,8 +74,8 @@ impl AppId {
         self.0 == "*"
     }
 
-    /// What the apps are called together that share this name's part before the last `/`: `render/*` for `render/7f3a`.
-    /// `None` for a name without one.
+    /// Returns the name prefix up to the last `/`, such as `render/*` for `render/7f3a`, or `None`
+    /// if the id has no `/`.
     ///
     /// ```
     /// # use nacp_proto::AppId;
@@ -84,6 +84,7 @@ impl AppId {
     /// assert!(worker.kind().is_some_and(|kind| kind.is_kind()));
     /// # Ok::<(), nacp_proto::AppIdError>(())
     /// ```
+    #[doc(alias = "prefix")]
     pub fn kind(&self) -> Option<Self> {
         let (kind, _) = self.0.rsplit_once('/')?;
         Self::new(format!("{kind}/*")).ok()
@@ -94,12 +95,12 @@ impl AppId {
         find(self).or_else(|| find(&self.kind()?))
     }
 
-    /// Whether it names a [kind](Self::kind), and no single app.
+    /// Returns whether this is a [name prefix](Self::kind) rather than a single app.
     pub fn is_kind(&self) -> bool {
         self.0.ends_with("/*")
     }
 
-    /// The name as it goes over the wire, unescaped.
+    /// Returns the id, unescaped.
     pub fn as_str(&self) -> &str {
         &self.0
     }

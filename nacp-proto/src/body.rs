@@ -5,15 +5,15 @@ use crate::{AppId, Headers, MessageId, MessageType, Payload, Register, Text};
 /// One NACP message (specification, section 3).
 #[derive(Debug, Clone, PartialEq)]
 pub struct Message {
-    /// The message's own id, echoed unchanged by whoever answers it.
+    /// The message id, which ACKs and responses echo unchanged.
     pub id: MessageId,
-    /// Who sent it.
+    /// The sender.
     pub from: AppId,
-    /// Whom it is for. [`AppId::any`] only in a register that means "whoever you are".
+    /// The destination. Only a register may use [`AppId::any`].
     pub to: AppId,
-    /// Milliseconds since 1970, informative; `None` if the sender left it out.
+    /// The sender's Unix time in milliseconds, if given. Informational only.
     pub time: Option<f64>,
-    /// What it says.
+    /// The type-specific content.
     pub body: Body,
 }
 
@@ -24,11 +24,11 @@ pub struct Message {
     reason = "the protocol has these nine types; a tenth is a new protocol version"
 )]
 pub enum Body {
-    /// Asks to be bound to the connection it came on.
+    /// Binds the sender's app id to the connection.
     Register(Box<Register>),
-    /// Tells that the sender leaves.
+    /// Announces that the sender is leaving.
     Unregister,
-    /// Listens on the receiver's bus. The message's id becomes the subscription's id.
+    /// Subscribes to the receiver's events. The message id becomes the subscription id.
     Subscribe {
         /// The pattern to listen for; not empty.
         target_sub_name: Text,
@@ -40,45 +40,44 @@ pub enum Body {
     },
     /// Calls an ability, or starts a job; on the wire a job is an event request.
     Request {
-        /// Which of the two.
+        /// Whether the target is an ability or a job.
         kind: RequestKind,
         /// The name of the ability or job.
         target: Option<Text>,
         /// The argument.
         payload: Payload,
-        /// What only a native app is told.
+        /// Extension fields, sent only to native peers.
         options: Option<Box<RequestOptions>>,
     },
-    /// Answers a register, unregister, subscribe, unsubscribe or request.
+    /// Responds to a register, unregister, subscribe, unsubscribe or request.
     Response(Response),
-    /// Tells a job something.
+    /// Sends input or a control command to a job.
     Signal {
         /// The id of the request that started the job.
         parent_id: MessageId,
-        /// What it is told.
+        /// The signal.
         signal: Signal,
     },
-    /// One event for a subscription, or one report of a job.
+    /// An event for a subscription, or a job's progress update.
     Notify {
         /// The subscription's id, or the id of the request.
         parent_id: MessageId,
         /// The pattern subscribed to.
         target_sub_name: Text,
-        /// The name that hit it.
+        /// The name of the matching event.
         hit_sub_name: Text,
         /// The event's value.
         payload: Payload,
-        /// Place in the stream, from 0; `None` from a peer that does not count.
+        /// The sequence number, from 0; `None` if the peer does not number its notifies.
         seq: Option<u64>,
-        /// The payload is an array with the values of so many events that follow each other; `None`: it is
-        /// the value of one.
+        /// For a batch, the number of consecutive events in the payload, which is then an array.
         joined: Option<u64>,
     },
     /// Acknowledges reliable messages.
     Ack {
         /// The id of the message acknowledged.
         parent_id: MessageId,
-        /// The ids of others that are acknowledged with it; only a native app reads them.
+        /// Further acknowledged ids. Only native peers read them.
         more: Vec<MessageId>,
     },
 }
@@ -87,58 +86,62 @@ pub enum Body {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[expect(clippy::exhaustive_enums, reason = "the wire knows these two")]
 pub enum RequestKind {
-    /// A job: it reports its progress, and then has a response.
+    /// A job, which can send progress updates before its response.
+    #[doc(alias = "job")]
     Event,
-    /// An ability: it has a response only.
+    /// An ability, which sends only a response.
     Ability,
 }
 
-/// What a native app tells another one with a request (specification, section 15).
+/// The extension fields of a request between native peers (specification, section 15).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[expect(clippy::exhaustive_structs, reason = "built by whoever asks")]
 pub struct RequestOptions {
-    /// The id of a request of the receiver's: this one tells it something.
+    /// For a partial result or status, the id of the request that started the job.
     pub parent_id: Option<MessageId>,
-    /// The key of a job: whoever asks for the same name and key joins it.
+    /// The idempotency key. Requests with the same job name and key share one job.
     pub key: Option<Text>,
-    /// For how many milliseconds the caller waits at most.
+    /// The caller's timeout in milliseconds.
     pub limit_ms: Option<u64>,
-    /// What the user sends beside the argument.
+    /// Application metadata.
     pub headers: Headers,
 }
 
-/// What a signal tells a job.
+/// Input or a control command for a running job.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::exhaustive_enums, reason = "the wire knows these four")]
 pub enum Signal {
-    /// Input, with a value.
+    /// Delivers an application-defined value.
+    #[doc(alias = "input")]
     Normal(Payload),
-    /// Stop for a while.
+    /// Pauses the job.
     Pause,
-    /// Go on.
+    /// Resumes a paused job.
     Resume,
-    /// End.
+    /// Aborts the job.
+    #[doc(alias = "cancel")]
     Abort,
 }
 
-/// An answer.
+/// The body of a response message.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Response {
-    /// The id of what it answers.
+    /// The id of the message that it responds to.
     pub parent_id: MessageId,
-    /// Whether it went well.
+    /// Success or failure.
     pub outcome: Outcome,
-    /// The kind of the request that it answers; `None` for every other answer.
+    /// The request's kind; `None` in responses to other message types.
     pub kind: Option<RequestKind>,
     /// The result.
     pub payload: Payload,
-    /// How many reports there were before it; `None` from a peer that does not count.
+    /// The number of preceding progress updates; `None` if the peer does not number them.
     pub seq: Option<u64>,
-    /// Of a job with a key: whether it had been started before; `None` from a peer that knows no keys.
+    /// For a keyed job, whether the request joined an existing job; `None` if the peer does not
+    /// support keys.
     pub is_joined: Option<bool>,
 }
 
-/// `isOk` with its `whyNotOk`.
+/// The status of a response: `isOk` and `whyNotOk` on the wire.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::exhaustive_enums, reason = "a boolean on the wire")]
 pub enum Outcome {
@@ -152,10 +155,10 @@ pub enum Outcome {
 }
 
 impl Body {
-    /// How many events one notify joins at most; one with more is malformed.
+    /// The maximum number of events in a batched notify. A larger batch is malformed.
     pub const MAX_JOINED: u64 = 1024;
 
-    /// The type of a message that says this.
+    /// Returns the message type.
     pub const fn message_type(&self) -> MessageType {
         match self {
             Self::Register(_) => MessageType::Register,
@@ -172,7 +175,7 @@ impl Body {
 }
 
 impl Message {
-    /// A message without a time.
+    /// Creates a message without a timestamp.
     pub const fn new(id: MessageId, from: AppId, to: AppId, body: Body) -> Self {
         Self {
             id,
@@ -183,14 +186,14 @@ impl Message {
         }
     }
 
-    /// The type, without the content.
+    /// Returns the message type.
     pub const fn message_type(&self) -> MessageType {
         self.body.message_type()
     }
 }
 
 impl RequestKind {
-    /// The name on the wire.
+    /// Returns the name used on the wire.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Event => "event",
@@ -214,7 +217,7 @@ impl fmt::Display for RequestKind {
 }
 
 impl Signal {
-    /// Its kind's name on the wire.
+    /// Returns the signal's `kind` on the wire.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Normal(_) => "normal",
@@ -226,7 +229,7 @@ impl Signal {
 }
 
 impl Response {
-    /// An answer that went well, with nothing optional in it.
+    /// Creates a successful response with no optional fields.
     pub const fn ok(parent_id: MessageId, payload: Payload) -> Self {
         Self {
             parent_id,
@@ -238,7 +241,7 @@ impl Response {
         }
     }
 
-    /// An answer that says no, with an empty payload and nothing optional in it.
+    /// Creates an error response with an empty payload and no optional fields.
     pub fn not_ok(parent_id: MessageId, why: impl Into<Text>) -> Self {
         let outcome = Outcome::NotOk {
             why: Some(why.into()),
@@ -251,7 +254,7 @@ impl Response {
 }
 
 impl Outcome {
-    /// Whether it went well.
+    /// Returns whether the outcome is a success.
     pub const fn is_ok(&self) -> bool {
         matches!(self, Self::Ok)
     }

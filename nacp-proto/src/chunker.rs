@@ -4,7 +4,7 @@ use thiserror::Error;
 
 use crate::{Encoded, FrameHeader, MsgId};
 
-/// How large a frame may become, in bytes, its 32-byte header included.
+/// The maximum size of an outgoing frame in bytes, including its 32-byte header.
 ///
 /// Smaller chunks let control messages pass sooner; larger ones cost fewer headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,14 +13,14 @@ pub struct ChunkSize(u32);
 impl ChunkSize {
     /// 33 bytes: a header and one byte of body.
     pub const MIN: Self = Self(FrameHeader::LEN as u32 + 1);
-    /// 2^31 bytes, the largest frame there is.
+    /// 2^31 bytes, the protocol's maximum frame size.
     pub const MAX: Self = Self(1 << 31);
-    /// 256 KiB, for native peers and for those of whom nothing is known yet.
+    /// 256 KiB, for native peers and peers that have not registered yet.
     pub const NATIVE: Self = Self(256 << 10);
-    /// 100 MiB, for foreign peers: their reassembly clock never restarts.
+    /// 100 MiB, for foreign peers, whose reassembly timeout is not reset by new frames.
     pub const FOREIGN: Self = Self(100 << 20);
 
-    /// A chunk size of `bytes`.
+    /// Creates a chunk size.
     ///
     /// # Errors
     ///
@@ -52,24 +52,23 @@ impl Default for ChunkSize {
 
 /// A chunk size that leaves no room for a body, or is larger than a frame can be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("chunk size of {bytes} bytes, outside of 33 to 2147483648")]
+#[error("chunk size must be 33 to 2147483648 bytes, but is {bytes}")]
 pub struct ChunkSizeError {
     bytes: u32,
 }
 
-/// One frame on its way out: a header, and a body that shares the message's bytes.
+/// An outgoing frame, whose body is a slice of the message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Frame {
-    /// What goes before the body.
+    /// The header.
     pub header: FrameHeader,
     /// The body.
     pub body: Encoded,
 }
 
-/// Cuts an encoded message into frames (specification, section 2).
+/// Splits an encoded message into frames (specification, section 2).
 ///
-/// There is at least one frame; they come in the order of their offsets. Bodies are slices of the
-/// message; no byte of it is copied.
+/// It yields at least one frame, in offset order, without copying the message.
 ///
 /// ```
 /// use bytes::Bytes;
@@ -90,23 +89,22 @@ pub struct Chunker {
     offset: Option<u32>,
 }
 
-/// A message of 4 GiB or more, which no frame can describe. It comes back.
+/// The error for a message of 4 GiB or more, whose size does not fit a frame header.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("message of {} bytes, larger than a frame can describe", .message.len())]
+#[error("message of {} bytes is too large for a frame header", .message.len())]
 pub struct OversizedMessage {
     message: Encoded,
 }
 
 impl OversizedMessage {
-    /// The message that was refused.
+    /// Returns the rejected message.
     pub fn into_message(self) -> Encoded {
         self.message
     }
 }
 
 impl Chunker {
-    /// Frames of `message` that all carry `msg_id`, which must be unlike that of any other
-    /// unfinished message on the same connection.
+    /// Creates a chunker. `msg_id` must be unique among the connection's unfinished messages.
     ///
     /// # Errors
     ///
@@ -123,9 +121,9 @@ impl Chunker {
         }
     }
 
-    /// The next frame, no larger than `chunk_size`; `None` when all have been made.
+    /// Returns the next frame of at most `chunk_size`, or `None` after the last.
     ///
-    /// The size may be another for each frame.
+    /// The chunk size may differ between calls.
     pub fn next_frame(&mut self, chunk_size: ChunkSize) -> Option<Frame> {
         let offset = self.offset?;
         let left = self.total_size - offset;
@@ -144,12 +142,12 @@ impl Chunker {
         Some(Frame { header, body })
     }
 
-    /// Whether all frames have been made.
+    /// Returns whether all frames have been produced.
     pub const fn is_done(&self) -> bool {
         self.offset.is_none()
     }
 
-    /// All frames that are left, with one chunk size.
+    /// Returns an iterator over the remaining frames.
     pub fn frames(self, chunk_size: ChunkSize) -> Frames {
         Frames {
             chunker: self,

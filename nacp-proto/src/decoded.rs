@@ -1,40 +1,40 @@
 use crate::{AppId, Body, Message, MessageId, MessageType, Text};
 
-/// What every message has, whatever its type.
+/// The fields common to all message types.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Envelope {
     /// The message's own id.
     pub id: MessageId,
-    /// Who sent it.
+    /// The sender.
     pub from: AppId,
-    /// Whom it is for.
+    /// The destination.
     pub to: AppId,
     /// Milliseconds since 1970.
     pub time: Option<f64>,
 }
 
-/// An [`Envelope`] where it lies.
+/// A borrowed [`Envelope`].
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[expect(clippy::exhaustive_structs, reason = "the fields of every message")]
 pub struct EnvelopeRef<'a> {
     /// The message's own id.
     pub id: &'a MessageId,
-    /// Who sent it.
+    /// The sender.
     pub from: &'a AppId,
-    /// Whom it is for.
+    /// The destination.
     pub to: &'a AppId,
     /// Milliseconds since 1970.
     pub time: Option<f64>,
 }
 
-/// What came out of the bytes of one whole message with a usable envelope.
+/// The result of decoding a message that has a valid envelope.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(
     clippy::exhaustive_enums,
     reason = "good, bad, or unknown: there is no fourth"
 )]
 pub enum Decoded {
-    /// A good message.
+    /// A valid message.
     Message(Message),
     /// A known type with a bad meta or payload.
     Malformed(Malformed),
@@ -59,7 +59,7 @@ pub struct Malformed {
 }
 
 impl Decoded {
-    /// Id, sender, destination and time: there whatever else is wrong.
+    /// Returns the envelope, which every variant has.
     pub const fn envelope(&self) -> EnvelopeRef<'_> {
         match self {
             Self::Message(Message {
@@ -81,7 +81,7 @@ impl Decoded {
         }
     }
 
-    /// The type, `None` of an unknown one.
+    /// Returns the message type, or `None` if it is unknown.
     pub const fn message_type(&self) -> Option<MessageType> {
         match self {
             Self::Message(message) => Some(message.message_type()),
@@ -90,7 +90,7 @@ impl Decoded {
         }
     }
 
-    /// What a good message says.
+    /// Returns the body if the message is valid.
     pub const fn body(&self) -> Option<&Body> {
         match self {
             Self::Message(message) => Some(&message.body),
@@ -98,7 +98,7 @@ impl Decoded {
         }
     }
 
-    /// The good message, if it is one.
+    /// Returns the message if it is valid.
     pub fn into_message(self) -> Option<Message> {
         match self {
             Self::Message(message) => Some(message),

@@ -14,8 +14,8 @@ const FIXED_ROOM: usize = 256;
 const ID_HEAD: usize = 2;
 
 impl Message {
-    /// The message's bytes (specification, section 3). Encode once and keep the result: a replay
-    /// must send the same bytes.
+    /// Encodes the message (specification, section 3). Keep the result: a replay must send the same
+    /// bytes.
     ///
     /// A payload of more than 4 KiB is not copied but becomes the middle piece.
     ///
@@ -49,8 +49,8 @@ impl Message {
         }
     }
 
-    /// Appends the message's bytes to `out`. Allocates only if `out` has no room for them: their
-    /// number and 256 more always suffice.
+    /// Appends the encoded message to `out`. Does not allocate if `out` has spare capacity for the
+    /// message plus 256 bytes.
     pub fn encode_into(&self, out: &mut BytesMut) {
         out.reserve(self.room_with_payload());
         self.write(out);
@@ -231,7 +231,7 @@ impl Outcome {
 }
 
 impl Body {
-    /// The user's payload: of a request, a response, a notify, or a normal signal.
+    /// Returns the application payload of a request, response, notify or normal signal.
     pub const fn payload(&self) -> Option<&Payload> {
         match self {
             Self::Request { payload, .. }

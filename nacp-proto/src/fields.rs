@@ -1,4 +1,4 @@
-//! The values of our own keys, read where they lie.
+//! Zero-copy access to the values of protocol fields.
 
 use std::borrow::Cow;
 
@@ -7,8 +7,8 @@ use crate::{
     scan::{DOUBLE, Head, MAX_DEPTH, Major, ScanError, Scanner},
 };
 
-/// The longest list in our own keys, in bytes. In memory it takes several times as many, and a message
-/// may have a gibibyte; nobody's declaration or acknowledgement comes near this.
+/// The maximum encoded size of a list in a protocol field. Decoding amplifies it several times, and
+/// no legitimate declaration or ACK comes close.
 const MAX_LIST: usize = 1 << 20;
 
 /// The value of one of our own keys: its item, not yet looked into. Empty if the key is not there.

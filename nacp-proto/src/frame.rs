@@ -4,7 +4,7 @@ use thiserror::Error;
 
 /// The `msgId` of a frame: the same in all frames of one message (specification, section 2).
 ///
-/// It lives for one transfer over one connection. The id that a message itself carries is
+/// It identifies one transfer on one connection, unlike the message's own
 /// [`MessageId`](crate::MessageId).
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct MsgId(pub [u8; 16]);
@@ -40,12 +40,12 @@ impl FrameHeader {
     const MAGIC: u8 = 0xCF;
     const VERSION: u8 = 0x01;
 
-    /// A header for `body_len` bytes that start at `offset` of a message of `total_size` bytes.
+    /// Creates a header for `body_len` bytes at `offset` in a message of `total_size` bytes.
     ///
     /// # Errors
     ///
-    /// [`FrameError::TooLarge`] if the frame would be larger than 2^31 bytes with its header,
-    /// [`FrameError::OutOfBounds`] if the body would end behind the message.
+    /// [`FrameError::TooLarge`] if the frame and its header exceed 2^31 bytes;
+    /// [`FrameError::OutOfBounds`] if the body extends past the end of the message.
     pub fn new(
         msg_id: MsgId,
         offset: u32,
@@ -71,10 +71,10 @@ impl FrameHeader {
         Ok(header)
     }
 
-    /// Reads a header.
+    /// Parses a header.
     ///
-    /// The version is looked at first: its place is the only thing that is the same in every
-    /// version. The two blank bytes are ignored.
+    /// The version is checked first, because only its position is fixed across versions. The two
+    /// reserved bytes are ignored.
     ///
     /// # Errors
     ///
@@ -103,7 +103,7 @@ impl FrameHeader {
         )
     }
 
-    /// The header as it goes over the wire.
+    /// Encodes the header.
     pub fn to_bytes(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
         bytes[..16].copy_from_slice(&self.msg_id.0);
@@ -115,12 +115,12 @@ impl FrameHeader {
         bytes
     }
 
-    /// Which message the frame belongs to.
+    /// Returns the id of the frame's message.
     pub const fn msg_id(&self) -> MsgId {
         self.msg_id
     }
 
-    /// Where in the message the body starts, in bytes.
+    /// Returns the body's byte offset in the message.
     pub const fn offset(&self) -> u32 {
         self.offset
     }
@@ -150,23 +150,23 @@ fn number_at(bytes: &[u8; FrameHeader::LEN], at: usize) -> u32 {
     u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
-/// Why the frames of a peer cannot be read any further (specification, section 2).
+/// A fatal framing error (specification, section 2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum FrameError {
     /// The version byte is not 1.
-    #[error("frame of NACT version {version} instead of 1")]
+    #[error("unsupported NACT version {version}, expected 1")]
     VersionMismatch {
         /// The version byte.
         version: u8,
     },
-    /// The version is right and the byte before it is not `0xCF`.
-    #[error("frame with magic {magic:#04x} instead of 0xcf")]
+    /// The magic byte is not `0xCF`.
+    #[error("invalid frame magic {magic:#04x}, expected 0xcf")]
     BadMagic {
         /// The magic byte.
         magic: u8,
     },
-    /// `thisFrameSize` has no room for the header.
+    /// `thisFrameSize` is smaller than the header.
     #[error("frame of {frame_size} bytes, smaller than its header")]
     TooSmall {
         /// `thisFrameSize`.
@@ -178,61 +178,61 @@ pub enum FrameError {
         /// `thisFrameSize`.
         frame_size: u32,
     },
-    /// A frame that came as one piece is longer or shorter than it says.
-    #[error("frame with a body of {actual} bytes that says {declared}")]
+    /// A frame's length differs from the length in its header.
+    #[error("frame body has {actual} bytes, but its header declares {declared}")]
     SizeMismatch {
-        /// The body length that its header tells.
+        /// The body length in the header.
         declared: u32,
-        /// The body length that it has.
+        /// The actual body length.
         actual: usize,
     },
-    /// It came as a text, over a WebSocket.
-    #[error("text instead of a frame")]
+    /// A WebSocket text message arrived instead of a binary one.
+    #[error("received a text message instead of a binary frame")]
     NotBinary,
     /// The body reaches past the end of the message.
-    #[error("frame that ends at byte {end} of a message of {total_size}")]
+    #[error("frame ends at byte {end} of a {total_size}-byte message")]
     OutOfBounds {
         /// Where the body would end.
         end: u64,
         /// Length of the message.
         total_size: u32,
     },
-    /// The body covers bytes that have already come.
-    #[error("frame that covers byte {at} again")]
+    /// The body overlaps bytes that were already received.
+    #[error("frame overlaps earlier data at byte {at}")]
     Overlapping {
         /// Where the frame's body starts in its message.
         at: u32,
     },
     /// Two frames of one message disagree on its length.
-    #[error("message of {was} bytes that became one of {now}")]
+    #[error("message size changed from {was} to {now} bytes")]
     TotalSizeChanged {
         /// `totalSize` of the message's first frame.
         was: u32,
         /// `totalSize` of the later frame.
         now: u32,
     },
-    /// The message is larger than we take, or more came than we take before a register.
+    /// The message exceeds the size limit, or the lower limit for unregistered peers.
     #[error("message larger than the limit of {limit} bytes")]
     MessageTooLarge {
-        /// The limit that it broke.
+        /// The limit in bytes.
         limit: u64,
     },
-    /// One more message was begun than may be unfinished at once.
+    /// The peer has too many partial messages in progress.
     #[error("more than {limit} unfinished messages")]
     TooManyMessages {
-        /// How many may be unfinished.
+        /// The limit.
         limit: usize,
     },
-    /// A message stayed unfinished for too long without a new byte.
-    #[error("message that stayed unfinished without progress")]
+    /// A partial message made no progress within the reassembly timeout.
+    #[error("timed out waiting for the rest of a message")]
     ReassemblyTimeout,
     /// The stream ended inside a header or a body.
-    #[error("stream that ended inside a frame")]
+    #[error("stream ended inside a frame")]
     Truncated,
 }
 
 impl FrameError {
-    /// The reason in the words of the specification, as it is reported with `nact:peer:error`.
+    /// Returns the reason code that `nact:peer:error` reports.
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::VersionMismatch { .. } => "version-mismatch",

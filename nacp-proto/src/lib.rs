@@ -1,4 +1,4 @@
-//! NACP messages, their CBOR, and NACT frames, without I/O.
+//! NACP messages, their CBOR encoding, and NACT framing, without I/O.
 //!
 //! ```
 //! use std::time::Instant;
@@ -9,7 +9,7 @@
 //!     ReassemblyLimits, RequestKind,
 //! };
 //!
-//! // A message, its bytes, and the frames that carry them.
+//! // Encode a message and split it into frames.
 //! let request = Message::new(
 //!     MessageId::sequenced(1, 0x0123_4567_89ab_cdef),
 //!     AppId::new("alice")?,
@@ -23,7 +23,7 @@
 //! );
 //! let frames = Chunker::new(request.encode(), MsgId([7; 16]))?.frames(ChunkSize::new(64)?);
 //!
-//! // The other side gets a stream of bytes.
+//! // The receiver decodes the byte stream.
 //! let mut decoder = FrameDecoder::new(ReassemblyLimits::default());
 //! for frame in frames {
 //!     let mut stream = decoder.read_buf();
@@ -39,9 +39,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! What is here: the nine message types with exactly the fields that each may have, their bytes in
-//! both directions, payloads, and frames. What is not: connections, links, timers, queues, and what a
-//! node does with a message; those are crates of their own, which stand on this one.
+//! This crate defines the nine message types, payloads and frames, with their encoders and
+//! decoders. Connections, queues and the link state machine are in the crates built on it.
 //!
 //! # From a value to the wire and back
 //!
@@ -55,29 +54,27 @@
 //!                                                             └────▶ FrameDecoder
 //! ```
 //!
-//! - [`Message`] is an envelope (id, from, to, time) and a [`Body`]. An impossible message cannot be
-//!   built; one that came in and does not fit its type is [`Decoded::Malformed`] and keeps its
-//!   envelope, so that it can be answered.
-//! - [`Payload`] is CBOR that nobody decodes on the way. It is made of anything that serde serializes,
-//!   and reads into anything that serde deserializes, or into a `ciborium::Value`. Its page tells how
-//!   the numbers of JavaScript read.
-//! - [`MessageId`] and [`AppId`] are opaque texts, compared byte by byte and shown with control
-//!   characters escaped.
-//! - [`Encoded`] are the bytes of a message in up to three pieces, so that a large payload is not copied.
+//! - [`Message`] is an envelope (id, from, to, time) and a [`Body`] with only the fields that its
+//!   type allows. A received message with an invalid body is [`Decoded::Malformed`], and keeps its
+//!   envelope so that it can get a response.
+//! - [`Payload`] is CBOR that stays encoded in transit. It converts to and from serde types and
+//!   `ciborium::Value`, and documents the mapping of JavaScript numbers.
+//! - [`MessageId`] and [`AppId`] are opaque strings, compared byte for byte and displayed with
+//!   control characters escaped.
+//! - [`Encoded`] holds a message in up to three buffers, so that a large payload is not copied.
 //! - [`Chunker`] and [`FrameDecoder`] turn messages into frames and a stream back into messages, within
 //!   [`ReassemblyLimits`].
 //!
-//! # What is guaranteed
+//! # Guarantees
 //!
-//! - Nothing that comes from outside makes it panic, and none of it reserves memory because a length
-//!   says so. Nesting is limited to 128 levels, the message itself included.
-//! - A payload comes out as the bytes that came in, and lies where they were received.
-//! - Every byte sent is readable by the reference implementation (NASDK 1.0.4), and every byte it sends
-//!   is read: the traffic recorded from it is part of the tests.
-//! - Encoding allocates the message's bytes and nothing else. Decoding allocates nothing, unless a text
-//!   is longer than 23 bytes (ids that are UUIDs aside), or the message is a register or acknowledges
-//!   several at once.
-//! - Time comes in as an argument; there is no clock, no randomness and no unsafe code here.
+//! - Untrusted input never causes a panic, and declared lengths never cause an allocation. Nesting
+//!   is limited to 128 levels, including the message itself.
+//! - A received payload keeps its exact bytes and is not copied.
+//! - The encoding is compatible in both directions with the reference implementation (NASDK 1.0.4),
+//!   and is tested against its recorded traffic.
+//! - Encoding allocates only the output. Decoding allocates only for strings longer than 23 bytes
+//!   (except UUID ids), registers, request options and batched ACKs.
+//! - Time is passed as an argument. The crate uses no clock, no randomness and no unsafe code.
 #![warn(missing_docs)]
 
 mod account;

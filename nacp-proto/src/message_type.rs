@@ -30,7 +30,7 @@ impl MessageType {
         Self::Ack,
     ];
 
-    /// The name on the wire.
+    /// Returns the name used on the wire.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Register => "register",

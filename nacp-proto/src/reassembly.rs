@@ -15,14 +15,14 @@ mod spare;
 
 pub use self::limits::ReassemblyLimits;
 
-/// Puts the frames of one peer together to messages (specification, section 2).
+/// Reassembles one connection's frames into messages (specification, section 2).
 ///
-/// Frames may come in any order, and those of several messages mixed. It does no I/O and reads no
-/// clock: `now` is an argument, [`poll_timeout`](Self::poll_timeout) says when to call
-/// [`handle_timeout`](Self::handle_timeout). After a fault it holds nothing any more and answers
-/// everything with that same fault.
+/// Frames may arrive in any order, and messages may be interleaved. The reassembler does no I/O and
+/// reads no clock: call [`handle_timeout`](Self::handle_timeout) when
+/// [`poll_timeout`](Self::poll_timeout) is due. After an error it frees its buffers and returns
+/// that error from every call.
 ///
-/// No memory is reserved because a header says so: buffers grow with the bytes that came.
+/// Buffers grow with the bytes received, never with the sizes that headers declare.
 ///
 /// ```
 /// use std::time::Instant;
@@ -64,7 +64,7 @@ struct OpenFrame {
 }
 
 impl Reassembler {
-    /// Nothing unfinished, and the peer not registered.
+    /// Creates an empty reassembler for an unregistered peer.
     pub fn new(limits: ReassemblyLimits) -> Self {
         Self {
             limits,
@@ -83,14 +83,14 @@ impl Reassembler {
         self.registered = true;
     }
 
-    /// Takes one frame whose body has come whole, and returns the message that it completes.
+    /// Adds a complete frame, and returns the message if it is now complete.
     ///
-    /// The body of a message that has only this frame is handed on without being copied.
+    /// A single-frame message is returned without copying.
     ///
     /// # Errors
     ///
-    /// The fault of the peer, for ever after. [`FrameError::SizeMismatch`] if the body is not as
-    /// long as its header says.
+    /// A permanent [`FrameError`], such as [`FrameError::SizeMismatch`] if the body's length
+    /// differs from the header's.
     pub fn handle_frame(
         &mut self,
         now: Instant,
@@ -124,12 +124,12 @@ impl Reassembler {
         oldest.checked_add(self.limits.timeout)
     }
 
-    /// Ends in [`FrameError::ReassemblyTimeout`] if a message has been without progress for too
-    /// long. Lets go of the buffer that was kept for the next large message if none has come for 1 s.
+    /// Fails with [`FrameError::ReassemblyTimeout`] if a partial message has stalled. Also frees
+    /// the spare buffer after 1 s without a large message.
     ///
     /// # Errors
     ///
-    /// The fault of the peer, for ever after.
+    /// A permanent [`FrameError`], from this call or an earlier one.
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), FrameError> {
         self.check()?;
         self.spare.take_if(|spare| spare.until <= now);
@@ -139,7 +139,7 @@ impl Reassembler {
         }
     }
 
-    /// Puts off every timeout: for the time in which we did not read from the peer.
+    /// Extends every timeout, to discount time during which the caller was not reading.
     pub fn postpone(&mut self, by: Duration) {
         for message in self.unfinished_mut() {
             message.progress_at = message
@@ -149,14 +149,14 @@ impl Reassembler {
         }
     }
 
-    /// How many messages are unfinished.
+    /// Returns the number of partial messages.
     #[must_use]
     pub fn unfinished_messages(&self) -> usize {
         self.parked.len() + usize::from(self.open.is_some())
     }
 
-    /// Memory that unfinished messages hold, in bytes, with the cost of keeping frames that came
-    /// too early, and with the buffer that is kept for the next large message.
+    /// Returns the bytes held for partial messages, including the index of out-of-order frames and
+    /// the spare buffer.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         let spare = self.spare.as_ref().map_or(0, Spare::held);
@@ -172,8 +172,7 @@ impl Reassembler {
         self.spare = None;
     }
 
-    /// How many body bytes have come since this was last asked, of messages that are unfinished
-    /// now.
+    /// Returns the body bytes received since the last call for messages that are still incomplete.
     pub fn take_progress(&mut self) -> u64 {
         let fresh = std::mem::take(&mut self.fresh);
         if fresh > 0 {
@@ -187,7 +186,7 @@ impl Reassembler {
         header.is_whole() && (self.parked.is_empty() || !self.parked.contains_key(&header.msg_id))
     }
 
-    /// Whether a message may go on of which `more` bytes have come beside what is held unfinished.
+    /// Checks the size limits, counting `more` bytes in addition to those already held.
     pub(crate) fn check_sizes(
         &mut self,
         header: &FrameHeader,

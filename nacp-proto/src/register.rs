@@ -7,40 +7,42 @@ use crate::{Payload, Text, write};
 
 use keys::{Keys, Told, write_decl, write_entries, write_info, write_native};
 
-/// The protocol version in `v`. Only a register's is checked, and of it only `major`.
+/// The protocol version, `v` on the wire. Only a register's major version is checked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(clippy::exhaustive_structs, reason = "the two numbers on the wire")]
 pub struct Version {
-    /// Another major version is refused.
+    /// The major version, which must match.
     pub major: u64,
-    /// Any minor version is fine.
+    /// The minor version, which may differ.
     pub minor: u64,
 }
 
 impl Version {
-    /// What we speak and send: 2.1.
+    /// The version that this crate implements: 2.1.
     pub const CURRENT: Self = Self { major: 2, minor: 1 };
 }
 
-/// What an app declares to its peers.
+/// An app's declarations: the jobs and abilities that it offers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Decl {
-    /// The jobs it can run; on the wire `events`.
+    /// The jobs, which the wire format calls events.
+    #[doc(alias = "jobs")]
     pub events: Vec<Entry>,
-    /// The abilities it has.
+    /// The abilities.
     pub abilities: Vec<Entry>,
 }
 
 impl Decl {
-    /// How many bytes it takes in a register: what a limit on declarations counts.
+    /// Returns the size in a register, in bytes, to which the declaration limit applies.
     pub fn encoded_len(&self) -> usize {
         let mut out = BytesMut::new();
         write_decl(&mut out, self, Told::InBrief);
         out.len()
     }
 
-    /// The payload of the answer to an app that asks what this one declares: the only place where the schemas travel.
+    /// Encodes the response to a declaration query, which is the only message that includes
+    /// schemas.
     pub fn to_payload(&self) -> Payload {
         let mut out = BytesMut::new();
         write_decl(&mut out, self, Told::Whole);
@@ -51,50 +53,50 @@ impl Decl {
 /// One declared job or ability.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The name to call it by.
+    /// The name that callers use.
     pub name: Text,
-    /// What it does, in words; empty if its app gave none.
+    /// A human-readable description, possibly empty.
     #[serde(default)]
     pub description: Text,
-    /// How many of it its app runs at one time, if that is limited: more wait there.
+    /// The concurrency limit, if any. Further requests are queued by the worker.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "atMost")]
     pub at_most: Option<u64>,
-    /// The JSON Schema of its argument, as text. Registers leave it out.
+    /// The JSON Schema of the argument. Omitted from registers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub argument: Option<Text>,
-    /// The same of its result.
+    /// The JSON Schema of the result. Omitted from registers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<Text>,
 }
 
-/// One start of an app: new at every start.
+/// Identifies one run of an app. It changes at every restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Instance(pub [u8; 16]);
 
-/// What an app remembers of another: new with every record of a link. If
-/// it has changed, the app has forgotten everything.
+/// Identifies one side's session on a link. A new value means that this side has lost the link's
+/// state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct LinkId(pub [u8; 16]);
 
-/// What an app tells that knows our additions to the wire. One that does
-/// not is foreign.
+/// The fields by which a native peer announces support for the protocol extensions. A peer without
+/// them is called foreign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Native {
-    /// Its present start.
+    /// The id of the peer's current run.
     pub instance: Instance,
-    /// Its record of the link.
+    /// The peer's id for this link.
     pub link: LinkId,
-    /// The newest of our additions to the wire that it knows.
+    /// The highest extension level that the peer supports.
     pub wire: u64,
-    /// The largest message it takes, in bytes.
+    /// The largest message that the peer accepts, in bytes.
     pub max_message_bytes: u64,
 }
 
 impl Native {
-    /// The newest additions to the wire that this crate knows.
+    /// The highest extension level that this crate supports.
     pub const WIRE: u64 = 2;
 
-    /// The payload of an introduction to an app behind a gateway (specification, section 9).
+    /// Encodes an introduction to an app behind a gateway (specification, section 9).
     pub fn to_payload(&self) -> Payload {
         let mut out = BytesMut::new();
         out.put_u8(write::MAP | keys::NATIVE_KEYS);
@@ -102,20 +104,20 @@ impl Native {
         Payload::from_scanned(out.freeze())
     }
 
-    /// Reads the payload of an introduction; `None` if a foreign app has sent it.
+    /// Decodes an introduction. Returns `None` if it is from a foreign peer.
     pub fn from_payload(payload: &Payload) -> Option<Self> {
         Keys::read(payload)?.native()?
     }
 }
 
-/// What both sides of a register tell of themselves.
+/// The information that each side sends during registration.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PeerInfo {
     /// Whether it forwards messages between other apps.
     pub is_gateway: bool,
-    /// What it declares.
+    /// The jobs and abilities that it offers.
     pub decl: Decl,
-    /// What only a native app tells.
+    /// The extension fields; `None` for a foreign peer.
     pub native: Option<Native>,
 }
 
@@ -124,19 +126,19 @@ pub struct PeerInfo {
 pub struct Register {
     /// The protocol version of the dialling side.
     pub version: Version,
-    /// What the dialling side tells of itself.
+    /// The dialling side's declarations and capabilities.
     pub info: PeerInfo,
     /// Its credential, for the accepting side's policy.
     pub auth: Option<Payload>,
 }
 
-/// The payload does not tell what both sides of a register must.
+/// The error for a payload that is not a valid [`PeerInfo`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("not the payload of a register or of its answer")]
+#[error("invalid payload in a register or its response")]
 pub struct PeerInfoError;
 
 impl Register {
-    /// The payload as it goes over the wire; the version is not part of it.
+    /// Encodes the register's payload, which excludes the version.
     pub fn to_payload(&self) -> Payload {
         let mut out = BytesMut::new();
         write_info(&mut out, &self.info, u8::from(self.auth.is_some()));
@@ -160,27 +162,27 @@ impl Register {
 }
 
 impl PeerInfo {
-    /// The payload of a good answer to a register.
+    /// Encodes the payload of a successful register response.
     pub fn to_payload(&self) -> Payload {
         let mut out = BytesMut::new();
         write_info(&mut out, self, 0);
         Payload::from_scanned(out.freeze())
     }
 
-    /// Reads the payload of a good answer to a register.
+    /// Decodes the payload of a successful register response.
     ///
     /// # Errors
     ///
-    /// If the payload is no map, `isGateway` is missing, or a key of section 3 or 11 of the
-    /// specification holds something else than it must. A missing declaration counts as an empty one.
+    /// Fails if the payload is not a map, lacks `isGateway`, or has an invalid value for a known
+    /// key (specification, sections 3 and 11). Missing declarations count as empty.
     pub fn from_payload(payload: &Payload) -> Result<Self, PeerInfoError> {
         Keys::read(payload)
             .and_then(|keys| keys.info())
             .ok_or(PeerInfoError)
     }
 
-    /// The payload of the answer to an introduction: the declaration, and beside it what a native app
-    /// tells (specification, section 9).
+    /// Encodes the response to an introduction: declarations and extension fields (specification,
+    /// section 9).
     pub fn to_introduction(&self) -> Payload {
         let mut out = BytesMut::new();
         let native = self.native.map_or(0, |_| keys::NATIVE_KEYS);
@@ -192,7 +194,7 @@ impl PeerInfo {
         Payload::from_scanned(out.freeze())
     }
 
-    /// Reads the payload of the answer to an introduction.
+    /// Decodes the response to an introduction.
     ///
     /// # Errors
     ///

@@ -1,7 +1,6 @@
-//! The structure of CBOR (RFC 8949): where an item ends, and whether it is one at all.
+//! Finds item boundaries in CBOR (RFC 8949) and checks well-formedness.
 //!
-//! Nothing is decoded and nothing allocated here, so a length in the bytes costs nothing until the
-//! bytes themselves are there.
+//! Scanning neither decodes nor allocates, so a forged length costs nothing.
 
 mod head;
 
@@ -14,29 +13,30 @@ use head::INDEFINITE;
 /// How deep arrays, maps and tags may nest in a whole message (specification, section 3).
 pub(crate) const MAX_DEPTH: usize = 128;
 
-/// Why bytes are not one well-formed CBOR item. Offsets count from the start of the bytes given.
+/// The error for bytes that are not exactly one well-formed CBOR item. Offsets are relative to the
+/// start of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
     /// The bytes end before the item does.
     #[error("the item is not complete after {at} bytes")]
     Truncated {
-        /// Where more was expected.
+        /// The offset at which more input was expected.
         at: usize,
     },
-    /// A head that RFC 8949 does not allow at this place.
-    #[error("no item begins with the byte at {at}")]
+    /// An item head is not allowed at its position by RFC 8949.
+    #[error("invalid initial byte at offset {at}")]
     InvalidHead {
-        /// Where the head lies.
+        /// The head's offset.
         at: usize,
     },
-    /// Arrays, maps and tags lie in each other deeper than the limit.
+    /// Arrays, maps and tags nest deeper than the limit.
     #[error("nested too deep at {at}")]
     TooDeep {
-        /// Where the first level too many begins.
+        /// The offset at which the limit is exceeded.
         at: usize,
     },
-    /// Something follows behind the item.
+    /// More bytes follow the item.
     #[error("the item ends at {at} and more bytes follow")]
     TrailingBytes {
         /// Where the item ends.
@@ -257,8 +257,8 @@ impl<'a> Scanner<'a> {
         count as u64
     }
 
-    /// Whether the array or map that `head` opened goes on behind `done` items or entries; goes past
-    /// the break that ends it.
+    /// Returns whether the array or map continues after `done` entries. Consumes a terminating
+    /// break.
     #[inline]
     pub(crate) fn more(&mut self, head: Head, done: u64) -> Result<bool, ScanError> {
         if head.is_indefinite() {

@@ -1,21 +1,23 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-/// Where an accepted connection comes from, as far as that tells strangers apart (specification, sections 6 and 10).
+/// The origin of an inbound connection, used for per-source limits (specification, sections 6 and
+/// 10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum Source {
-    /// Nothing is known.
+    /// The transport has no information about the peer.
     #[default]
     Unknown,
-    /// An address, as [`Source::address`] makes it.
+    /// An IP address, normalised by [`Source::address`].
     Address(IpAddr),
-    /// A user of this machine.
+    /// A local user id.
     User(u32),
 }
 
 impl Source {
-    /// An address, or the network of 64 bits that somebody with IPv6 has for himself.
+    /// Returns the source for an IP address. IPv6 addresses are grouped by /64, since one party
+    /// usually controls a whole prefix.
     pub fn address(ip: IpAddr) -> Self {
         Self::Address(match ip.to_canonical() {
             IpAddr::V6(ip) => IpAddr::V6((ip.to_bits() >> 64 << 64).into()),
@@ -23,8 +25,8 @@ impl Source {
         })
     }
 
-    /// Which connection makes room for another, of several with the oldest first: the oldest of those from where most come.
-    /// `None` if there are none.
+    /// Chooses a connection to evict. Given sources oldest first, returns the index of the oldest
+    /// entry of the most frequent source, or `None` if there are none.
     pub fn crowding(mut sources: impl Iterator<Item = Self> + Clone) -> Option<usize> {
         let mut counts: HashMap<_, usize> = HashMap::new();
         for source in sources.clone() {

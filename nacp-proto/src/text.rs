@@ -5,30 +5,31 @@ use std::ops::Deref;
 use serde::{Deserialize, Serialize};
 use smol_str::SmolStr;
 
-/// A short text that is cheap to clone: a name, a key, a reason. It reads as a `str`, and is made from one.
+/// An immutable string that is cheap to clone, for names, keys and reason codes. It dereferences to
+/// `str`.
 ///
-/// Up to 23 bytes lie in the value itself, longer ones are shared.
+/// Up to 23 bytes are stored inline; longer strings are reference-counted.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Text(pub(crate) SmolStr);
 
 impl Text {
-    /// Copies a text.
+    /// Copies a string.
     pub fn new(text: impl AsRef<str>) -> Self {
         Self(SmolStr::new(text))
     }
 
-    /// Copies nothing, however long it is.
+    /// Wraps a static string without copying it.
     pub const fn from_static(text: &'static str) -> Self {
         Self(SmolStr::new_static(text))
     }
 
-    /// Writes `format_args!`, without a heap if it is short.
+    /// Formats `format_args!` output, without allocating if the result is short.
     pub fn format(arguments: fmt::Arguments<'_>) -> Self {
         Self(smol_str::format_smolstr!("{arguments}"))
     }
 
-    /// The text.
+    /// Returns the string.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -1,46 +1,45 @@
-//! What a node and the transport under it tell each other.
+//! The types shared by a node and its transports.
 
 use bytes::Bytes;
 
 use crate::Decoded;
 
-/// The two lanes of a connection (specification, section 7).
+/// A connection's send priority (specification, section 7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_enums, reason = "the specification has these two")]
 pub enum Lane {
-    /// Overtakes the other, also between the frames of a larger message. For small messages.
+    /// Small, urgent messages. They overtake bulk traffic, even between the frames of a message.
     Control,
-    /// Everything else, in its order.
+    /// All other messages, in FIFO order.
     Bulk,
 }
 
-/// How to close a connection, from the gentlest to the hardest.
+/// How to close a connection, from most to least graceful.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_enums, reason = "a transport must know them all")]
 pub enum Close {
     /// Write what is queued, then shut down writing.
     Flush,
-    /// Write what is queued, then shut down writing; discard what comes until the other side closes,
-    /// for at most 1 s.
+    /// Write what is queued and shut down writing, then discard input until the peer closes, for at
+    /// most 1 s.
     Refuse,
-    /// Write nothing more and reset the connection, so that the operating system delivers nothing
-    /// of what it still has.
+    /// Reset the connection, discarding queued messages and the operating system's send buffer.
     Abort,
 }
 
-/// How many messages of each lane a transport has accepted since the connection was made: all their
-/// bytes are in the operating system's hands, which says nothing about the other side.
+/// The cumulative number of messages that a connection has fully written to the operating system.
+/// This does not imply that the peer has received them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[expect(clippy::exhaustive_structs, reason = "one number for each lane")]
 pub struct Accepted {
-    /// Of the control lane.
+    /// Messages in the control lane.
     pub control: u64,
-    /// Of the bulk lane.
+    /// Messages in the bulk lane.
     pub bulk: u64,
 }
 
 impl Accepted {
-    /// One more message of a lane.
+    /// Increments a lane's count.
     pub const fn count(&mut self, lane: Lane) {
         match lane {
             Lane::Control => self.control += 1,
@@ -49,12 +48,12 @@ impl Accepted {
     }
 }
 
-/// A whole message as it came, with its bytes for whoever passes it on.
+/// A received message, with its original bytes for relaying.
 #[derive(Debug, Clone, PartialEq)]
 #[expect(clippy::exhaustive_structs, reason = "the bytes and what they say")]
 pub struct Inbound {
     /// The message's bytes.
     pub bytes: Bytes,
-    /// What they say.
+    /// The decoded message.
     pub decoded: Decoded,
 }

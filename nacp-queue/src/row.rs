@@ -153,7 +153,7 @@ impl<R> Row<R> {
             .map(|(_, at)| at)
     }
 
-    /// The first records of all ranks, from which [`step`](Self::step) goes on.
+    /// Returns the first record of each rank, as a cursor for [`step`](Self::step).
     pub(crate) fn firsts(&self, part: Part) -> [u32; 3] {
         self.lists.map(|list| list.first[part as usize])
     }

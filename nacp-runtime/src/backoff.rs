@@ -8,11 +8,11 @@ use tokio::time::sleep;
 use crate::connect_error::ConnectError;
 use crate::reconnect::Reconnect;
 
-/// The wait while the other side thinks that our old connection lives.
+/// The delay while the peer still considers our previous connection alive.
 const IN_USE: Duration = Duration::from_secs(1);
 
-/// The waits before attempts: each up to twice as long as the one before, and drawn anew, so that many nodes that lost the
-/// same peer do not come back at one moment.
+/// Exponential backoff with jitter, so that nodes that lost the same peer do not all return at
+/// once.
 pub(crate) struct Backoff {
     policy: Reconnect,
     next: Duration,

@@ -5,41 +5,43 @@ use nacp_net::{TargetError, TransportError};
 use nacp_transport_tcp::Fault;
 use thiserror::Error;
 
-/// Why an app did not come online.
+/// An error from a connection attempt.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
-    /// The target makes no sense.
+    /// The target is invalid.
     #[error(transparent)]
     Target(#[from] TargetError),
-    /// There is no connection, or it broke before the register was answered.
+    /// The connection could not be established, or closed during registration.
     #[error(transparent)]
     Transport(TransportError),
-    /// Others could read the credential on its way. Dial `tls://…` or a Unix socket, or say
+    /// The credential would be sent unencrypted. Use `tls://` or a Unix socket, or call
     /// `Builder::expose_auth`.
     #[error(
-        "others could read the credential on its way: use `tls://`, a unix socket or `expose_auth`"
+        "refusing to send the credential unencrypted: use `tls://`, a unix socket or \
+         `expose_auth`"
     )]
     Exposed,
-    /// The connection was closed before the register was answered, for a fault of the other side: it
-    /// does not speak the protocol, or not this version of it.
+    /// The peer violated the protocol during registration. It may speak another protocol or
+    /// version.
     #[error(
-        "the other side does not speak the protocol: {reason} (do its addresses begin with `tls://` or `ws://`?)"
+        "the peer does not speak the protocol: {reason} (does the address need `tls://` or \
+         `ws://`?)"
     )]
     Fault {
-        /// The fault, by its name on the wire (`docs/protocol.md`, section 2).
+        /// The reason code (`docs/protocol.md`, section 2).
         reason: &'static str,
     },
-    /// The register was refused, or not answered.
+    /// Registration was refused or got no response.
     #[error("cannot register: {0}{why}", why = explained(.0))]
     Register(DialError),
 }
 
-/// What its reason means to whoever meets it for the first time.
+/// Returns a hint to append to the reason code.
 fn explained(error: &DialError) -> &'static str {
     match error.as_str() {
-        "appId-in-use" => " (another app of this name is connected there)",
-        "malformed" => " (is that its own name?)",
+        "appId-in-use" => " (another app with this id is already connected)",
+        "malformed" => " (does the peer have the same app id?)",
         _ => "",
     }
 }
@@ -56,7 +58,7 @@ impl From<Fault> for ConnectError {
 }
 
 impl ConnectError {
-    /// Whether it was asked for the wrong thing, or nobody can ask any more.
+    /// Returns whether the request itself is invalid, or the node has terminated.
     pub(crate) fn is_wrong(&self) -> bool {
         match self {
             Self::Target(_) | Self::Exposed => true,
@@ -67,7 +69,7 @@ impl ConnectError {
         }
     }
 
-    /// Whether no connection comes about before somebody changes something.
+    /// Returns whether retrying cannot succeed without a configuration change.
     pub(crate) fn is_permanent(&self) -> bool {
         matches!(self, Self::Transport(error) if error.is_permanent())
     }

@@ -78,7 +78,7 @@ use subscribe::Subscribed;
 /// Events that may wait for the timer task. The emitter of the next one sends them itself.
 const MAX_UNSENT: usize = 1024;
 
-/// What a [`Driver`] uses beside its endpoint.
+/// The dependencies and settings of a [`Driver`].
 #[non_exhaustive]
 pub struct Options {
     /// Makes outgoing connections.

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::queue::{Counted, ItemQueue};
 use crate::report;
 
-/// What an event on a node's bus carries: a payload, or a report about the node itself.
+/// The value of a local event: a payload, or a report about the node.
 #[derive(Clone)]
 pub struct Value(Kind);
 
@@ -23,7 +23,7 @@ enum Kind {
 }
 
 impl Value {
-    /// As a payload. What that is of a report, the specification (`docs/protocol.md`, section 13) tells.
+    /// Converts the value to a payload. Reports use the format in `docs/protocol.md`, section 13.
     pub fn to_payload(&self) -> Payload {
         match &self.0 {
             Kind::Payload(payload) => payload.clone(),
@@ -31,16 +31,16 @@ impl Value {
         }
     }
 
-    /// Reads the payload as any deserializable type.
+    /// Deserializes the payload.
     ///
     /// # Errors
     ///
-    /// [`PayloadReadError`] if it is no such value.
+    /// [`PayloadReadError`] if the payload is not a valid `T`.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         self.to_payload().decode()
     }
 
-    /// The report, if it is one.
+    /// Returns the report, if the value is one.
     pub fn report(&self) -> Option<&Report> {
         match &self.0 {
             Kind::Payload(_) => None,
@@ -70,15 +70,15 @@ impl fmt::Debug for Value {
     }
 }
 
-/// One event about the node.
+/// A diagnostic event from [`Events`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct NodeEvent {
-    /// Its name: `nacp:internal:napp:success` and so on.
+    /// The event's name, such as `nacp:internal:napp:success`.
     pub name: Arc<str>,
-    /// What it carries.
+    /// The event's value.
     pub value: Value,
-    /// How many events before it this stream had to drop.
+    /// The number of events dropped since the previous one.
     pub missed: u64,
 }
 
@@ -95,10 +95,11 @@ impl NodeEvent {
     }
 }
 
-/// Everything that a node reports (`docs/protocol.md`, section 13), in order, as a stream.
+/// An ordered stream of all of a node's reports (`docs/protocol.md`, section 13).
 ///
-/// It holds a bounded number of events; the oldest makes room, and the next says how many were
-/// lost. Ends with the node. While it lives, the node builds every report, also about each message.
+/// The buffer is bounded: when it is full, the oldest event is dropped and counted in
+/// [`NodeEvent::missed`]. While the stream exists, the node builds a report for every message,
+/// which costs throughput. The stream ends when the node terminates.
 #[must_use = "dropping the stream ends it"]
 pub struct Events {
     queue: Arc<ItemQueue<Emitted>>,
@@ -143,11 +144,11 @@ impl Events {
         self.bus.off_all(self.listeners.drain(..));
     }
 
-    /// The next event; `None` when the node has ended.
+    /// Receives the next event, or `None` once the node has terminated.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no event.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<NodeEvent> {
         self.queue.recv().await.map(NodeEvent::new)
     }

@@ -1,4 +1,4 @@
-//! What has arrived for a call and waits for the user.
+//! The buffer of a call's unread items and its outcome.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker, ready};

@@ -13,9 +13,9 @@ pub(crate) type WatchQueue = ItemQueue<LinkChange>;
 /// `links` has it.
 pub(crate) const CAPACITY: usize = 1024;
 
-/// The changes of all links from now on, in order, as a stream. Ends with the node.
+/// An ordered stream of link state changes, which ends when the node terminates.
 ///
-/// It holds the newest 1024 changes that are not read.
+/// It buffers the newest 1024 unread changes.
 #[derive(Debug)]
 #[must_use = "dropping the watch ends it"]
 pub struct LinkWatch {
@@ -23,11 +23,11 @@ pub struct LinkWatch {
 }
 
 impl LinkWatch {
-    /// The next change; `None` when the node has ended.
+    /// Receives the next change, or `None` once the app has terminated.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no change.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<LinkChange> {
         self.queue.recv().await.map(|(change, _)| change)
     }

@@ -5,7 +5,7 @@ use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-/// What the bus is to be told, by a task of its own that holds no lock.
+/// The queue of events for a task that emits them without holding a lock.
 #[derive(Debug)]
 pub(crate) struct Notices {
     queue: Option<mpsc::Sender<Notice>>,
@@ -72,7 +72,7 @@ impl Notices {
         };
         let was_full = std::mem::replace(&mut self.is_full, queue.try_send(notice).is_err());
         if self.is_full && !was_full {
-            tracing::warn!("listeners are too slow for the node's reports: some are dropped");
+            tracing::warn!("dropping reports because listeners are too slow");
         }
     }
 }

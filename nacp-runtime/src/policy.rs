@@ -5,35 +5,38 @@ use nacp_link::{Authorize, Verdict as Decision};
 use nacp_net::{HttpHeaders, Proof};
 use nacp_proto::{AppId, Decl, Payload};
 
-/// Decides who may come in. Whoever is admitted as an app *is* that app, and gets what waits
-/// for it.
+/// Authenticates registering apps. A peer admitted under an id receives everything queued for that
+/// id.
 ///
-/// Without one everybody may. If it panics, or does not decide in time, the app is to try again later.
+/// Without a policy, every app is admitted. If the policy panics or times out, the app is asked to
+/// retry later.
+#[doc(alias("authenticator", "authentication"))]
 #[async_trait]
 pub trait RegisterPolicy: Send + Sync + 'static {
-    /// Decides about one app, which waits meanwhile. After 10 s the future is dropped.
+    /// Decides whether to admit an app. The future is dropped after 10 s.
     async fn decide(&self, applicant: &Applicant) -> Decision;
 }
 
-/// An app that wants to come in.
+/// An authentication request: the claims and credentials of a registering app.
+#[doc(alias = "AuthRequest")]
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Applicant {
-    /// Its name, as it says.
+    /// The id that the app claims.
     pub app: AppId,
-    /// What it declares.
+    /// The abilities and jobs that it declares.
     pub decl: Decl,
-    /// Whether it says it is a gateway.
+    /// Whether it claims to be a gateway.
     pub is_gateway: bool,
     /// Its credential.
     pub auth: Option<Payload>,
-    /// Where its connection comes from, if the transport knows; of an app behind a gateway, the gateway's.
+    /// The remote address, if known. For an app behind a gateway, this is the gateway's address.
     pub remote: Option<String>,
-    /// What its connection proves; of an app behind a gateway, nothing.
+    /// The identity verified by the transport. Empty for an app behind a gateway.
     pub proof: Proof,
     /// The headers of its WebSocket handshake. Empty on other transports and for an app behind a gateway.
     pub headers: HttpHeaders,
-    /// The gateway that it comes through, if it does.
+    /// The gateway that relays for it, if any.
     pub gateway: Option<AppId>,
     #[doc(hidden)]
     #[deprecated(note = "use `proof` and `remote`")]
@@ -74,7 +77,7 @@ impl Applicant {
     }
 }
 
-/// A function that decides is a policy.
+/// A synchronous function can serve as a policy.
 #[async_trait]
 impl<F> RegisterPolicy for F
 where

@@ -19,7 +19,7 @@ pub(crate) struct ItemQueue<T, E = ()> {
     pace: Arc<Pace>,
 }
 
-/// Whoever fills a queue faster than it is read waits here, for a while.
+/// Time-limited backpressure for a producer that outpaces the reader.
 #[derive(Debug, Default)]
 pub(crate) struct Pace {
     /// Whether the queue is more than half full.
@@ -36,12 +36,12 @@ struct State<T, E> {
     items: VecDeque<Counted<T>>,
     reader: Option<Waker>,
     end: Option<E>,
-    /// Whether nobody reads any more.
+    /// Whether the reader has been dropped.
     is_abandoned: bool,
     dropped: u64,
 }
 
-/// An item, and how many before it are missing, if anybody can know.
+/// An item, and the number missed before it if known.
 pub(crate) type Counted<T> = (T, Option<u64>);
 
 /// What a push did.
@@ -49,11 +49,11 @@ pub(crate) type Counted<T> = (T, Option<u64>);
 pub(crate) struct Pushed {
     /// To be woken when no lock is held.
     pub(crate) reader: Option<Waker>,
-    /// How many items this queue has dropped in all; told at the 1st, 2nd, 4th, 8th and so on.
+    /// The total number of dropped items, reported when it reaches a power of two.
     pub(crate) overflowed: Option<u64>,
     /// Set when the queue has become more than half full.
     pub(crate) tight: Option<Arc<Pace>>,
-    /// Whether anybody may still read it.
+    /// Whether the queue still has a reader.
     pub(crate) is_kept: bool,
 }
 
@@ -126,7 +126,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
         std::mem::take(&mut self.lock().items)
     }
 
-    /// Nobody reads any more: what comes is not kept. Returns what is there.
+    /// Discards future items, and returns the buffered ones.
     pub(crate) fn abandon(&self) -> VecDeque<Counted<T>> {
         self.lock().is_abandoned = true;
         self.take_all()
@@ -170,7 +170,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
 }
 
 impl<T, E> State<T, E> {
-    /// Makes room. Returns how many were dropped in all, if that is to be told.
+    /// Drops the oldest item. Returns the total dropped if a report is due.
     fn drop_oldest(&mut self) -> Option<u64> {
         let (_, missed) = self.items.pop_front()?;
         if let Some((_, next)) = self.items.front_mut() {

@@ -6,36 +6,36 @@ use nacp_link::Source;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-/// What whoever is refused waits for that, at the first time; doubled each time, up to [`LONGEST`].
+/// The delay before a source's first refusal. It doubles each time, up to [`LONGEST`].
 const SHORTEST: Duration = Duration::from_millis(100);
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// So long after the last refusal a source is like any other.
+/// The time after its last refusal at which a source's penalty is reset.
 const FORGOTTEN: Duration = Duration::from_secs(60);
 
-/// Refusals of one source that are delayed at one time, also if nobody waits for them. Meanwhile nobody else is judged who
-/// comes from there.
+/// The limit on a source's concurrently delayed refusals, including those whose client has left. At
+/// the limit, its further registrations wait.
 const DELAYED: usize = 8;
 
-/// Applicants of one source at one time. More are to try again later.
+/// The limit on a source's concurrent registrations. Further ones are asked to retry.
 const APPLICANTS: usize = 64;
 
-/// Refusals of one source that are told within a minute: no stranger fills a disk.
+/// The refusals logged per source and minute, so that unauthenticated peers cannot flood the log.
 const TOLD: usize = 4;
 
 /// Sources that are remembered.
 const MAX_SOURCES: usize = 4096;
 
-/// Who has been refused of late: guessing takes time, and nobody waits who comes from elsewhere.
+/// Slows down credential guessing per source, without delaying other sources.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(Mutex<HashMap<Source, Arc<Door>>>);
 
-/// The applicants of one source.
+/// The rate limiter of one source.
 #[derive(Debug)]
 pub(crate) struct Door {
     delayed: Semaphore,
     refused: Mutex<Refused>,
-    /// The refusals of the last minute that have been told.
+    /// The refusals logged in the last minute.
     told: Mutex<Vec<(Box<str>, Instant)>>,
 }
 
@@ -46,7 +46,7 @@ struct Refused {
 }
 
 impl Refusals {
-    /// The door of a source; `None` if too many wait there already.
+    /// Returns a source's rate limiter, or `None` if it has too many pending registrations.
     pub(crate) fn door(&self, source: Source) -> Option<Arc<Door>> {
         let mut doors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if doors.len() >= MAX_SOURCES && !doors.contains_key(&source) {
@@ -97,7 +97,7 @@ impl Door {
         delay.min(LONGEST)
     }
 
-    /// Whether a refusal is to be told: `what` was not within the last minute, nor many others.
+    /// Returns whether to log a refusal: it is new in the last minute, and within the limit.
     pub(crate) fn is_news(&self, what: &str) -> bool {
         let now = Instant::now();
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);

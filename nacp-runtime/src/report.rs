@@ -1,4 +1,4 @@
-//! The payloads of what a node reports (specification, section 13).
+//! Conversion of reports to event payloads (specification, section 13).
 
 use ciborium::Value;
 use nacp_bus::EventBus;
@@ -33,7 +33,7 @@ const MESSAGE_REPORTS: [MessageReport; 13] = [
     MessageReport::GatewayError,
 ];
 
-/// Which reports somebody on the bus wants.
+/// Returns the set of reports that have a listener.
 pub(crate) fn interest<T: 'static>(bus: &EventBus<T>) -> Interest {
     let mut interest = Interest::NONE;
     let mut want = |name: &str, kind: Interest| {

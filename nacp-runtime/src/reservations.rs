@@ -1,4 +1,4 @@
-//! Places in the start order, held for jobs that are being stored.
+//! Positions in the start order, reserved for jobs that are being stored.
 
 use std::collections::VecDeque;
 use std::time::Instant;

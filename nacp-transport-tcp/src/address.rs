@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
-/// Where to dial or to listen: `HOST:PORT`, `1.2.3.4:PORT`, `[IPv6]:PORT` or `[IPv6%SCOPE]:PORT`.
+/// A TCP address: `HOST:PORT`, `1.2.3.4:PORT`, `[IPv6]:PORT` or `[IPv6%SCOPE]:PORT`.
 ///
-/// A host name stays a name and is resolved at each dial anew. A scope is kept as it is written.
-/// What [`Display`](fmt::Display) prints can be parsed again.
+/// A host name is resolved again for each connection. A scope is preserved as written. The
+/// [`Display`](fmt::Display) output can be parsed back.
 ///
 /// ```
 /// use nacp_transport_tcp::{Address, AddressError};
@@ -31,11 +31,11 @@ enum Host {
     Name(Box<str>),
 }
 
-/// Why a text is no [`Address`].
+/// An error from parsing an [`Address`].
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum AddressError {
-    /// Nothing was given.
+    /// The input is empty.
     #[error("address is empty")]
     Empty,
     /// There is nothing before the port.
@@ -44,34 +44,34 @@ pub enum AddressError {
     /// There is no port.
     #[error("port is missing: write {hint}")]
     MissingPort {
-        /// What to write instead.
+        /// A suggested correction.
         hint: Box<str>,
     },
-    /// The port is no number from 0 to 65535.
+    /// The port is not a number from 0 to 65535.
     #[error("port `{port}` is not a number from 1 to 65535")]
     BadPort {
-        /// What was given.
+        /// The invalid port.
         port: Box<str>,
     },
-    /// Port 0 cannot be dialled; a listener may have it.
+    /// Port 0 is valid only for listening.
     #[error("port 0 cannot be dialled")]
     PortZero,
-    /// An IPv6 address without brackets, whose last part may be a port or not.
+    /// An IPv6 address lacks brackets, so its last group could be a port.
     #[error("address is ambiguous: if the last part is the port, write {hint}")]
     Ambiguous {
-        /// What to write instead.
+        /// A suggested correction.
         hint: Box<str>,
     },
-    /// A bracket without its partner, or something else than an IPv6 address between them.
+    /// The brackets are unbalanced or do not contain an IPv6 address.
     #[error("brackets do not hold an IPv6 address")]
     BadBrackets,
-    /// The scope behind the `%` is empty.
+    /// The scope after `%` is empty.
     #[error("scope of the IPv6 address is empty")]
     EmptyScope,
-    /// A host name with characters that none has, or longer than 253 bytes.
-    #[error("`{host}` is no host name")]
+    /// The host name contains invalid characters or exceeds 253 bytes.
+    #[error("`{host}` is not a valid host name")]
     BadHost {
-        /// What was given.
+        /// The invalid host name.
         host: Box<str>,
     },
 }

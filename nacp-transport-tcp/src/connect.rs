@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{Address, Connection, Options, socket};
 
-/// Why there is no connection.
+/// An error from resolving or connecting to an address.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ConnectError {
@@ -23,34 +23,34 @@ pub enum ConnectError {
     Resolve {
         /// The name.
         host: Box<str>,
-        /// What the resolver said.
+        /// The resolver's error.
         source: io::Error,
     },
     /// The resolver did not answer in time.
-    #[error("cannot resolve `{host}` in time")]
+    #[error("timed out resolving `{host}`")]
     ResolveTimeout {
         /// The name.
         host: Box<str>,
     },
-    /// None of the host's addresses could be connected to.
+    /// Every address of the host failed.
     #[error("cannot connect to {}", Listed(.attempts))]
     Unreachable {
-        /// All that were tried, in this order; at least one.
+        /// The failed attempts, in order. Never empty.
         attempts: Vec<Attempt>,
     },
 }
 
-/// An address that could not be connected to.
+/// A failed attempt to connect to one address.
 #[derive(Debug)]
 pub struct Attempt {
     /// The address.
     pub addr: SocketAddr,
-    /// What happened; of kind [`TimedOut`](io::ErrorKind::TimedOut) if time ran out.
+    /// The cause, which is of kind [`TimedOut`](io::ErrorKind::TimedOut) after a timeout.
     pub error: io::Error,
 }
 
 impl ConnectError {
-    /// Whether it failed for want of time: the resolver or the last address did not answer.
+    /// Returns whether resolution or the last attempt timed out.
     pub fn is_timeout(&self) -> bool {
         match self {
             Self::ResolveTimeout { .. } => true,
@@ -76,8 +76,8 @@ impl fmt::Display for Listed<'_> {
 
 /// Connects to the first address of a host that answers.
 ///
-/// Resolves the name anew, within the [`connect_timeout`](Options::connect_timeout), then tries its addresses as
-/// [`connect_to_any`] does.
+/// Resolves the name within the [`connect_timeout`](Options::connect_timeout), then tries its
+/// addresses as [`connect_to_any`] does.
 ///
 /// # Errors
 ///
@@ -85,7 +85,7 @@ impl fmt::Display for Listed<'_> {
 ///
 /// # Cancel safety
 ///
-/// Dropping the future gives the attempt up; nothing is left behind.
+/// Dropping the future cancels the attempt and closes its sockets.
 pub async fn connect(address: &Address, options: &Options) -> Result<Connection, ConnectError> {
     let resolving = timeout(options.connect_timeout, resolve(address)).await;
     let addrs = resolving.unwrap_or_else(|_| {
@@ -96,7 +96,7 @@ pub async fn connect(address: &Address, options: &Options) -> Result<Connection,
     connect_to_any(&addrs, options).await
 }
 
-/// Connects to the first address that answers. All together take no longer than the
+/// Connects to the first address that accepts, within one overall
 /// [`connect_timeout`](Options::connect_timeout).
 ///
 /// Attempts start in order and overlap (RFC 8305): the next starts when one fails, or after at most 250 ms. An
@@ -108,7 +108,7 @@ pub async fn connect(address: &Address, options: &Options) -> Result<Connection,
 ///
 /// # Cancel safety
 ///
-/// Dropping the future gives the attempt up; nothing is left behind.
+/// Dropping the future cancels the attempt and closes its sockets.
 pub async fn connect_to_any(
     addrs: &[SocketAddr],
     options: &Options,
@@ -137,8 +137,7 @@ pub async fn connect_to_any(
     Err(ConnectError::Unreachable { attempts })
 }
 
-/// The addresses of a host, in the resolver's order, no longer than the resolver takes; at least
-/// one.
+/// Resolves a host to at least one address, in the resolver's order. Applies no timeout.
 ///
 /// # Errors
 ///
@@ -146,8 +145,7 @@ pub async fn connect_to_any(
 ///
 /// # Cancel safety
 ///
-/// Dropping the future gives the question up; the resolver may go on for a while on a thread of its
-/// own.
+/// Dropping the future discards the result, but the lookup may continue on a blocking thread.
 pub async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, ConnectError> {
     if address.port() == 0 {
         return Err(ConnectError::PortZero);
@@ -180,15 +178,15 @@ pub async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, ConnectError>
 
 /// Connects to one address, within the [`connect_timeout`](Options::connect_timeout).
 ///
-/// The unspecified address, which listeners show that listen on all, means this machine.
+/// An unspecified address, such as `0.0.0.0`, is treated as loopback.
 ///
 /// # Errors
 ///
-/// What the operating system says; [`TimedOut`](io::ErrorKind::TimedOut) if time ran out.
+/// Returns the operating system's error, or [`TimedOut`](io::ErrorKind::TimedOut).
 ///
 /// # Cancel safety
 ///
-/// Dropping the future gives the attempt up; nothing is left behind.
+/// Dropping the future cancels the attempt and closes its sockets.
 pub async fn connect_to(addr: SocketAddr, options: &Options) -> io::Result<Connection> {
     connect_within(addr, options, options.connect_timeout).await
 }

@@ -20,10 +20,11 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// NACT over any stream of bytes: in memory, or through TLS.
+    /// Wraps any byte stream, such as an in-memory pipe or a TLS stream.
     ///
-    /// Options of the socket do not apply. [`Close::Abort`](crate::Close::Abort) drops the stream. If a read fails with a
-    /// [`FrameError`](nacp_proto::FrameError) in its error, that is the peer's fault, and has its reason.
+    /// Socket options are ignored, and [`Close::Abort`](crate::Close::Abort) drops the stream. A
+    /// read error that wraps a [`FrameError`](nacp_proto::FrameError) is reported as that framing
+    /// error.
     pub fn from_io(
         io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         options: &Options,
@@ -36,11 +37,11 @@ impl Connection {
         }
     }
 
-    /// NACT over a TCP stream, which gets the socket options.
+    /// Wraps a TCP stream and applies the socket options.
     ///
     /// # Errors
     ///
-    /// What the operating system says to a socket option; the stream is dropped.
+    /// Fails, and drops the stream, if a socket option cannot be set.
     pub fn from_tcp(stream: TcpStream, options: &Options) -> io::Result<Self> {
         socket::tune(&stream, options)?;
         Ok(Self {
@@ -51,12 +52,12 @@ impl Connection {
         })
     }
 
-    /// Puts something between the messages and the TCP stream, such as TLS: what `wrap` makes of the stream takes its place.
-    /// The addresses stay.
+    /// Layers a protocol such as TLS over the TCP stream, keeping the connection's addresses.
     ///
     /// # Errors
     ///
-    /// What `wrap` says; [`Unsupported`](io::ErrorKind::Unsupported) if this is no connection over TCP.
+    /// Returns the error from `wrap`, or [`Unsupported`](io::ErrorKind::Unsupported) if the
+    /// connection is not plain TCP.
     pub async fn wrap<S>(
         self,
         wrap: impl AsyncFnOnce(TcpStream) -> io::Result<S>,
@@ -73,23 +74,23 @@ impl Connection {
         })
     }
 
-    /// The stream under it, with nothing read or written.
+    /// Returns the underlying stream.
     pub fn into_stream(self) -> impl AsyncRead + AsyncWrite + Send + Unpin + 'static {
         self.io.into_stream()
     }
 
-    /// The peer's address; `None` if it has none.
+    /// Returns the peer's address, if the stream has one.
     pub const fn peer_addr(&self) -> Option<SocketAddr> {
         self.peer_addr
     }
 
-    /// Our own address; `None` if there is none.
+    /// Returns the local address, if the stream has one.
     pub const fn local_addr(&self) -> Option<SocketAddr> {
         self.local_addr
     }
 
-    /// Takes the connection apart: messages go out by the first, come in by the second, and the
-    /// third is to be spawned as a task.
+    /// Splits the connection into a sender, a receiver and a writer task, which the caller must
+    /// spawn.
     pub fn split(self) -> (Sender, Receiver, WriterTask) {
         let shared = Arc::new(Shared::new(self.io, &self.options));
         (

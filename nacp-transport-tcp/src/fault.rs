@@ -4,23 +4,23 @@ use std::time::Duration;
 use nacp_proto::{DecodeError, FrameError};
 use thiserror::Error;
 
-/// Why a connection ended otherwise than by a clean close (specification, section 2).
+/// An error that ends a connection (specification, section 2).
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum Fault {
-    /// The peer broke a rule of the framing, or a limit of ours for it.
+    /// The peer violated a framing rule or limit.
     #[error(transparent)]
     Frame(#[from] FrameError),
-    /// The peer sent a message that is none.
+    /// The peer sent an undecodable message.
     #[error(transparent)]
     Decode(#[from] DecodeError),
-    /// The operating system reported an error: a reset, a route that is gone.
+    /// An I/O error, such as a connection reset.
     #[error("connection lost")]
     Io(#[source] io::Error),
-    /// The peer has taken no byte for as long as is allowed, while there was something to write.
-    #[error("peer that took no byte for {limit:?}")]
+    /// Writing made no progress within the write stall timeout.
+    #[error("the peer accepted no data for {limit:?}")]
     WriteStalled {
-        /// The limit that ran out.
+        /// The timeout.
         limit: Duration,
     },
     /// The budget of the deprecated `Options::memory` is exhausted.
@@ -38,7 +38,7 @@ impl Fault {
         }
     }
 
-    /// The reason in the words of the specification, as it is reported with `nact:peer:error`.
+    /// Returns the reason code that `nact:peer:error` reports.
     pub const fn reason(&self) -> &'static str {
         match self {
             Self::Frame(error) => error.reason(),

@@ -82,8 +82,7 @@ impl Source {
 }
 
 impl Sink {
-    /// Writes what the stream takes. With a context, its task is woken when a blocked stream takes
-    /// more; without, nobody is.
+    /// Attempts a write. If it would block, registers the context's waker, if one is given.
     pub(crate) fn poll_write(
         &mut self,
         cx: Option<&mut Context<'_>>,

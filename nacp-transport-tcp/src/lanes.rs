@@ -17,7 +17,7 @@ pub enum Refusal {
     #[error("connection is closed")]
     Closed,
     /// The message has more than 2^32-1 bytes, which no frame can describe.
-    #[error("message is larger than a frame can describe")]
+    #[error("message is too large for a frame header")]
     Oversized,
 }
 
@@ -25,7 +25,7 @@ pub enum Refusal {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{refusal}")]
 pub struct QueueError {
-    /// Why.
+    /// The reason.
     pub refusal: Refusal,
     /// The message.
     pub message: Encoded,
@@ -41,7 +41,7 @@ pub(crate) struct Lanes {
     control: BytesMut,
     /// Where in `control` each of its messages ends.
     control_ends: Vec<usize>,
-    /// What `control` costs whoever does not take it.
+    /// Charges `control` to the peer until it is written.
     charge: Charge,
     bulk: VecDeque<Chunker>,
     msg_ids: MsgIds,

@@ -1,7 +1,7 @@
 //! NACT over TCP: encoded messages in, batches of decoded messages out.
 //!
-//! It carries messages between two peers and knows nothing of apps, links or timers of the
-//! protocol: those are above it. Messages and frames are those of [`nacp_proto`].
+//! This crate carries [`nacp_proto`] messages between two peers. Apps, links and protocol timers
+//! belong to the layers above it.
 //!
 //! ```
 //! use nacp_proto::{AppId, Body, Message, MessageId};
@@ -47,18 +47,17 @@
 //!                                └─> WriterTask ─> socket
 //! ```
 //!
-//! A [`Connection`] is split into a [`Sender`], a [`Receiver`] and a [`WriterTask`]. Queueing is
-//! separate from writing, so that any number of messages leave in one system call, and so that
-//! nothing that is dropped can tear a frame. Flushing writes from the calling thread, which saves
-//! the way over another task while the socket takes what is there. The [`Receiver`] is driven by
-//! whoever calls [`Receiver::recv`], one read at a time.
+//! A [`Connection`] splits into a [`Sender`], a [`Receiver`] and a [`WriterTask`]. Queueing is
+//! separate from writing, so that many messages share one system call and cancelling a send cannot
+//! truncate a frame. Flushing writes from the calling thread, which avoids a task switch while the
+//! socket is writable. The connection is read only during [`Receiver::recv`].
 //!
 //! # Guarantees and limits
 //!
-//! A message that was queued is written whole, or the connection ends. Messages of a lane keep their
-//! order. What is queued is bounded by the caller alone; what is received is bounded by
-//! [`Options`]. Faults carry the reasons of the specification (`docs/protocol.md`), section 2: [`Fault::reason`]. What
-//! lies in the operating system's send buffer cannot be overtaken (specification, section 7).
+//! A queued message is written completely, or the connection ends. Each lane preserves order. The
+//! caller must bound the send queue; [`Options`] bounds received data. [`Fault::reason`] returns
+//! the reason codes of the specification (`docs/protocol.md`, section 2). Control messages cannot
+//! overtake data that is already in the operating system's send buffer (section 7).
 #![warn(missing_docs)]
 
 mod address;

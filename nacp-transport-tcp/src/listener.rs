@@ -22,18 +22,16 @@ const SHORTEST_PAUSE: Duration = Duration::from_millis(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 impl Listener {
-    /// Listens on an address; port 0 is a free one. A name is resolved, and the first of its
-    /// addresses that can be listened on is taken. `[::]` takes IPv4 connections too where the
-    /// operating system allows it.
+    /// Binds a listener. Port 0 picks a free port, and a host name uses the first of its addresses
+    /// that can be bound. `[::]` also accepts IPv4 where the operating system supports it.
     ///
     /// # Errors
     ///
-    /// What the operating system said of the last address: in use, not of this machine, not
-    /// allowed.
+    /// Returns the operating system's error for the last address tried.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves nothing behind.
+    /// Dropping the future has no side effects.
     pub async fn bind(address: &Address, options: Options) -> io::Result<Self> {
         let listener = match address.ip() {
             Some(addr) => TcpListener::bind(addr).await?,
@@ -53,19 +51,19 @@ impl Listener {
         })
     }
 
-    /// Where it listens, with the real port. What it prints can be dialled.
+    /// Returns the bound address, including the assigned port.
     pub const fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
     /// Waits for the next connection.
     ///
-    /// What goes wrong with one connection does not concern the next. When the operating system has
-    /// no descriptor or memory left, it waits up to a second between two tries, and warns.
+    /// Connections that fail are skipped. If the system is out of descriptors or memory, this logs
+    /// a warning and retries with a backoff of up to 1 s.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no connection.
+    /// This method is cancel safe.
     pub async fn accept(&self) -> Connection {
         let mut pause = SHORTEST_PAUSE;
         loop {

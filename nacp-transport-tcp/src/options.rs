@@ -4,7 +4,7 @@ use nacp_proto::{ChunkSize, ReassemblyLimits};
 
 use crate::budget::Budget;
 
-/// How a connection behaves.
+/// The limits, timeouts and socket options of a connection.
 #[derive(Debug, Clone)]
 pub struct Options {
     pub(crate) limits: ReassemblyLimits,
@@ -19,14 +19,14 @@ pub struct Options {
 }
 
 impl Options {
-    /// What is taken from the peer.
+    /// Sets the limits on received messages.
     #[must_use]
     pub const fn limits(mut self, limits: ReassemblyLimits) -> Self {
         self.limits = limits;
         self
     }
 
-    /// The largest frame to send at first; 256 KiB by default.
+    /// Sets the initial maximum size of outgoing frames. Default 256 KiB.
     ///
     /// [`Sender::set_chunk_size`](crate::Sender::set_chunk_size) changes it when the peer is known.
     #[must_use]
@@ -35,56 +35,55 @@ impl Options {
         self
     }
 
-    /// How long resolving a name and connecting to one of its addresses may take together; 10 s by
-    /// default. [`Duration::MAX`] leaves it to the operating system.
+    /// Sets the combined timeout for resolving and connecting. Default 10 s. With
+    /// [`Duration::MAX`], only the operating system's timeouts apply.
     #[must_use]
     pub const fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// How long the peer may take no byte while there is something to write; 30 s by default.
-    /// [`Duration::MAX`] is for ever.
+    /// Sets how long a write may make no progress before the connection fails. Default 30 s.
+    /// [`Duration::MAX`] disables the timeout.
     #[must_use]
     pub const fn write_stall_timeout(mut self, timeout: Duration) -> Self {
         self.write_stall_timeout = timeout;
         self
     }
 
-    /// How long a close may take to write what is queued; 10 s by default. The connection is reset
-    /// after it.
+    /// Sets how long a close may spend writing queued messages before it resets the connection.
+    /// Default 10 s.
     #[must_use]
     pub const fn flush_timeout(mut self, timeout: Duration) -> Self {
         self.flush_timeout = timeout;
         self
     }
 
-    /// After how much silence the operating system asks the peer whether it lives; 60 s by default,
-    /// `None` for never. It asks every 10 s then.
+    /// Sets the idle time before TCP keepalive probes, which then repeat every 10 s. Default 60 s.
+    /// `None` disables them.
     #[must_use]
     pub const fn keepalive(mut self, after: Option<Duration>) -> Self {
         self.keepalive = after;
         self
     }
 
-    /// How many bytes may wait in the operating system that have not been sent once; 256 KiB by
-    /// default, `None` for as many as it likes.
+    /// Limits the unsent bytes in the kernel's buffer (`TCP_NOTSENT_LOWAT`). Default 256 KiB.
+    /// `None` sets no limit.
     ///
-    /// Nothing overtakes these bytes (specification, section 7): fewer let a heartbeat through
-    /// sooner on a slow line. What is on its way is not counted, so a fast line stays full. Only
-    /// Linux and Android apply this limit; on other systems, see
-    /// [`Self::send_buffer`].
+    /// Control messages cannot overtake these bytes, so a lower limit reduces heartbeat latency on
+    /// slow networks. Bytes in flight do not count, so fast networks stay saturated. Only Linux and
+    /// Android apply this limit; elsewhere, see [`Self::send_buffer`].
     #[must_use]
     pub const fn unsent_bytes(mut self, bytes: Option<u32>) -> Self {
         self.unsent_bytes = bytes;
         self
     }
 
-    /// The size of the operating system's send buffer in bytes; by default `None`, so that it
-    /// adapts.
+    /// Sets the kernel's send buffer size (`SO_SNDBUF`) in bytes. The default, `None`, lets the
+    /// system tune it.
     ///
-    /// A fixed size bounds what lies between us and the wire, sent or not, and with it the speed
-    /// of a line with a long way.
+    /// A fixed size also bounds the bytes in flight, which limits throughput on high-latency
+    /// networks.
     #[must_use]
     pub const fn send_buffer(mut self, bytes: Option<u32>) -> Self {
         self.send_buffer = bytes;

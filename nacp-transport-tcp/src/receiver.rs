@@ -15,10 +15,10 @@ use crate::{Fault, Options};
 
 /// The receiving side of a connection.
 ///
-/// It reads only inside of [`recv`](Self::recv): who does not call it slows the peer down, and holds
-/// one read, the unfinished messages and one buffer at most: that of the last message of 1 MiB or more.
-/// The next such message comes into it if the last has been dropped by then; after 1 s without one it is
-/// let go.
+/// It reads only during [`recv`](Self::recv), so not calling that applies backpressure to the peer.
+/// It holds one read, any partial messages, and one spare buffer: that of the last message of at
+/// least 1 MiB. The next large message reuses that buffer if it is free; otherwise it is released
+/// after 1 s.
 pub struct Receiver {
     shared: Arc<Shared>,
     decoder: FrameDecoder,
@@ -42,13 +42,12 @@ enum End {
     Fault(Fault),
 }
 
-/// What one call of [`Receiver::recv`] brought.
+/// The result of one [`Receiver::recv`].
 #[derive(Debug, Default)]
 pub struct Batch {
-    /// Whole messages in the order in which their last bytes came. Take them out; what is left is
-    /// gone with the next call.
+    /// Complete messages, in order of completion. The next call discards any that are left here.
     pub messages: Vec<Inbound>,
-    /// How many body bytes came of messages that are still unfinished.
+    /// The body bytes received for messages that are still incomplete.
     pub progress: u64,
 }
 
@@ -79,19 +78,19 @@ impl Receiver {
         }
     }
 
-    /// Waits for messages, or for progress of a larger one, and hands on all that a read brought.
+    /// Waits for complete messages or for progress on a large one, and returns them as a batch.
     ///
-    /// `None` is the end: the peer has closed between two frames, or we have closed by
+    /// Returns `None` if the peer closed between frames, or after a local
     /// [`Close::Refuse`](crate::Close::Refuse) or [`Close::Abort`](crate::Close::Abort).
     ///
     /// # Errors
     ///
-    /// What the peer did wrong, or what happened to the connection, once; `None` afterwards. The
-    /// messages before it have been handed on. Nothing more is read, so close the connection.
+    /// Returns a [`Fault`] once, after all preceding messages, and `None` from then on. The caller
+    /// should close the connection.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing: what was read stays for the next call.
+    /// This method is cancel safe: data already read is kept for the next call.
     pub async fn recv(&mut self) -> Result<Option<&mut Batch>, Fault> {
         self.come_back();
         let received = poll_fn(|cx| self.poll_recv(cx)).await?;
@@ -101,8 +100,8 @@ impl Receiver {
         Ok(received.then_some(&mut self.batch))
     }
 
-    /// Charges to this account what the peer makes us hold from now on: what it has sent, until the last slice of each
-    /// message is dropped, and what we have to say in the control lane while it does not listen.
+    /// Charges the connection's memory to `account`: received messages until their last slice is
+    /// dropped, and control messages until they are written.
     pub fn charge_to(&mut self, account: &Account) {
         self.decoder.charge_to(account);
         self.shared.lanes().charge_to(account);
@@ -113,9 +112,10 @@ impl Receiver {
         self.decoder.handle_registered();
     }
 
-    /// Has TCP acknowledge each read at once from now on (specification, section 14). For foreign
-    /// apps: they write a message in two parts, and send the second when the first is acknowledged,
-    /// for which Linux waits 40 ms. Does nothing for other streams and on other systems.
+    /// Disables delayed TCP acknowledgements (`TCP_QUICKACK`; specification, section 14).
+    ///
+    /// Foreign peers write a message in two parts and hold the second until the first is
+    /// acknowledged, which Linux delays by 40 ms. Has no effect on other streams or systems.
     pub const fn enable_quickack(&mut self) {
         self.quickack = true;
     }

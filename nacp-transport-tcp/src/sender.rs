@@ -6,11 +6,11 @@ use nacp_proto::{Accepted, ChunkSize, Close, Encoded, Lane};
 use crate::lanes::QueueError;
 use crate::shared::Shared;
 
-/// The sending side of a connection; clones are handles to the same.
+/// The sending side of a connection. Clones refer to the same connection.
 ///
-/// [`queue`](Self::queue) any number of messages, then [`flush`](Self::flush): they leave in one
-/// system call. Messages of one lane leave in the order in which they were queued. What is queued
-/// is not bounded here: hold back what is too much by looking at [`accepted`](Self::accepted).
+/// [`queue`](Self::queue) messages, then [`flush`](Self::flush) them in a batched write. Each lane
+/// preserves order. The queue is unbounded: use [`accepted`](Self::accepted) to implement
+/// backpressure.
 ///
 /// When the last handle is dropped, the connection is closed as by [`Close::Flush`].
 #[derive(Clone)]
@@ -29,54 +29,53 @@ impl Sender {
         }
     }
 
-    /// Puts a message into a lane. Never blocks for longer than another such call takes.
+    /// Queues a message without performing I/O.
     ///
-    /// It is written whole, or the connection ends. Nothing is written before the next
-    /// [`flush`](Self::flush) by anyone.
+    /// Writing starts at the next [`flush`](Self::flush) on any handle. The message is then written
+    /// completely, or the connection ends.
     ///
     /// # Errors
     ///
-    /// The message comes back with the reason of its [`Refusal`](crate::Refusal).
+    /// Returns the message with a [`Refusal`](crate::Refusal) if it is too large or the connection
+    /// is closed.
     pub fn queue(&self, lane: Lane, message: Encoded) -> Result<(), QueueError> {
         self.handle.shared.lanes().push(lane, message)
     }
 
-    /// Writes what is queued from the calling thread, as much as the socket takes at once, and
-    /// leaves the rest to the writer task. Does nothing if someone else is writing: they go on with
-    /// what was queued meanwhile.
+    /// Writes as much as possible without blocking, and leaves the rest to the writer task. If
+    /// another thread is already writing, that thread picks up the queued messages.
     ///
-    /// Returns what has been accepted until now. Each acceptance is returned by the call that wrote
-    /// it or told by [`WriterTask::run`](crate::WriterTask::run); several threads may learn of
-    /// them out of order, so take the greatest.
+    /// Returns the cumulative accepted counts. [`WriterTask::run`](crate::WriterTask::run) reports
+    /// later progress. Threads can observe the counts out of order, so keep the maximum.
     pub fn flush(&self) -> Accepted {
         self.handle.shared.flush();
         self.accepted()
     }
 
-    /// Has the writer task write what is queued as soon as its thread has nothing else to do, together with
-    /// what is queued until then. Where much is queued it writes at once, and returns as
-    /// [`flush`](Self::flush) does.
+    /// Leaves flushing to the writer task, so that later messages join the batch, and returns
+    /// `None`. If many messages are queued, it calls [`flush`](Self::flush) instead and returns the
+    /// result.
     pub fn flush_soon(&self) -> Option<Accepted> {
         let is_left = self.handle.shared.leave_queued();
         (!is_left).then(|| self.flush())
     }
 
-    /// What has been accepted until now.
+    /// Returns the cumulative number of messages written in each lane.
     pub fn accepted(&self) -> Accepted {
         self.handle.shared.accepted()
     }
 
-    /// The largest frame to send from the next one on.
+    /// Sets the maximum size of subsequent frames.
     pub fn set_chunk_size(&self, chunk_size: ChunkSize) {
         self.handle.shared.lanes().set_chunk_size(chunk_size);
     }
 
-    /// Closes the connection. Nothing more can be queued. After [`Close::Flush`] the receiver goes on
-    /// until the peer closes, or for at most 1 s after it is dropped.
+    /// Closes the connection and rejects further messages. After [`Close::Flush`], reading
+    /// continues until the peer closes, or for at most 1 s after the receiver is dropped.
     ///
-    /// Returns at once; [`WriterTask::run`](crate::WriterTask::run) returns when it is done. An
-    /// abort is done when this returns. Closing again does nothing, or closes in a harder way if
-    /// that is asked for.
+    /// Does not block. An abort takes effect immediately; other closes are complete when
+    /// [`WriterTask::run`](crate::WriterTask::run) returns. A repeated call can only escalate to a
+    /// less graceful mode.
     pub fn close(&self, how: Close) {
         self.handle.shared.close(how);
     }

@@ -24,7 +24,7 @@ pub(crate) struct Shared {
 pub(crate) struct Reader {
     /// `None` when the connection is closed.
     pub(crate) source: Option<Source>,
-    /// Whether nobody hands on messages any more.
+    /// Whether message delivery has stopped.
     pub(crate) stopped: bool,
     /// Whether the stream has ended.
     pub(crate) ended: bool,
@@ -39,8 +39,8 @@ pub(crate) struct Reader {
 /// How many times one flush writes: all but the first are for what others queued meanwhile.
 const MAX_TURNS: usize = 16;
 
-/// Messages that gather for the writer task before whoever queues writes himself: enough to share a write,
-/// and no more than that task may fall behind.
+/// The queue length at which a sender writes instead of the writer task. It bounds how far that
+/// task can fall behind.
 const GATHERED: usize = 512;
 
 impl Shared {

@@ -9,7 +9,7 @@ use crate::outbox::Outbox;
 use crate::write_batch::WriteBatch;
 use crate::{Accepted, Fault};
 
-/// The writing side of a connection. Whoever holds its lock writes.
+/// The writing side of a connection, used by the thread that holds its lock.
 pub(crate) struct Writer {
     /// `None` when nothing more can be written.
     pub(crate) sink: Option<Sink>,
@@ -20,7 +20,7 @@ pub(crate) struct Writer {
     accepted: Accepted,
     /// Whether the stream still holds something back.
     unflushed: bool,
-    /// Whether the writer task goes on from here, so that nobody else may write.
+    /// Whether the writer task has taken over, which excludes other writers.
     pub(crate) in_task: bool,
     /// Whether the writer task lets others go first that may queue more.
     pub(crate) gives_way: bool,
@@ -65,8 +65,8 @@ impl Writer {
         self.batch.written()
     }
 
-    /// Writes what is queued as far as the stream takes it. With a context, its task is woken when
-    /// a blocked stream takes more; without, nobody is.
+    /// Writes queued data until the stream would block, and then registers the context's waker, if
+    /// one is given.
     pub(crate) fn write(
         &mut self,
         outbox: &Outbox,
@@ -142,7 +142,7 @@ impl Writer {
         Ok(Poll::Ready(()))
     }
 
-    /// Tells what has been accepted, at once if the stream holds nothing back.
+    /// Publishes the accepted counts, immediately if the stream is unbuffered.
     fn publish(&mut self, outbox: &Outbox) {
         if self.sink.as_ref().is_some_and(Sink::is_direct) {
             outbox.publish(self.accepted);

@@ -14,10 +14,11 @@ use crate::shared::Shared;
 use crate::writer::Turn;
 use crate::{Accepted, Close, Fault, Options};
 
-/// Finishes what [`Sender::flush`](crate::Sender::flush) leaves, and closes the connection.
+/// Completes the writes that [`Sender::flush`](crate::Sender::flush) could not, and closes the
+/// connection.
 ///
-/// Spawn [`run`](Self::run): without it a message that the socket does not take at once is never
-/// written. Dropped before it has returned, it resets the connection.
+/// Spawn [`run`](Self::run), or writes that would block never complete. Dropping the task early
+/// resets the connection.
 pub struct WriterTask {
     shared: Arc<Shared>,
     stall: Stall,
@@ -32,7 +33,7 @@ pub struct WriterTask {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Writing,
-    /// All is written, and the end of our stream is to be told.
+    /// Everything is written, and the write side is being shut down.
     ShuttingDown,
     /// Our stream has ended; that of the peer has not.
     Lingering,
@@ -60,22 +61,20 @@ impl WriterTask {
         }
     }
 
-    /// Runs until the connection is closed from this side, and calls `on_accepted` whenever it has
-    /// got messages accepted, with the totals. What `flush` got accepted by itself is in what that
-    /// returns.
+    /// Runs until the connection is closed locally. Calls `on_accepted` with the cumulative counts
+    /// after writing messages; `flush` reports its own writes through its return value.
     ///
-    /// Completes when a [`Close`] is done. A peer that closes does not end it: close the sender
-    /// when the receiver has ended.
+    /// Completes when a [`Close`] has finished. A close by the peer does not end the task, so close
+    /// the sender when the receiver ends.
     ///
     /// # Errors
     ///
-    /// [`Fault::Io`] if the socket cannot be written to, [`Fault::WriteStalled`] if the peer took
-    /// nothing for too long; the connection is reset then. Messages that are not accepted by now
-    /// never will be.
+    /// [`Fault::Io`] if a write fails, or [`Fault::WriteStalled`] if it times out. The connection
+    /// is then reset, and unwritten messages are discarded.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future resets the connection: no torn frame is ever followed by another.
+    /// Dropping the future resets the connection, so no data can follow a truncated frame.
     pub async fn run(mut self, mut on_accepted: impl FnMut(Accepted) + Send) -> Result<(), Fault> {
         let result = poll_fn(|cx| self.poll(cx, &mut on_accepted)).await;
         self.finish(&result);
@@ -254,7 +253,7 @@ impl fmt::Debug for WriterTask {
 /// Notices that a write makes no progress.
 struct Stall {
     limit: Duration,
-    /// Made when a write first blocks, and set anew only when it fires too early.
+    /// Created when a write first blocks, and reset only if it fires early.
     timer: Option<Pin<Box<Sleep>>>,
     /// How much had been written when the last progress was seen, and when that was.
     seen: Option<(u64, Instant)>,

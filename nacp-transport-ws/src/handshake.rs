@@ -11,23 +11,23 @@ use tokio_tungstenite::{accept_hdr_async, client_async};
 
 use crate::WebSocket;
 
-/// Why there is no WebSocket.
+/// An error from a WebSocket handshake.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum UpgradeError {
-    /// The text is no address of a WebSocket.
+    /// The URL is not a valid WebSocket URL.
     #[error("`{url}` is not a valid WebSocket URL")]
     Url {
-        /// The text.
+        /// The invalid URL.
         url: String,
     },
-    /// The other side answered something else, or we did.
+    /// The server refused the upgrade.
     #[error("the WebSocket upgrade was refused with HTTP {status}")]
     Refused {
-        /// What was answered.
+        /// The HTTP status of the response.
         status: StatusCode,
     },
-    /// The other side does not speak HTTP, or asks for something else than a WebSocket.
+    /// The peer did not send a valid WebSocket handshake.
     #[error("invalid WebSocket handshake: {why}")]
     Protocol {
         /// What is wrong.
@@ -53,12 +53,12 @@ impl UpgradeError {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
-    /// Asks whoever is at the other end of a stream for a WebSocket: `ws://HOST[:PORT][/PATH]`. That the stream is encrypted,
-    /// as `wss` says, is the caller's affair. So is a limit in time.
+    /// Performs the client handshake for `ws://HOST[:PORT][/PATH]` on a connected stream. The
+    /// caller must provide any timeout, and TLS for `wss`.
     ///
     /// # Errors
     ///
-    /// [`UpgradeError`].
+    /// [`UpgradeError`] if the URL is invalid, the server refuses, or the handshake fails.
     ///
     /// # Cancel safety
     ///
@@ -75,8 +75,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
         Ok(Self::client(shaken.into_inner()))
     }
 
-    /// Takes a stream whose other end asks for a WebSocket. `decide` sees the request, and refuses it by a status. A limit in
-    /// time is the caller's affair.
+    /// Performs the server handshake. `decide` can refuse the request with an HTTP status. The
+    /// caller must provide any timeout.
     ///
     /// # Errors
     ///
@@ -145,21 +145,21 @@ fn error_response(error: &Error) -> String {
     )
 }
 
-/// The answer of an HTTP server that gives a client the WebSocket it asks for. Send it, and make a
-/// [server's end](WebSocket::server) of the stream that the server gives away then.
+/// Builds the upgrade response for use in an existing HTTP server. Send it, then pass the upgraded
+/// stream to [`WebSocket::server`].
 ///
 /// # Errors
 ///
-/// [`UpgradeError::Protocol`] if no WebSocket is asked for.
+/// [`UpgradeError::Protocol`] if the request is not a WebSocket upgrade.
 pub fn respond<B>(request: &Request<B>) -> Result<Response<()>, UpgradeError> {
     server::create_response_with_body(request, || ()).map_err(UpgradeError::new)
 }
 
-/// Whether a request comes from a page that the same host and port have served, or from no page at all. A browser lets every
-/// page ask every server, with what its user is known by there.
+/// Returns whether the request has no `Origin`, or one that matches its host and port. Browsers let
+/// any page open a WebSocket to any server, with the user's credentials.
 ///
-/// Whoever owns a name can have it lead here after his page was served. If no policy asks who is there, also compare the `Host`
-/// with the names that your server goes by.
+/// This does not prevent DNS rebinding. Unless a policy authenticates clients, also check `Host`
+/// against your server's names.
 pub fn is_same_origin<B>(request: &Request<B>) -> bool {
     let Some(origin) = request.headers().get("origin") else {
         return true;

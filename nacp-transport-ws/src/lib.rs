@@ -1,8 +1,8 @@
-//! NACT over WebSocket (specification, section 14): for browsers, and for what lets only HTTP through.
+//! NACT over WebSocket (specification, section 14), for browsers and HTTP-only networks.
 //!
-//! One binary message is one frame of [`nacp_proto`]. A [`WebSocket`] does nothing but that: to whoever uses it, it is a stream
-//! of bytes like TCP, so that whatever carries frames over a stream carries them over a WebSocket, with the same lanes, limits
-//! and accounts.
+//! Each binary message carries one [`nacp_proto`] frame. [`WebSocket`] presents them as a byte
+//! stream, so a stream transport works over it with the same lanes, limits and memory accounting as
+//! over TCP.
 //!
 //! ```
 //! use nacp_transport_tcp::{Connection, Options};
@@ -10,7 +10,7 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! // Any stream does: TCP, or TLS over it.
+//! // Any stream works, such as TCP or TLS.
 //! let (near, far) = tokio::io::duplex(4096);
 //! let (dialled, accepted) = tokio::join!(
 //!     WebSocket::connect(near, "ws://example.org/nacp"),
@@ -26,11 +26,12 @@
 //! # }
 //! ```
 //!
-//! # Why no whole messages
+//! # Streaming
 //!
-//! WebSocket libraries hold a message until it is whole, and a frame may have 100 MiB: anybody who connects could make a server
-//! hold as much, and no account would have it. So [`tungstenite`](tokio_tungstenite::tungstenite) shakes hands and reads the heads
-//! of messages here, and their bodies are handed on as they come.
+//! WebSocket libraries buffer whole messages. A frame can be 100 MiB, so any client could make the
+//! server hold that much unaccounted memory. This crate uses
+//! [`tungstenite`](tokio_tungstenite::tungstenite) only for the handshake and frame headers, and
+//! streams message bodies as they arrive.
 #![warn(missing_docs)]
 
 mod handshake;

@@ -28,7 +28,7 @@ impl Mask {
     }
 }
 
-/// Masks that nobody can foretell who does not know the keys.
+/// A keyed generator of unpredictable masks.
 #[derive(Debug, Default)]
 pub(crate) struct Masks {
     keys: RandomState,

@@ -21,7 +21,7 @@ pub(crate) struct Reading {
     piece: Piece,
     message: Option<Message>,
     reply: Option<Reply>,
-    /// What is told when all that came before it has been handed on.
+    /// The error to return once all preceding data has been delivered.
     fault: Option<io::Error>,
     has_ended: bool,
 }
@@ -52,7 +52,7 @@ const SMALL_ROOM: usize = 16 << 10;
 /// The longest body of a ping, a pong or a goodbye.
 const MAX_CONTROL: u64 = 125;
 
-/// Where a frame tells its size.
+/// The position of the size field in a frame header.
 const SIZE_AT: std::ops::Range<usize> = 24..28;
 
 impl Reading {
@@ -148,10 +148,12 @@ impl Reading {
         };
         let head_len = usize::try_from(cursor.position()).map_err(broken)?;
         if head.rsv1 || head.rsv2 || head.rsv3 {
-            return Err(broken("it uses an extension that was not agreed on"));
+            return Err(broken("the peer uses an extension that was not negotiated"));
         }
         if head.mask.is_some() != self.is_masked {
-            return Err(broken("clients mask what they send, and servers do not"));
+            return Err(broken(
+                "client frames must be masked, and server frames must not",
+            ));
         }
         let kind = match head.opcode {
             OpCode::Data(kind) => kind,
@@ -162,7 +164,7 @@ impl Reading {
             (Data::Continue, Some(_)) => {}
             (Data::Text, None) => return Err(broken(FrameError::NotBinary)),
             (Data::Binary | Data::Text | Data::Continue | Data::Reserved(_), _) => {
-                return Err(broken("a message does not go on where it was"));
+                return Err(broken("invalid sequence of continuation frames"));
             }
         }
         self.buf.advance(head_len);
@@ -190,7 +192,7 @@ impl Reading {
         len: u64,
     ) -> io::Result<bool> {
         if len > MAX_CONTROL || !head.is_final {
-            return Err(broken("a ping or goodbye is too long"));
+            return Err(broken("a control frame is too long or fragmented"));
         }
         let end = head_len + len as usize;
         if self.buf.len() < end {

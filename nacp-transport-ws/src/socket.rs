@@ -9,11 +9,12 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use crate::reading::Reading;
 use crate::writing::{Reply, Writing};
 
-/// The frames of a connection over a WebSocket, as a stream of bytes.
+/// A WebSocket that carries NACT frames, presented as a byte stream.
 ///
-/// What is written must be frames, and leaves as one binary message for each. What is read are the bytes of the frames that came;
-/// a message that is no frame ends the stream with a [`FrameError`](nacp_proto::FrameError) in the [`io::Error`]. Pings are
-/// answered, and the other side's goodbye is the end of the stream. Shutting down says goodbye.
+/// Written bytes must form valid frames; each is sent as one binary message. A received message
+/// that is not exactly one frame fails the read with an [`io::Error`] that wraps a
+/// [`FrameError`](nacp_proto::FrameError). Pings are answered automatically. A Close frame from the
+/// peer ends the stream, and shutting down sends one.
 pub struct WebSocket<S> {
     io: S,
     reading: Reading,
@@ -21,7 +22,7 @@ pub struct WebSocket<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
-    /// The client's end over a stream on which hands have been shaken.
+    /// Wraps the client side of a stream whose handshake is complete.
     pub fn client(io: S) -> Self {
         Self {
             io,
@@ -30,7 +31,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
         }
     }
 
-    /// The server's end over a stream on which hands have been shaken, such as the one that an HTTP server gives away after
+    /// Wraps the server side of a stream whose handshake is complete, for example after
     /// [`respond`](crate::respond).
     pub fn server(io: S) -> Self {
         Self {

@@ -38,7 +38,7 @@ pub(crate) struct Writing {
     mask: Option<Mask>,
     /// Goes out between two frames. Of several pings only the last needs an answer.
     reply: Option<Reply>,
-    /// Whether whoever writes waits for the stream: only he is to be woken then.
+    /// Whether a writer is blocked on the stream, so that its waker must not be replaced.
     is_waited_for: bool,
     has_closed: bool,
 }
@@ -114,8 +114,8 @@ impl Writing {
         Poll::Ready(Ok(()))
     }
 
-    /// Writes the answer to what the other side has said, for whoever reads. If somebody else waits to write, he does it: a
-    /// stream wakes only one.
+    /// Writes a pending control reply on behalf of the reader. A blocked writer does so instead,
+    /// since the stream stores only one waker.
     pub(crate) fn poll_reply(
         &mut self,
         io: &mut (impl AsyncWrite + Unpin),

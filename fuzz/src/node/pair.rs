@@ -63,7 +63,7 @@ impl Pair {
         (world, pair)
     }
 
-    /// Lets time pass, in which the two go on.
+    /// Advances time while the two apps continue their exchange.
     pub(super) fn advance(&mut self, world: &mut World, by: Duration) {
         let end = world.at() + by;
         while self.step * Self::PACE <= end {
@@ -116,7 +116,7 @@ impl Pair {
         }
     }
 
-    /// Everything that the two have been told of each other, with its time.
+    /// Returns the timestamped events that the two apps observed about each other.
     pub(super) fn told(&self, world: &World) -> Vec<String> {
         let mut lines = Vec::new();
         for (place, site) in world.sites.iter().enumerate() {
@@ -181,7 +181,7 @@ fn answer(world: &mut World, label: &str) {
     world.node(OTHER).respond(now, &running, answer, None);
 }
 
-/// What one has asked the other for. Strangers may ask for the same.
+/// Finds a request between the two apps, ignoring identical ones from hostile peers.
 fn asked(world: &World, label: &str) -> RunningId {
     let events = world.sites[OTHER].events.iter();
     let mut asked = events.filter_map(|(_, event)| match event {

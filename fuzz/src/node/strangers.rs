@@ -1,4 +1,4 @@
-//! Apps that do as the input says.
+//! Hostile peers controlled by the fuzzer's input.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::support::{CLOSES, DIALLER, End, Hand, Intake, KILLS, World, ack, app,
 
 const STRANGERS: [&str; 3] = ["x", "y", "z"];
 
-/// The present connection of each stranger.
+/// The current connection of each hostile peer.
 #[derive(Debug, Default)]
 pub(super) struct Strangers([Option<Hand>; STRANGERS.len()]);
 
@@ -53,7 +53,7 @@ impl Strangers {
     }
 }
 
-/// All connections of strangers end.
+/// Closes the connections of all hostile peers.
 pub(super) fn leave(world: &mut World) {
     for wire in 0..world.wires.len() {
         if world.wires[wire].ends.contains(&End::Hand) {
@@ -91,7 +91,7 @@ fn come(world: &mut World, name: &str, input: &mut Input<'_>) -> Hand {
     hand
 }
 
-/// The user of a node has to do with a stranger.
+/// Issues an application command that involves a hostile peer.
 fn use_node(world: &mut World, stranger: &str, input: &mut Input<'_>) {
     let choice = input.byte();
     let site = usize::from(choice >> 4) % NAMES.len();
@@ -126,7 +126,7 @@ fn use_node(world: &mut World, stranger: &str, input: &mut Input<'_>) {
     }
 }
 
-/// Says it, unless it would take the name of one of ours, or means a fault of whoever reads it.
+/// Sends the bytes, unless they claim an honest app's id or would be a transport fault.
 fn say(world: &mut World, hand: &Hand, bytes: Bytes) {
     if let Ok(Decoded::Message(message)) = Message::decode(&bytes) {
         let is_barred = match &message.body {
@@ -143,7 +143,7 @@ fn say(world: &mut World, hand: &Hand, bytes: Bytes) {
     hand.say_bytes(world, bytes);
 }
 
-/// A message that somebody has sent, with some of its bytes changed.
+/// Returns a mutated copy of an earlier message.
 fn altered(world: &World, input: &mut Input<'_>) -> Bytes {
     let back = usize::from(input.byte());
     let sent = world.log.iter().rev().nth(back);
@@ -176,7 +176,7 @@ fn any_app(usual: &AppId, input: &mut Input<'_>) -> AppId {
     }
 }
 
-/// A new one, or that of a message that the stranger, or anybody, has had a part in.
+/// Returns a new id, or that of an earlier message of this peer or any other.
 fn any_id(world: &mut World, hand: &Hand, input: &mut Input<'_>) -> MessageId {
     let choice = usize::from(input.byte());
     let sent = match choice {

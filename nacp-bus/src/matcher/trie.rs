@@ -19,8 +19,8 @@ pub(super) type Level = SmallVec<[NodeId; 8]>;
 
 /// The segments of all patterns as a tree, with one hash table for the edges of all nodes.
 ///
-/// A node is kept only while a pattern ends in it or below it. The table is seeded at random, since
-/// segments may come from strangers.
+/// A node exists only while a pattern ends at or below it. The hash is randomly seeded, since
+/// segments may be untrusted.
 #[derive(Debug)]
 pub(super) struct Trie {
     nodes: Slab<Node>,

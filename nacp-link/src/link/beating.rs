@@ -26,7 +26,7 @@ pub(crate) enum BeatDue {
 }
 
 impl Link {
-    /// Sends a heartbeat; one with a `limit` asks for a sign of life within it.
+    /// Sends a heartbeat. With a `limit`, it is a probe that must be answered within that time.
     pub(crate) fn beat(&mut self, limit: Option<Duration>, peer: &mut Peer, out: &mut Out) {
         let body = Body::Request {
             kind: RequestKind::Ability,

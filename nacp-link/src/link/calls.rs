@@ -49,7 +49,8 @@ impl Calls {
         Some(call)
     }
 
-    /// The limit of an unsubscribe has come: nobody waits for it any more, but it stays. `None` if the call is none.
+    /// Detaches the waiter of a timed-out unsubscribe, which stays pending. Returns `None` for any
+    /// other call.
     pub(crate) fn take_unsubscriber(&mut self, id: &MessageId) -> Option<Option<Token>> {
         let call = self.waiting.get_mut(id)?;
         if !matches!(call.what, Called::Unsubscribe(_)) {
@@ -70,7 +71,7 @@ impl Calls {
         self.waiting.get_mut(id)
     }
 
-    /// What runs at the app for the calls that wait will run anew.
+    /// Resets the item counters of pending calls, whose handlers will start again.
     pub(crate) fn restart_items(&mut self) {
         for call in self.waiting.values_mut() {
             if let Called::Event(items) = &mut call.what {

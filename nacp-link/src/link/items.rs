@@ -17,7 +17,8 @@ pub(crate) struct Item {
 }
 
 impl Items {
-    /// Those of a subscription that the other side had forgotten: what came between nobody knows.
+    /// Creates the counter for a resubscription, before which an unknown number of events were
+    /// lost.
     pub(crate) fn after_gap() -> Self {
         Self {
             has_gap: true,

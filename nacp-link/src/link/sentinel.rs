@@ -2,10 +2,10 @@ use std::time::Instant;
 
 use nacp_proto::{Encoded, MessageId};
 
-/// How a restart of a foreign app is noticed, which tells us no `link` (specification, section 11).
+/// Detects the restart of a foreign app, which sends no `link` id (specification, section 11).
 ///
-/// A subscription to a name that nobody emits takes its place: on the app's return its unsubscribe goes
-/// out first and alone, and the answer says whether the app still knows us.
+/// The node subscribes to an unused name. After a reconnect it unsubscribes before sending anything
+/// else, and the response shows whether the app kept its session.
 ///
 /// Behind a gateway it is also renewed with each heartbeat: `Held`, `Due`, `Asked`, `Verifying`, `Held`. The new
 /// subscription is made before the old one is checked, so that no restart falls between the two.

@@ -21,9 +21,9 @@ const RESTARTED: u8 = 3;
 const LONGEST_CHECK: Duration = Duration::from_secs(365 * 24 * 3600);
 
 impl Link {
-    /// The app tells who it is, on a way that is not in use yet.
+    /// Records the app's register information before its new route is used.
     ///
-    /// Whether it still knows what it knew; `None` if a foreign app is still to be asked.
+    /// Returns whether it kept its session; `None` if a foreign app must still be checked.
     pub(crate) fn learn(&mut self, info: PeerInfo, out: &mut Out) -> Option<bool> {
         self.set_back(None, out);
         let (is_first, before) = (self.info.is_none(), self.native().copied());

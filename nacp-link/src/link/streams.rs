@@ -7,7 +7,7 @@ use crate::link::items::Items;
 #[derive(Debug, Default)]
 pub(crate) struct Streams {
     streams: HashMap<MessageId, Stream>,
-    /// Where the user's subscriptions are now: each is made anew when the app has forgotten it.
+    /// The current message id of each subscription, which changes on resubscription.
     current: HashMap<u64, MessageId>,
     /// Those without a user, until the unsubscribe is answered: late hits must not cause another.
     ended: HashSet<MessageId>,
@@ -58,7 +58,7 @@ impl Streams {
         self.current.get(&number).cloned()
     }
 
-    /// Nobody listens to this subscription any more, whether it was ever known here or not.
+    /// Marks a subscription as ended, even if it was never known here.
     pub(crate) fn end(&mut self, id: MessageId) {
         drop(self.remove(&id));
         self.ended.insert(id);

@@ -3,10 +3,10 @@ use nacp_queue::Place;
 /// Strikes in a row with which a message counts as poison.
 const POISONED: u8 = 9;
 
-/// Whether a message kills whoever reads it (specification, section 4.4).
+/// Detects a poison message, which crashes its receiver (specification, section 4.4).
 ///
-/// After a connection on which records went out and none was acknowledged, one at a time goes out until
-/// one is. What was out alone then, and wholly accepted, is suspected.
+/// If a connection ends with records sent and none acknowledged, records are sent one at a time
+/// until one is. A record that was then alone in flight, and fully accepted, is the suspect.
 #[derive(Debug, Default)]
 pub(crate) struct Suspicion {
     acked: bool,

@@ -10,7 +10,7 @@ use crate::report::Reason;
 use crate::{Event, Refused, Requested, Tell, Token, Undelivered};
 
 impl Link {
-    /// Tells the app something of a job that it has asked for.
+    /// Sends a partial result or status to a job's caller.
     pub(crate) fn tell(
         &mut self,
         request: &MessageId,
@@ -41,7 +41,7 @@ impl Link {
         self.call(body, Rank::Usual, call, out).map(drop)
     }
 
-    /// A job of ours tells us something.
+    /// Handles a partial result or status of a job that we requested.
     pub(super) fn handle_told(&mut self, what: Tell, requested: Requested, out: &mut Out) {
         let of = requested.options.and_then(|options| options.parent_id);
         let call = of.and_then(|of| self.calls.get_mut(&of));

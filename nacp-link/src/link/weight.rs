@@ -40,7 +40,7 @@ impl Link {
         self.weight.account()
     }
 
-    /// It is somebody else who pays for the app.
+    /// Moves the link's charges to another account.
     pub(crate) fn belongs_to(&mut self, account: &Account) {
         self.weight = account.charge(self.weight.bytes());
     }
@@ -58,13 +58,14 @@ impl Link {
         self.weight.resize(weight.next_multiple_of(STEP));
     }
 
-    /// Whether whoever pays for the app holds more than is left for all others.
+    /// Returns whether the app's account holds more than remains for all others.
     pub(super) fn is_over(&self) -> bool {
         let payer = self.account().payer().unwrap_or_else(|| self.account());
         payer.used() > payer.free()
     }
 
-    /// Whether memory is left for what we send ourselves: that alone is never to make anybody pay.
+    /// Returns whether there is memory for local sends, which must never cause an eviction on their
+    /// own.
     pub(super) fn has_memory(&self) -> bool {
         !self.is_over() && self.account().free() > self.config.memory_reserve()
     }

@@ -61,7 +61,7 @@ impl Node {
             .is_some_and(|link| link.own_peer().is_some() && !link.is_leaving())
     }
 
-    /// A connection for an attempt could not be made.
+    /// Reports that the connection for an attempt could not be established.
     pub fn handle_dial_failed(&mut self, now: Instant, dial: DialId) {
         self.out.set_now(now);
         self.fail_dial(dial, DialError::TransportClosed);
@@ -148,7 +148,7 @@ impl Node {
         }
     }
 
-    /// Whoever is at the address has told its name: now it is dialled by that.
+    /// Redials an unnamed target by the id that it has revealed.
     fn name_dial(&mut self, peer: PeerId, id: DialId, app: AppId) {
         self.close_peer(peer, Close::Flush);
         if app.is_any() || app == self.config.app_id {
@@ -245,7 +245,7 @@ impl Node {
         self.end_dial(id, &Settlement::Connected(app.clone()));
     }
 
-    /// The link is no more whose id an unanswered register has told: the attempt dials again.
+    /// Redials because the link announced in a pending register has been dropped.
     pub(super) fn dial_anew(&mut self, app: &AppId) {
         let dial = self.dial_of.get(app).and_then(|id| self.dials.get_mut(*id));
         if let Some(dial) = dial.filter(|_| matches!(self.phase, Phase::Running))

@@ -72,7 +72,7 @@ impl Node {
         self.update_touched();
     }
 
-    /// Ends the node at once: every waiter settles `terminated`, every peer is closed.
+    /// Stops immediately: settles every token as `terminated` and closes every connection.
     pub fn terminate_now(&mut self, now: Instant) {
         self.out.set_now(now);
         self.out.begin_to_end();

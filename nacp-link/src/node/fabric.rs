@@ -105,7 +105,7 @@ impl Node {
         }
     }
 
-    /// Tells what is new, unless the others were told something just now.
+    /// Broadcasts membership changes, unless the batching window is still open.
     pub(super) fn tell_first_news(&mut self) {
         let now = self.out.now();
         let may_tell = |fabric: &Fabric| fabric.next_news.is_some_and(|at| at <= now);
@@ -254,7 +254,7 @@ impl Node {
         (!is_same).then_some(gateway)
     }
 
-    /// An app wants to come in, and is said to be online elsewhere: is that one alive?
+    /// Probes the gateway that already has a registering app's id.
     pub(super) fn claim_elsewhere(&mut self, peer: PeerId, app: &AppId, gateway: Instance) {
         if self.config.takeover_probe.is_zero() {
             return self.refuse_applicant(peer, Reason::AppIdInUse);
@@ -317,7 +317,7 @@ impl Node {
         }
     }
 
-    /// An app has answered: whoever wanted to know hears it.
+    /// Responds to the gateways that are probing an app that has proved alive.
     pub(super) fn tell_alive(&mut self, key: LinkKey) {
         let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
             return;

@@ -223,8 +223,8 @@ impl Node {
         }
     }
 
-    /// The app may come in. An old introduction alone changes nothing: it takes the link online only if
-    /// we know its `link`, else the answer to ours does.
+    /// Accepts an admitted app's introduction. Since it may be stale, it brings the link online
+    /// only if its `link` id is known; otherwise the response to our own introduction does.
     pub(super) fn accept_introduction(&mut self, introduced: Introduced) {
         let Introduced {
             app,
@@ -362,7 +362,7 @@ impl Node {
 
     // ---- we are a gateway: a switch
 
-    /// A message for another app goes on byte for byte, or is dropped.
+    /// Relays a message to another app unchanged, or drops it.
     pub(super) fn relay(&mut self, peer: PeerId, source: LinkKey, inbound: Inbound) {
         let Inbound { bytes, decoded } = inbound;
         let message_type = decoded.message_type();
@@ -434,7 +434,7 @@ impl Node {
         self.out.report_message(kind, peer, reason, decoded);
     }
 
-    /// Whoever asks an app that we do not know is told so, in that app's name.
+    /// Responds `no-route` on behalf of an unknown destination.
     fn answer_no_route(&mut self, peer: PeerId, decoded: &Decoded) {
         let kind = match decoded.body() {
             Some(Body::Request { kind, .. }) => Some(*kind),

@@ -9,29 +9,29 @@ use nacp_proto::{Account, Decoded, MessageType};
 /// Relayed bytes that may wait for a destination even when memory is short.
 const RELAY_ALLOWANCE: u64 = 64 << 10;
 
-/// Who holds memory together, whatever links and connections there are at present.
+/// The owner of an account that outlives individual links and connections.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 enum Holder {
-    /// An app that was dropped, as long as there is something left of it.
+    /// A dropped app that still has memory charged to it.
     App(AppId),
-    /// Whoever comes from there.
+    /// All connections from one source.
     Source(Source),
 }
 
-/// What others make the node keep.
+/// The memory held for peers.
 #[derive(Debug)]
 pub(super) struct Memory {
     all: Account,
-    /// From here on somebody has to pay.
+    /// The usage at which eviction begins.
     mark: u64,
     holders: HashMap<Holder, Account>,
-    /// Holders of whom nothing is left are looked for when there are so many.
+    /// The number of holders at which empty ones are swept.
     most_holders: usize,
-    /// Nobody looks again for who holds most until so much is held: what was paid may take its time to come back.
+    /// The usage at which to evict again, since evicted memory may not be freed immediately.
     next_look: u64,
 }
 
-/// Who may have to pay.
+/// A candidate for eviction.
 #[derive(Debug, Clone, Copy)]
 enum Debtor {
     Link(LinkKey),
@@ -39,8 +39,8 @@ enum Debtor {
 }
 
 impl Memory {
-    /// Of what a process takes only a part is in use: an allocator may leave as much empty, between what it has given out and
-    /// for each thread. So somebody has to pay when half is held; that all share a little more leaves room meanwhile.
+    /// Eviction begins at half of the limit, because fragmentation and per-thread allocator caches
+    /// can double the resident size. The shared budget is slightly larger, to leave headroom.
     pub(super) fn new(config: &Config) -> Self {
         let mark = config.memory_limit() / 2;
         Self {
@@ -52,13 +52,13 @@ impl Memory {
         }
     }
 
-    /// An account for an app that pays for itself.
+    /// Returns an app's own account.
     pub(super) fn of_app(&mut self, app: &AppId) -> Account {
         let left = self.holders.remove(&Holder::App(app.clone()));
         left.unwrap_or_else(|| self.all.part())
     }
 
-    /// An account for one of those who come from there.
+    /// Returns an account that is charged to a source.
     pub(super) fn of_source(&mut self, source: Source) -> Account {
         self.tidy();
         let all = &self.all;
@@ -87,12 +87,12 @@ impl Memory {
         self.all.used()
     }
 
-    /// How much more is held each time that somebody has to pay.
+    /// Returns the growth in usage between two evictions.
     const fn step(&self) -> u64 {
         self.mark / 16
     }
 
-    /// Whether it is time to look for who holds most.
+    /// Returns whether an eviction is due.
     fn runs_short(&mut self) -> bool {
         let used = self.all.used();
         let is_short = used > self.next_look;
@@ -115,7 +115,8 @@ impl Node {
         self.link_of(app).map(|link| link.account())
     }
 
-    /// Whoever holds most pays when memory runs short, never who comes next. `true` if somebody may have had to.
+    /// Evicts the largest consumer when memory is short, rather than failing the next allocation.
+    /// Returns `true` if anything may have been evicted.
     pub(super) fn relieve(&mut self) -> bool {
         if !self.memory.runs_short() {
             return false;
@@ -144,7 +145,7 @@ impl Node {
         true
     }
 
-    /// Who may have to pay, with what whoever pays for him holds, and what he does.
+    /// Returns the eviction candidates, each with its owner's usage and its own.
     fn debtors(&self) -> Vec<((u64, u64), Debtor)> {
         let links = self.links.iter();
         let links = links.filter(|(key, _)| !self.gateways.contains(key));
@@ -161,7 +162,7 @@ impl Node {
         debtors.collect()
     }
 
-    /// Somebody pays so many bytes, or all that he holds. Returns how much that is.
+    /// Reclaims `bytes` from a candidate, or everything that it holds. Returns the bytes freed.
     fn collect(&mut self, debtor: Debtor, holds: u64, bytes: u64) -> u64 {
         match debtor {
             Debtor::Link(key) => {

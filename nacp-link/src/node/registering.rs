@@ -11,7 +11,7 @@ use nacp_proto::{Body, Decoded, Message, Payload, Response, Version};
 const MAX_ASKED: usize = 1024;
 
 impl Node {
-    /// A stranger has connected. One too many takes the place of the oldest of those from where most come.
+    /// Tracks an unregistered connection. At the limit, evicts the oldest from the busiest source.
     pub(super) fn admit_unregistered(&mut self, id: PeerId) {
         if self.unregistered.len() >= self.config.max_unregistered_peers {
             let strangers = self
@@ -71,7 +71,7 @@ impl Node {
         }
     }
 
-    /// What is wrong with a register, whoever sends it.
+    /// Validates a register independently of the policy.
     fn register_refusal(&self, app: &AppId, to: &AppId, register: &Register) -> Option<Reason> {
         let Register { version, info, .. } = register;
         if app.is_any() || *app == self.config.app_id {
@@ -140,7 +140,7 @@ impl Node {
         self.out.tell(Event::Authorize(Box::new(authorize)));
     }
 
-    /// An app behind a gateway wants to come in.
+    /// Asks the policy about an app behind a gateway.
     pub(super) fn ask_about_introduction(&mut self, introduced: Introduced) {
         let Some(gateway) = self
             .links

@@ -1,4 +1,4 @@
-//! The canonical text of a UUID, eight hex digits at a time in one word.
+//! Formatting and parsing of canonical UUIDs, eight hex digits per machine word.
 
 /// `xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx`
 pub(super) const LEN: usize = 36;

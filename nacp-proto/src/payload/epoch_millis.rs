@@ -1,10 +1,10 @@
 use ciborium::tag::Required;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-/// A moment in milliseconds since 1970, negative before: what JavaScript calls a `Date`.
+/// A Unix timestamp in milliseconds, which corresponds to a JavaScript `Date`.
 ///
-/// In a payload it is CBOR's epoch date, tag 1 with seconds as an integer or a float. Reading rounds to
-/// the nearest millisecond, also before 1970. In a format for people it is the plain number.
+/// In a payload it is CBOR tag 1, with seconds as an integer or a float. Decoding rounds to the
+/// nearest millisecond. Human-readable formats use the plain number.
 ///
 /// ```
 /// use nacp_proto::{EpochMillis, Payload};
@@ -14,9 +14,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 ///
-/// Serializing fails beyond ±4.3 × 10^15, about 139 000 years from 1970, where a float of
-/// seconds no longer holds a millisecond. Deserializing fails if there is no tag 1, for the `Date` that
-/// JavaScript calls invalid, and for a moment that an `i64` does not hold.
+/// Serializing fails beyond ±4.3 × 10^15 ms (about 139 000 years), where a float of seconds loses
+/// millisecond precision. Deserializing fails without tag 1, for an invalid `Date`, and if the
+/// value overflows an `i64`.
+#[doc(alias("Date", "timestamp"))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(clippy::exhaustive_structs, reason = "a number with a unit")]
 pub struct EpochMillis(pub i64);
@@ -65,7 +66,7 @@ impl<'de> Deserialize<'de> for EpochMillis {
             Seconds::Whole(seconds) => seconds.checked_mul(1000).map(Self),
             Seconds::Float(seconds) => Self::from_seconds(seconds),
         };
-        millis.ok_or_else(|| de::Error::custom("no moment that 64 bits of milliseconds hold"))
+        millis.ok_or_else(|| de::Error::custom("the date is invalid or out of range"))
     }
 }
 

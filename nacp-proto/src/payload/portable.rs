@@ -1,4 +1,4 @@
-//! What a payload of ours must be, so that every peer can read it.
+//! Checks that every implementation can decode an outgoing payload.
 
 use super::{PayloadError, wide_integer};
 use crate::scan::{Head, Major, ScanError, Scanner};
@@ -7,7 +7,7 @@ use crate::scan::{Head, Major, ScanError, Scanner};
 /// message around it stays within the limit.
 const MAX_DEPTH: usize = crate::scan::MAX_DEPTH - 2;
 
-/// An array of so many small numbers is a list of bytes that serde was not told of.
+/// An array with this many small numbers is assumed to be bytes that lack `serde_bytes`.
 const MANY_NUMBERS: u64 = 64 << 10;
 
 /// What is not yet as we send it in an item that the reference implementation can read.

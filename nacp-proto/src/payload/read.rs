@@ -1,4 +1,4 @@
-//! Reads CBOR into serde's types, the way the page of [`Payload`](super::Payload) tells.
+//! A CBOR deserializer with the conversions documented on [`Payload`](super::Payload).
 
 mod access;
 mod error;

@@ -1,4 +1,4 @@
-//! The same value written anew: definite lengths, and every key of a map once.
+//! Normalises CBOR to definite lengths and unique map keys.
 
 use std::{borrow::Cow, collections::HashMap, ops::Range};
 
@@ -9,7 +9,7 @@ use crate::{
     write,
 };
 
-/// Writes one well-formed item anew. Of a key that a map has twice, the last value stays.
+/// Re-encodes a well-formed item. For duplicate map keys, the last value wins.
 pub(super) fn rewrite(cbor: &[u8]) -> Result<BytesMut, ScanError> {
     let mut out = BytesMut::with_capacity(cbor.len());
     item(&mut Scanner::new(cbor), &mut out)?;

@@ -1,9 +1,9 @@
-//! Integers that need more than 32 bits go over the wire as floats, the way JavaScript writes them: it
-//! reads those that take 64 bits there as `BigInt`, which it does not mix with its numbers.
+//! Encodes integers wider than 32 bits as floats, so that JavaScript reads numbers rather than
+//! `BigInt`s.
 
 use crate::scan::{DOUBLE, Head, Major};
 
-/// The largest integer that a float, and so JavaScript, tells from its neighbours.
+/// JavaScript's `Number.MAX_SAFE_INTEGER`.
 pub(super) const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
 
 /// `info` of an argument of 64 bits.

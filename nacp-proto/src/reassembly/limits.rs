@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-/// What a [`Reassembler`](super::Reassembler) takes from one peer (specification, section 2).
+/// The per-connection limits of a [`Reassembler`](super::Reassembler) (specification, section 2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReassemblyLimits {
     pub(super) max_message_bytes: u64,
@@ -10,10 +10,10 @@ pub struct ReassemblyLimits {
 }
 
 impl ReassemblyLimits {
-    /// The largest message, in bytes; 1 GiB by default.
+    /// Sets the maximum message size in bytes. Default 1 GiB.
     ///
-    /// A frame of a larger one is a fault, whatever has come of it. No message is larger than
-    /// 2^32-1 bytes, so any greater value is as good as that.
+    /// The first frame of a larger message is an error. Values above the protocol's maximum of
+    /// 2^32-1 have no further effect.
     #[must_use]
     pub const fn max_message_bytes(self, bytes: u64) -> Self {
         Self {
@@ -22,10 +22,9 @@ impl ReassemblyLimits {
         }
     }
 
-    /// How many bytes may be held, and how long a message may become, before the peer has
-    /// registered; 1 MiB by default.
+    /// Limits both buffered bytes and message size until the peer has registered. Default 1 MiB.
     ///
-    /// What counts is bytes that came, not sizes that were declared.
+    /// The limit applies to bytes received, not to declared sizes.
     #[must_use]
     pub const fn max_unregistered_bytes(self, bytes: u64) -> Self {
         Self {
@@ -34,7 +33,7 @@ impl ReassemblyLimits {
         }
     }
 
-    /// How many messages may be unfinished at a time; 64 by default.
+    /// Limits the number of concurrent partial messages. Default 64.
     ///
     /// A message in one frame does not count. With zero, every message must be one frame.
     #[must_use]
@@ -45,9 +44,9 @@ impl ReassemblyLimits {
         }
     }
 
-    /// How long a message may be unfinished without a new body byte; 30 s by default.
+    /// Sets how long a partial message may go without new data. Default 30 s.
     ///
-    /// [`Duration::MAX`] is never.
+    /// [`Duration::MAX`] disables the timeout.
     #[must_use]
     pub const fn timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }

@@ -39,8 +39,8 @@ const SPAN_COST: usize = 32;
 /// Smallest step by which a buffer grows: one page.
 const MIN_GROWTH: usize = 4096;
 
-/// A buffer of at least `MEDIUM` bytes grows to `LARGE` at once, so that it leaves fewer holes in the heap. Nobody else is
-/// kept from pages that are not written to.
+/// A buffer of at least `MEDIUM` bytes grows directly to `LARGE`, to reduce heap fragmentation.
+/// Untouched pages use no physical memory.
 const MEDIUM: usize = 64 << 10;
 const LARGE: usize = 1 << 20;
 

@@ -5,7 +5,7 @@ use bytes::{Bytes, BytesMut};
 /// The buffer of the last large message, for the next one: fresh pages cost more than what is read into them.
 #[derive(Debug)]
 pub(super) struct Spare {
-    /// Its receiver may still hold the message, and then the buffer is his.
+    /// Reusable only after the receiver has dropped the message.
     message: Bytes,
     pages: usize,
     pub(super) until: Instant,
@@ -29,12 +29,13 @@ impl Spare {
         })
     }
 
-    /// Whether a message of this size fills at least half of it: nobody is to hold much more than he was sent.
+    /// Returns whether the message would fill at least half of the buffer, so that a small message
+    /// cannot pin a large one.
     pub(super) const fn suits(&self, total_size: u32) -> bool {
         total_size as usize >= self.pages / 2
     }
 
-    /// Memory that it holds, in bytes: none while somebody has the message.
+    /// Returns the bytes held, which is zero while the message is still in use.
     pub(super) fn held(&self) -> usize {
         if self.message.is_unique() {
             self.pages

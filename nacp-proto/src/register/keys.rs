@@ -1,4 +1,4 @@
-//! The keys of a register's payload, of its answer's, and of introductions, read and written.
+//! Encoding and decoding of register and introduction payloads.
 
 use bytes::{BufMut, BytesMut};
 
@@ -7,7 +7,7 @@ use crate::{Decl, Entry, Instance, LinkId, Native, Payload, PeerInfo, fields::Fi
 /// How many keys [`write_native`] writes.
 pub(super) const NATIVE_KEYS: u8 = 4;
 
-/// Opens the map and writes what both sides tell; `more_keys` follow by the caller.
+/// Writes the map header and the common fields. The caller appends `more_keys` entries.
 pub(super) fn write_info(out: &mut BytesMut, info: &PeerInfo, more_keys: u8) {
     let native = info.native.map_or(0, |_| NATIVE_KEYS);
     out.put_u8(write::MAP | (2 + native + more_keys));
@@ -31,7 +31,7 @@ pub(super) fn write_native(out: &mut BytesMut, native: &Native) {
     write::head(out, write::UNSIGNED, native.max_message_bytes);
 }
 
-/// How much of a declaration is told.
+/// The level of detail of an encoded declaration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Told {
     /// Without the schemas.
@@ -116,7 +116,7 @@ impl<'a> Keys<'a> {
         })
     }
 
-    /// What only a native app tells; the outer `None` if a key holds something that it must not.
+    /// Reads the extension fields. The outer `None` means that a value is invalid.
     pub(super) fn native(&self) -> Option<Option<Native>> {
         let instance = self.instance.optional(Field::hex)?.map(Instance);
         let link = self.link.optional(Field::hex)?.map(LinkId);

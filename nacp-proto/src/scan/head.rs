@@ -1,4 +1,4 @@
-//! The first bytes of an item.
+//! CBOR item heads: the major type and its argument.
 
 /// The major types of RFC 8949, section 3.1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

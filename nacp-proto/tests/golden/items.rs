@@ -60,12 +60,12 @@ fn cbor_of(json: &Json) -> Vec<u8> {
 const READ_OTHERWISE: [(&str, &str, &str); 3] = [
     (
         "lone high surrogate, short",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (
         "lone low surrogate, short",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (
@@ -188,27 +188,27 @@ const TAKEN_OTHERWISE: [(&str, &str, &str); 22] = [
     ),
     (
         "invalid utf-8 (ff)",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (
         "invalid utf-8 (truncated 2-byte)",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (
         "overlong utf-8",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (
         "surrogate utf-8",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (
         "invalid utf-8 in a 100-byte string",
-        "a text is not utf-8",
+        "a string is not valid UTF-8",
         "it puts U+FFFD for bytes that are no text",
     ),
     (

@@ -41,7 +41,7 @@ const NO_GOOD_MESSAGES: [(&str, &str); 23] = [
     ),
     (
         "not-cbor, step 0",
-        "decode-failed: no item begins with the byte at 0",
+        "decode-failed: invalid initial byte at offset 0",
     ),
     (
         "trailing-bytes, step 0",

@@ -14,10 +14,10 @@ use super::Driver;
 use crate::peer::Peer;
 use crate::policy::Applicant;
 
-/// How long a policy may think (specification, section 10).
+/// The timeout of a policy decision (specification, section 10).
 const POLICY_LIMIT: Duration = Duration::from_secs(10);
 
-/// Under this name it is logged who does not come in.
+/// The log target for refused connections.
 const REFUSED: &str = "nacp::refused";
 
 impl Driver {
@@ -43,7 +43,7 @@ impl Driver {
         self.attach(channel, Origin::Accepted(source), Weak::new());
     }
 
-    /// Somebody was refused before he could say which app he is.
+    /// Records a connection that was refused before it could register.
     fn refused_by_listener(&self, from: SocketAddr, why: &TransportError) {
         #[cfg(feature = "metrics")]
         self.count_failed_handshake();
@@ -99,7 +99,7 @@ impl Driver {
         let failure = match timeout(POLICY_LIMIT, deciding).await {
             Ok(Ok(decision)) => return decision,
             Ok(Err(_)) => "the register policy panicked",
-            Err(_) => "the register policy did not decide",
+            Err(_) => "the register policy timed out",
         };
         tracing::error!(app = %applicant.app, "{failure}");
         Verdict::Later

@@ -136,7 +136,7 @@ impl Driver {
         others.iter().any(|other| other.is_like(attempt))
     }
 
-    /// Makes a connection for an attempt, as long as that goes on.
+    /// Opens a connection for an attempt, unless the attempt ends first.
     pub(super) fn spawn_dial(self: &Arc<Self>, dial: DialId, attempt: &Arc<Attempt>) {
         let (driver, settled) = (Arc::clone(self), attempt.settled.clone());
         let (target, stages) = (attempt.target.clone(), attempt.stages.clone());

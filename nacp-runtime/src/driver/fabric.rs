@@ -8,21 +8,23 @@ use nacp_proto::{Encoded, Inbound, Instance, Message};
 
 use super::Driver;
 
-/// Carries messages between gateways that share their apps: give it to `Builder::fabric`.
+/// The message transport between the gateways of a cluster. Pass it to `Builder::fabric`.
 ///
-/// It may lose messages, repeat them, and take its time: the apps at both ends repair that. Messages from one gateway to another
-/// should keep their order.
+/// It may lose, duplicate or delay messages, since apps retransmit and deduplicate end to end. It
+/// should preserve the order between any two gateways.
+#[doc(alias("cluster", "backplane"))]
 pub trait Fabric: Send + Sync + 'static {
-    /// A gateway takes part from now on: what others send to it, or to all, goes to `arrivals`. Called once, on the runtime of
-    /// the gateway, before anything is sent.
+    /// Starts delivering this gateway's messages and all broadcasts to `arrivals`. Called once, on
+    /// the gateway's runtime, before any send.
     fn join(&self, gateway: Instance, arrivals: Arrivals);
 
-    /// Takes a message to another gateway, or to all others, without waiting. `false` if it cannot now, and the message is
-    /// dropped.
+    /// Sends a message to one gateway, or with `None` to all others. Must not block. Returns
+    /// `false` if the message was dropped.
     fn send(&self, from: Instance, to: Option<Instance>, message: Encoded) -> bool;
 }
 
-/// Where a [`Fabric`] brings what has come.
+/// The inbox into which a [`Fabric`] delivers a gateway's messages.
+#[doc(alias = "inbox")]
 #[derive(Clone)]
 pub struct Arrivals(Weak<Driver>);
 
@@ -31,16 +33,17 @@ impl Arrivals {
         Self(Arc::downgrade(driver))
     }
 
-    /// The fabric is there, for the first time: the gateway asks the others who is with them.
+    /// Reports the fabric's first connection. The gateway then requests the other gateways'
+    /// members.
     pub fn joined(&self) {
         if let Some(driver) = self.0.upgrade() {
             driver.drive(|state, now| state.node().handle_joined(now));
         }
     }
 
-    /// Messages have come, in this order. Bytes that are none are reported and dropped.
+    /// Delivers messages in order. Malformed ones are logged and dropped.
     ///
-    /// `false` if the gateway has ended, and wants no more.
+    /// Returns `false` once the gateway has terminated.
     pub fn take(&self, messages: impl IntoIterator<Item = Bytes>) -> bool {
         let Some(driver) = self
             .0
@@ -52,7 +55,7 @@ impl Arrivals {
         let read = |bytes: Bytes| match Message::decode(&bytes) {
             Ok(decoded) => Some(Inbound { bytes, decoded }),
             Err(error) => {
-                tracing::warn!(%error, "another gateway has sent what is no message");
+                tracing::warn!(%error, "dropping a malformed message from another gateway");
                 None
             }
         };

@@ -21,7 +21,7 @@ impl Driver {
         &self.options.listening
     }
 
-    /// Returns what the node holds now.
+    /// Returns a snapshot of the node's resource usage.
     pub fn info(&self) -> NodeInfo {
         self.lock().node().info()
     }

@@ -1,4 +1,4 @@
-//! What the recorder of the crate `metrics` is told of a node.
+//! Reporting through the `metrics` crate.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,15 +15,15 @@ use super::Driver;
 use crate::clock::now;
 use crate::run::Run;
 
-/// How often a node tells by itself.
+/// The interval of automatic publication.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// The times that the recorder has been told.
+/// The ACK times that have already been published.
 #[derive(Debug, Default)]
 pub(crate) struct Published(Mutex<Times>);
 
 impl Driver {
-    /// Publishes the metrics now, beside every 5 s.
+    /// Publishes the metrics now. They are also published every 5 s.
     pub fn publish_metrics(&self) {
         let app = self.app.to_string();
         let (info, totals, links) = {
@@ -83,7 +83,7 @@ impl Driver {
         *told = *totals.ack_times();
     }
 
-    /// Somebody was refused before NACP was spoken.
+    /// Counts a connection that was refused before the NACP handshake.
     pub(crate) fn count_failed_handshake(&self) {
         let app = self.app.to_string();
         counter!("nacp_reports_total", "app" => app, "reason" => "handshake-failed").increment(1);
@@ -104,7 +104,7 @@ impl Driver {
     }
 }
 
-/// Whoever ends early because he was told to has not failed.
+/// A handler that stops because it was interrupted does not count as failed.
 const fn outcome(is_ok: bool, interrupted: Option<Interrupted>) -> &'static str {
     match (is_ok, interrupted) {
         (true, _) => "ok",
@@ -121,7 +121,7 @@ const fn kind_of(kind: RequestKind) -> &'static str {
     }
 }
 
-/// Tells the recorder again and again.
+/// Publishes the metrics periodically.
 pub(crate) async fn publish(driver: Arc<Driver>) {
     describe();
     let mut clock = interval(EVERY);
@@ -132,29 +132,28 @@ pub(crate) async fn publish(driver: Arc<Driver>) {
 }
 
 fn describe() {
-    describe_gauge!("nacp_connections", "Connections, also without an app.");
+    describe_gauge!(
+        "nacp_connections",
+        "Open connections, including unregistered ones."
+    );
     describe_gauge!(
         "nacp_store_failing",
         "1 while the job store cannot be written, otherwise 0."
     );
-    describe_gauge!("nacp_links", "Apps that are known.");
-    describe_gauge!(
-        "nacp_memory_bytes",
-        Unit::Bytes,
-        "What others make it keep."
-    );
-    let queue = "Its own messages, until they are acknowledged.";
+    describe_gauge!("nacp_links", "Links to other apps, by state.");
+    describe_gauge!("nacp_memory_bytes", Unit::Bytes, "Memory held for peers.");
+    let queue = "Outbound messages that are queued or unacknowledged.";
     describe_gauge!("nacp_queue_messages", queue);
     describe_gauge!("nacp_queue_bytes", Unit::Bytes, queue);
-    describe_counter!("nacp_received_total", "Messages that have come.");
-    describe_counter!("nacp_sent_total", "Messages that have gone out.");
-    let replayed = "Messages that went out again after a lost connection.";
+    describe_counter!("nacp_received_total", "Messages received.");
+    describe_counter!("nacp_sent_total", "Messages sent.");
+    let replayed = "Messages retransmitted after a reconnect.";
     describe_counter!("nacp_replayed_total", replayed);
-    let reports = "What became of messages and registers; `nacp-cli explain REASON` tells more.";
+    let reports = "Message and registration reports; see `nacp-cli explain REASON`.";
     describe_counter!("nacp_reports_total", reports);
-    let acks = "From sending a message until its ACK came.";
+    let acks = "Time from transmitting a message to receiving its ACK.";
     describe_histogram!("nacp_ack_seconds", Unit::Seconds, acks);
-    let handlers = "How long abilities and jobs run here.";
+    let handlers = "Duration of ability and job handlers.";
     describe_histogram!("nacp_handler_seconds", Unit::Seconds, handlers);
 }
 

@@ -41,7 +41,8 @@ pub(super) fn open(path: &Path) -> Result<Engine, Fault> {
     Ok(engine)
 }
 
-/// Builds the store under a temporary name, because a half-written one could not be told from a damaged one.
+/// Builds the store under a temporary name, because a half-written store is indistinguishable from
+/// a damaged one.
 fn create(path: &Path) -> Result<(), Fault> {
     let temporary = path.with_added_extension("new");
     if let Err(error) = fs::remove_file(&temporary)

@@ -1,4 +1,4 @@
-//! The parts of arrays, maps and enums.
+//! Serde access to arrays, maps and enums.
 
 use serde::de::{self, DeserializeSeed, Visitor};
 

@@ -4,21 +4,21 @@ use serde::de::{self, Unexpected};
 
 use crate::scan::{Head, Major, ScanError};
 
-/// Why a payload is not the value asked for.
+/// An error from deserializing a payload.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PayloadReadError {
-    /// It is something else than the type asked for, or the type refuses it.
+    /// The value does not match the requested type.
     #[error("{message}")]
     Unfit {
-        /// What was found and what expected.
+        /// What was found and what was expected.
         message: Box<str>,
     },
-    /// A number that the type asked for does not hold exactly.
-    #[error("the number is too wide for the type asked for")]
+    /// The requested type cannot represent a number exactly.
+    #[error("the number does not fit the requested type")]
     TooWide,
-    /// A text that is not UTF-8.
-    #[error("a text is not utf-8")]
+    /// A string is not valid UTF-8.
+    #[error("a string is not valid UTF-8")]
     NotUtf8,
     /// The bytes are not CBOR.
     #[error(transparent)]

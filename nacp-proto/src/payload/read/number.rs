@@ -1,4 +1,4 @@
-//! Numbers: exact, or an error.
+//! Checked conversion of CBOR numbers.
 
 use serde::de::{self, Expected, Unexpected, Visitor};
 

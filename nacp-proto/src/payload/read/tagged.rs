@@ -1,5 +1,4 @@
-//! Tags, in the form in which ciborium's `Value` and its types of `ciborium::tag` ask for them: as an
-//! enum with reserved names.
+//! Presents CBOR tags as the enum that `ciborium::Value` and `ciborium::tag` expect.
 
 use serde::de::{self, DeserializeSeed, IntoDeserializer, Visitor, value::StrDeserializer};
 

@@ -1,4 +1,4 @@
-//! The typed arrays of JavaScript (RFC 8746): a byte string under a tag that tells the elements.
+//! JavaScript typed arrays (RFC 8746): byte strings whose tag gives the element type.
 
 use serde::de::{self, DeserializeSeed, IntoDeserializer};
 
