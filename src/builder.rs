@@ -271,7 +271,7 @@ impl Builder {
         self
     }
 
-    /// Makes the app a gateway (`docs/guide/gateway.md`): it forwards messages between the apps that are linked with it.
+    /// Makes the app a gateway, which relays messages between the apps connected to it.
     pub fn gateway(self) -> Self {
         self.config(|config| config.is_gateway(true))
     }

@@ -12,13 +12,14 @@ use serde::de::DeserializeOwned;
 
 use crate::{AbilityContext, AbilityHandler, HandlerError, JobContext, JobHandler};
 
-/// Async closures that can be an ability: `async |args: A| -> Result<R, E>` and
+/// An async closure that can handle an ability: `async |args: A| -> Result<R, E>` or
 /// `async |ctx: AbilityContext, args: A| -> Result<R, E>`.
 ///
-/// `A` is any deserializable type, `R` any serializable one, and `E` a [`HandlerError`] or any error.
-/// What cannot fail returns an `Ok`, too: Rust could not tell a plain value from a `Result`, which is serializable itself.
+/// `A` is deserializable, `R` is serializable, and `E` is a [`HandlerError`] or any error.
+/// Infallible closures must also return a `Result`: it is itself serializable, so the compiler
+/// could not distinguish it from a plain value.
 ///
-/// What a closure needs beside its argument stands before it, and each call gets a clone:
+/// To share state, pass a `(state, closure)` pair. Each call gets a clone as its first parameter:
 ///
 /// ```
 /// # use std::sync::{Arc, Mutex};
@@ -32,30 +33,30 @@ use crate::{AbilityContext, AbilityHandler, HandlerError, JobContext, JobHandler
 /// let builder = NApp::builder("adder").ability("add", (total, add));
 /// ```
 pub trait IntoAbility<Shape>: Send + Sync + 'static {
-    /// What it is called with.
+    /// The argument type.
     type Argument;
-    /// What it gives back.
+    /// The result type.
     type Output;
 
-    /// Tells peers more of it than its name. Most have no more to tell.
+    /// Adds metadata, such as schemas, to the declaration. Does nothing by default.
     fn declare(&self, _entry: &mut Entry) {}
 
-    /// The handler that calls the closure.
+    /// Converts the closure into a handler.
     fn into_ability(self) -> impl AbilityHandler;
 }
 
-/// Async closures that can be a job: `async |ctx: JobContext, args: A| -> Result<R, E>`, with
-/// the types of [`IntoAbility`].
+/// An async closure that can handle a job: `async |ctx: JobContext, args: A| -> Result<R, E>`. See
+/// [`IntoAbility`] for the types.
 pub trait IntoJob<Shape>: Send + Sync + 'static {
-    /// What it is called with.
+    /// The argument type.
     type Argument;
-    /// What it gives back at the end.
+    /// The result type.
     type Output;
 
-    /// Tells peers more of it than its name. Most have no more to tell.
+    /// Adds metadata, such as schemas, to the declaration. Does nothing by default.
     fn declare(&self, _entry: &mut Entry) {}
 
-    /// The handler that calls the closure.
+    /// Converts the closure into a handler.
     fn into_job(self) -> impl JobHandler;
 }
 
@@ -92,7 +93,7 @@ where
     }
 }
 
-/// A state before a closure: the shape of what follows it.
+/// Marks the signature of a wrapped closure, such as a `(state, closure)` pair, for type inference.
 #[derive(Debug)]
 pub struct With<Shape>(PhantomData<Shape>);
 

@@ -10,13 +10,13 @@ use tokio::time::Instant;
 
 use crate::{CheckpointError, Interrupted, NApp, SendError};
 
-/// What the handler of an ability knows beside its argument. Clones are the same context.
+/// The context of an ability call. Clones refer to the same call.
 ///
 /// ```
 /// use nacp::{AbilityContext, HandlerError, NApp};
 ///
 /// async fn whoami(ctx: AbilityContext, (): ()) -> Result<String, HandlerError> {
-///     // The caller can be called, too.
+///     // A handler can call back into its caller.
 ///     let mood: String = ctx.napp().request(ctx.caller(), "mood", &()).await?;
 ///     Ok(format!("{}, who is {mood}", ctx.caller()))
 /// }
@@ -40,17 +40,16 @@ pub struct AbilityContext {
     pub(crate) invocation: Invocation,
 }
 
-/// What the handler of a job knows beside its argument, and its way to whoever asked. Clones are
-/// the same context.
+/// The context of a running job: progress, checkpoints and signals. Clones refer to the same job.
 ///
 /// ```
 /// use nacp::{HandlerError, JobContext, NApp};
 ///
 /// async fn scan(ctx: JobContext, pages: u32) -> Result<u32, HandlerError> {
-///     // Where it was when its process ended, if it has a key and its app stores jobs.
+///     // With a key and a job store, resume where the previous process stopped.
 ///     let done = ctx.last_checkpoint()?.unwrap_or(0);
 ///     for page in done + 1..=pages {
-///         // Stands still here while it is paused, and ends here when it is aborted.
+///         // Waits while the job is paused, and returns an error if it is aborted.
 ///         ctx.pause_point().await?;
 ///         // … scan it …
 ///         ctx.checkpoint(&page).await?;
@@ -79,17 +78,17 @@ pub struct JobContext {
 macro_rules! common {
     ($context:ident) => {
         impl $context {
-            /// The app that asks.
+            /// Returns the caller's app id.
             pub fn caller(&self) -> &AppId {
                 self.invocation.caller()
             }
 
-            /// The request's message id.
+            /// Returns the request's message id.
             pub fn request_id(&self) -> &MessageId {
                 self.invocation.request_id()
             }
 
-            /// Small texts that whoever asks has sent beside the argument.
+            /// Returns the request's headers.
             pub fn headers(&self) -> &Headers {
                 self.invocation.headers()
             }
@@ -98,59 +97,59 @@ macro_rules! common {
                 Form::requested_by(self.headers())
             }
 
-            /// The node that the handler belongs to. This handle does not keep it alive.
+            /// Returns a handle to the local app that does not keep it alive.
             pub fn napp(&self) -> NApp {
                 NApp::unowned(Arc::clone(self.invocation.driver()))
             }
 
-            /// Whether the handler should stop.
+            /// Checks whether the handler should stop.
             ///
             /// # Errors
             ///
-            /// [`Interrupted`] if it should, and why: the caller aborted it, its link was dropped,
-            /// or the node ends.
+            /// [`Interrupted`] if the job was aborted, the caller's link was dropped, or the app is
+            /// shutting down.
             pub fn check(&self) -> Result<(), Interrupted> {
                 self.invocation.interruption().map_or(Ok(()), Err)
             }
 
-            /// Completes when the handler should stop, at once if it should already. Use it in a
-            /// `select!` beside the work.
+            /// Waits until the handler should stop. Use it in a `select!` with the work.
             ///
             /// # Cancel safety
             ///
-            /// Dropping the future loses nothing.
+            /// This method is cancel safe.
+            #[doc(alias = "cancelled")]
             pub async fn interrupted(&self) -> Interrupted {
                 self.invocation.interrupted().await
             }
 
-            /// Until when whoever asks waits for the answer; `None` if he has told no limit, as a foreign peer, or if he
-            /// asks for a job with a key, which does not end with his patience.
+            /// Returns when the caller's timeout expires. Returns `None` if the caller sent no
+            /// timeout (foreign peers never do), and for keyed jobs, which outlive their callers.
             pub fn deadline(&self) -> Option<Instant> {
                 self.invocation.deadline().map(Instant::from_std)
             }
 
-            /// Completes when nobody waits for the answer any more: at the deadline, or when the handler should stop.
-            /// Work that serves nobody else may end then.
+            /// Waits until the request is abandoned: its deadline has passed or the handler is
+            /// interrupted.
             ///
             /// # Cancel safety
             ///
-            /// Dropping the future loses nothing.
+            /// This method is cancel safe.
+            #[doc(alias = "abandoned")]
             pub async fn given_up(&self) {
                 self.invocation.abandoned().await;
             }
 
-            /// Answers before the handler is through; what it returns later counts for nothing.
-            /// Completes when the answer is acknowledged.
+            /// Responds early and waits for the ACK. The handler's return value is then ignored.
             ///
             /// # Errors
             ///
-            /// [`SendError::Encode`] if the value is none for the wire, and nothing is answered then;
-            /// [`SendError::Undelivered`] with `discarded` if the request has been answered, else
-            /// with the reason that the answer did not arrive.
+            /// [`SendError::Encode`] if the value cannot be encoded, in which case nothing is sent.
+            /// [`SendError::Undelivered`] if delivery fails, with `discarded` if the request
+            /// already has a response.
             ///
             /// # Cancel safety
             ///
-            /// An answer that was polled once is on its way.
+            /// Once polled, the response is sent even if the future is dropped.
             pub async fn respond<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
                 Ok(self.invocation.respond(self.form().encode(value)?).await?)
             }
@@ -162,7 +161,7 @@ common!(AbilityContext);
 common!(JobContext);
 
 impl JobContext {
-    /// The key of the job, if it has one: then it belongs to everybody who asks for the same, and goes on without them.
+    /// Returns the idempotency key. A keyed job is shared by its callers and outlives them.
     pub fn key(&self) -> Option<&str> {
         self.invocation.key()
     }
@@ -173,24 +172,27 @@ impl JobContext {
     ///
     /// # Errors
     ///
-    /// [`PayloadError`] if the value is none for the wire.
+    /// [`PayloadError`] if the value cannot be encoded.
     pub fn progress<T: Serialize + ?Sized>(&self, report: &T) -> Result<(), PayloadError> {
         self.invocation.progress(&self.form().encode(report)?);
         Ok(())
     }
 
-    /// [`progress`](Self::progress) that skips nothing and slows the work down instead. Completes when there was room for
-    /// the report; while the link is offline, when it is back and the report has gone out. A job with a key does not wait for
-    /// callers who are away: they get the newest report when they are back.
+    /// Sends a [progress update](Self::progress) with backpressure: waits for queue capacity or,
+    /// while the link is offline, until the update is transmitted. A keyed job does not wait for
+    /// offline callers, which get the newest update when they return.
+    ///
+    /// Updates are not acknowledged, so those in transit at a disconnect can be lost. Use
+    /// [`part`](Self::part) for data that must arrive.
     ///
     /// # Errors
     ///
-    /// [`SendError::Encode`] if the value is none for the wire; [`SendError::Undelivered`] if the
-    /// request is answered, cancelled, or its link has ended. Of a job with a key only the first.
+    /// [`SendError::Encode`] if the value cannot be encoded. For a job without a key,
+    /// [`SendError::Undelivered`] if it has responded or was cancelled, or its link has ended.
     ///
     /// # Cancel safety
     ///
-    /// A report that waits for room when its future is dropped is not sent.
+    /// Dropping the future withdraws an update that is still waiting for capacity.
     pub async fn progress_and_wait<T: Serialize + ?Sized>(
         &self,
         report: &T,
@@ -256,8 +258,8 @@ impl JobContext {
         checkpoint.inspect_err(|error| self.invocation.reject_checkpoint(&error.to_string()))
     }
 
-    /// The next signal that the caller sends, pauses and aborts included; `None` once the handler is
-    /// interrupted and all are read. Clones of the context share one row of signals.
+    /// Receives the next signal, including pauses and aborts. Returns `None` once the handler is
+    /// interrupted and no signals remain. Clones of the context share one queue.
     ///
     /// ```
     /// use nacp::{HandlerError, JobContext, Signal};
@@ -275,13 +277,13 @@ impl JobContext {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no signal.
+    /// This method is cancel safe.
     pub async fn next_signal(&self) -> Option<Signal> {
         self.invocation.next_signal().await
     }
 
-    /// A point at which the handler may be paused: completes at once, or when it is resumed. Whoever asked hears that it
-    /// [is paused](crate::JobState::Paused).
+    /// Waits for a resume if a pause was requested, and otherwise returns immediately. While it
+    /// waits, callers see the job as [paused](crate::JobState::Paused).
     ///
     /// # Errors
     ///
@@ -289,7 +291,7 @@ impl JobContext {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn pause_point(&self) -> Result<(), Interrupted> {
         self.invocation.pause_point().await
     }

@@ -20,19 +20,19 @@ use serde::de::DeserializeOwned;
 use crate::call::{call, result, set_headers, set_key};
 use crate::{JobState, RequestError, SendError};
 
-/// What a job has sent: a report of its progress, or a part of its result.
+/// A progress update or partial result from a job.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct JobItem {
-    /// What the handler sent.
+    /// The value that the handler sent.
     pub payload: Payload,
     /// The number of progress updates lost since the previous one, in transit or because this stream was full.
     ///
     /// `None` means unknown, not zero: the worker does not number its updates, or the job was resubmitted, for
     /// example after a worker restart. A caller that joins a running job counts from the moment it joined.
     pub missed: Option<u64>,
-    /// Whether it is a part of the result. None that is read as it comes is ever missing; a foreign peer sends them as
-    /// reports.
+    /// Whether this is a [partial result](crate::JobContext::part). Items from foreign peers are
+    /// always progress updates.
     pub is_part: bool,
     /// The number of a part, from 0, stable across restarts of the worker. `None` for progress, and from workers up to 0.2.0.
     ///
@@ -43,22 +43,23 @@ pub struct JobItem {
 }
 
 impl JobItem {
-    /// Reads the payload as any deserializable type.
+    /// Deserializes the payload.
     ///
     /// # Errors
     ///
-    /// [`PayloadReadError`] if it is no such value.
+    /// [`PayloadReadError`] if the payload is not a valid `T`.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         self.payload.decode()
     }
 }
 
-/// A wish to have a job done by another app. Await it; it completes with the [`Job`] when there was room to send it.
+/// A job request, returned by [`NApp::run`](crate::NApp::run). Resolves to a [`Job`] once the link
+/// has queued the request.
 ///
 /// # Cancel safety
 ///
-/// Dropped before it has completed, it is not sent.
-#[must_use = "nothing is sent before it is awaited"]
+/// If the future is dropped before it completes, the request is not sent.
+#[must_use = "requests do nothing unless awaited"]
 pub struct JobRequest {
     driver: Arc<Driver>,
     request: Result<nacp_link::Request, RequestError>,
@@ -87,20 +88,24 @@ impl JobRequest {
         }
     }
 
-    /// Gives the job a key, a text of 1 to 256 bytes. Whoever asks the same app for the same name and key joins the job
-    /// that runs, or gets the result that is kept; asking with other arguments is refused with `key-in-use`. The job goes on
-    /// when its callers have gone. If the other side restarts, or cannot be reached for longer than its link is kept,
-    /// this one asks again as soon as the app is back, also after a [`disconnect`](crate::NApp::disconnect): drop the job
-    /// to end that.
+    /// Sets an idempotency key of 1 to 256 bytes.
     ///
-    /// A foreign peer knows no keys, and runs the job as ever: see [`Job::is_joined`].
+    /// A request to the same app with the same job name and key joins the running job or gets its
+    /// retained result. A different argument is refused with `key-in-use`.
+    ///
+    /// A keyed job outlives its callers. If the worker restarts or its link expires, the request is
+    /// resubmitted when the worker returns, even after a [`disconnect`](crate::NApp::disconnect).
+    /// Drop the [`Job`] to stop resubmitting.
+    ///
+    /// Foreign peers ignore keys and always run the job; see [`Job::is_joined`].
+    #[doc(alias = "idempotency_key")]
     pub fn key(mut self, key: impl Into<Text>) -> Self {
         set_key(&mut self.request, key.into());
         self
     }
 
-    /// How long to wait for the answer, from the moment of sending. Without a limit the job lasts as
-    /// long as its link is kept.
+    /// Sets how long to wait for the result, measured from sending. By default there is no limit,
+    /// but see [`max_away`](Self::max_away).
     pub fn timeout(mut self, limit: Duration) -> Self {
         if let Ok(request) = &mut self.request {
             request.limit = Some(limit);
@@ -108,23 +113,25 @@ impl JobRequest {
         self
     }
 
-    /// Sends small texts beside the argument, as [`Request::headers`](crate::Request::headers) does. A job with a key has those of
-    /// whoever asked for it first, also after a restart.
+    /// Attaches metadata; see [`Request::headers`](crate::Request::headers). A keyed job keeps the
+    /// headers of its first request, even across restarts.
     pub fn headers(mut self, headers: Headers) -> Self {
         set_headers(&mut self.request, headers);
         self
     }
 
-    /// Asks again if the job fails: so many times at most, and so long after each failure. A job that was refused or aborted
-    /// is not asked for again. Default never.
+    /// Retries a failed job up to `times` times, waiting `pause` after each failure. Refused and
+    /// aborted jobs are not retried. By default there are no retries.
     pub const fn retry(mut self, times: u32, pause: Duration) -> Self {
         self.retries = times;
         self.retry_delay = pause;
         self
     }
 
-    /// How long the worker may be out of reach at one time; then the job ends here with [`RequestError::Gone`]. Without it
-    /// a job with a key waits for ever, and another one as long as its link is kept, which no limit makes longer.
+    /// Sets an offline timeout: fails with [`RequestError::Gone`] if the worker is continuously
+    /// unreachable for `limit`. By default a keyed job waits indefinitely. A job without a key
+    /// never waits longer than the reconnect grace period.
+    #[doc(alias = "offline_timeout")]
     pub const fn max_away(mut self, limit: Duration) -> Self {
         self.max_away = Some(limit);
         self
@@ -171,7 +178,7 @@ impl fmt::Debug for JobRequest {
     }
 }
 
-/// A job that another app does: a stream of its progress, and its answer at the end.
+/// A handle to a remote job: a stream of progress updates and partial results, then a result.
 ///
 /// ```
 /// use nacp::{HandlerError, JobContext, MemoryTransport, NApp};
@@ -200,22 +207,22 @@ impl fmt::Debug for JobRequest {
 /// # }
 /// ```
 ///
-/// Dropping it lets the job run: it is neither cancelled nor aborted, and its items and its
-/// answer are ignored. [`split`](Self::split) lets you drop the items alone.
+/// Dropping the handle does not abort the job; its items and result are discarded. Use
+/// [`split`](Self::split) to discard only the items.
 #[derive(Debug)]
-#[must_use = "dropping the job ignores its items and its answer"]
+#[must_use = "dropping the job discards its items and its result"]
 pub struct Job {
     items: JobItems,
     response: JobResponse,
 }
 
-/// The reports of a [`Job`], and the parts of its result.
+/// The half of a [`Job`] that streams progress updates and partial results.
 #[derive(Debug)]
 pub struct JobItems {
     call: Arc<Call>,
 }
 
-/// The answer of a [`Job`], and the way to signal it.
+/// The half of a [`Job`] that receives the result and sends signals.
 #[derive(Debug)]
 pub struct JobResponse {
     call: Arc<Call>,
@@ -250,58 +257,58 @@ impl Job {
         self.response.missed_parts
     }
 
-    /// The request's message id. A job with a key that is asked for again gets another one.
+    /// Returns the request's message id, which changes when the job is resubmitted.
     pub fn id(&self) -> MessageId {
         self.response.id()
     }
 
-    /// Completes when the worker has a job with a key; if it stores its jobs, when this one would survive a power cut.
-    /// From then on whoever asked may end: the job goes on, and its result is there for who asks again. Of other jobs,
-    /// and of a worker that knows no keys, it completes with the answer.
+    /// Waits until the worker has accepted a keyed job, durably if it has a job store. The caller
+    /// may then exit and fetch the result by key later.
+    ///
+    /// Without a key, or if the worker does not support keys, this waits for the response.
     ///
     /// # Errors
     ///
-    /// `discarded` if it ended before that without a result: [`response`](Self::response) tells why.
+    /// `discarded` if the job failed first; [`response`](Self::response) returns the cause.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn accepted(&self) -> Result<(), Undelivered> {
         self.response.accepted().await
     }
 
-    /// Watches how the job stands: whether it waits for its turn, and whether its worker can be reached.
+    /// Watches the job's status, including its queue position and whether its worker is reachable.
     pub fn watch(&self) -> JobWatch {
         self.response.watch()
     }
 
-    /// After the answer: whether a job with a key had been started before it was asked for here; `None` before, for a job
-    /// without a key, and if the other side knows no keys.
+    /// Returns whether the request joined an existing job. Returns `None` before the response,
+    /// without a key, and if the worker does not support keys.
     pub const fn is_joined(&self) -> Option<bool> {
         self.response.is_joined
     }
 
-    /// The next report or part of the result; `None` when the job has ended, for whatever reason.
+    /// Receives the next progress update or partial result, or `None` once the job has ended.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no item.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<JobItem> {
         self.items.next().await
     }
 
-    /// The answer. Items that have not been read are still there afterwards, the newest
-    /// [`queue_max_count`](crate::Builder::queue_max_count) of them: while you wait here, no part of the result waits for
-    /// you.
+    /// Waits for the result. Partial results stop applying backpressure; the newest
+    /// [`queue_max_count`](crate::Builder::queue_max_count) unread items remain readable.
     ///
     /// # Errors
     ///
-    /// [`RequestError`]: the other side said no, the job ended without an answer, or the result is not
-    /// of this type. `discarded` if the answer has been had before.
+    /// [`RequestError`] if the job failed, no response arrived, or the result is not a valid `R`.
+    /// The result can be taken once; later calls fail with `discarded`.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing; the answer can be had once.
+    /// This method is cancel safe.
     pub async fn response<R: DeserializeOwned>(&mut self) -> Result<R, RequestError> {
         Ok(self.result().await?.decode()?)
     }
@@ -318,20 +325,21 @@ impl Job {
         self.response.missed
     }
 
-    /// Separates the items from the answer. Read the items or drop them: a part of the result waits until it is read.
+    /// Splits the job into its items and its response. Read or drop the items: an unread partial
+    /// result blocks the handler.
     pub fn split(self) -> (JobItems, JobResponse) {
         (self.items, self.response)
     }
 
-    /// Gives the job some input. Completes when it is acknowledged.
+    /// Sends input to the job and waits for the acknowledgement.
     ///
     /// # Errors
     ///
-    /// [`SendError`]: the value cannot go over the wire, or no acknowledgement came.
+    /// [`SendError`] if the value cannot be encoded or is not acknowledged.
     ///
     /// # Cancel safety
     ///
-    /// Dropped before it has gone out, it is not sent.
+    /// Dropping the future withdraws the signal unless it has been transmitted.
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
         self.response
             .send(Signal::Normal(Payload::new(value)?))
@@ -364,14 +372,14 @@ impl Job {
         self.response.signal_all(inputs).await
     }
 
-    /// Asks the job to pause.
+    /// Asks the job to pause at its next [`pause_point`](crate::JobContext::pause_point).
     ///
     /// Errors and cancel safety are those of [`signal`](Self::signal).
     pub async fn pause(&self) -> Result<(), SendError> {
         self.response.send(Signal::Pause).await
     }
 
-    /// Asks the job to go on.
+    /// Resumes a paused job.
     ///
     /// Errors and cancel safety are those of [`signal`](Self::signal).
     pub async fn resume(&self) -> Result<(), SendError> {
@@ -405,11 +413,11 @@ impl Stream for Job {
 }
 
 impl JobItems {
-    /// The next report or part of the result; `None` when the job has ended, for whatever reason.
+    /// Receives the next progress update or partial result, or `None` once the job has ended.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no item.
+    /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<JobItem> {
         poll_fn(|cx| self.poll(cx)).await
     }
@@ -458,7 +466,7 @@ impl JobResponse {
         self.missed_parts
     }
 
-    /// The request's message id. A job with a key that is asked for again gets another one.
+    /// Returns the request's message id, which changes when the job is resubmitted.
     pub fn id(&self) -> MessageId {
         self.call
             .status()
@@ -466,16 +474,15 @@ impl JobResponse {
             .map_or_else(|| MessageId::from_uuid_bytes([0; 16]), |(_, id)| id)
     }
 
-    /// Completes when the worker has a job with a key; if it stores its jobs, when this one would survive a power cut.
-    /// Of other jobs, and of a worker that knows no keys, it completes with the answer.
+    /// Waits until the worker has accepted a keyed job; see [`Job::accepted`].
     ///
     /// # Errors
     ///
-    /// `discarded` if it ended before that without a result: [`response`](Self::response) tells why.
+    /// `discarded` if the job failed first; [`response`](Self::response) returns the cause.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn accepted(&self) -> Result<(), Undelivered> {
         let status = self.call.wait_for(|status| status.is_accepted).await;
         status
@@ -484,7 +491,7 @@ impl JobResponse {
             .ok_or(Undelivered::Discarded)
     }
 
-    /// Watches how the job stands: whether it waits for its turn, and whether its worker can be reached.
+    /// Watches the job's status, including its queue position and whether its worker is reachable.
     pub fn watch(&self) -> JobWatch {
         JobWatch {
             call: Arc::clone(&self.call),
@@ -492,21 +499,21 @@ impl JobResponse {
         }
     }
 
-    /// The answer of the job.
+    /// Waits for the job's result.
     ///
     /// # Errors
     ///
-    /// [`RequestError`]: the other side said no, the job ended without an answer, or the result is not
-    /// of this type. `discarded` if the answer has been had before.
+    /// [`RequestError`] if the job failed, no response arrived, or the result is not a valid `R`.
+    /// The result can be taken once; later calls fail with `discarded`.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing; the answer can be had once.
+    /// This method is cancel safe.
     pub async fn response<R: DeserializeOwned>(&mut self) -> Result<R, RequestError> {
         Ok(self.response_raw().await?.decode()?)
     }
 
-    /// The answer's payload as it came.
+    /// Waits for the job's result and returns it undecoded.
     ///
     /// Errors and cancel safety are those of [`response`](Self::response).
     pub async fn response_raw(&mut self) -> Result<Payload, RequestError> {
@@ -532,16 +539,15 @@ impl JobResponse {
         }
     }
 
-    /// Tells the job something: input, pause, resume or abort. Completes when it is
-    /// acknowledged.
+    /// Sends a signal (input, pause, resume or abort) and waits for the acknowledgement.
     ///
     /// # Errors
     ///
-    /// [`SendError`]: no acknowledgement came.
+    /// [`SendError`] if the signal is not acknowledged.
     ///
     /// # Cancel safety
     ///
-    /// Dropped before it has gone out, it is not sent.
+    /// Dropping the future withdraws the signal unless it has been transmitted.
     pub async fn send(&self, signal: Signal) -> Result<(), SendError> {
         Ok(self.call.signal(signal).await?)
     }

@@ -1,4 +1,25 @@
-#![doc = include_str!("../README.md")]
+//! RPC, events and long-running jobs that survive reconnects and, with a job store, restarts.
+//!
+//! An [`NApp`] is a named endpoint that can both listen and dial; its page has a complete example.
+//! It keeps a *link* to each peer, which outlives any one connection: while the peer is offline,
+//! messages wait in a bounded queue, and they are replayed in order after the reconnect.
+//!
+//! | Task | Serving side | Calling side |
+//! | --- | --- | --- |
+//! | Call a function (an *ability*) | [`Builder::ability`] | [`NApp::request`] |
+//! | Run a job with progress and signals | [`Builder::job`] | [`NApp::run`] |
+//! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`JobRequest::key`] |
+//! | Balance load across workers | [`Builder::at_most`] | [`NApp::run_any`] |
+//! | Publish events | [`NApp::emit`] | [`NApp::subscribe`] |
+//! | Relay between apps | [`Builder::gateway`] | [`NApp::connect`] |
+//! | Authenticate and authorize | [`Builder::policy`], [`Builder::rights`] | [`Builder::auth`] |
+//!
+//! A *native* peer supports this implementation's protocol extensions, such as idempotency keys and
+//! headers. A *foreign* peer, such as the TypeScript NASDK, speaks only the base protocol.
+//!
+//! The crate runs on tokio; [`Builder`] lists its Cargo features. The repository has the guide
+//! (`docs/guide`) and the specification (`docs/protocol.md`).
+
 #![warn(missing_docs)]
 // Lets docs.rs show which feature an item needs.
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -94,3 +115,7 @@ pub use subscription::{Notification, SubscribeError, Subscription};
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/assistants.md")]
 struct Guide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

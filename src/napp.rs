@@ -301,8 +301,8 @@ impl NApp {
             .await?)
     }
 
-    /// Calls `callback` with each event on this app's bus whose name a pattern matches: its own
-    /// [`emit`](Self::emit)s and what the node reports (`docs/protocol.md`, section 13).
+    /// Calls `callback` for each local event that matches `pattern`: those from
+    /// [`emit`](Self::emit), and the node's reports (`docs/protocol.md`, section 13).
     ///
     /// Callbacks run on the emitting thread with no lock held. They may use the app but should not
     /// block. Panics are caught.
@@ -342,7 +342,7 @@ impl NApp {
         self.driver.bus().off(listener)
     }
 
-    /// Everything that the node reports (`docs/protocol.md`, section 13), as a stream.
+    /// Returns a stream of all the node's reports (`docs/protocol.md`, section 13).
     pub fn events(&self) -> Events {
         self.driver.events()
     }

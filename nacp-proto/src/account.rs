@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
-/// Counts the memory that somebody makes this process keep, in bytes (specification, section 6).
+/// Tracks memory held on behalf of a peer, in bytes (specification, section 6).
 ///
-/// An account may be part of another: what is charged to it counts there, too. A node has one for everything, with a
-/// part for each of its peers, and so knows who holds most. Clones are the same account.
+/// Accounts form a tree, and a charge also counts against every ancestor. A node has a root account
+/// with a child per peer, which identifies the largest consumer. Clones refer to the same account.
 ///
 /// ```
 /// use nacp_proto::Account;
@@ -38,13 +38,14 @@ enum Of {
 }
 
 impl Account {
-    /// An account that is part of no other. Nothing keeps it within its limit but who looks at what is
-    /// [free](Self::free).
+    /// Creates a root account with a limit in bytes. The limit is advisory: callers enforce it by
+    /// checking [`free`](Self::free).
     pub fn new(limit: u64) -> Self {
         Self::made(Of::Nothing(limit, Box::default()))
     }
 
-    /// A new part of this account.
+    /// Creates a child account.
+    #[doc(alias = "child")]
     #[must_use]
     pub fn part(&self) -> Self {
         Self::made(Of::Account(self.clone()))
@@ -55,12 +56,12 @@ impl Account {
         Self(Arc::new(Books { used, of }))
     }
 
-    /// Bytes charged to this account and its parts.
+    /// Returns the bytes charged to this account and its descendants.
     pub fn used(&self) -> u64 {
         self.0.used.load(Ordering::Relaxed)
     }
 
-    /// Bytes that the whole has left.
+    /// Returns the bytes remaining under the root's limit.
     pub fn free(&self) -> u64 {
         match &self.0.of {
             Of::Nothing(limit, _) => limit.saturating_sub(self.used()),
@@ -68,7 +69,8 @@ impl Account {
         }
     }
 
-    /// The account that this one is part of, if that is not the whole.
+    /// Returns the parent account, unless that is the root.
+    #[doc(alias = "parent")]
     pub fn payer(&self) -> Option<&Self> {
         match &self.0.of {
             Of::Account(of) if matches!(of.0.of, Of::Account(_)) => Some(of),
@@ -76,12 +78,12 @@ impl Account {
         }
     }
 
-    /// How many parts of it there are, and clones of it but for one.
+    /// Returns the number of other references to this account, including its children.
     pub fn parts(&self) -> usize {
         Arc::strong_count(&self.0) - 1
     }
 
-    /// Charges so many bytes, until what this returns is dropped.
+    /// Charges `bytes` until the returned guard is dropped.
     pub fn charge(&self, bytes: u64) -> Charge {
         let mut charge = Charge {
             account: self.clone(),
@@ -113,7 +115,7 @@ impl Default for Account {
     }
 }
 
-/// Bytes that are charged to an [`Account`] as long as this lives.
+/// A guard that charges bytes to an [`Account`] until it is dropped.
 #[derive(Debug)]
 pub struct Charge {
     account: Account,
@@ -121,7 +123,7 @@ pub struct Charge {
 }
 
 impl Charge {
-    /// So many bytes from now on.
+    /// Changes the charge to `bytes`.
     pub fn resize(&mut self, bytes: u64) {
         if bytes > self.bytes {
             self.account.add(bytes - self.bytes);
@@ -131,12 +133,12 @@ impl Charge {
         self.bytes = bytes;
     }
 
-    /// How many they are.
+    /// Returns the bytes charged.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The account.
+    /// Returns the account that is charged.
     pub const fn account(&self) -> &Account {
         &self.account
     }
@@ -148,7 +150,7 @@ impl Drop for Charge {
     }
 }
 
-/// Bytes that came from somebody, and what their memory costs him until the last slice of them is dropped.
+/// Received bytes that stay charged until their last slice is dropped.
 #[derive(Debug)]
 struct Charged {
     bytes: Bytes,

@@ -7,15 +7,16 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use crate::account::charged;
 use crate::{Account, Charge, FrameError, FrameHeader, Reassembler, ReassemblyLimits};
 
-/// Cuts the byte stream of one peer into frames, and puts them together to messages
+/// Decodes a connection's byte stream into frames and reassembles them into messages
 /// (specification, section 2).
 ///
 /// Read into [`read_buf`](Self::read_buf), then call [`poll_message`](Self::poll_message) until it
-/// returns `None`. A message that lies whole in what was read is a slice of it; the body of a
-/// larger one is read straight into the buffer that it will be handed on in. After a fault nothing
-/// more is read: every call answers with the same fault.
+/// returns `None`. A message contained in one read is a slice of the read buffer; a larger one is
+/// read directly into its final buffer. Errors are permanent: every later call returns the same
+/// one.
 ///
-/// All memory is charged to an [`Account`], that of a message until its last slice is dropped.
+/// All memory is charged to an [`Account`]. A message stays charged until its last slice is
+/// dropped.
 ///
 /// ```
 /// use std::time::Instant;
@@ -46,7 +47,7 @@ pub struct FrameDecoder {
 }
 
 impl FrameDecoder {
-    /// A decoder at the start of a stream, its peer not registered. It allocates nothing yet.
+    /// Creates a decoder for an unregistered peer, without allocating a read buffer.
     pub fn new(limits: ReassemblyLimits) -> Self {
         let account = Account::default();
         Self {
@@ -59,15 +60,15 @@ impl FrameDecoder {
         }
     }
 
-    /// Charges to this account what it holds, and what it reads from now on.
+    /// Charges current and future buffers to `account`.
     pub fn charge_to(&mut self, account: &Account) {
         self.unfinished = account.charge(self.reassembler.held_bytes() as u64);
     }
 
-    /// Room for the next bytes of the stream: at least one byte.
+    /// Returns the buffer for the next read, with space for at least one byte.
     ///
-    /// The room follows what the reads before have brought, from 4 KiB to 64 KiB; inside of a
-    /// large body it is twice what has come of the message, or 1 MiB if that is more than 64 KiB.
+    /// Its size adapts to recent reads, from 4 KiB to 64 KiB. For a large body, the buffer doubles
+    /// as data arrives, and jumps from 64 KiB to 1 MiB.
     pub fn read_buf(&mut self) -> Limit<&mut BytesMut> {
         if self.reassembler.missing() < Some(DIRECT) {
             self.make_room();
@@ -82,7 +83,8 @@ impl FrameDecoder {
         }
     }
 
-    /// Lets go of the read buffer if it is empty. For the time in which nothing comes.
+    /// Frees the read buffer if it is empty. Call it when the connection becomes idle.
+    #[doc(alias = "shrink")]
     pub fn rest(&mut self) {
         self.count_unfinished();
         if self.buf.is_empty() && self.read.is_empty() && self.buf_charge.bytes() > 0 {
@@ -90,11 +92,11 @@ impl FrameDecoder {
         }
     }
 
-    /// The next whole message in what has been read; `None` if more must be read first.
+    /// Returns the next complete message, or `None` if more input is needed.
     ///
     /// # Errors
     ///
-    /// The fault of the peer, for ever after. Messages that came before it have been returned.
+    /// A permanent [`FrameError`], after all preceding messages have been returned.
     pub fn poll_message(&mut self, now: Instant) -> Result<Option<Bytes>, FrameError> {
         let message = self.next_message(now);
         if self.read.is_empty() {
@@ -151,12 +153,12 @@ impl FrameDecoder {
         }
     }
 
-    /// Tells that the stream has ended.
+    /// Reports the end of the stream.
     ///
     /// # Errors
     ///
-    /// [`FrameError::Truncated`] if it ended inside a header or a body: the fault of the peer, for
-    /// ever after. The end is clean between two frames, also if their message is unfinished.
+    /// A permanent [`FrameError::Truncated`] if the stream ended inside a frame. Ending between
+    /// frames is not an error, even if a message is incomplete.
     pub fn handle_end(&mut self) -> Result<(), FrameError> {
         self.reassembler.check()?;
         let is_between = self.buf.is_empty() && self.read.is_empty();
@@ -181,7 +183,7 @@ impl FrameDecoder {
     ///
     /// # Errors
     ///
-    /// The fault of the peer, for ever after.
+    /// A permanent [`FrameError`], from this call or an earlier one.
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), FrameError> {
         let result = self.reassembler.handle_timeout(now);
         self.count_unfinished();
@@ -204,7 +206,7 @@ impl FrameDecoder {
         self.reassembler.unfinished_messages()
     }
 
-    /// As [`Reassembler::held_bytes`]. The read buffer comes on top.
+    /// See [`Reassembler::held_bytes`]. Excludes the read buffer.
     #[must_use]
     pub fn held_bytes(&self) -> usize {
         self.reassembler.held_bytes()

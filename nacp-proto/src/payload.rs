@@ -30,11 +30,10 @@ use cbor::Cbor;
 /// A larger payload is not read a second time.
 const MAX_REPAIRED: usize = 64 << 10;
 
-/// What a message carries for its users: one well-formed CBOR item, kept as bytes.
+/// A message's application data: one well-formed CBOR item, kept encoded.
 ///
-/// A payload that came in is carried as the bytes it came in and never encoded again; it is decoded
-/// only where somebody asks. Cloning copies no bytes. `Debug` shows the
-/// length alone, because payloads carry secrets.
+/// A received payload keeps its original bytes and is decoded only on request. Cloning copies no
+/// bytes. `Debug` shows only the length, because payloads can contain secrets.
 ///
 /// ```
 /// use nacp_proto::Payload;
@@ -51,34 +50,34 @@ const MAX_REPAIRED: usize = 64 << 10;
 ///
 /// # Peers written in JavaScript
 ///
-/// The reference implementation has JavaScript's numbers. What its users send and see:
+/// Payloads follow the conventions of the JavaScript reference implementation:
 ///
-/// - It sends an integer that does not fit 32 bits as a 64-bit float, and reads one that takes 64 bits
-///   on the wire as a `BigInt`, which JavaScript does not mix with its numbers. So does
-///   [`new`](Self::new): a time in milliseconds is a number on both sides. Only beyond ±(2^53 - 1),
-///   where a float is not exact, an integer stays one, and is a `BigInt` there.
+/// - It sends integers wider than 32 bits as 64-bit floats, and reads 64-bit integers as `BigInt`.
+///   [`new`](Self::new) therefore also encodes wide integers as floats, so that a timestamp is a
+///   number on both sides. Beyond ±(2^53 - 1), where floats are inexact, they remain integers and
+///   arrive as `BigInt`.
 /// - It sends a float without a fraction as an integer, so `2.0` arrives as `2`.
-/// - [`decode`](Self::decode) therefore reads a whole float into an integer type as long as JavaScript
-///   holds it exactly, and an integer into a float type if the float holds it exactly. Where the type
-///   asks for no kind of number, a float that stands for a wide integer reads as the integer.
-/// - It sends `null` and `undefined` as an empty map where the whole payload is one of them. `decode`
-///   reads an empty map as nothing if the type asked for takes no map: as `()`, or as `None`.
-/// - It reads no map whose keys are byte strings, arrays or maps, no indefinite string and no
-///   unassigned simple value. We refuse to make a payload with one.
+/// - [`decode`](Self::decode) therefore converts between integers and floats whenever that is exact
+///   in JavaScript. For a type that accepts any value, a float that represents a wide integer
+///   decodes as the integer.
+/// - It sends a top-level `null` or `undefined` as an empty map. `decode` reads an empty map as
+///   `()` or `None` if the requested type does not accept a map.
+/// - It cannot read indefinite-length strings, unassigned simple values, or map keys that are byte
+///   strings, arrays or maps. Creating a payload with one of these fails.
 #[derive(Clone)]
 pub struct Payload(Cbor);
 
-/// Why a payload could not be made.
+/// An error from creating a [`Payload`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PayloadError {
-    /// The value's own `Serialize` refused.
+    /// The value's `Serialize` implementation failed.
     #[error("the value cannot be serialized: {message}")]
     Refused {
-        /// What it said.
+        /// Its error message.
         message: Box<str>,
     },
-    /// The bytes are not one CBOR item, or one that nests deeper than 126 levels.
+    /// The bytes are not exactly one CBOR item, or nest deeper than 126 levels.
     #[error(transparent)]
     NotWellFormed(#[from] ScanError),
     /// A map has a byte string, an array or a map as a key, which the reference cannot read.
@@ -105,32 +104,31 @@ pub enum PayloadError {
 const UINT8_ARRAY: u64 = 64;
 
 impl Payload {
-    /// The empty map: what a call without a payload sends.
+    /// Returns the empty map, which a call without an argument sends.
     pub const fn empty() -> Self {
         Self::from_scanned(Bytes::from_static(&[write::MAP]))
     }
 
-    /// `null`. It stays null, while [`empty`](Self::empty) stands for a payload that nobody gave.
+    /// Returns an explicit `null`. Use [`empty`](Self::empty) for an absent value.
     pub const fn null() -> Self {
         Self::from_scanned(Bytes::from_static(&[0xf6]))
     }
 
-    /// `undefined`: what a message carries whose sender left the payload out.
+    /// Returns `undefined`, the payload of a received message that has none.
     pub const fn undefined() -> Self {
         Self::from_scanned(Bytes::from_static(&[0xf7]))
     }
 
-    /// Makes a payload of any serializable value, with definite lengths throughout, and numbers as
-    /// JavaScript writes them.
+    /// Serializes a value, with definite lengths and JavaScript-compatible numbers.
     ///
-    /// A `Vec<u8>` or `[u8]` becomes a byte string, as [`byte_string`](Self::byte_string) makes it. Inside of
-    /// other types serde makes an array of numbers of them, some hundred times slower; there, use `bytes::Bytes` or
-    /// `serde_bytes`. The first long array of bytes that goes out like that is told by a warning.
+    /// A top-level `Vec<u8>` or `[u8]` becomes a [byte string](Self::byte_string). Inside another
+    /// type, serde encodes it as an array of numbers, which is much slower; use `bytes::Bytes` or
+    /// `serde_bytes` there. The first long array of that kind logs a warning.
     ///
     /// # Errors
     ///
-    /// If the value refuses to be serialized, nests deeper than 126 levels, or holds what the
-    /// reference cannot read: a map key that is a byte string, an array or a map.
+    /// Fails if serialization fails, the value nests deeper than 126 levels, or a map key is a byte
+    /// string, an array or a map.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let bytes = cast!(value, &Vec<u8>).map(Vec::as_slice);
         if let Ok(bytes) = bytes.or_else(|value| cast!(value, &[u8])) {
@@ -156,8 +154,8 @@ impl Payload {
         }
     }
 
-    /// Makes a byte string. More than 4 KiB are sent from where they lie, and not copied unless somebody
-    /// asks for the CBOR in one piece, here or by [`decode`](Self::decode).
+    /// Creates a byte string. Above 4 KiB it is sent without copying, unless
+    /// [`as_cbor`](Self::as_cbor) or [`decode`](Self::decode) needs contiguous CBOR.
     ///
     /// ```
     /// use nacp_proto::Payload;
@@ -170,12 +168,12 @@ impl Payload {
         Self(Cbor::byte_string(bytes.into()))
     }
 
-    /// Takes bytes that are one CBOR item already. They are checked and sent as they are.
+    /// Validates and wraps an encoded CBOR item, which is then sent unchanged.
     ///
     /// # Errors
     ///
-    /// If they are not one well-formed item of at most 126 levels, or hold what the reference cannot
-    /// read (see [`PayloadError`]).
+    /// Fails if the bytes are not one well-formed item of at most 126 levels, or the reference
+    /// implementation could not read them (see [`PayloadError`]).
     pub fn from_cbor(cbor: impl Into<Bytes>) -> Result<Self, PayloadError> {
         let cbor = cbor.into();
         portable::check(&cbor)?;
@@ -209,17 +207,18 @@ impl Payload {
         Self::from_scanned(self.0.whole().slice_ref(item))
     }
 
-    /// Reads the payload as any deserializable type, from either [`Form`](crate::Form).
+    /// Deserializes the payload from either [`Form`](crate::Form).
     ///
-    /// Byte strings read the same with tag 64, which the reference puts before them, and without;
-    /// typed arrays of JavaScript read into sequences of numbers, dates into [`EpochMillis`]. Other
-    /// tags are passed over where the type asks for none. Of a key that is there twice, the last
-    /// counts; in a payload of more than 64 KiB that is an error. How numbers and empty maps of JavaScript read, the page of this type tells.
+    /// Byte strings decode with or without tag 64, which the reference implementation adds.
+    /// JavaScript typed arrays decode as sequences of numbers, and dates as [`EpochMillis`]. Other
+    /// tags are ignored unless the type requests them. For duplicate map keys the last value wins;
+    /// above 64 KiB, duplicate struct fields are an error. See [`Payload`] for numbers and empty
+    /// maps.
     ///
     /// # Errors
     ///
-    /// [`PayloadReadError`] if the payload is no such value. A number that does not fit the type is
-    /// an error, never cut or saturated.
+    /// [`PayloadReadError`] if the payload is not a valid `T`. A number that is out of range is an
+    /// error, never truncated or saturated.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         let mut bytes: Option<T> = None;
         if let Ok(bytes) = cast!(&mut bytes, &mut Option<Vec<u8>>) {
@@ -231,8 +230,8 @@ impl Payload {
         read::read(self.as_cbor()).or_else(|error| self.decode_loosely().ok_or(error))
     }
 
-    /// The second try, which repairs what strict reading stumbles over; its cost falls on those
-    /// payloads alone. It is many times their size, so nobody makes us repair a large one.
+    /// Retries after normalising the payload. That costs many times its size, so large payloads are
+    /// not retried.
     fn decode_loosely<T: DeserializeOwned>(&self) -> Option<T> {
         if self.is_empty_map() {
             return read::read(Self::null().as_cbor()).ok();
@@ -251,21 +250,21 @@ impl Payload {
             .is_ok_and(|head| map(head) && scanner.more(head, 0) == Ok(false))
     }
 
-    /// Looks at the payload as a value of whatever kind it is, for which `T` is a type like `ciborium::Value`.
+    /// Deserializes the payload into a dynamic type such as `ciborium::Value`.
     ///
-    /// `undefined` reads as null, tag 64 as the bytes under it; other tags are kept, also those of big
-    /// integers that no `Value` of an integer holds, so no number is ever cut.
+    /// `undefined` becomes null, and tag 64 is removed from byte strings. Other tags are preserved,
+    /// including those of integers too large for `Value`, so no number is truncated.
     ///
     /// # Errors
     ///
-    /// [`PayloadReadError`] if a text is not UTF-8 or a simple value has no meaning.
+    /// [`PayloadReadError`] for invalid UTF-8 or an unassigned simple value.
     pub fn to_value<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         // Values keep a key's every appearance, so the earlier ones go before.
         read::read(&rewrite::rewrite(self.as_cbor())?)
     }
 
-    /// The bytes, if the payload is a byte string, with or without tag 64. Nothing is copied, unless
-    /// a foreign peer sent the string in chunks.
+    /// Returns the contents if the payload is a byte string, with or without tag 64. Copies only a
+    /// string of indefinite length.
     pub fn as_byte_string(&self) -> Option<Bytes> {
         if let (&[_, ..], bytes) = self.pieces() {
             return Some(bytes.clone());
@@ -284,7 +283,7 @@ impl Payload {
         Some(self.0.whole().slice(scanner.at()..))
     }
 
-    /// Makes an array of other payloads.
+    /// Creates an array of payloads.
     ///
     /// ```
     /// use nacp_proto::Payload;
@@ -303,7 +302,7 @@ impl Payload {
         Self::from_scanned(cbor.freeze())
     }
 
-    /// The items, if the payload is an array; else there are none. Nothing is copied.
+    /// Iterates over an array's items without copying. Yields nothing for other payloads.
     pub fn items(&self) -> impl Iterator<Item = Self> {
         let mut scanner = Scanner::new(self.as_cbor());
         let array = scanner.head().ok().filter(|head| head.is(Major::Array));
@@ -321,12 +320,12 @@ impl Payload {
         (head.is(Major::Array) && !head.is_indefinite()).then_some(head.argument)
     }
 
-    /// The CBOR, as it goes over the wire.
+    /// Returns the encoded CBOR.
     pub fn as_cbor(&self) -> &[u8] {
         self.0.whole()
     }
 
-    /// The CBOR, as it goes over the wire.
+    /// Returns the encoded CBOR.
     pub fn into_bytes(self) -> Bytes {
         match self.0 {
             Cbor::Whole(cbor) => cbor,
@@ -347,17 +346,18 @@ impl Payload {
     }
 }
 
-/// Somebody sends bytes the slow way. Once is enough to find it.
+/// Warns once that bytes are being encoded as an array of numbers.
 fn warn_of_numbers() {
     static WARNED: Once = Once::new();
     WARNED.call_once(|| {
         tracing::warn!(
-            "a long list of bytes goes out as an array of numbers: `bytes::Bytes` or `serde_bytes` is some hundred times faster"
+            "encoding a long byte sequence as an array of numbers, which is slow: use \
+             `bytes::Bytes` or `serde_bytes`"
         );
     });
 }
 
-/// Inside of another type a payload is the value that it holds.
+/// A nested payload serializes as the value that it contains.
 impl Serialize for Payload {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let value: Value = self.to_value().map_err(ser::Error::custom)?;
