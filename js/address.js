@@ -13,15 +13,33 @@ export function normalizeAddress(text) {
 }
 
 /**
- * Splits `[APP@]ADDRESS`. The scheme may also come first: `wss://APP@HOST` must not be dialled in plain text.
+ * Splits `[APP@]ADDRESS[,ADDRESS…]`. The scheme may also come first: `wss://APP@HOST` must not be dialled in plain text.
  * @param {string} target
- * @returns {{ app?: string, address: string }}
+ * @returns {{ app?: string, addresses: string[] }}
  */
 export function parseTarget(target) {
   const at = target.lastIndexOf("@");
-  if (at < 0) return { address: normalizeAddress(target) };
-  const [app, address] = [target.slice(0, at), target.slice(at + 1)];
+  if (at < 0) return { addresses: splitAddresses(target) };
+  const [app, list] = [target.slice(0, at), target.slice(at + 1)];
   const [scheme] = SCHEME.exec(app.trimStart()) ?? [];
-  if (!scheme || SCHEME.test(address)) return { app, address: normalizeAddress(address) };
-  return { app: app.trimStart().slice(scheme.length), address: normalizeAddress(scheme + address) };
+  if (!scheme || SCHEME.test(list)) return { app, addresses: splitAddresses(list) };
+  return { app: app.trimStart().slice(scheme.length), addresses: splitAddresses(scheme + list) };
+}
+
+/**
+ * An address without a scheme inherits the previous one, so that a fallback is never unencrypted by accident. A comma in a path or
+ * query belongs to the URL unless a scheme follows.
+ * @param {string} list
+ */
+function splitAddresses(list) {
+  const [first, ...rest] = list.split(",");
+  const addresses = [first.trim()];
+  for (const item of rest) {
+    const previous = addresses[addresses.length - 1];
+    if (SCHEME.test(item.trim())) addresses.push(item.trim());
+    else if (/[/?]./.test(previous.replace(SCHEME, ""))) addresses[addresses.length - 1] += `,${item}`;
+    else if (item.trim() === "") throw new TypeError(`\`${list}\` contains an empty address`);
+    else addresses.push((SCHEME.exec(previous)?.[0] ?? "") + item.trim());
+  }
+  return addresses.map(normalizeAddress);
 }

@@ -31,7 +31,7 @@ export function encode(value) {
 export function decode(bytes, budget = new DecodeBudget()) {
   const reader = new Reader(bytes, budget);
   const value = reader.item(0);
-  if (reader.at !== bytes.length) throw new SyntaxError("there are bytes behind the value");
+  if (reader.at !== bytes.length) throw new SyntaxError("unexpected bytes follow the CBOR value");
   return value;
 }
 
@@ -74,7 +74,7 @@ class Writer {
   }
 
   value(value, depth) {
-    if (depth > MAX_DEPTH) throw new RangeError("a value is nested too deeply, or holds itself");
+    if (depth > MAX_DEPTH) throw new RangeError("a value is nested too deeply, or is circular");
     switch (typeof value) {
       case "string": return this.text(value);
       case "number": return this.number(value);
@@ -162,14 +162,14 @@ class Reader {
 
   take(len) {
     const from = this.at;
-    if (len > this.bytes.length - from) throw new SyntaxError("the value ends too soon");
+    if (len > this.bytes.length - from) throw new SyntaxError("the CBOR value is truncated");
     this.at += len;
     return from;
   }
 
   item(depth) {
     const value = this.next(depth);
-    if (value === BREAK) throw new SyntaxError("something ends that has not begun");
+    if (value === BREAK) throw new SyntaxError("a CBOR break code is outside an indefinite-length item");
     return value;
   }
 
@@ -199,7 +199,7 @@ class Reader {
       case 25: return this.view.getUint16(this.take(2));
       case 26: return this.view.getUint32(this.take(4));
       case 27: return toNumber(this.view.getBigUint64(this.take(8)));
-      default: throw new SyntaxError("a number has a length that there is none of");
+      default: throw new SyntaxError("a CBOR item has a reserved length code");
     }
   }
 
@@ -238,7 +238,7 @@ class Reader {
     const pieces = [];
     while (this.bytes[this.at] !== 0xff) {
       const first = this.bytes[this.take(1)];
-      if (first >> 5 !== major || (first & 31) === 31) throw new SyntaxError("a string has a piece that is none");
+      if (first >> 5 !== major || (first & 31) === 31) throw new SyntaxError("an indefinite-length string has an invalid chunk");
       this.budget.chargeItem(BYTES);
       pieces.push(this.string(major, this.number(first & 31)));
     }
@@ -252,7 +252,7 @@ class Reader {
     for (let left = len ?? Infinity; left > 0; left--) {
       const item = this.next(depth);
       if (item === BREAK) {
-        if (len !== undefined) throw new SyntaxError("a list ends too soon");
+        if (len !== undefined) throw new SyntaxError("a definite-length item contains a break code");
         break;
       }
       items.push(item);
@@ -281,7 +281,7 @@ class Reader {
 }
 
 function given(number) {
-  if (number === undefined) throw new SyntaxError("a number has no value");
+  if (number === undefined) throw new SyntaxError("an integer or tag cannot have an indefinite length");
   return number;
 }
 

@@ -1,25 +1,43 @@
-/** What the reasons mean that need more than their name. */
+/** The message for each reason code, unless the peer sends its own. */
 const MEANING = {
   __proto__: null,
-  "appId-in-use": "another app of this name is connected there",
-  "key-in-use": "the job with this key has another argument",
+  "appId-in-use": "another app with this id is already connected to the peer",
+  "bad-target-sub-name": "the subscription pattern must be a string",
+  "expect-mismatch": "a different app listens at this address; for an app behind a gateway, connect to the gateway and call `reach`",
+  "key-in-use": "a job with this key already exists with a different argument",
+  "limit-reached": "a resource limit was reached",
+  "no-processor": "the app has no handlers for this kind of request",
   "no-route": "the app is not connected",
-  "peer-gone": "the app has left, or was away for too long",
-  "session-lost": "the app has restarted",
-  "too-large": "the message is larger than the app takes",
-  exposed: "a credential goes only over `wss://`, or to this machine",
+  "not-exposed": "the pattern matches only internal events, which are not forwarded",
+  "peer-gone": "the app has disconnected, or was unreachable for longer than the grace period",
+  "processor-failed": "the handler failed",
+  "processor-rejected": "the app refused the request before starting it",
+  "response-timeout": "the peer did not complete the handshake in time",
+  "self-addressed": "an app cannot send messages to itself",
+  "session-lost": "the app restarted or lost its session, so the outcome is unknown",
+  "too-large": "the message exceeds the maximum size that the app or its gateway accepts",
+  "transport-closed": "the peer closed the connection; check the scheme of the address and any client certificate",
+  "version-mismatch": "the peer uses an incompatible protocol version",
+  exposed: "refusing to send a credential in plain text: use wss://, tls:// or a loopback address",
+  forbidden: "this app does not have permission for the request",
   malformed: "the peer rejected the message as malformed: keys and headers must be strings, and headers at most 8 KiB",
-  timeout: "there was no answer in time",
+  superseded: "the hub has withdrawn this attempt",
+  terminated: "this app has been closed",
+  timeout: "the request timed out",
+  unauthorized: "the peer did not admit this app: check its id and its credential or certificate",
 };
 
 /** Payloads of `processor-failed` for a keyed job that no handler answers. */
 export const ABORTED = Object.freeze({ error: "the job was aborted", kind: "aborted" });
 export const EXPIRED = Object.freeze({ error: "the worker no longer retains the outcome of the job", kind: "expired" });
 
+/** The response of a worker that is shutting down. The caller tries another worker. */
+export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the worker is draining", isUnavailable: true } });
+
 /** A request that has no good answer. */
 export class RequestError extends Error {
   constructor(reason, payload) {
-    super(typeof payload?.error === "string" ? payload.error : (MEANING[reason] ?? reason));
+    super(typeof payload?.error === "string" ? payload.error : (MEANING[reason] ?? `the request failed with the reason \`${reason}\``));
     this.name = "RequestError";
     /** A word of the specification. */
     this.reason = reason;

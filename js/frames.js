@@ -16,7 +16,7 @@ export const FRAGMENT_OVERHEAD = 512;
 /** A peer that breaks the rules; `reason` is the specification's word for it. */
 export class FrameError extends Error {
   constructor(reason) {
-    super(`the other side has sent what is no frame: ${reason}`);
+    super(`the peer sent an invalid frame: ${reason}`);
     this.reason = reason;
   }
 }

@@ -1,11 +1,15 @@
 // What an app does for others.
 
+import { Attempts } from "./attempts.js";
 import { decode, encode } from "./cbor.js";
 import { digest } from "./digest.js";
-import { ABORTED, EXPIRED } from "./error.js";
+import { ABORTED, DRAINING, EXPIRED } from "./error.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "./limits.js";
+import { Listing } from "./listing.js";
+import { allows } from "./names.js";
 import { Run } from "./run.js";
+import { Slots } from "./slots.js";
 import { fits, parsePayload } from "./validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
@@ -17,19 +21,56 @@ export class Handlers {
   #tables = { ability: new Map(), event: new Map() };
   /** Jobs with a key that run, or whose answers are kept. */
   #keyed;
+  #attempts;
+  #listing;
+  #hubs;
+  /** Handlers that are running or queued. */
+  #unfinished = 0;
+  /** Set by `drain`: a promise, and the function that resolves it. */
+  #drained;
+  #resolveDrained;
   #napp;
 
-  constructor(napp) {
+  constructor(napp, { hubs, operators = [] }) {
+    if (![hubs ?? [], operators].every(Array.isArray)) throw new TypeError("`hubs` and `operators` must be arrays of app ids");
     this.#napp = napp;
+    this.#hubs = hubs;
+    this.#attempts = new Attempts(napp, () => this.#checkDrained());
+    this.#listing = new Listing(operators);
     this.#keyed = new KeyedJobs(napp.limits, (limit) => napp.warn({ name: "napp:internal:job:warning", reason: "result-evicted", limit }));
   }
 
-  add(kind, name, handler, description) {
-    this.#tables[kind].set(name, { handler, description });
+  add(kind, name, handler, { description = name, atMost }) {
+    if (atMost !== undefined && !(Number.isInteger(atMost) && atMost > 0 && atMost < 2 ** 32)) {
+      throw new RangeError("`atMost` must be a positive 32-bit integer");
+    }
+    const slots = this.#tables[kind].get(name)?.slots ?? new Slots();
+    slots.resize(atMost ?? Infinity);
+    this.#tables[kind].set(name, { name, handler, description, atMost, slots });
+  }
+
+  /** Refuses new work and interrupts attempts. Resolves when all handlers have returned and the hubs have committed the ends. */
+  drain() {
+    this.#drained ??= new Promise((resolve) => (this.#resolveDrained = resolve));
+    this.#attempts.interrupt();
+    this.#checkDrained();
+    return this.#drained;
+  }
+
+  #checkDrained() {
+    if (this.#unfinished === 0 && this.#attempts.size === 0) this.#resolveDrained?.();
+  }
+
+  close() {
+    this.#attempts.close();
+  }
+
+  get #isAccepting() {
+    return !this.#drained && !this.#napp.isClosed;
   }
 
   get decl() {
-    const declared = (table) => Array.from(table, ([name, { description }]) => ({ name, description }));
+    const declared = (table) => Array.from(table, ([name, { description, atMost }]) => ({ name, description, ...(atMost && { atMost }) }));
     return { events: declared(this.#tables.event), abilities: declared(this.#tables.ability) };
   }
 
@@ -40,13 +81,19 @@ export class Handlers {
     if (target === "NApp.health") return link.respond(id, { kind });
     if (target === "NApp.locate") return this.#locate(link, request);
     if (target === "NApp.supersede") return this.#supersede(link, request);
+    if (target === "NApp.lease") return this.#lease(link, request);
+    if (target === "NApp.jobs") return link.respond(id, { kind, payload: this.#listing.list(link) });
+    if (target === "NApp.steer") return this.#control(link, request);
+    if (this.#drained) return link.respond(id, { ...DRAINING, kind });
     const handler = this.#handler(link, request, target);
-    if (handler) this.#work(new Run({ ...request, key: undefined }, link), handler, request);
+    if (!handler) return;
+    const run = new Run({ ...request, key: undefined }, link);
+    this.#work(run, handler, request, (_, outcome) => run.answer(outcome));
   }
 
   /** Returns a handler, or responds that there is none. */
   #handler(link, request, name = "") {
-    const handler = this.#tables[request.kind].get(name)?.handler;
+    const handler = this.#tables[request.kind].get(name);
     if (!handler) notFound(link, request, `no ${request.kind === "event" ? "job" : "ability"} handler registered for '${shorten(name)}'`);
     return handler;
   }
@@ -57,6 +104,8 @@ export class Handlers {
       const error = `a job key may have at most ${PROTOCOL.maxKeyBytes} bytes`;
       return link.respond(id, { kind, isOk: false, whyNotOk: "processor-rejected", payload: { error } });
     }
+    if (this.#attempts.join(link, request)) return;
+    if (request.target === "NApp.attempt") return this.#startAttempt(link, request);
     const { name, mode, submission, argument } = parseKeyed(request) ?? {};
     if (!mode) return link.refuse(id, { kind, reason: "malformed" });
     const handler = this.#handler(link, request, name);
@@ -65,10 +114,15 @@ export class Handlers {
     const job = this.#keyed.get(name, key);
     switch (this.#keyed.decide(keyed)) {
       case "start": {
+        if (this.#drained) return link.respond(id, { ...DRAINING, kind });
         const limit = this.#keyed.exceededLimit(link.source);
         if (limit) return link.refuse(id, { kind, reason: "limit-reached", limit });
         const run = new Run(request, link);
-        return void this.#work(run, handler, { ...request, payload: argument }, this.#keyed.add(keyed, link.source, run));
+        const started = this.#keyed.add(keyed, link.source, run);
+        return void this.#work(run, handler, { ...request, payload: argument }, (state, outcome) => {
+          this.#keyed.finish(started, state, encode(outcome).slice());
+          run.answer({ ...outcome, onacked: () => (started.isReported = true) });
+        });
       }
       case "join":
         if (mode === "abort") job.run.receive("abort");
@@ -87,12 +141,48 @@ export class Handlers {
     }
   }
 
+  /** A hub supplies the checkpoints that handlers trust, so by default an app that dialled this one cannot act as a hub. */
+  #isHub(link) {
+    return this.#hubs ? allows(this.#hubs, link.app) : link.via !== undefined || this.#napp.redials(link);
+  }
+
+  #startAttempt(link, request) {
+    const { id, kind, target, payload } = request;
+    if (!this.#isHub(link)) return link.refuse(id, { kind, reason: "forbidden" });
+    const [header, argument, checkpoint] = Array.isArray(payload) ? payload : [];
+    const job = parsePayload(target, header);
+    if (!job) return link.refuse(id, { kind, reason: "malformed" });
+    if (!this.#isAccepting) return link.respond(id, { ...DRAINING, kind });
+    const limit = this.#attempts.exceededLimit(link);
+    if (limit) return link.refuse(id, { kind, reason: "limit-reached", limit });
+    const handler = this.#handler(link, request, job.name);
+    if (!handler) return;
+    const attempt = this.#attempts.add(link, request, job, checkpoint);
+    this.#work(attempt.run, handler, { ...request, payload: argument }, (_, outcome) => this.#attempts.finish(attempt, outcome));
+  }
+
+  #lease(link, { id, kind, target, payload }) {
+    if (!this.#isHub(link)) return link.refuse(id, { kind, reason: "forbidden" });
+    const lease = parsePayload(target, payload);
+    if (!lease) return link.refuse(id, { kind, reason: "malformed" });
+    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting, attempts: this.#attempts.renew(link, lease) } });
+  }
+
+  /** The request is a `Run`, so that it counts against `maxRequests` and ends with its session. */
+  #control(link, { id, kind, target, payload, size }) {
+    const signal = parsePayload(target, payload);
+    if (!signal) return link.refuse(id, { kind, reason: "malformed" });
+    const run = new Run({ kind }, link);
+    run.join(link, id);
+    this.#listing.control(link, { ...signal, input: payload.payload, size }).then((outcome) => run.answer(outcome));
+  }
+
   #locate(link, { id, kind, target, payload }) {
     const { name, keys } = parsePayload(target, payload) ?? {};
     if (!keys) return link.refuse(id, { kind, reason: "malformed" });
     const isOffered = this.#tables.event.has(name);
     const jobs = keys.map((key) => (isOffered && LOCATED[this.#keyed.get(name, key)?.state]) || "unknown");
-    link.respond(id, { kind, payload: { isAccepting: !this.#napp.isClosed && !this.#keyed.exceededLimit(link.source), jobs } });
+    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting && !this.#keyed.exceededLimit(link.source), jobs } });
   }
 
   /** Another worker has taken over the job. */
@@ -107,15 +197,15 @@ export class Handlers {
     link.respond(id, { kind });
   }
 
-  /** Runs a handler, and retains its outcome if it belongs to a keyed `job`. */
-  async #work(run, handler, { id, payload: argument, size }, job) {
+  /** Runs a handler when a slot is free, and passes the final state and the outcome to `answer`. */
+  async #work(run, { name, handler, slots }, { id, payload: argument, size }, answer) {
     const free = run.link.account.hold(size);
     run.join(run.link, id);
-    const answer = (state, outcome) => {
-      if (job) this.#keyed.finish(job, state, encode(outcome).slice());
-      run.answer({ ...outcome, onacked: job && (() => (job.isReported = true)) });
-    };
+    this.#unfinished += 1;
+    if (run.kind === "event") this.#listing.add(run, { id, name, slots });
     try {
+      const queued = slots.acquire(run);
+      if (queued) await queued.then(run.pausePoint);
       const result = handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
       const payload = await (isSteps ? finish(run, result) : result);
@@ -123,9 +213,13 @@ export class Handlers {
     } catch (error) {
       const { aborted } = run.signal;
       answer(aborted ? "aborted" : "failed", failure(describe(error, run.signal)));
-      if (job && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
+      if (run.key && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
     } finally {
       free();
+      slots.release(run);
+      this.#listing.delete(run);
+      this.#unfinished -= 1;
+      this.#checkDrained();
     }
   }
 }

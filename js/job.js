@@ -36,6 +36,8 @@ export class Job extends Stream {
   #confirmAbort;
   #abortConfirmed = new Promise((resolve) => (this.#confirmAbort = resolve));
   #isAnswered = false;
+  #confirmAcceptance;
+  #acceptance = new Promise((resolve) => (this.#confirmAcceptance = resolve));
 
   /** The id of the request. One with a key that is asked for again gets another. */
   id;
@@ -133,6 +135,11 @@ export class Job extends Stream {
     return Promise.race([this.#link.online(), late]).finally(() => clearTimeout(timer));
   }
 
+  /** Resolves once the job no longer depends on this caller. Without a key, or at a worker that ignores keys, that is its success. */
+  async accepted() {
+    await Promise.race([this.#acceptance, this.#response]);
+  }
+
   /** The result. Rejects with a `RequestError`. The worker does not wait any more for parts of it to be read. */
   response() {
     this.release();
@@ -214,6 +221,7 @@ export class Job extends Stream {
     const resumption = nextPart === undefined ? undefined : this.#parts.resumeAt(nextPart);
     if (resumption) this.#resumption = { ...(this.#resumption ?? resumption), next: nextPart };
     if (state.isAccepted) {
+      this.#confirmAcceptance();
       this.#submission.accepted(this.#link.peer, state.isStored === true);
       this.#signals.attach(this.#link, this.id);
     }

@@ -3,17 +3,19 @@
 import { call } from "./callback.js";
 import { RequestError } from "./error.js";
 import { FrameError, frames } from "./frames.js";
+import { unqueuedId } from "./ids.js";
 import { Job, MAX_TIMER } from "./job.js";
 import { PROTOCOL } from "./limits.js";
 import { Listeners } from "./listeners.js";
 import { Outbox } from "./outbox.js";
+import { Queries } from "./queries.js";
 import { Subscription, matches, triggersItself } from "./stream.js";
 import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
 const [CHUNK, FOREIGN_CHUNK] = [256 << 10, 100 << 20];
 
-export class Link {
+export class Link extends Queries {
   #napp;
   #channel;
   #calls = new Map();
@@ -43,6 +45,8 @@ export class Link {
   state = "dropped";
   /** Whether the latest connection continued the previous session; undefined while a foreign app has not confirmed either. */
   resumed = false;
+  /** The gateway that carries the link, or last carried it. */
+  via;
   /** The memory held for the peer, from its first connection on. */
   account;
   /** Milliseconds from the last heartbeat to its answer. */
@@ -53,6 +57,7 @@ export class Link {
   onstate;
 
   constructor(napp, app) {
+    super();
     this.#napp = napp;
     this.app = app;
     this.#outbox = new Outbox(napp.options.ackTimeout);
@@ -99,6 +104,10 @@ export class Link {
     return this.request("NApp.introduce");
   }
 
+  get isGateway() {
+    return this.#theirs.isGateway === true;
+  }
+
   /** Completes with the link when the other app is online, at once if it is. Rejects if it is not waited for any more. */
   async online() {
     for (;;) {
@@ -127,6 +136,45 @@ export class Link {
 
   get isNative() {
     return this.#theirs.link !== undefined;
+  }
+
+  /** The connection, or the `Relay` through a gateway, while the link is online. */
+  get channel() {
+    return this.#channel;
+  }
+
+  get isDirect() {
+    return this.state === "online" && this.via === undefined;
+  }
+
+  get isLeaving() {
+    return this.state === "online" && this.#refusal !== undefined;
+  }
+
+  /** Whether the peer dialled this app, and passed `admit` or presented a certificate. */
+  get isAuthenticated() {
+    return this.#theirs.isAuthenticated === true;
+  }
+
+  /** Returns whether an announcement continues the current session. */
+  knows(peer) {
+    return peer.link === this.#theirs.link && peer.instance === this.#theirs.instance;
+  }
+
+  /** Returns whether `no-route` completes a call: it is an unregister, or the app has received it and is responding itself. */
+  acceptsNoRoute(id) {
+    const call = this.#calls.get(id);
+    return call !== undefined && (call.isAcked || call.type === "unregister");
+  }
+
+  /** Continues the current session through a gateway. */
+  reroute(relay, greet) {
+    this.bind(relay, { ...this.#theirs, decl: this.decl }, greet);
+  }
+
+  /** Sends a heartbeat now, so that the ACK timeout detects a dead connection. */
+  probe() {
+    if (this.state === "online" && !this.#heartbeat) this.#sendHeartbeat();
   }
 
   /** What the peer announced about itself. `wire` is 0 for a foreign app. */
@@ -221,7 +269,7 @@ export class Link {
       if (!reason) onacked?.();
       // Some take not even the refusal.
       if (reason !== "too-large" || whyNotOk === "processor-rejected") return this.#outbox.take(report);
-      const error = "the answer is larger than its receiver takes";
+      const error = "the response exceeds the maximum message size of the caller";
       this.respond(parentId, { isOk: false, whyNotOk: "processor-rejected", payload: { error }, kind, seq, report });
     };
     this.#send(message, { settle, serves: parentId, isResponse: true });
@@ -253,7 +301,10 @@ export class Link {
   bind(channel, theirs, greet) {
     const before = this.#theirs;
     const isNew = this.state === "dropped";
-    const hasForgotten = !isNew && (theirs.link !== before.link || theirs.instance !== before.instance);
+    const hasForgotten = !isNew && !this.knows(theirs);
+    const isUnchanged = this.state === "online" && !hasForgotten && this.via === channel.gateway?.app;
+    if (this.#channel) this.#unbind();
+    this.via = channel.gateway?.app;
     if (isNew) this.account = this.#napp.memory.open(theirs.source, () => this.evict("memoryMax"));
     this.account.set("declaration", theirs.size);
     this.#channel = channel;
@@ -268,11 +319,11 @@ export class Link {
       this.#sentinel = undefined;
       this.#startAnew(theirs.instance === before.instance, this.#served);
     }
-    this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
+    if (!isUnchanged) this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
     greet?.();
     // Whoever was dialled waits, so that the two take turns.
-    this.#timers.heartbeat = setTimeout(this.#beat, greet ? this.#napp.options.heartbeatInterval / 2 : 0);
-    this.#become("online");
+    this.#timers.heartbeat = setTimeout(this.#beat, this.#napp.options.heartbeatInterval * (this.via ? 1 : greet ? 0.5 : 0));
+    if (!isUnchanged) this.#become("online");
     if (this.isNative || !this.#sentinel?.id) this.#open(channel);
     else this.#checkSentinel(channel);
   }
@@ -309,9 +360,10 @@ export class Link {
   /** A message that overtakes all others, and is not sent again. */
   control(type, meta, payload) {
     this.#acknowledge();
-    const { id, bytes } = this.#message(type, meta, payload);
-    this.#write(bytes);
-    return id;
+    const message = this.#napp.message(type, this.app, meta, payload);
+    if (type === "request") message.id = unqueuedId(message.id);
+    this.writeControl(this.#napp.encode(message));
+    return message.id;
   }
 
   /** Handles a message of the app. */
@@ -387,14 +439,15 @@ export class Link {
 
   /** The largest message that the other side takes. */
   get #largest() {
-    return this.#theirs.maxMessageBytes ?? Infinity;
+    const gateway = this.#channel?.gateway;
+    return Math.min(this.#theirs.maxMessageBytes ?? Infinity, gateway ? gateway.#largest : Infinity);
   }
 
   /** All that waits may go out. */
   #open(channel) {
     // The TypeScript implementation remembers only 1024 ids for all its peers together, so a long replay would run handlers twice.
     const window = Math.min(PROTOCOL.sendWindow, this.isNative ? Infinity : this.#napp.limits.foreignWindow);
-    this.#outbox.bind(channel, this.isNative ? CHUNK : FOREIGN_CHUNK, window, this.peer);
+    this.#outbox.bind(channel, (channel.gateway ?? this).isNative ? CHUNK : FOREIGN_CHUNK, window, this.peer);
     this.#subscribeAgain(this.#lost.splice(0));
     if (!this.isNative) this.#setSentinel();
   }
@@ -469,6 +522,26 @@ export class Link {
     this.#call("subscribe", {}, { payload: { targetSubName: pattern } }).then(({ id }) => (sentinel.id = id), forget);
   }
 
+  /** Behind a gateway, a foreign app can restart while the link stays online. */
+  async #renewSentinel() {
+    const previous = this.#sentinel;
+    if (!previous?.id || previous.check || previous.isRenewing) return;
+    previous.isRenewing = true;
+    // Later requests may come from a new process, so only these end if the next check fails.
+    const confirmed = this.#served;
+    try {
+      const { id } = await this.#call("subscribe", {}, { payload: { targetSubName: this.#napp.sentinel() } });
+      if (this.#sentinel !== previous || previous.check) return void this.#unsubscribe(id);
+      this.#sentinel = { id, confirmed };
+      await this.#call("unsubscribe", {}, { payload: { targetSubId: previous.id } });
+    } catch ({ reason }) {
+      previous.isRenewing = false;
+      if (reason !== "unknown-subscription") return;
+      this.resumed = false;
+      this.#startAnew(true, previous.confirmed ?? new Set());
+    }
+  }
+
   #checkSentinel(channel) {
     const sentinel = this.#sentinel;
     // The same question until it is answered: another one would find the subscription ended.
@@ -485,7 +558,7 @@ export class Link {
     };
     sentinel.answered = checked;
     this.#timers.sentinel = setTimeout(checked, this.#napp.options.responseTimeout, false);
-    this.#write(sentinel.check.bytes);
+    this.writeControl(sentinel.check.bytes);
   }
 
   #message(type, meta, payload) {
@@ -493,7 +566,9 @@ export class Link {
     return { id: message.id, bytes: this.#napp.encode(message) };
   }
 
-  #write(bytes) {
+  /** Writes an encoded message ahead of the outbox. */
+  writeControl(bytes) {
+    if (this.#channel?.gateway) return this.#channel.gateway.writeControl(bytes);
     for (const frame of frames(bytes, CHUNK)) this.#channel?.send(frame);
     // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
     this.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
@@ -517,7 +592,7 @@ export class Link {
         this.#calls.delete(id);
         done(outcome);
       };
-      const call = { job, isAcked: false, resolve: over(resolve), reject: over(reject) };
+      const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject) };
       // Nobody will answer it.
       call.lose = (reason) => {
         if (this.#calls.has(id)) job?.lose(reason);
@@ -567,6 +642,7 @@ export class Link {
   #beat = () => {
     if (this.#heartbeat) return this.lose("heartbeat-timeout");
     this.#sendHeartbeat();
+    if (this.via && !this.isNative) this.#renewSentinel();
   };
 
   #sendHeartbeat() {

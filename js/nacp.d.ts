@@ -1,46 +1,100 @@
-/** Calls, long jobs and events between apps that survive broken connections. */
+/** RPC, long-running jobs and events that survive reconnects. All times are in milliseconds. */
 
-/** What an app declares that it offers. */
+/** An ability or job that an app declares. */
 export interface Entry {
   name: string;
   description: string;
-  /** The JSON Schema of its argument, as text: only from `Link.introduce`, and if the app tells it. */
+  /** How many of these jobs the app runs at a time, if that is limited. */
+  atMost?: number;
+  /** The JSON Schema of the argument. Only `Link.introduce` returns it, and only if the app provides one. */
   argument?: string;
-  /** The same of its result. */
+  /** The JSON Schema of the result, likewise. */
   result?: string;
 }
 
+/** The declaration of an app. */
 export interface Decl {
   abilities: Entry[];
   /** Its jobs. */
   events: Entry[];
 }
 
-/** What a handler knows beside its argument. */
-export interface Context {
-  /** The app that asks, and the link by which it can be asked in turn. */
+/** The second argument of a handler. `P` is the type of its progress updates, and `C` that of its checkpoints. */
+export interface Context<P = unknown, C = any> {
+  /** The id of the calling app, and the link to it. Under a hub, that is the hub. */
   readonly caller: string;
   readonly link: Link;
-  /** The key of a job that has one. */
+  /** The job's idempotency key. */
   readonly key?: string;
-  /** Small texts that the caller has sent beside the argument: `traceparent`, for whom it is done. */
+  /** Metadata from the caller, such as `traceparent`. */
   readonly headers: Record<string, string>;
-  /** Fires when the handler should stop: it was told to, or nobody waits for it any more. */
+  /**
+   * Fires when the handler should stop. `signal.reason.kind` is `aborted`, `cancelled` (the caller of a request without a key is gone)
+   * or, under a hub, `superseded` (the attempt was withdrawn) or `terminated` (this app is shutting down).
+   */
   readonly signal: AbortSignal;
-  /** Until when the caller waits, as `Date.now()` has it, if it has set a `timeout`. */
+  /** When the caller's `timeout` expires, comparable with `Date.now()`. */
   readonly deadline?: number;
-  /** What the callers send while it runs. */
+  /** The values that callers send with `Job.signal`. */
   readonly inputs: AsyncIterable<unknown>;
+  /** The number of this attempt, from 1. Attempts can overlap, so use it to fence side effects. Always 1 without a hub. */
+  readonly attempt: number;
+  /** The latest checkpoint of this or an earlier attempt. */
+  readonly lastCheckpoint?: C;
   /** Sends a progress update to the callers. Updates are dropped while the backlog is full; the newest always arrives. */
-  progress(report: unknown): void;
-  /** Completes at once, or when the job is resumed. Rejects if it should stop. */
+  progress(report: P): void;
+  /** Waits while the job is paused. Rejects with `signal.reason` if the handler should stop. */
   pausePoint(): Promise<void>;
+  /**
+   * Stores the state from which a later attempt resumes. Waits until the hub has committed it, however long the hub is
+   * unreachable, and rejects if the value is too large or the attempt is superseded. Without a hub nothing is stored.
+   */
+  checkpoint(state: C): Promise<void>;
+  /** Appends text to the job's log, without adding a newline. The hub keeps the last 64 KiB. Without a hub the text is discarded. */
+  log(text: string): void;
 }
 
 export type Ability = (argument: any, context: Context) => unknown;
 
 /** An async generator yields its progress and returns the result; each `yield` is a pause point. */
 export type JobHandler = (argument: any, context: Context) => unknown | AsyncGenerator<unknown, unknown>;
+
+export interface JobOptions {
+  description?: string;
+  /** How many of these jobs run at a time, including paused ones. Others wait in order. Unlimited by default; a hub then assigns up to 256. */
+  atMost?: number;
+}
+
+/** Looks up a property of an API description. */
+type Field<T, K, Otherwise = unknown> = K extends keyof T ? T[K] : Otherwise;
+type Abilities<Api> = Field<Api, "abilities", {}>;
+type Jobs<Api> = Field<Api, "jobs", {}>;
+type JobOf<Spec> = Job<Field<Spec, "result">, Field<Spec, "progress">>;
+type CallOf<Spec, O> = "argument" extends keyof Spec ? [argument: Spec["argument"], options?: O] : [argument?: undefined, options?: O];
+
+/**
+ * A link whose names, arguments and results are checked at compile time. `Api` has the form
+ * `{ abilities: { NAME: { argument, result } }, jobs: { NAME: { argument, result, progress, checkpoint } } }`, where every property may
+ * be omitted. Nothing is checked at run time.
+ */
+export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "join" | "enqueue" | "status" | "online"> {
+  request<N extends keyof Abilities<Api>>(name: N, ...call: CallOf<Abilities<Api>[N], RequestOptions>): Promise<Field<Abilities<Api>[N], "result">>;
+  run<N extends keyof Jobs<Api>>(name: N, ...call: CallOf<Jobs<Api>[N], RunOptions>): JobOf<Jobs<Api>[N]>;
+  join<N extends keyof Jobs<Api>>(name: N, key: string, options?: JoinOptions): JobOf<Jobs<Api>[N]>;
+  enqueue<N extends keyof Jobs<Api>>(name: N, argument: Field<Jobs<Api>[N], "argument">, options: EnqueueOptions): Promise<JobRecord>;
+  status<N extends keyof Jobs<Api>>(name: N, key: string, options?: Timeout): Promise<JobStatus<Field<Jobs<Api>[N], "progress">> | undefined>;
+  online(): Promise<TypedLink<Api>>;
+}
+
+type LinkTo<Api> = unknown extends Api ? Link : TypedLink<Api>;
+type Result<Spec> = Field<Spec, "result"> | Promise<Field<Spec, "result">>;
+type TypedAbility<Spec> = (argument: Field<Spec, "argument">, context: Context) => Result<Spec>;
+type TypedJob<Spec> = (
+  argument: Field<Spec, "argument">,
+  context: Context<Field<Spec, "progress">, Field<Spec, "checkpoint">>,
+) => Result<Spec> | AsyncGenerator<Field<Spec, "progress">, Field<Spec, "result">>;
+type AbilityHandlers<Api> = unknown extends Api ? Record<string, Ability> : { [N in keyof Abilities<Api>]?: TypedAbility<Abilities<Api>[N]> };
+type JobHandlers<Api> = unknown extends Api ? Record<string, JobHandler> : { [N in keyof Jobs<Api>]?: TypedJob<Jobs<Api>[N]> };
 
 /** Resource limits. Each is a positive integer or `Infinity`. */
 export interface Limits {
@@ -101,102 +155,259 @@ export interface JoinOptions {
   skipRepeats?: boolean;
 }
 
-export interface Options {
-  limits?: Limits;
-  abilities?: Record<string, Ability>;
-  jobs?: Record<string, JobHandler>;
-  /** The credential for apps that are dialled by name. It goes only to this machine and over `wss:`. */
-  auth?: unknown;
-  /** Whether an app may come in that shows this credential, under Node. Without it everybody may. */
-  admit?: (app: string, auth: unknown) => boolean | Promise<boolean>;
+export interface Timeout {
+  /** How long to wait for the response. By default a request waits until the link is dropped. */
+  timeout?: number;
+}
+
+export interface RequestOptions extends Timeout {
+  /** Metadata for the handler, at most 8 KiB. */
+  headers?: Record<string, string>;
+}
+
+export interface RunOptions extends RequestOptions, JoinOptions {
+  /** An idempotency key of at most 256 bytes. */
+  key?: string;
+}
+
+export interface EnqueueOptions extends RequestOptions {
+  key: string;
+}
+
+/** The contents of PEM files, such as those from `nacp-cli keys`. */
+export interface Tls {
   /**
-   * Pages that may connect where this app listens at `ws://`, such as `https://example.org`; `*` is every page. Those of this machine
-   * always may.
+   * The only certificate authorities to trust; Node's by default. They certify apps: a server's certificate must name the dialled app
+   * (or the host, if it names no app), and a `tls://` listener admits only clients whose certificate names them.
    */
+  ca?: string | Uint8Array;
+  /** This app's certificate chain and unencrypted private key. */
+  cert?: string | Uint8Array;
+  key?: string | Uint8Array;
+}
+
+export interface Options<Api = unknown> {
+  limits?: Limits;
+  abilities?: AbilityHandlers<Api>;
+  jobs?: JobHandlers<Api>;
+  /** The credential for apps that are dialled by name. It is sent only over `wss://`, `tls://` or loopback. */
+  auth?: unknown;
+  /** Node only. Applies to `tls://` and `wss://`. Each dial reads the object again; a listener reads it once. */
+  tls?: Tls;
+  /**
+   * Authenticates a peer; by default all are admitted. An app behind a gateway presents no credential, and `source.gateway` names the
+   * gateway that vouches for it.
+   */
+  admit?: (app: string, auth: unknown, source: { gateway?: string }) => boolean | Promise<boolean>;
+  /**
+   * The apps that may act as a hub, and so supply checkpoints: ids, prefixes such as `hub/*`, or `*`. By default, the apps that this one
+   * connects to and those behind its gateways.
+   */
+  hubs?: string[];
+  /** The apps that may list and control other callers' jobs here, in the same form. None by default. */
+  operators?: string[];
+  /** Origins whose pages may connect to a `ws://` listener, such as `https://example.org` or `*`. Pages from loopback always may. */
   origins?: string[];
-  /** Milliseconds that an app is remembered without a connection; 120 000 by default. */
+  /** How long an offline link is kept; 120 000 by default. */
   grace?: number;
-  /** Milliseconds until an unacknowledged message counts as lost, with its connection; 10 000 by default. */
+  /** How long a message may stay unacknowledged before the link goes offline; 10 000 by default. */
   ackTimeout?: number;
-  /** Milliseconds from one heartbeat to the next; 60 000 by default. */
+  /** The time between heartbeats; 60 000 by default. */
   heartbeatInterval?: number;
-  /** Milliseconds that `connect` tries for; 10 000 by default. `Infinity` waits until the app is there. */
+  /** How long `connect` and `reach` keep trying; 10 000 by default. May be `Infinity`. */
   connectTimeout?: number;
-  /** Milliseconds that a subscription waits for its answer; 10 000 by default. */
+  /** How long `subscribe` waits for its response; 10 000 by default. */
   responseTimeout?: number;
-  /** Milliseconds that whoever connects has to register; 5 000 by default. */
+  /** How long an accepted connection may take to register; 5 000 by default. */
   handshakeTimeout?: number;
 }
 
-/** An app: it calls others, and is called. */
-export class NApp {
-  /** Without a name it has a random one. */
-  constructor(app?: string, options?: Options);
+/** An app, which can both send and serve requests. `Api` optionally describes its own handlers, as for `TypedLink`. */
+export class NApp<Api = unknown> {
+  /** Generates a random id if `app` is omitted. */
+  constructor(app?: string, options?: Options<Api>);
   readonly app: string;
-  /** Called with a link whenever its state has changed: also of an app that has come by itself. */
+  /** Called whenever the state of any link changes. */
   onlink?: (link: Link) => void;
   /** Called once for each warning, in a microtask. Calls are not rate-limited. */
   onwarning?: (warning: Warning) => void;
-  /** The links to other apps, by their names. */
+  /** The links by app id. */
   readonly links: ReadonlyMap<string, Link>;
-  ability(name: string, handler: Ability, description?: string): void;
-  job(name: string, handler: JobHandler, description?: string): void;
+  /** Adds or replaces the handler of an ability. */
+  ability<N extends keyof AbilityHandlers<Api>>(name: N, handler: NonNullable<AbilityHandlers<Api>[N]>, description?: string): void;
+  /** Adds or replaces the handler of a job. A string in place of the options is the description. */
+  job<N extends keyof JobHandlers<Api>>(name: N, handler: NonNullable<JobHandlers<Api>[N]>, options?: string | JobOptions): void;
   /**
-   * Gets an app online, and keeps it so: `[APP@]ws://HOST:PORT/PATH`, and under Node also `[APP@]HOST:PORT`. Rejects with a
-   * `RequestError` if it refuses, or is not reached within `connectTimeout`. Without `APP@` it is whoever answers there; apps of
-   * the first implementation in TypeScript answer only if they are named.
+   * Connects to `[APP@]ADDRESS[,ADDRESS…]`, and reconnects until `disconnect`. An address is `ws://…` or `wss://…`, and under Node also
+   * `HOST:PORT` or `tls://HOST:PORT`. Without `APP@` any app is accepted, but a TypeScript (NASDK) app responds only if it is named.
+   * Rejects with a `RequestError` if the peer refuses or `connectTimeout` expires.
    */
-  connect(target: string): Promise<Link>;
-  /** Lets others connect, under Node: `HOST:PORT` or `ws://HOST:PORT`. Port 0 is a free one. Resolves with the address. */
+  connect<Peer = unknown>(target: string): Promise<LinkTo<Peer>>;
+  /**
+   * Opens a link to an app through the connected gateways, and restores it until `disconnect`. Waits for the app to appear for at most
+   * `timeout` (`connectTimeout` by default), and then rejects, with `no-route` if no gateway knows it.
+   */
+  reach<Peer = unknown>(app: string, options?: { timeout?: number }): Promise<LinkTo<Peer>>;
+  /** Node only. Listens on `HOST:PORT`, `tls://HOST:PORT` or `ws://HOST:PORT`, and resolves with the address. Port 0 picks a free port. */
   listen(address: string): Promise<string>;
-  /** Emits an event to the apps that have subscribed to its name. */
+  /** Sends an event to the apps that have subscribed to its name. */
   emit(name: string, payload?: unknown): void;
-  /** Ends the app, and tells all others that it leaves. A program under Node runs until then. */
+  /**
+   * Shuts down gracefully: refuses new work, interrupts a hub's jobs and hands them back, waits for all other handlers, and calls
+   * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default).
+   */
+  drain(options?: { timeout?: number }): Promise<boolean>;
+  /** Unregisters from all peers and closes the listeners, which lets a Node process exit. */
   close(): Promise<void>;
 }
 
-/** What this app remembers of another one. */
+/** This app's state for one peer. It outlives connections. */
 export class Link {
   private constructor();
   readonly app: string;
   /**
-   * `offline`: it is remembered for a while, with all that waits for it. `dropped`: what was remembered is forgotten. One that
-   * `connect` has dialled is dialled on, and this link is `online` again when it is back.
+   * An `offline` link queues messages for the grace period, and a `dropped` one has discarded them. A link from `connect` or `reach`
+   * returns to `online` from either state.
    */
   readonly state: "online" | "offline" | "dropped";
+  /** The gateway that carries the link, or last carried it; `undefined` for a direct connection. */
+  readonly via?: string;
+  readonly isGateway: boolean;
   /** Whether the latest connection continued the previous session; `undefined` while a TypeScript peer has not confirmed either. */
   readonly resumed?: boolean;
   /** Outgoing messages that are queued or await an ACK, including responses. */
   readonly waiting: number;
-  /** Milliseconds from the last heartbeat to its answer. */
+  /** The round-trip time of the latest heartbeat. */
   readonly roundTrip?: number;
   readonly decl: Decl;
-  /** Called with the state whenever that has changed. */
+  /** Called whenever `state` changes. */
   onstate?: (state: Link["state"]) => void;
-  /** Calls an ability. Without a `timeout` (milliseconds) it waits as long as the other app is remembered. */
-  request<R = any>(name: string, argument?: unknown, options?: { timeout?: number; headers?: Record<string, string> }): Promise<R>;
-  /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
-  run<R = any, P = any>(name: string, argument?: unknown, options?: JoinOptions & { key?: string; headers?: Record<string, string> }): Job<R, P>;
-  /** Joins a job with a key, or gets its result, which is kept for ten minutes. Starts none: then the response rejects. */
+  /** Calls an ability. */
+  request<R = any>(name: string, argument?: unknown, options?: RequestOptions): Promise<R>;
+  /** Starts a job. A job with a `key` outlives its caller, and a second call with that key joins it. */
+  run<R = any, P = any>(name: string, argument?: unknown, options?: RunOptions): Job<R, P>;
+  /** Joins a keyed job, or reads its retained outcome. Never starts a job: an unknown key fails with the kind `not-found`. */
   join<R = any, P = any>(name: string, key: string, options?: JoinOptions): Job<R, P>;
+  /** Returns the status of a keyed job without joining it, or `undefined` if the key is unknown. */
+  status(name: string, key: string, options?: Timeout): Promise<JobStatus | undefined>;
+  /** Lists the unfinished jobs that this app may see, oldest first. A hub lists at most 1000; see `history`. */
+  jobs(options?: Timeout): Promise<JobInfo[]>;
+  /** Pauses, resumes or aborts a listed job. Rejects with `not-yet` if it has not reacted within 5 s; the signal stays in effect. */
+  steer(job: { id: string }, action: "pause" | "resume" | "abort", options?: Timeout): Promise<void>;
+  /** Hub only. Submits a job, and resolves once it is committed. Unlike `run`, it leaves no request open and is not resubmitted. */
+  enqueue(name: string, argument: unknown, options: EnqueueOptions): Promise<JobRecord>;
+  /** Hub only. Iterates over unfinished and finished jobs, newest first, fetching pages on demand. */
+  history(query?: JobQuery, options?: Timeout): AsyncIterable<JobRecord>;
+  /** Hub only. Reads a job's log from a byte offset. To follow it, poll with the previous `end`. */
+  log(job: { id?: string; key?: string }, options?: Timeout & { offset?: number }): Promise<JobLog>;
+  /** Hub only. Queues a failed or aborted job again, from its last checkpoint unless `fromStart` is set. */
+  retry(job: { id?: string; key?: string }, options?: Timeout & { fromStart?: boolean }): Promise<JobRecord>;
+  /** Hub only. Returns the job counts and the workers for each job name. */
+  queues(options?: Timeout): Promise<QueueInfo[]>;
+  /** Gateway only. Lists the apps that are online. */
+  members(options?: Timeout): Promise<Member[]>;
   /**
-   * Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. A `*` stands for one part between colons. As long
-   * as the app is dialled, the subscription outlives its restarts.
+   * Subscribes to the events that match a pattern, in which `*` matches one segment: `clock:*`. On a link from `connect` or `reach`, the
+   * subscription survives `dropped` and is renewed when the peer returns. On other links it ends there, as all do in Rust.
    */
   subscribe<P = any>(pattern: string): Promise<Subscription<P>>;
-  /** Asks what the app declares now. */
+  /** Fetches the peer's current declaration. */
   introduce(): Promise<Decl>;
-  /** Completes with the link when the app is online, at once if it is. Rejects if it is not dialled any more. */
+  /** Resolves when the link is online. Rejects once this app has stopped reconnecting. */
   online(): Promise<Link>;
-  /** Leaves the other app: nothing is kept, and it is not dialled any more. */
+  /** Unregisters from the peer, drops the link and stops reconnecting. */
   disconnect(): Promise<void>;
 }
 
-export interface JobState {
-  /** The worker has it; if it stores its jobs, it is stored. */
-  isAccepted: boolean;
-  /** Its place among those that wait for their turn, from 1. */
+/** An app at a gateway. */
+export interface Member {
+  app: string;
+  decl: Decl;
+}
+
+/** An unfinished job. */
+export interface JobInfo {
+  id: string;
+  name: string;
+  key?: string;
+  /** The app that started it. */
+  from: string;
+  ageMs: number;
+  state: "runs" | "paused" | "waits";
+  /** Its queue position, from 1. */
   place?: number;
+  /** The latest update, if it has at most 1 KiB. */
+  progress?: any;
+  /** Why the worker cannot run it. */
+  quarantined?: string;
+}
+
+/** A `delayed` job is waiting for a retry. */
+export type JobStage = "queued" | "delayed" | "paused" | "running" | "succeeded" | "failed" | "aborted";
+
+/** A job at a hub. Times named `…At` are comparable with `Date.now()`. */
+export interface JobRecord<P = any> {
+  id: string;
+  name: string;
+  key?: string;
+  from?: string;
+  stage: JobStage;
+  submittedAt?: number;
+  finishedAt?: number;
+  retryAt?: number;
+  place?: number;
+  progress?: P;
+  error?: string;
+  /** The last ten attempts. */
+  attempts: AttemptInfo[];
+}
+
+/** A hub returns the whole record. Another worker may report only `active` (unfinished) or `ended` (failed or aborted). */
+export interface JobStatus<P = any> extends Partial<Omit<JobRecord<P>, "stage">> {
+  stage: JobStage | "active" | "ended";
+}
+
+export interface AttemptInfo {
+  number: number;
+  worker: string;
+  startedAt: number;
+  endedAt?: number;
+  end?: "succeeded" | "failed" | "aborted" | "timed-out" | "lost" | "handed-over";
+  error?: string;
+}
+
+/** A job must match every filter that is set. */
+export interface JobQuery {
+  stages?: JobStage[];
+  name?: string;
+  key?: string;
+  maxAgeMs?: number;
+  /** Jobs for each request; 100 by default and 1000 at most. */
+  pageSize?: number;
+}
+
+export interface JobLog {
+  text: string;
+  /** UTF-8 byte offsets of `text`. A `start` above the requested offset means that older text was dropped. */
+  start: number;
+  end: number;
+  isFinished: boolean;
+}
+
+export interface QueueInfo extends Record<JobStage, number> {
+  name: string;
+  /** The age of the oldest queued job. */
+  oldestAgeMs: number;
+  workers: { app: string; running: number; slots: number }[];
+}
+
+export interface JobState {
+  /** The worker has the job, and has committed it if it stores jobs. */
+  isAccepted: boolean;
+  /** The queue position, from 1. */
+  place?: number;
+  /** This app may watch the job, but not control it. */
+  isReadOnly?: boolean;
   isPaused?: boolean;
   /** The job is committed to a job store. */
   isStored?: boolean;
@@ -204,14 +415,14 @@ export interface JobState {
   isAborted?: boolean;
 }
 
-/** A job that another app does. `for await` reads its progress, and ends with the job, however that went: see `response`. */
+/** A job at another app. `for await` reads its progress and partial results, and ends with the job, whatever the outcome. */
 export class Job<R = any, P = any> implements AsyncIterable<P> {
   private constructor();
   /** The id of the request. */
   readonly id: string;
   readonly state: JobState;
   onstate?: (state: JobState) => void;
-  /** Reports that did not arrive; `undefined` if nobody knows: the worker does not count, or has left or restarted since. */
+  /** Progress updates that were lost; `undefined` if the worker does not number them or has lost its session. */
   readonly missed?: number;
   /** Partial results that were skipped, and that were sent again; `undefined` if the worker does not number them. */
   readonly missedParts?: number;
@@ -221,12 +432,14 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
    * precedes the reading of the next part. Once `response` was called or the job has ended, it does not wait for the reader.
    */
   onresume?: (position: { expected: number; next: number }) => void;
-  /** After the answer: whether the job had been started before it was asked for here. */
+  /** Whether the job existed before this request. Set when it succeeds. */
   readonly isJoined?: boolean;
   /**
-   * The result. Rejects with a `RequestError`. A job with a key that loses its worker goes on waiting, and asks again when the worker
-   * is back; a `timeout` ends that.
+   * Resolves once the job continues without this caller: a worker has accepted the keyed job, or a hub or job store has committed it.
+   * For other jobs it resolves on success. Rejects like `response` if the job is refused or fails first.
    */
+  accepted(): Promise<void>;
+  /** Resolves with the result, or rejects with a `RequestError`. A keyed job waits for a lost worker until its `timeout`. */
   response(): Promise<R>;
   /**
    * Sends input to the job, and resolves when the worker has acknowledged it. For a keyed job it waits for an unreachable worker, and
@@ -245,24 +458,24 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
 export class Subscription<P = any> implements AsyncIterable<{ name: string; payload: P }> {
   private constructor();
   readonly pattern: string;
-  /** Events that did not arrive; `undefined` if nobody knows: the other side does not count, or has left or restarted since. */
+  /** Events that were lost; `undefined` if the peer does not number them or has lost its session. */
   readonly missed?: number;
   /** No event is added after this call. Events that arrived earlier can still be read. */
   unsubscribe(): Promise<void>;
   [Symbol.asyncIterator](): AsyncIterator<{ name: string; payload: P }>;
 }
 
-/** A request that has no good answer. */
+/** A failed request or connection attempt. */
 export class RequestError extends Error {
-  /** A word of the specification: `processor-failed`, `timeout`, `peer-gone`, `session-lost`, `forbidden`, … */
+  /** The reason code: `processor-failed`, `timeout`, `peer-gone`, `session-lost`, `forbidden`, … */
   readonly reason: string;
-  /** Of a handler that has failed, how, if that is known: `aborted`, `expired`, `not-found` or `panicked`. */
+  /** The kind of failure, if known: `aborted`, `expired`, `not-found`, `panicked`, `timed-out`, `worker-lost`, … */
   readonly kind?: string;
-  /** What the other side says about it. */
+  /** The payload of the peer's response. */
   readonly payload?: any;
 }
 
-/** A value of CBOR whose tag has no meaning here. */
+/** A CBOR value with a tag that this package does not interpret. */
 export class Tagged {
   constructor(tag: number, value: unknown);
   tag: number;

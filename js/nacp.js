@@ -13,6 +13,7 @@ import { PROTOCOL, resolveLimits } from "./limits.js";
 import { Link } from "./link.js";
 import { Memory } from "./memory.js";
 import { accept, bind, register } from "./registering.js";
+import { Router } from "./router.js";
 import { dial, isLocal, listen } from "./sockets.js";
 import { fits, parsePeer } from "./validation.js";
 
@@ -34,13 +35,33 @@ const DEFAULTS = {
 const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway", "expect-mismatch", "malformed", "no-route", "terminated"]);
 /** How long one try to register may take. */
 const LONGEST_TRY = 10_000;
+/** The same, if another address remains to be tried. */
+const FALLBACK_AFTER = 4000;
 /** Milliseconds before a lost app is dialled again: at most the first, doubling up to the last. */
 const [FIRST_WAIT, LONGEST_WAIT] = [100, 4000];
 /** The longest wait while somebody waits for the first connection. */
 const IMPATIENT_WAIT = 1000;
+const DRAIN_TIMEOUT = 30_000;
 
 const sleep = (time) => new Promise((resolve) => setTimeout(resolve, time));
+const isPrivate = (address) => /^(wss|tls):\/\//.test(address) || isLocal(address);
 const canHeal = (error) => error instanceof RequestError && !FINAL.has(error.reason);
+
+const rotate = (addresses) => addresses.push(addresses.shift());
+
+/** Tries each address once, within `limit` milliseconds in all. The one that succeeds is left at the front. */
+async function tryEach(addresses, limit, attempt) {
+  const until = Date.now() + limit;
+  for (let left = addresses.length; ; left--) {
+    const time = until - Date.now();
+    try {
+      return await attempt(addresses[0], left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
+    } catch (error) {
+      rotate(addresses);
+      if (left === 1 || !canHeal(error)) throw error;
+    }
+  }
+}
 
 /** An app: it calls others, and is called. */
 export class NApp {
@@ -53,6 +74,7 @@ export class NApp {
   #instance = this.random(16);
 
   handlers;
+  router = new Router(this);
   throttle = new Throttle();
   /** Who waits for a link to change. */
   waiting = new Set();
@@ -65,14 +87,15 @@ export class NApp {
   onwarning;
 
   /** `abilities` and `jobs` are functions by name; the options that are not named here are times. */
-  constructor(app, { abilities = {}, jobs = {}, auth, admit, origins = [], limits, ...options } = {}) {
+  constructor(app, { abilities = {}, jobs = {}, auth, tls, admit, hubs, operators, origins = [], limits, ...options } = {}) {
     this.app = app ?? `js-${this.random(4)}`;
     if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
     this.limits = resolveLimits(limits);
     this.memory = new Memory(this.limits.memoryMax);
     this.unregistered = new Unregistered(this.limits.maxUnregisteredPeers);
-    this.handlers = new Handlers(this);
+    this.handlers = new Handlers(this, { hubs, operators });
     this.auth = auth;
+    this.tls = tls;
     this.admit = admit;
     this.origins = origins;
     const times = Object.entries({ ...DEFAULTS, ...options });
@@ -83,13 +106,13 @@ export class NApp {
 
   /** Answers calls: `async (argument, context) => result`. */
   ability(name, handler, description = name) {
-    this.handlers.add("ability", name, handler, description);
+    this.handlers.add("ability", name, handler, { description });
     this.#announce();
   }
 
   /** Does jobs: an async function, or an async generator that yields its progress and returns the result. */
-  job(name, handler, description = name) {
-    this.handlers.add("event", name, handler, description);
+  job(name, handler, options) {
+    this.handlers.add("event", name, handler, typeof options === "string" ? { description: options } : { ...options });
     this.#announce();
   }
 
@@ -100,7 +123,9 @@ export class NApp {
     queueMicrotask(() => {
       this.#isAnnouncing = false;
       // A peer that misses this receives the declaration with the next register.
-      for (const link of this.#links.values()) if (link.peer.wire >= 2) link.request("NApp.declare", this.decl).catch(() => {});
+      for (const link of this.#links.values()) {
+        if (link.peer.wire >= 2 && !link.via) link.request("NApp.declare", this.decl).catch(() => {});
+      }
     });
   }
 
@@ -111,13 +136,13 @@ export class NApp {
 
   /** Gets an app online, and keeps it so: `[APP@]ADDRESS`. Resolves with its `Link`. */
   async connect(target) {
-    const { app: named, address } = parseTarget(target);
+    const { app: named, addresses } = parseTarget(target);
     // Whoever answers at an address alone has only said who it is.
     const auth = named === undefined ? undefined : this.auth;
-    if (auth !== undefined && !address.startsWith("wss:") && !isLocal(address)) throw new RequestError("exposed");
+    if (auth !== undefined && !addresses.every(isPrivate)) throw new RequestError("exposed");
     const until = Date.now() + this.options.connectTimeout;
-    const app = named ?? (await this.#try(until, (limit) => this.#ask(address, limit)));
-    const place = { address, auth };
+    const app = named ?? (await this.#try(until, (limit) => tryEach(addresses, limit, (address, share) => this.#ask(address, share))));
+    const place = { addresses, auth };
     const wish = this.#wishes.get(app) ?? { link: this.link(app), calls: 0 };
     this.#wishes.set(app, wish);
     wish.calls += 1;
@@ -126,19 +151,31 @@ export class NApp {
       const isFirst = !wish.place;
       if (isThere || isFirst) wish.place = place;
       if (isFirst) this.keep(wish);
+      // A gateway that has dialled this app is trusted from now on.
+      if (!isThere) this.router.update(wish.link);
       return wish.link;
     } catch (error) {
-      if (wish.calls === 1 && !wish.place) wish.link.giveUp(error.reason);
+      if (wish.calls === 1 && !wish.place) this.#stopDialling(wish.link, error.reason);
       throw error;
     } finally {
       wish.calls -= 1;
     }
   }
 
+  /** Gets an app online through the connected gateways, and keeps it so. Resolves with its `Link`. */
+  async reach(app, { timeout = this.options.connectTimeout } = {}) {
+    if (!app || app === "*" || !fits(app, PROTOCOL.maxNameBytes)) {
+      throw new RangeError(`app id must be a string of 1 to ${PROTOCOL.maxNameBytes} bytes, other than \`*\``);
+    }
+    if (app === this.app) throw new RequestError("self-addressed");
+    if (this.isClosed) throw new RequestError("terminated");
+    return this.router.reach(app, Math.min(timeout, MAX_TIMER));
+  }
+
   /** Lets others connect, under Node. Resolves with the address. */
   async listen(address) {
     const server = await listen(normalizeAddress(address), this);
-    if (!server.isLoopback && !this.admit) {
+    if (!server.isLoopback && !server.requiresCertificate && !this.admit) {
       console.warn(`nacp: listening on ${server.address} without authentication: set \`admit\`, or bind to loopback`);
     }
     this.#servers.push(server);
@@ -150,11 +187,27 @@ export class NApp {
     for (const link of this.#links.values()) link.emit(name, payload);
   }
 
+  /** Finishes or hands over the current work, and closes the app. Resolves with `false` if the timeout cut that short. */
+  async drain({ timeout = DRAIN_TIMEOUT } = {}) {
+    let timer;
+    const deadline = new Promise((resolve) => (timer = setTimeout(resolve, Math.min(timeout, MAX_TIMER), false)));
+    const isDrained = await Promise.race([this.handlers.drain().then(() => true), deadline]);
+    clearTimeout(timer);
+    await this.close();
+    return isDrained;
+  }
+
   /** Ends the app: says goodbye to all others. */
   async close() {
     this.isClosed = true;
+    this.handlers.close();
     for (const server of this.#servers) server.close();
-    await Promise.all([...this.#links.values()].map((link) => link.disconnect("terminated")));
+    const links = [...this.#links.values()];
+    const leave = (link) => link.disconnect("terminated");
+    // A gateway must first carry the last messages to the apps behind it.
+    const inUse = new Set(links.map((link) => link.channel?.gateway).filter(Boolean));
+    await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
+    await Promise.all([...inUse].map(leave));
   }
 
   // What follows is between the parts of this module.
@@ -194,8 +247,12 @@ export class NApp {
 
   /** What this app tells of itself when it registers. */
   describe(link) {
-    const native = { instance: this.#instance, link: link.id, wire: 2, maxMessageBytes: this.limits.maxMessageBytes };
-    return { isGateway: false, decl: this.decl, ...native };
+    return { isGateway: false, decl: this.decl, ...this.session(link) };
+  }
+
+  /** The keys that identify this app's session with a peer. */
+  session(link) {
+    return { instance: this.#instance, link: link.id, wire: 2, maxMessageBytes: this.limits.maxMessageBytes };
   }
 
   /** The name of an event that nobody emits. */
@@ -211,18 +268,31 @@ export class NApp {
   }
 
   changed(link) {
+    this.router.update(link);
     this.#tidy(link);
     call(this.onlink, link);
   }
 
   /** Whether the app is dialled again whenever it is lost. */
-  keeps(link) {
+  redials(link) {
     return this.#wishes.get(link.app)?.link === link;
+  }
+
+  /** Whether the link is restored whenever it is lost, directly or through a gateway. */
+  keeps(link) {
+    return this.redials(link) || this.router.wants(link);
+  }
+
+  /** A link that a gateway carries outlives the failure to connect directly. */
+  #stopDialling(link, reason) {
+    if (!link.channel?.gateway && !this.router.wants(link)) link.giveUp(reason);
+    else if (this.redials(link)) this.#wishes.delete(link.app);
   }
 
   /** The app is not wanted any more. */
   forget(link) {
-    if (this.keeps(link)) this.#wishes.delete(link.app);
+    if (this.redials(link)) this.#wishes.delete(link.app);
+    this.router.forget(link);
     this.#tidy(link);
   }
 
@@ -239,16 +309,17 @@ export class NApp {
   async keep(wish) {
     let wait = FIRST_WAIT;
     while (this.#wishes.get(wish.link.app) === wish) {
-      if (wish.link.state === "online") {
+      if (wish.link.isDirect) {
         const since = Date.now();
         await new Promise((resolve) => this.waiting.add(resolve));
         if (Date.now() - since > wait) wait = FIRST_WAIT;
+        if (!wish.link.isDirect) rotate(wish.place.addresses);
         continue;
       }
       await sleep(Math.random() * wait);
       wait = Math.min(2 * wait, LONGEST_WAIT);
       await this.#attempt(wish.link, wish.place, LONGEST_TRY).catch((error) => {
-        if (!canHeal(error)) wish.link.giveUp(error.reason);
+        if (!canHeal(error)) this.#stopDialling(wish.link, error.reason);
       });
     }
   }
@@ -274,10 +345,14 @@ export class NApp {
     return answer.from;
   }
 
+  #attempt(link, { addresses, auth }, limit) {
+    return tryEach(addresses, limit, (address, share) => this.#register(link, { address, auth }, share));
+  }
+
   /** Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another. */
-  async #attempt(link, { address, auth }, limit) {
-    if (link.state === "online") return false;
-    if (!this.keeps(link)) throw new RequestError(this.isClosed ? "terminated" : "no-route");
+  async #register(link, { address, auth }, limit) {
+    if (link.isDirect) return false;
+    if (!this.redials(link)) throw new RequestError(this.isClosed ? "terminated" : "no-route");
     const { id, app } = link;
     // Version 0.1 of the Rust crates ends a session unless the register names it.
     const { session } = link.peer;
@@ -288,7 +363,7 @@ export class NApp {
       const { isOk, whyNotOk } = answer.meta;
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.limits.maxDeclBytes);
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
-      if (isOk && peer && this.keeps(link) && link.state !== "online" && link.id === id) {
+      if (isOk && peer && this.redials(link) && !link.isDirect && link.id === id) {
         bind(this, channel, link, { ...peer, size: answer.size }, early);
         return true;
       }
@@ -296,7 +371,7 @@ export class NApp {
       if (isOk) throw new RequestError(refusal ?? "session-lost");
       throw new RequestError(typeof whyNotOk === "string" ? whyNotOk : "refused");
     } catch (error) {
-      if (link.state === "online") return false;
+      if (link.isDirect) return false;
       throw error;
     } finally {
       this.dialling.delete(app);
@@ -304,8 +379,8 @@ export class NApp {
   }
 
   /** A new connection to an address. The signal ends the attempt. */
-  open(address, signal) {
-    return dial(address, signal);
+  open(address, signal, security) {
+    return dial(address, signal, security);
   }
 
   /** Somebody has connected. */

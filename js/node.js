@@ -1,8 +1,10 @@
 // What Node has and browsers have not: TCP, and servers.
 
 import { createServer as createHttpServer } from "node:http";
-import { createServer, connect } from "node:net";
+import { createServer, connect, isIP } from "node:net";
+import { checkServerIdentity, connect as connectTls, createServer as createTlsServer } from "node:tls";
 import { sourceOf } from "./admission.js";
+import { appsOf, covers } from "./names.js";
 import { Cutter, MAX_MESSAGE } from "./frames.js";
 import { LONGEST_END, WebChannel, isLocal, unreachable } from "./sockets.js";
 
@@ -10,18 +12,39 @@ const ws = await import("ws").catch(() => undefined);
 
 /** What the package `ws` has, which Node 20 needs to dial, and every version to listen. */
 function fromWs(name) {
-  if (!ws) throw new Error("WebSocket takes the package `ws` here: npm install ws");
+  if (!ws) throw new Error("WebSocket under Node requires the package `ws`: run `npm install ws`");
   return ws[name];
 }
 
-export function dialWeb(address) {
-  return new (fromWs("WebSocket"))(address);
+export function dialWeb(address, security) {
+  return new (fromWs("WebSocket"))(address, clientOptions(security));
+}
+
+/** A private CA certifies apps, so the certificate of `app` is valid on any host, and that of another app on none. */
+function clientOptions({ tls: { ca, cert, key } = {}, app }) {
+  const checkApp = (host, certificate) => {
+    const apps = appsOf(certificate);
+    if (app !== "*" && covers(apps.all, app)) return undefined;
+    if (apps.byUri.length === 0) return checkServerIdentity(host, certificate);
+    const problem = app === "*" ? "name the expected app, as in APP@ADDRESS" : `expected \`${app}\``;
+    return new Error(`the server's certificate is for \`${apps.byUri[0]}\`: ${problem}`);
+  };
+  return { ca, cert, key, checkServerIdentity: ca ? checkApp : checkServerIdentity };
+}
+
+export function dialTls(address, signal, security) {
+  return new Promise((resolve, reject) => {
+    const { host, port } = parts(address.slice("tls://".length));
+    const socket = connectTls({ host, port, servername: isIP(host) ? undefined : host, signal, ...clientOptions(security) });
+    socket.once("error", ({ message, code }) => reject(unreachable(address, `: ${message || code}`)));
+    socket.once("secureConnect", () => resolve(new TcpChannel(socket.setNoDelay())));
+  });
 }
 
 /** Host and port of `HOST:PORT`, `[IPv6]:PORT`. */
 function parts(address) {
   const [, host, port] = /^(.+):(\d+)\/?$/.exec(address) ?? [];
-  if (!host) throw new TypeError(`\`${address}\` is no address: write HOST:PORT, or ws://HOST:PORT`);
+  if (!host) throw new TypeError(`\`${address}\` is not a valid address: expected HOST:PORT`);
   return { host: host.replace(/^\[(.*)\]$/, "$1"), port: Number(port) };
 }
 
@@ -33,34 +56,56 @@ export function dialTcp(address, signal) {
   });
 }
 
-/** Accepts connections for an app. Returns `{ address, isLoopback, close() }`. */
+/** Accepts connections for an app. Returns `{ address, isLoopback, requiresCertificate, close() }`. */
 export async function listen(address, napp) {
-  const isWeb = address.startsWith("ws://");
-  const { host, port } = parts(isWeb ? address.slice(5) : address);
-  const accepted = new WeakMap();
+  const [scheme = ""] = /^\w+:\/\//.exec(address) ?? [];
+  const create = { "": createTcpServer, "tls://": createSecureServer, "ws://": createWebServer }[scheme];
+  if (!create) throw new TypeError(`cannot listen on \`${address}\`: expected HOST:PORT, tls://HOST:PORT or ws://HOST:PORT`);
+  const { host, port } = parts(address.slice(scheme.length));
+  // Keyed by endpoints, because a TLS socket does not expose the TCP socket that it wraps.
+  const accepted = new Map();
+  const endpoints = (socket) => `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
   const accept = (channel, stream) => {
+    const origin = accepted.get(endpoints(stream));
+    if (!origin) return void stream.destroy();
     // Bytes count as they come, and not when their message is whole.
     stream.on("data", ({ length }) => {
       channel.allowance -= length;
       if (channel.allowance < 0) stream.destroy();
     });
-    napp.accept(Object.assign(channel, accepted.get(stream)));
+    napp.accept(Object.assign(channel, origin));
   };
-  const server = isWeb ? createWebServer(napp, accept) : createServer({ noDelay: true }, (socket) => accept(new TcpChannel(socket), socket));
+  const server = create(napp, accept);
   server.prependListener("connection", (socket) => {
     const source = sourceOf(socket.remoteAddress ?? "");
     const remove = napp.unregistered.add(source, () => socket.destroy());
-    socket.once("close", remove);
-    accepted.set(socket, { source, onregistered: remove });
+    const key = endpoints(socket);
+    socket.once("close", remove).once("close", () => accepted.delete(key));
+    accepted.set(key, { source, onregistered: remove });
   });
   server.listen(port, host);
   await new Promise((resolve, reject) => server.once("listening", resolve).once("error", reject));
   const shown = host.includes(":") ? `[${host}]` : host;
   return {
-    address: `${isWeb ? "ws://" : ""}${shown}:${server.address().port}`,
+    address: `${scheme}${shown}:${server.address().port}`,
     isLoopback: isLocal(sourceOf(server.address().address)),
+    requiresCertificate: scheme === "tls://" && Boolean(napp.tls.ca),
     close: () => server.close(),
   };
+}
+
+function createTcpServer(_, accept) {
+  return createServer({ noDelay: true }, (socket) => accept(new TcpChannel(socket), socket));
+}
+
+/** With a CA, a client without a valid certificate completes the handshake, so that it can be refused with a reason. */
+function createSecureServer({ tls: { ca, cert, key } = {}, options: { handshakeTimeout } }, accept) {
+  if (!cert || !key) throw new TypeError("listening on tls:// requires the options `tls.cert` and `tls.key`");
+  const settings = { ca, cert, key, handshakeTimeout, noDelay: true, requestCert: Boolean(ca), rejectUnauthorized: false };
+  return createTlsServer(settings, (socket) => {
+    const certificate = ca && appsOf(socket.authorized ? socket.getPeerCertificate() : {});
+    accept(Object.assign(new TcpChannel(socket), { certificate }), socket);
+  }).on("tlsClientError", (_, socket) => socket.destroy());
 }
 
 /** Creates an HTTP server that only upgrades to WebSocket, within the handshake timeout. Pages need a local or listed origin. */

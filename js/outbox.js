@@ -4,6 +4,10 @@
 import { frames } from "./frames.js";
 import { FULL } from "./sockets.js";
 
+const MIB = 1 << 20;
+/** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
+const RELAY_WINDOW = 4 * MIB;
+
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
   #records = new Map();
@@ -11,6 +15,9 @@ export class Outbox {
   #waiting = new Set();
   /** Of them, what has, and when. */
   #out = new Map();
+  #outBytes = 0;
+  /** How many reliable records have been transmitted. */
+  #position = 0;
   #channel;
   #chunk;
   #window;
@@ -126,6 +133,7 @@ export class Outbox {
     clearTimeout(this.#watch);
     this.#watch = undefined;
     this.#out.clear();
+    this.#outBytes = 0;
     for (const record of this.#records.values()) if (!record.isWanted) this.#remove(record);
     this.#waiting = new Set(this.#records.values());
     this.waitingBytes = 0;
@@ -138,7 +146,7 @@ export class Outbox {
   #remove(record) {
     this.#records.delete(record.id);
     this.#dequeue(record);
-    this.#out.delete(record);
+    if (this.#out.delete(record)) this.#outBytes -= record.message.length;
     if (record.isResponse) this.responses -= 1;
     record.free?.();
   }
@@ -150,17 +158,26 @@ export class Outbox {
   #pump = () => {
     if (this.#full) return;
     for (const record of this.#waiting) {
-      if (!this.#channel || (record.isReliable && this.#out.size >= this.#window)) return;
+      if (!this.#channel || (record.isReliable && !this.#fitsWindow(record))) return;
       record.frames ??= frames(record.message, this.#chunk);
       for (let next = record.frames.next(); !next.done; next = record.frames.next()) {
         this.#channel.send(next.value);
         record.sentTo = this.#peer;
-        if (this.#channel.unsent >= FULL) return this.#pause();
+        // A shared connection takes only whole messages.
+        if (this.#channel.unsent >= FULL && !this.#channel.gateway) return this.#pause();
       }
       this.#sent(record);
+      if (this.#channel?.gateway && this.#channel.unsent >= FULL) return this.#pause();
     }
     if (this.#channel) this.onempty?.();
   };
+
+  #fitsWindow({ message }) {
+    if (!this.#channel.gateway) return this.#out.size < this.#window;
+    // A gateway can lose a single ACK. The receiver must still remember that message when it is replayed.
+    const [oldest] = this.#out.keys();
+    return !oldest || (this.#position - oldest.position < this.#window && this.#outBytes + message.length <= RELAY_WINDOW);
+  }
 
   #pause() {
     const channel = this.#channel;
@@ -180,6 +197,8 @@ export class Outbox {
       return;
     }
     this.#out.set(record, performance.now());
+    this.#outBytes += record.message.length;
+    record.position = this.#position++;
     this.#startWatch();
   }
 
@@ -193,7 +212,9 @@ export class Outbox {
     const [first = Infinity] = this.#out.values();
     const oldest = Math.min(first, this.#probe?.sentAt ?? Infinity);
     if (oldest === Infinity || !this.#channel) return;
-    const left = oldest + this.ackTimeout - performance.now();
+    // The transfer from a gateway to the app is invisible here, so it gets time in proportion to its size.
+    const scale = this.#channel.gateway ? Math.max(Math.ceil(this.#outBytes / MIB), 1) : 1;
+    const left = Math.min(oldest + scale * this.ackTimeout - performance.now(), this.ackTimeout);
     // This process may have slept, and the answers lie there; or the line is slow and moves.
     const wasAsleep = performance.now() > due + 50;
     const isMoving = this.#channel.unsent > 0 && this.#channel.unsent !== unsent;

@@ -1,6 +1,7 @@
 // How two apps meet (specification, sections 4.1 and 4.2).
 
 import { DecodeBudget } from "./budget.js";
+import { covers } from "./names.js";
 import { ofLargestSource } from "./collections.js";
 import { RequestError } from "./error.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, MAX_MESSAGE, frames } from "./frames.js";
@@ -89,7 +90,7 @@ export function register(napp, { address, to, payload, limit, sent }) {
       channel?.close();
     };
     const timer = setTimeout(fail, limit, "response-timeout");
-    napp.open(address, opening.signal).then((opened) => {
+    napp.open(address, opening.signal, { tls: napp.tls, app: to }).then((opened) => {
       // It may have taken too long.
       if (isOver) return opened.close();
       channel = opened;
@@ -128,35 +129,36 @@ export function accept(napp, channel) {
     Object.assign(register, { peer: undefined, refusal: undefined }, parsePeer(register.payload, napp.limits.maxDeclBytes));
     const early = [];
     read(channel, buffer(early, 4 * MAX_FIRST));
-    decide(napp, channel.source, register, (refusal) => hasGone || answer(napp, channel, register, early, refusal));
+    decide(napp, channel, register, (refusal) => hasGone || answer(napp, channel, register, early, refusal));
   });
 }
 
 /** Calls `answer` with why an app may not come in, or with nothing: in the same turn in which that was seen. */
-async function decide(napp, source, register, answer) {
+async function decide(napp, channel, register, answer) {
   const { from, payload } = register;
-  const refusal = await judge(napp, source, register);
+  const refusal = await judge(napp, channel, register);
   if (refusal) return answer(refusal);
   for (;;) {
     // Both dial each other, and one of the two connections is enough.
     if (payload.link && napp.dialling.has(from) && napp.app < from) return answer("appId-in-use");
     const link = napp.links.get(from);
-    if (link?.state !== "online") return answer();
+    if (!link?.isDirect) return answer();
     if (await link.isAlive(TAKEOVER_PROBE)) return answer("appId-in-use");
   }
 }
 
 /** Why an app may not come in, whether or not it is here already. */
-async function judge(napp, source, { from, to, v, payload, refusal }) {
+async function judge(napp, { source, certificate }, { from, to, v, payload, refusal }) {
   if (from === "*" || from === napp.app || refusal === "malformed") return "malformed";
   if (to !== napp.app) return "expect-mismatch";
   if (v?.major !== 2) return "version-mismatch";
+  if (certificate && !covers(certificate.all, from)) return "unauthorized";
   if (refusal || !napp.admit) return refusal;
-  return napp.throttle.check(source, () => napp.admit(from, payload.auth));
+  return napp.throttle.check(source, () => napp.admit(from, payload.auth, {}));
 }
 
 /** Returns whether `app` may have a link. At the limit, evicts a link of the source with the most, or else an offline link. */
-function reserveLink(napp, app) {
+export function reserveLink(napp, app) {
   if (napp.links.has(app) || napp.links.size < napp.limits.maxLinks) return true;
   const accepted = [...napp.links.values()].filter((link) => link.state !== "dropped" && !napp.keeps(link));
   const largest = ofLargestSource(accepted);
@@ -180,7 +182,8 @@ function answer(napp, channel, register, early, refusal) {
   channel.allowance = Infinity;
   const link = napp.link(register.from);
   const greet = () => say("response", { parentId, isOk: true }, napp.describe(link));
-  return bind(napp, channel, link, { ...register.peer, size: register.size }, early, greet);
+  const isAuthenticated = Boolean(napp.admit || channel.certificate);
+  return bind(napp, channel, link, { ...register.peer, size: register.size, isAuthenticated }, early, greet);
 }
 
 /** The app is online by this connection. */
@@ -188,12 +191,23 @@ export function bind(napp, channel, link, theirs, early, greet) {
   channel.onclose = (reason) => link.lose(reason);
   channel.limit = napp.limits.maxMessageBytes;
   // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
-  const isAnonymous = channel.source !== undefined && !napp.admit && !isLocal(channel.source);
+  const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);
   link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : `app ${link.app}` }, greet);
   const receive = (bytes) => {
+    if (napp.router.isGateway(link)) return receiveRelayed(napp, link, bytes);
     const message = parse(napp, bytes);
     // This app is no gateway: it hears what one app tells it, and nothing else.
     if (message.from === link.app && message.to === napp.app) link.receive(message);
   };
   read(channel, receive, { early, link });
+}
+
+/** A gateway does not decode payloads, so an invalid message must not close the connection that all its apps share. */
+function receiveRelayed(napp, gateway, bytes) {
+  try {
+    const message = parse(napp, bytes);
+    if (message.to === napp.app) napp.router.receive(gateway, message);
+  } catch (error) {
+    napp.warn({ name: "nacp:internal:message:error", reason: error.reason ?? "decode-failed", app: gateway.app, error });
+  }
 }

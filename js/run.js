@@ -3,6 +3,14 @@
 import { decode, encode } from "./cbor.js";
 import { Stream } from "./stream.js";
 
+/** The message of `signal.reason` for each `kind`. */
+const INTERRUPTIONS = {
+  aborted: "the job was aborted",
+  cancelled: "the request was cancelled because its caller is gone",
+  superseded: "the hub has withdrawn this attempt",
+  terminated: "the worker is shutting down",
+};
+
 /** What a handler knows beside its argument. */
 export class Run {
   #callers = new Set();
@@ -14,8 +22,18 @@ export class Run {
   #state;
   /** While it is paused: a promise, and what fulfils it. */
   #pause;
+  #reporter;
+  /** Functions to call when the handler pauses or ends. */
+  onhalt = new Set();
 
-  constructor({ kind, key, limit, headers = {} }, link) {
+  /** `attempt` is `{ number, checkpoint, reporter }` under a hub. */
+  constructor(request, link, attempt) {
+    const { kind, key, limit, headers = {} } = request;
+    this.attempt = attempt?.number ?? 1;
+    this.lastCheckpoint = attempt?.checkpoint;
+    this.#reporter = attempt?.reporter;
+    // Handlers destructure their context.
+    for (const method of ["progress", "pausePoint", "checkpoint", "log"]) this[method] = this[method].bind(this);
     this.kind = kind;
     /** The link to the app that asked first, and its name. */
     this.link = link;
@@ -26,6 +44,30 @@ export class Run {
     this.headers = headers;
     /** Until when it waits, in milliseconds as `Date.now()` has them, if it has told. */
     this.deadline = limit === undefined || key ? undefined : Date.now() + limit;
+  }
+
+  get isPaused() {
+    return this.#state.isPaused === true;
+  }
+
+  get latest() {
+    return this.#latest;
+  }
+
+  hasCaller(link) {
+    return [...this.#callers].some((caller) => caller.link === link);
+  }
+
+  /** Resolves when the hub has committed the value. */
+  async checkpoint(value = null) {
+    // The value is copied, because it may be sent much later.
+    const copy = decode(encode(value));
+    await this.#reporter?.checkpoint(copy);
+    this.lastCheckpoint = copy;
+  }
+
+  log(text) {
+    this.#reporter?.log(String(text));
   }
 
   /** Whether an online app other than that of `link` waits for the response. */
@@ -56,6 +98,7 @@ export class Run {
     if (this.#pause) {
       const { isAccepted } = this.#state;
       this.#tell({ isAccepted, isPaused: true });
+      for (const notify of this.onhalt) notify();
       while (this.#pause) await this.#pause.promise;
       this.#tell({ isAccepted });
     }
@@ -79,7 +122,7 @@ export class Run {
       this.#callers.delete(caller);
       caller.cancelStatus?.();
     }
-    if (this.#callers.size === 0 && !this.key) this.#stop("cancelled");
+    if (this.#callers.size === 0 && !this.key) this.stop("cancelled");
   }
 
   /** There is room again: the newest report goes out if it was skipped. */
@@ -92,7 +135,7 @@ export class Run {
     if (kind === "normal") this.#inputs.keep(payload, hold());
     if (kind === "pause" && !this.signal.aborted) this.#pause ??= gate();
     if (kind === "resume") this.#resume();
-    if (kind === "abort") this.#stop("aborted");
+    if (kind === "abort") this.stop("aborted");
   }
 
   /** Gives everybody who waits the answer, and before it the report that he has not had yet. */
@@ -107,11 +150,12 @@ export class Run {
       link.respond(id, { ...outcome, ...told, kind: this.kind, report: caller.report });
     }
     this.#callers.clear();
+    for (const notify of this.onhalt) notify();
   }
 
-  #stop(reason) {
+  stop(reason) {
     this.#inputs.end();
-    const error = new Error(reason === "aborted" ? "told to end" : "nobody waits for it");
+    const error = new Error(INTERRUPTIONS[reason]);
     this.#abort.abort(Object.assign(error, { kind: reason }));
     this.#resume();
   }

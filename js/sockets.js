@@ -16,27 +16,30 @@ export const LONGEST_END = 1000;
 
 const isNode = globalThis.process?.versions?.node !== undefined;
 
-/** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT`. The signal ends that. */
-export async function dial(address, signal) {
+/** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
+export async function dial(address, signal, security = {}) {
   if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
+  if (isNode && address.startsWith("tls://")) return (await import("./node.js")).dialTls(address, signal, security);
   const isWeb = /^wss?:\/\//.test(address);
   if (!isWeb && (!isNode || address.includes("://"))) {
-    throw new TypeError(`\`${address}\` is no address: write ws://HOST:PORT${isNode ? " or HOST:PORT" : ""}`);
+    throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
   }
   if (!isWeb) return (await import("./node.js")).dialTcp(address, signal);
-  const socket = globalThis.WebSocket ? new WebSocket(address) : (await import("./node.js")).dialWeb(address);
+  // The standard WebSocket takes no TLS options.
+  const isStandard = globalThis.WebSocket && !(isNode && security.tls && address.startsWith("wss:"));
+  const socket = isStandard ? new WebSocket(address) : (await import("./node.js")).dialWeb(address, security);
   signal.addEventListener("abort", () => socket.close());
   await new Promise((resolve, reject) => {
     socket.onopen = resolve;
     // A browser does not tell a page which of the two it was.
-    const why = isNode ? "" : `, or it does not let pages of ${location.origin} in`;
-    socket.onerror = socket.onclose = () => reject(unreachable(address, why));
+    const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
+    socket.onerror = socket.onclose = ({ message }) => reject(unreachable(address, message ? `: ${message}` : why));
   });
   return new WebChannel(socket);
 }
 
 export function unreachable(address, why) {
-  return new RequestError("unreachable", { error: `nobody can be reached at ${address}${why}` });
+  return new RequestError("unreachable", { error: `cannot connect to ${address}${why}` });
 }
 
 /** Whether an address is one of this machine, or a page was served by it. */

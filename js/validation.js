@@ -77,11 +77,15 @@ const PAYLOADS = {
     isStored: isBoolean,
     isAborted: isBoolean,
     isPaused: isBoolean,
+    isReadOnly: isBoolean,
     place: isCount,
     nextPart: isCount,
   }),
   "NApp.resubmit": schema({ name: isString, mode: oneOf("join", "reattach", "retry", "resume", "abort"), id: isId }, { retry: isCount }),
   "NApp.locate": schema({ name: isString, keys: (keys) => Array.isArray(keys) && keys.length <= PROTOCOL.maxLocatedKeys && keys.every(isKey) }),
+  "NApp.attempt": schema({ name: isString, number: isCount }, { key: isString, parts: isCount }),
+  "NApp.lease": schema({ leaseMs: isCount }, { release: (keys) => Array.isArray(keys) && keys.every(isKey), list: isBoolean }),
+  "NApp.steer": schema({ job: isId, kind: oneOf("normal", "pause", "resume", "abort") }),
   "NApp.supersede": schema({ name: isString, key: isKey }),
 };
 
@@ -149,7 +153,16 @@ export function parsePeer(payload, maxDeclBytes) {
   /** @type {Check} */
   const isEntries = (list) => Array.isArray(list) && list.every((entry) => isRecord(entry) && isString(entry.name));
   if (!Object.values(decl).every(isEntries)) return { refusal: "malformed" };
-  return isWithin(decl, maxDeclBytes) ? { peer: { ...peer, decl } } : { refusal: "limit-reached" };
+  return isWithin(decl, maxDeclBytes) ? { peer: { ...peer, decl, isGateway: payload.isGateway === true } } : { refusal: "limit-reached" };
+}
+
+/**
+ * Like `parsePeer`, for an introduction or its response, which has the declaration at the top level.
+ * @param {unknown} payload
+ * @param {number} maxDeclBytes
+ */
+export function parseIntroduction(payload, maxDeclBytes) {
+  return parsePeer(isRecord(payload) && { ...payload, decl: payload, isGateway: false }, maxDeclBytes);
 }
 
 /**

@@ -5,12 +5,44 @@ import { test } from "node:test";
 
 import { parseTarget } from "../address.js";
 import { NApp } from "../nacp.js";
-import { made } from "./apps.js";
+import { WireApp, made, native } from "./apps.js";
+import { virtualTime } from "./scenario.js";
 
 test("a scheme before the app id applies to the address", () => {
   for (const target of ["wss://vault@host:1/a/", "WSS://vault@host:1/a/", "vault@Wss://host:1/a/"]) {
-    assert.deepEqual(parseTarget(target), { app: "vault", address: "wss://host:1/a/" });
+    assert.deepEqual(parseTarget(target), { app: "vault", addresses: ["wss://host:1/a/"] });
   }
+});
+
+test("a fallback address inherits the scheme, and a comma in a URL separates nothing", () => {
+  for (const [target, ...addresses] of [
+    ["hub@a:1, b:2", "a:1", "b:2"],
+    ["hub@tls://a:1,b:2,tcp://c:3,d:4", "tls://a:1", "tls://b:2", "c:3", "d:4"],
+    ["wss://hub@a,b", "wss://a", "wss://b"],
+    ["hub@ws://a/x?ids=1,2,ws://b/x", "ws://a/x?ids=1,2", "ws://b/x"],
+  ]) {
+    assert.deepEqual(parseTarget(target), { app: "hub", addresses });
+  }
+  assert.throws(() => parseTarget("a:1,"), /contains an empty address/);
+});
+
+test("a silent address is skipped, and after a disconnect the other addresses come first", async (t) => {
+  const advance = virtualTime(t);
+  const app = made(WireApp, "caller");
+  const connecting = app.connect("hub@frozen,hub,standby");
+  assert.equal((await app.dials()).name, "frozen");
+  await advance(4000);
+  const wire = await app.dials();
+  await wire.admit(native("1"));
+  await connecting;
+  wire.cut();
+  await advance(100);
+  assert.deepEqual([wire.name, (await app.dials()).name], ["hub", "standby"]);
+  await app.close();
+});
+
+test("a credential is refused if any address would expose it", async () => {
+  await assert.rejects(made(WireApp, "caller", { auth: "secret" }).connect("hub@tls://a:1,tcp://b:1"), { reason: "exposed" });
 });
 
 test("tcp://, upper-case schemes and a trailing slash are accepted", async () => {
@@ -22,7 +54,7 @@ test("tcp://, upper-case schemes and a trailing slash are accepted", async () =>
 
 test("an unsupported transport is refused, and never dialled in plain text", async () => {
   const address = await made(NApp, "app").listen("127.0.0.1:0");
-  await assert.rejects(made(NApp).connect(`tls://app@${address}`), TypeError);
+  await assert.rejects(made(NApp).connect(`ssl://app@${address}`), TypeError);
   await assert.rejects(made(NApp).connect(`http://${address}`), /the HTTP transport is not supported/);
 });
 

@@ -1,0 +1,21 @@
+// @ts-check
+// Message ids, which are UUIDs of version 8 (specification, section 3).
+
+const NATIVE = /^[\da-f]{8}-[\da-f]{4}-8[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/;
+
+/**
+ * Returns whether an id has the form that only native apps use.
+ * @param {string} id
+ */
+export function isNativeId(id) {
+  return NATIVE.test(id);
+}
+
+/**
+ * Sets all 58 bits of the queue position, keeping 64 random bits. A gateway recognises heartbeats and introductions by this mark.
+ * @param {string} id A random native id.
+ */
+export function unqueuedId(id) {
+  const bits = Number.parseInt(id[0], 16);
+  return `ffffffff-ffff-8ff${"cdef"[bits >> 2]}-${"89ab"[bits & 3]}${id.slice(20)}`;
+}

@@ -1,0 +1,24 @@
+// The members of `NApp` that other modules of this package use. `nacp.d.ts` hides them from the type checker.
+
+import type { Throttle } from "./admission.js";
+import type { Limits } from "./limits.js";
+import type { Link } from "./link.js";
+import type { Memory } from "./memory.js";
+import type { Decl, Options, Warning } from "./nacp.js";
+
+export interface App extends Pick<Options, "admit"> {
+  app: string;
+  decl: Decl;
+  isClosed: boolean;
+  limits: Limits;
+  links: Map<string, Link>;
+  memory: Memory;
+  options: { grace: number };
+  throttle: Throttle;
+  redials(link: Link): boolean;
+  encode(message: object): Uint8Array;
+  link(app: string): Link;
+  message(type: string, to: string, meta: object, payload?: unknown): { id: string };
+  session(link: Link): object;
+  warn(warning: Warning): void;
+}

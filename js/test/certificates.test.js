@@ -1,0 +1,44 @@
+// Mutual TLS with the Rust implementation, using the certificates of `nacp-cli keys`.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+
+import { dial } from "../sockets.js";
+import { member, run, server, tempFolder } from "./network.js";
+
+async function authority(t) {
+  const folder = await tempFolder(t);
+  await run("keys", "--dir", folder);
+  await run("keys", "--dir", folder, "vault", "alice", "worker/*");
+  const read = (file) => readFileSync(join(folder, file));
+  return { folder, tls: (stem) => ({ ca: read("ca.pem"), cert: read(`${stem}.pem`), key: read(`${stem}.key`) }) };
+}
+
+for (const scheme of ["tls://", "wss://"]) {
+  test(`over ${scheme}, both certificates must name their apps`, async (t) => {
+    const [{ folder, tls }, other] = await Promise.all([authority(t), authority(t)]);
+    const { target, address } = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], scheme);
+    const alice = await member(t, target, "alice", { tls: tls("alice") });
+    assert.equal(await alice.links.get("vault").request("add", { a: 1, b: 2 }), 3);
+    await assert.rejects(member(t, target, "bob", { tls: tls("alice") }), { reason: "unauthorized" });
+    const open = (app, tls) => dial(address, new AbortController().signal, { app, tls });
+    await assert.rejects(open("bank", tls("alice")), /certificate is for `vault`: expected `bank`/);
+    await assert.rejects(open("*", tls("alice")), /name the expected app/);
+    await assert.rejects(open("vault", other.tls("alice")), { reason: "unreachable", message: /certificate/ });
+  });
+}
+
+test("a tls:// listener admits only apps that its CA has certified", async (t) => {
+  const [{ folder, tls }, other] = await Promise.all([authority(t), authority(t)]);
+  const vault = await member(t, undefined, "vault", { tls: tls("vault"), abilities: { who: (_, { caller }) => caller } });
+  const target = `vault@${await vault.listen("tls://127.0.0.1:0")}`;
+  assert.match(await run("call", target, "who", "--as", "alice", "--keys", folder), /^"?alice"?\n$/);
+  const worker = await member(t, target, "worker/7", { tls: tls("worker@") });
+  assert.equal(await worker.links.get("vault").request("who"), "worker/7");
+  const { ca } = tls("alice");
+  for (const wrong of [tls("worker@"), { ca }, { ...other.tls("alice"), ca }]) {
+    await assert.rejects(member(t, target, "alice", { tls: wrong }), { reason: "unauthorized" });
+  }
+});

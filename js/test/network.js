@@ -1,0 +1,71 @@
+// Real `nacp-cli` processes and JavaScript apps on loopback, which end with their test.
+
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import { NApp } from "../nacp.js";
+import { cli, start } from "./cli.js";
+
+/** Runs a command to its end, and returns its standard output. */
+export async function run(...args) {
+  return (await promisify(execFile)(cli, args)).stdout;
+}
+
+export async function tempFolder(t) {
+  const folder = await mkdtemp(join(tmpdir(), "nacp-"));
+  t.after(() => rm(folder, { recursive: true }));
+  return folder;
+}
+
+/** Starts the server whose arguments `command(address)` returns. `restart` starts it again at the address that it bound. */
+export async function server(t, command, scheme = "ws://") {
+  const first = await start(...(await command(`${scheme}127.0.0.1:0`)));
+  const address = first.line.split("@").at(-1);
+  let { child } = first;
+  t.after(() => child.kill("SIGKILL"));
+  return {
+    address,
+    target: first.line,
+    kill: () => Promise.all([once(child, "exit"), child.kill("SIGKILL")]),
+    restart: async () => ({ child } = await start(...(await command(address)))),
+  };
+}
+
+export const gateway = (t, name = "gateway", scheme = undefined) => server(t, (address) => ["serve", address, "--gateway", "--as", name], scheme);
+
+/** Stops an app's networking without notifying its peers. */
+export function crash(app) {
+  app.isClosed = true;
+  const links = [...app.links.values()];
+  for (const link of links) link.giveUp("terminated");
+  for (const link of links) link.drop("terminated");
+  return app.close();
+}
+
+/** Starts an app that is connected to `target`. */
+export async function member(t, target, name, options) {
+  const app = new NApp(name, options);
+  t.after(() => crash(app));
+  if (target) await app.connect(target);
+  return app;
+}
+
+export async function collect(iterable) {
+  const items = [];
+  for await (const item of iterable) items.push(item);
+  return items;
+}
+
+/** Polls until `check` resolves with a truthy value, and returns that. */
+export async function eventually(check) {
+  for (const deadline = Date.now() + 30_000; Date.now() < deadline; ) {
+    const value = await check();
+    if (value) return value;
+    await new Promise((resolve) => setTimeout(resolve, 5));
+  }
+  throw new Error(`timed out waiting for ${check}`);
+}

@@ -1,0 +1,151 @@
+// The routing rules, with the test playing the gateways and the apps behind them.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { frames } from "../frames.js";
+import { Wire, WireApp, native } from "./apps.js";
+import { crash } from "./network.js";
+import { ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
+
+const NO_ROUTE = { isOk: false, whyNotOk: "no-route" };
+const introductions = (wire) => requestsTo(wire, "NApp.introduce");
+
+/** Each returned wire is a gateway's connection, and speaks as the app `peer`. */
+async function setUp(t, options, names = ["gateway"]) {
+  const advance = virtualTime(t);
+  const handled = [];
+  const app = new WireApp("app", { abilities: { note: (n) => handled.push(n) }, ...options });
+  t.after(() => crash(app));
+  const wires = [];
+  for (const name of names) {
+    const connecting = app.connect(`${name}@${name}`);
+    const wire = await app.dials();
+    await wire.admit(native("1", { isGateway: true }));
+    await connecting;
+    await advance(1);
+    wire.answer(requestsTo(wire, "NApp.heartbeat")[0]);
+    wires.push(Object.assign(wire, { name: "peer" }));
+  }
+  const reach = (info = native("1")) => {
+    const reaching = app.reach("peer");
+    wires[0].answer(introductions(wires[0]).at(-1), info);
+    return reaching;
+  };
+  return { app, wires, wire: wires[0], handled, advance, reach };
+}
+
+test("an app that only claims to be a gateway speaks for no other", async (t) => {
+  const { app, connect } = scenario(t);
+  const wire = Object.assign(await connect(native("1", { isGateway: true })), { name: "other" });
+  request(wire, "NApp.introduce", native("1"));
+  assert.deepEqual([...app.links.keys()], ["peer"]);
+  await assert.rejects(app.reach("other"), /connect to a gateway first/);
+});
+
+test("a gateway cannot stand in for an app that authenticated directly", async (t) => {
+  const { app, wire, handled } = await setUp(t, { admit: (_, auth) => auth === "secret" });
+  const direct = new Wire("peer", "app");
+  await direct.register(app, native("1", { auth: "secret" }));
+  request(wire, "note", 1);
+  direct.cut();
+  request(wire, "note", 2);
+  request(wire, "NApp.introduce", native("2"));
+  await settled();
+  assert.deepEqual([handled, introductions(wire), app.links.get("peer").state], [[], [], "offline"]);
+});
+
+test("reach tries each gateway, fails with no-route, and leaves no link", async (t) => {
+  const { app, wires, advance } = await setUp(t, {}, ["one", "two"]);
+  const reaching = watch(app.reach("peer", { timeout: 500 }));
+  for (const wire of wires) wire.answer(introductions(wire)[0], {}, NO_ROUTE);
+  await advance(500);
+  assert.deepEqual([reaching.state, app.links.has("peer")], ["no-route", false]);
+});
+
+test("introductions are retried after 1, 2, 4 and then every 10 seconds", async (t) => {
+  const { app, wire, advance } = await setUp(t, { ackTimeout: Infinity });
+  watch(app.reach("peer", { timeout: Infinity }));
+  for (const [index, delay] of [1000, 2000, 4000, 10_000, 10_000].entries()) {
+    await advance(delay - 1);
+    assert.equal(introductions(wire).length, index + 1);
+    await advance(1);
+    assert.equal(introductions(wire).length, index + 2);
+  }
+});
+
+test("an app that never completes its introduction is forgotten after the grace period", async (t) => {
+  const { app, wire, advance } = await setUp(t, { grace: 1000 });
+  request(wire, "NApp.introduce", native("1"));
+  assert.equal(app.links.has("peer"), true);
+  await advance(1000);
+  assert.equal(app.links.has("peer"), false);
+});
+
+test("neither a stale introduction nor the gateway's no-route fails a call", async (t) => {
+  const { wire, reach } = await setUp(t);
+  const link = await reach();
+  const call = link.request("work");
+  wire.answer(requestsTo(wire, "work")[0], {}, NO_ROUTE);
+  request(wire, "NApp.introduce", native("stale"));
+  assert.equal(link.state, "offline");
+  wire.answer(introductions(wire).at(-1), native("1"));
+  wire.answer(requestsTo(wire, "work")[1], "done");
+  assert.deepEqual([await call, link.resumed], ["done", true]);
+});
+
+test("a native message off the route is dropped without an ACK", async (t) => {
+  const { app, wires, handled, reach } = await setUp(t, {}, ["one", "two"]);
+  await reach();
+  const id = request(wires[1], "note", 1, { id: app.message().id });
+  await settled();
+  assert.deepEqual([handled, wires.flatMap(({ heard }) => heard).filter(({ meta }) => meta.parentId === id)], [[], []]);
+});
+
+test("when introductions cross on two gateways, the smaller id follows the other", async (t) => {
+  const { app, wires: [, two] } = await setUp(t, {}, ["one", "two"]);
+  const reaching = app.reach("peer");
+  request(two, "NApp.introduce", native("1"));
+  assert.deepEqual(ofType(two, "response"), []);
+  two.answer(introductions(two)[0], native("1"));
+  assert.equal((await reaching).via, "two");
+});
+
+test("a timeout or an undecodable message leaves the shared connection open", async (t) => {
+  const { wire, reach, advance } = await setUp(t);
+  const link = await reach();
+  watch(link.request("work"));
+  for (const frame of frames(Uint8Array.of(0xff), 100)) wire.onframe(frame);
+  await advance(10_000);
+  assert.deepEqual([link.state, wire.closed, requestsTo(wire, "NApp.heartbeat").length], ["offline", undefined, 2]);
+});
+
+for (const [limit, count, size] of [["4 MiB", 4, 1_000_000], ["1024 messages", 1024, 1]]) {
+  test(`at most ${limit} are unacknowledged through a gateway`, async (t) => {
+    const { wire, reach } = await setUp(t);
+    const link = await reach();
+    range(count + 2).forEach(() => watch(link.request("work", new Uint8Array(size))));
+    assert.equal(requestsTo(wire, "work").length, count);
+    ack(wire, requestsTo(wire, "work")[0].id);
+    assert.equal(requestsTo(wire, "work").length, count + 1);
+  });
+}
+
+test("a foreign app is served without introducing itself", async (t) => {
+  const { wire, handled } = await setUp(t);
+  const id = request(wire, "note", 7);
+  wire.answer(introductions(wire)[0], { abilities: [], events: [] });
+  assert.deepEqual([(await responseTo(wire, id)).meta.isOk, handled], [true, [7]]);
+});
+
+test("the restart of a foreign app is detected at the next heartbeat", async (t) => {
+  const { wire, reach, advance } = await setUp(t, { ackTimeout: Infinity });
+  const call = watch((await reach({})).request("work"));
+  wire.answer(ofType(wire, "subscribe")[0]);
+  ack(wire, requestsTo(wire, "work")[0].id);
+  await advance(60_000);
+  wire.answer(ofType(wire, "subscribe")[1]);
+  wire.answer(await wire.hearsType("unsubscribe"), {}, { isOk: false, whyNotOk: "unknown-subscription" });
+  await settled();
+  assert.equal(call.state, "session-lost");
+});
