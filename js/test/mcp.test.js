@@ -47,7 +47,7 @@ test("what an app offers are tools with its schemas", async () => {
   const client = await assistant();
   const { tools } = await client.listTools();
   const add = tools.find(({ name }) => name === "add");
-  assert.equal(add.description, "their sum");
+  assert.equal(add.description, "adds a and b");
   assert.deepEqual(add.inputSchema.required, ["a", "b"]);
   const sum = await client.callTool({ name: "add", arguments: { a: 1, b: 2 } });
   assert.deepEqual(sum.content, [{ type: "text", text: "3" }]);
@@ -111,7 +111,7 @@ test("a task that its app has forgotten is none, and does not start again", asyn
   const later = new TasksClientExtension();
   client = await assistant([later]);
   const away = await later.get(task.taskId);
-  assert.deepEqual([away.status, away.statusMessage], ["working", "its app is away now"]);
+  assert.deepEqual([away.status, away.statusMessage], ["working", "the task's app is unreachable"]);
   studio = await start("serve", studio.line.split("@")[1], "--as", "studio");
   const forgotten = async () => {
     for (;;) await later.get(task.taskId);

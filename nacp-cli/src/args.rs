@@ -1,4 +1,4 @@
-//! What can be typed.
+//! Command-line arguments and help.
 
 mod bench;
 mod call;
@@ -59,17 +59,17 @@ pub(crate) use words::Words;
 
 use crate::output::Format;
 
-/// One page for who is new here, also without a command; each command's own help tells more.
+/// The one-screen overview, shown by `--help` and when no command is given.
 const PAGE: &str = "\
-\x1b[1mnacp-cli\x1b[0m talks to apps that do long jobs for each other, by NACP.
+\x1b[1mnacp-cli\x1b[0m calls, probes and operates NACP apps.
 
 \x1b[1mStart with these\x1b[0m
   nacp-cli demo                       a job survives a disconnect and a crash
-  nacp-cli serve                      run an app to try things on
-  nacp-cli ls                         what it offers, from another terminal
+  nacp-cli serve                      run a test server
+  nacp-cli ls                         list its handlers, in another terminal
   nacp-cli call add '{\"a\":1,\"b\":2}'   call it; a job shows its progress
-  nacp-cli sub                        its events, as they come
-  nacp-cli probe 127.0.0.1:7420       whether an app is well, and if not, why
+  nacp-cli sub                        stream its events
+  nacp-cli probe 127.0.0.1:7420       test its health and diagnose failures
 
 \x1b[1mCommands\x1b[0m, each with examples in nacp-cli COMMAND --help
   look   probe ls jobs console
@@ -79,13 +79,13 @@ const PAGE: &str = "\
   read   explain completions man
 
 \x1b[1mOptions\x1b[0m
-  -t [APP@]HOST:PORT   whom to talk to, if not to `serve` on this machine
+  -t [APP@]HOST:PORT   the target [default: 127.0.0.1:7420]
   --timeout TIME       how long to wait, such as 500ms or 2m
   --json               for scripts; tables also with -o csv
-  -q                   say nothing when all is well; -v says more
+  -q                   suppress status messages; -v logs link events
 ";
 
-/// Talk to apps that do long jobs for each other
+/// Call, probe and operate NACP apps
 #[derive(Debug, Parser)]
 #[command(
     name = "nacp-cli",
@@ -127,11 +127,11 @@ fn examples_first(command: clap::Command) -> clap::Command {
 #[derive(Debug, Clone, ClapArgs)]
 #[command(next_help_heading = "Output")]
 pub(crate) struct GlobalArgs {
-    /// Print one JSON document (streams: one a line); short for -o json
+    /// Print JSON (one document per line for streams); short for -o json
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) json: bool,
 
-    /// Form of the results
+    /// Output format
     #[arg(
         short,
         long,
@@ -144,7 +144,7 @@ pub(crate) struct GlobalArgs {
     )]
     pub(crate) output: Option<Format>,
 
-    /// When to colour [default: auto]; NO_COLOR is obeyed
+    /// When to use colour [default: auto]; respects NO_COLOR
     #[arg(
         long,
         global = true,
@@ -154,15 +154,15 @@ pub(crate) struct GlobalArgs {
     )]
     pub(crate) color: Option<Color>,
 
-    /// Say nothing when all is well
+    /// Suppress status messages
     #[arg(short, long, global = true, hide_short_help = true)]
     pub(crate) quiet: bool,
 
-    /// Log what happens to links on standard error; -vv for messages, too
+    /// Log link events to standard error; -vv also logs messages
     #[arg(short, long, global = true, action = ArgAction::Count, hide_short_help = true)]
     pub(crate) verbose: u8,
 
-    /// Show no progress bar
+    /// Hide the progress bar
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) no_progress: bool,
 }
@@ -182,13 +182,13 @@ pub(crate) enum Command {
     Mcp(McpArgs),
     Call(CallArgs),
     Jobs(JobsArgs),
-    /// Pause a job that an app does
+    /// Pause a running job
     #[command(override_usage = "nacp-cli pause [OPTIONS] [TARGET] <JOB>")]
     Pause(SteerArgs),
-    /// Let a paused job go on
+    /// Resume a paused job
     #[command(override_usage = "nacp-cli resume [OPTIONS] [TARGET] <JOB>")]
     Resume(SteerArgs),
-    /// End a job that an app does
+    /// Abort a job
     #[command(override_usage = "nacp-cli abort [OPTIONS] [TARGET] <JOB>")]
     Abort(SteerArgs),
     Signal(SignalArgs),

@@ -44,8 +44,11 @@ pub(crate) fn is_argument(text: &str) -> bool {
 
 /// Standard input has not ended in time.
 pub(crate) fn endless(limit: Duration) -> Failure {
-    let failure = Failure::timed_out("input", format!("standard input goes on after {limit:?}"));
-    failure.hint("a longer --timeout gives it more time")
+    let failure = Failure::timed_out(
+        "input",
+        format!("standard input is still open after {limit:?}"),
+    );
+    failure.hint("increase --timeout to wait longer")
 }
 
 /// Reads a file, or standard input. Either can be a pipe that blocks.

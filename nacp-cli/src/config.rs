@@ -1,4 +1,4 @@
-//! The file with named targets.
+//! The configuration file of named targets.
 
 mod secret;
 
@@ -111,7 +111,7 @@ impl Context {
             Ok(secret) => Ok(Some(Secret::new(secret))),
             Err(_) => Err(Failure::local(
                 "auth",
-                format!("the environment has no {}", escaped(name)),
+                format!("the environment variable {} is not set", escaped(name)),
             )),
         }
     }

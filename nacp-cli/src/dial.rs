@@ -1,4 +1,4 @@
-//! Reaching a peer: from arguments, environment and config file to a link, and back to an unregister.
+//! Resolves a target from arguments, environment and configuration, and manages the link to it.
 
 mod diagnosis;
 mod plan;

@@ -66,7 +66,7 @@ impl Failure {
         }))
     }
 
-    /// Tells what the reason means, if that is known.
+    /// Adds the explanation of the reason code, if there is one.
     #[must_use]
     pub(crate) fn explained(mut self) -> Self {
         self.explained = reasons::find(&self.reason).map(|known| Explained {
@@ -135,7 +135,7 @@ impl From<StartError> for Failure {
 }
 
 const PORT_HINT: &str =
-    "another program may have this port, or this machine not this address; port 0 is a free one";
+    "the port may be in use, or the address may not be local; port 0 picks a free port";
 
 impl Deref for Failure {
     type Target = Details;
@@ -159,7 +159,7 @@ pub(crate) enum Stop {
     Told(Failure),
     /// Standard output takes nothing more.
     Output(io::Error),
-    /// Everything has been told, and another convention than ours asks for this exit code.
+    /// The output is complete; exit with this code from another convention, such as Nagios's.
     Status(u8),
 }
 

@@ -1,4 +1,4 @@
-//! Pages for browsers and monitors.
+//! A minimal HTTP server for the console and metrics.
 
 use std::convert::Infallible;
 use std::time::Duration;

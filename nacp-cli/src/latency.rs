@@ -9,7 +9,7 @@ pub(crate) struct Latency {
     histogram: Histogram<u64>,
 }
 
-/// What is told of them, in milliseconds.
+/// Summary statistics, in milliseconds.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(crate) struct Summary {
     pub(crate) count: u64,

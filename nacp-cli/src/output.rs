@@ -209,7 +209,7 @@ impl Notes {
         self.hung(&format!("{word} "), &text.to_string());
     }
 
-    /// Whether somebody sees something that moves, and wants to.
+    /// Returns whether to show progress animations.
     pub(crate) fn has_progress(self) -> bool {
         !self.no_progress && io::stderr().is_terminal()
     }
@@ -241,7 +241,7 @@ impl Notes {
         self.hung("", &line.to_string());
     }
 
-    /// What cannot be written to standard error is lost: there is nobody left to tell.
+    /// Writes wrapped text to standard error. Write errors cannot be reported, so they are ignored.
     fn hung(self, before: &str, text: &str) {
         let mut stderr = AutoStream::new(io::stderr().lock(), self.color);
         let room = columns(terminal_size_of(io::stderr())).saturating_sub(display_width(before));

@@ -1,5 +1,4 @@
-//! The words that the protocol gives as reasons, for people: what each means, whether it passes by
-//! itself, and what to try. Hints and `explain` read the same table.
+//! The meaning, recovery and remedy of each reason code, used by hints and by `explain`.
 
 mod here;
 mod link;
@@ -16,7 +15,7 @@ pub(crate) struct Known {
     /// Where it is met.
     pub(crate) met: Met,
     pub(crate) meaning: &'static str,
-    /// When it goes away without anybody doing something.
+    /// When the condition clears without intervention.
     pub(crate) heals: &'static str,
     /// What to try.
     pub(crate) advice: &'static str,
@@ -37,12 +36,12 @@ pub(crate) enum Met {
 impl Met {
     pub(crate) const fn words(self) -> &'static str {
         match self {
-            Self::Transport => "a connection that was closed for a fault",
-            Self::Register => "a register that failed",
-            Self::Answer => "an answer that says no",
-            Self::Send => "a send or call that reached nobody",
-            Self::Report => "a report of an app",
-            Self::Here => "a finding of this program",
+            Self::Transport => "a connection error",
+            Self::Register => "a registration failure",
+            Self::Answer => "an error response",
+            Self::Send => "a delivery failure",
+            Self::Report => "a diagnostic report",
+            Self::Here => "an error from nacp-cli",
         }
     }
 }

@@ -27,8 +27,10 @@ pub(crate) fn run(args: Args) -> u8 {
         output.stream();
     }
     let result = if output.format() == Format::Csv && !command.has_table() {
-        let failure = Failure::usage(format!("{name} has no csv form"));
-        Err(failure.hint("csv is for results that are a table").into())
+        let failure = Failure::usage(format!("{name} does not support csv output"));
+        Err(failure
+            .hint("csv is available only for tabular results")
+            .into())
     } else {
         carry_out(command, &mut output)
     };

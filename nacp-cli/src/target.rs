@@ -101,7 +101,7 @@ impl From<&Place> for nacp::Target {
     }
 }
 
-/// Whom to talk to: `[APP@]PLACE`. Without `APP`, or with `*`, it is whoever answers there.
+/// The app to connect to: `[APP@]PLACE`. Without `APP`, or with `*`, any app is accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target {
     pub(crate) app: Option<AppId>,
@@ -204,7 +204,7 @@ pub(crate) fn event_name(text: &str) -> Result<String, String> {
             Place::Unix(_) => false,
         });
     if is_address {
-        return Err(format!("it is an address: say -t {text}"));
+        return Err(format!("this is an address: use -t {text}"));
     }
     Ok(text.to_owned())
 }
@@ -248,7 +248,7 @@ mod tests {
             assert_eq!(event_name(name).as_deref(), Ok(name));
         }
         for address in ["127.0.0.1:7", "a@[::1]:7", "localhost:7", "a@tls://h:1"] {
-            let refused = format!("it is an address: say -t {address}");
+            let refused = format!("this is an address: use -t {address}");
             assert_eq!(event_name(address), Err(refused));
         }
     }

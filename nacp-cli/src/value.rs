@@ -1,4 +1,4 @@
-//! Payloads as JSON and JSON as payloads.
+//! Conversion between payloads and JSON.
 //!
 //! What JSON lacks is written as an object with one key: `{"$bytes": "hex"}`, `{"$float": "NaN"}`,
 //! `{"$bigint": "digits"}`, `{"$map": [[key, value], ..]}` and `{"$tag": number, "value": ..}`. All of
@@ -16,7 +16,7 @@ pub(crate) use to_json::to_json;
 /// Why a text is no payload.
 #[derive(Debug, Error)]
 pub(crate) enum ValueError {
-    #[error("not JSON: {0}; a text stands in quotes, '\"so\"'")]
+    #[error("not JSON: {0}; quote strings, as in '\"text\"'")]
     NotJson(#[from] serde_json::Error),
     #[error("{0}")]
     NotSendable(#[from] PayloadError),

@@ -10,22 +10,21 @@ const EXAMPLES: &str = "\
 Examples:
   nacp-cli bench rtt                          the app that `serve` runs
   nacp-cli bench throughput -c 256 host:7420  256 requests in flight
-  nacp-cli bench rtt --rate 5000 host:7420    5000 a second, however slow it is
+  nacp-cli bench rtt --rate 5000 host:7420    a fixed 5000 requests per second
   nacp-cli bench rtt --save before.json host:7420
   nacp-cli bench rtt --compare before.json --max-regress 5% host:7420
 
-rtt has one request in flight and throughput many; large sends big ones, and
-small answers come back; signal counts signals until their ACK, and notify the
-events that one subscription gets. The last two take an app such as
-`nacp-cli serve`. With --rate a request counts from the moment when it was due,
-so that a stall of the app shows in all that it delayed (no coordinated
-omission).";
+rtt keeps one request in flight, and throughput many. large sends big requests
+with small responses. signal counts acknowledged signals, and notify the events
+of one subscription; both need an app such as `nacp-cli serve`. With --rate,
+latency is measured from the scheduled send time, which avoids coordinated
+omission.";
 
-/// Measure an app: round trips, throughput, signals, notifies, bulk
+/// Benchmark an app's latency and throughput
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct BenchArgs {
-    /// What
+    /// Mode
     #[arg(value_enum)]
     pub(crate) mode: BenchMode,
 
@@ -41,7 +40,7 @@ pub(crate) struct BenchArgs {
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) concurrency: Option<u32>,
 
-    /// Requests a second, whether answers come or not
+    /// Send at a fixed rate, in requests per second
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub(crate) rate: Option<u32>,
 
@@ -49,15 +48,15 @@ pub(crate) struct BenchArgs {
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(..=1 << 30))]
     pub(crate) size: Option<u32>,
 
-    /// Write the result there, to compare with
+    /// Save the result for a later --compare
     #[arg(long, hide_short_help = true, value_name = "FILE")]
     pub(crate) save: Option<PathBuf>,
 
-    /// Compare with a saved result; if worse, exit code 1
+    /// Compare with a saved result; exit with 1 on a regression
     #[arg(long, hide_short_help = true, value_name = "FILE")]
     pub(crate) compare: Option<PathBuf>,
 
-    /// How much worse it may be than what --compare names
+    /// Regression that --compare tolerates
     #[arg(long, hide_short_help = true, value_name = "SHARE", default_value = "5%", value_parser = share)]
     pub(crate) max_regress: f64,
 
@@ -68,15 +67,15 @@ pub(crate) struct BenchArgs {
 /// What can be measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum BenchMode {
-    /// Round trips, one after another
+    /// Sequential round trips
     Rtt,
     /// Many requests in flight
     Throughput,
-    /// Signals until their ACK
+    /// Acknowledged signals
     Signal,
     /// Events of one subscription
     Notify,
-    /// Large payloads there
+    /// Large requests with small responses
     Large,
 }
 

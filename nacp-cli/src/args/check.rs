@@ -6,13 +6,15 @@ use super::{DialArgs, duration};
 use crate::target::Target;
 
 const EXAMPLES: &str = r#"Examples:
-  nacp-cli check -q weather@host:7420      for cron: the exit code tells
+  nacp-cli check -q weather@host:7420      for cron: exit code only
   nacp-cli check -w 50ms -c 500ms --format nagios host:7420
   nacp-cli check --ability today --format prometheus host:7420
 
-The time is the slowest of -n beats. With --format nagios the exit code is 0 OK,
-1 WARNING, 2 CRITICAL or 3 UNKNOWN; otherwise it is that of every command, and 1
-if -c or --ability fails. A Kubernetes probe:
+Thresholds apply to the slowest of -n heartbeats. With --format nagios the exit
+code is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN. Otherwise the usual exit codes
+apply, with 1 if -c or --ability fails.
+
+As a Kubernetes probe:
 exec: {command: [nacp-cli, check, -q, "127.0.0.1:7420"]}"#;
 
 /// Check an app once, for cron, Kubernetes, Nagios or Prometheus
@@ -27,19 +29,19 @@ pub(crate) struct CheckArgs {
     #[arg(short = 'n', long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) count: u32,
 
-    /// A heartbeat that takes longer is a warning
+    /// Warn if a heartbeat takes longer
     #[arg(short, long, value_name = "TIME", value_parser = duration)]
     pub(crate) warn: Option<Duration>,
 
-    /// A heartbeat that takes longer is a failure
+    /// Fail if a heartbeat takes longer
     #[arg(short, long, value_name = "TIME", value_parser = duration)]
     pub(crate) critical: Option<Duration>,
 
-    /// The app must declare this ability; may be given several times
+    /// Require this ability; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) ability: Vec<String>,
 
-    /// Form of the verdict [default: text]
+    /// Output format [default: text]
     #[arg(long, value_enum)]
     pub(crate) format: Option<CheckFormat>,
 

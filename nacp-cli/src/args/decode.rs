@@ -7,23 +7,23 @@ Examples:
   xxd -p capture.bin | nacp-cli decode --hex -   digits from standard input
   nacp-cli decode --diag --type cbor body.cbor   in diagnostic notation
 
-Without --type the bytes are taken for frames if they begin with a frame header,
-else for a message if they are a map with its keys, else for CBOR. What is wrong
-is told with the number of its byte.";
+Without --type, input that starts with a frame header is decoded as frames, a
+map with envelope keys as a message, and anything else as CBOR. Errors include
+the byte offset.";
 
 /// Show frames, messages or CBOR as JSON or diagnostic notation
 #[derive(Debug, Clone, Args)]
 #[command(hide = true, after_long_help = EXAMPLES)]
 pub(crate) struct DecodeArgs {
-    /// A file, or - for standard input; with --hex, digits are taken too
+    /// A file, or - for standard input; with --hex, also literal digits
     #[arg(value_name = "FILE", default_value = "-")]
     pub(crate) input: String,
 
-    /// The input is hexadecimal digits, white space between them
+    /// Read hexadecimal input, ignoring whitespace
     #[arg(short = 'x', long)]
     pub(crate) hex: bool,
 
-    /// What the bytes are [default: what they look like]
+    /// Input type [default: detected]
     #[arg(long = "type", value_name = "WHAT", value_enum)]
     pub(crate) what: Option<What>,
 

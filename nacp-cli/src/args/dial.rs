@@ -14,7 +14,7 @@ pub(crate) const CONNECTION: &str = "Connection";
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = CONNECTION)]
 pub(crate) struct DialArgs {
-    /// [APP@]HOST:PORT, if not where `serve` listens
+    /// [APP@]HOST:PORT [default: 127.0.0.1:7420]
     ///
     /// With certificates: -t gateway@tls://host:7420 --keys FOLDER --as NAME
     #[arg(
@@ -27,9 +27,10 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) target: Option<Target>,
 
-    /// How long to wait for an answer [default: 10s]
+    /// Response timeout [default: 10s]
     ///
-    /// The whole run ends within it. A job may take as long as it likes; if you give a limit, it ends each silence.
+    /// Limits the whole command. Jobs have no timeout by default; if one is given, it limits the
+    /// time between updates.
     #[arg(
         long,
         global = true,
@@ -40,7 +41,7 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) timeout: Option<Duration>,
 
-    /// Limit of resolving and connecting, inside of --timeout [default: 5s]
+    /// Timeout for resolving and connecting, within --timeout [default: 5s]
     #[arg(
         long,
         global = true,
@@ -52,7 +53,7 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) connect_timeout: Option<Duration>,
 
-    /// Own AppId [default: nacp-cli- and 8 random digits]
+    /// Our app id [default: nacp-cli- and 8 random digits]
     #[arg(
         long = "as",
         global = true,
@@ -62,7 +63,7 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) own: Option<AppId>,
 
-    /// Named target of the config file, with what belongs to it
+    /// Use a named target and its settings from the config file
     #[arg(
         long,
         global = true,
@@ -73,11 +74,11 @@ pub(crate) struct DialArgs {
     )]
     pub(crate) context: Option<String>,
 
-    /// File with the credential to register with; or NACP_AUTH
+    /// Read the credential from this file instead of NACP_AUTH
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) auth_file: Option<PathBuf>,
 
-    /// Send the credential also where others can read it: over plain TCP to another machine
+    /// Allow sending the credential unencrypted to another machine
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) expose_auth: bool,
 

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-/// Longer than anybody waits, and short enough to be added to any moment.
+/// Effectively unlimited, but small enough not to overflow an `Instant`.
 const LONGEST: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Reads `500ms`, `10s`, `2m`, or a bare number of seconds; more than nothing.

@@ -2,9 +2,9 @@ use clap::Args;
 
 const EXAMPLES: &str = "\
 Examples:
-  nacp-cli explain appId-in-use    a reason that an app or a report gave
+  nacp-cli explain appId-in-use    a reason code from an error or a log
   nacp-cli explain 4               an exit code of this program
-  nacp-cli explain                 all reasons there are";
+  nacp-cli explain                 list all codes";
 
 /// Explain a reason or an exit code
 #[derive(Debug, Clone, Args)]

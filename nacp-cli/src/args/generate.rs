@@ -26,7 +26,7 @@ Examples:
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = MAN)]
 pub(crate) struct ManArgs {
-    /// Folder for the pages of the program and of each command
+    /// Write a page for each command into this folder
     #[arg(long, value_name = "FOLDER")]
     pub(crate) dir: Option<PathBuf>,
 }

@@ -5,11 +5,11 @@ use crate::target::Target;
 
 const EXAMPLES: &str = "\
 Examples:
-  nacp-cli ls                        what the app offers that `serve` runs
-  nacp-cli ls host:7420              of a gateway: the apps that it reaches
-  nacp-cli ls weather@host:7420      what a certain app offers
+  nacp-cli ls                        the handlers of the test server
+  nacp-cli ls host:7420              the apps behind a gateway
+  nacp-cli ls weather@host:7420      the handlers of a specific app
 
-An app at a gateway can be reached at the same address: APP@host:7420.";
+An app behind a gateway is reached at the gateway's address: APP@host:7420.";
 
 /// List what an app offers, or the apps at a gateway
 #[derive(Debug, Clone, Args)]

@@ -4,20 +4,20 @@ use super::DialArgs;
 use crate::target::Target;
 
 const EXAMPLES: &str = r#"Examples:
-  nacp-cli mcp host:7420    what an assistant starts
+  nacp-cli mcp host:7420    the command for an MCP client to run
 
-Its configuration, for most of them:
+A typical client configuration:
   {"mcpServers": {"studio": {"command": "nacp-cli", "args": ["mcp", "host:7420"]}}}
 
-Abilities and jobs of the apps are tools. A job tells its progress, and is
-aborted when the call is cancelled. To a client that knows tasks a job is one:
-it goes on when the assistant ends, and is found again after its restart."#;
+Each ability and job becomes a tool. Jobs report progress, and cancelling the
+call aborts them. If the client supports MCP tasks, a job continues after the
+client exits and can be found again after a restart."#;
 
 /// Offer apps to AI assistants as tools, over standard input and output
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct McpArgs {
-    /// [APP@]HOST:PORT, as many as you like [default: 127.0.0.1:7420, where `serve` listens]
+    /// One or more [APP@]HOST:PORT [default: 127.0.0.1:7420, where `serve` listens]
     #[arg(value_name = "TARGET")]
     pub(crate) targets: Vec<Target>,
 

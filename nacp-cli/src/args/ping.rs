@@ -8,12 +8,12 @@ use crate::target::Target;
 const EXAMPLES: &str = "\
 Examples:
   nacp-cli ping                           the app that `nacp-cli serve` runs
-  nacp-cli ping -n 5 -i 200ms host:7420   five beats, five a second
+  nacp-cli ping -n 5 -i 200ms host:7420   five pings, 200 ms apart
   nacp-cli ping -n 9 --size 100000 -H     large ones, a histogram at the end
   nacp-cli ping -n 5 --json host:7420     one document with the summary
 
-Without -n it goes on until Ctrl-C. A beat is a request to NApp.heartbeat, which
-every app answers.";
+Without -n it runs until Ctrl-C. Each ping is a request to NApp.heartbeat, which
+every app serves.";
 
 /// Measure round trips to an app until Ctrl-C
 #[derive(Debug, Clone, Args)]
@@ -23,19 +23,19 @@ pub(crate) struct PingArgs {
     #[arg(id = "place", value_name = "TARGET")]
     pub(crate) target: Option<Target>,
 
-    /// Stop after so many
+    /// Stop after N heartbeats
     #[arg(short = 'n', short_alias = 'c', long, value_name = "N")]
     pub(crate) count: Option<u64>,
 
-    /// Time from one to the next
+    /// Interval between heartbeats
     #[arg(short, long, default_value = "1s", value_name = "TIME", value_parser = duration)]
     pub(crate) interval: Duration,
 
-    /// Add so many bytes to each heartbeat
+    /// Padding to add to each heartbeat
     #[arg(short, long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(..=1 << 30))]
     pub(crate) size: Option<u32>,
 
-    /// Show how the round trips are distributed
+    /// Print a histogram of round-trip times
     #[arg(short = 'H', long)]
     pub(crate) histogram: bool,
 

@@ -9,19 +9,19 @@ use crate::target::Target;
 const EXAMPLES: &str = "\
 Examples:
   nacp-cli probe                          the app that `nacp-cli serve` runs
-  nacp-cli probe host:7420                whoever answers there
-  nacp-cli probe weather@[::1]:7420       a certain app
-  nacp-cli probe --watch host:7420        again and again, a line for each
+  nacp-cli probe host:7420                any app at this address
+  nacp-cli probe weather@[::1]:7420       a specific app
+  nacp-cli probe --watch host:7420        repeat, one line per probe
   nacp-cli probe -q --ability today host:7420  for cron and Kubernetes
   nacp-cli probe --nagios -w 50ms -c 500ms host:7420
-  nacp-cli probe --resume host:7420       cut the connection, and come back
+  nacp-cli probe --resume host:7420       test session resumption
 
-With -q nothing is printed but what went wrong. With --nagios the exit code is 0
-OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN; otherwise it is that of every command,
-and 1 if -c or --ability fails. Apps of the TypeScript implementation answer
-only to who names them: APP@HOST:PORT.";
+With -q only failures are printed. With --nagios the exit code is 0 OK, 1
+WARNING, 2 CRITICAL or 3 UNKNOWN. Otherwise the usual exit codes apply, with 1
+if -c or --ability fails. A TypeScript app responds only if the target includes
+its id: APP@HOST:PORT.";
 
-/// Tell whether an app is well, and if not, why
+/// Check an app's health and diagnose failures
 #[derive(Debug, Clone, Default, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct ProbeArgs {
@@ -29,19 +29,19 @@ pub(crate) struct ProbeArgs {
     #[arg(id = "place", value_name = "TARGET")]
     pub(crate) target: Option<Target>,
 
-    /// Heartbeat round trips to make
+    /// Number of heartbeats to send
     #[arg(short = 'n', long, default_value_t = 10, value_name = "N")]
     pub(crate) count: u32,
 
-    /// A heartbeat that takes longer is a warning
+    /// Warn if a heartbeat takes longer
     #[arg(short, long, value_name = "TIME", value_parser = duration)]
     pub(crate) warn: Option<Duration>,
 
-    /// A heartbeat that takes longer is a failure
+    /// Fail if a heartbeat takes longer
     #[arg(short, long, value_name = "TIME", value_parser = duration)]
     pub(crate) critical: Option<Duration>,
 
-    /// The app must have it; again for another one
+    /// Require this ability; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) ability: Vec<String>,
 
@@ -56,11 +56,11 @@ pub(crate) struct ProbeArgs {
     )]
     pub(crate) data: Option<String>,
 
-    /// Cut the connection, come back: is the link resumed?
+    /// Disconnect and reconnect to check that the session resumes
     #[arg(long, hide_short_help = true)]
     pub(crate) resume: bool,
 
-    /// Again and again, with this pause [default: 5s]
+    /// Repeat at this interval [default: 5s]
     #[arg(
         long,
         value_name = "TIME",
@@ -71,11 +71,11 @@ pub(crate) struct ProbeArgs {
     )]
     pub(crate) watch: Option<Duration>,
 
-    /// Print and end as a Nagios plugin does
+    /// Use the output format and exit codes of a Nagios plugin
     #[arg(long, conflicts_with = "watch", hide_short_help = true)]
     pub(crate) nagios: bool,
 
-    /// Report for a bug tracker: no payloads, no secrets
+    /// Write a bug report, without payloads or secrets
     #[arg(long, value_name = "FILE", hide_short_help = true)]
     pub(crate) report: Option<PathBuf>,
 

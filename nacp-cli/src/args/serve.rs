@@ -8,27 +8,28 @@ use super::{TlsArgs, duration};
 use crate::target::Place;
 
 const EXAMPLES: &str = r#"Examples:
-  nacp-cli serve                 on 127.0.0.1:7420, for this machine
+  nacp-cli serve                 on 127.0.0.1:7420, loopback only
   nacp-cli serve '[::]:7420'     for the network, IPv6 and IPv4
-  nacp-cli serve 127.0.0.1:0     on a free port; the first line tells which
-  nacp-cli serve --store jobs    its jobs with a key go on after a restart
+  nacp-cli serve 127.0.0.1:0     on a free port, printed on the first line
+  nacp-cli serve --store jobs    keyed jobs resume after a restart
 
-At tls:// with --keys or --ca, only apps come in whose certificate has their
-name: see `nacp-cli keys --help`. It takes unix:PATH, too, and ws://HOST:PORT
-for browsers.
+On tls:// with --keys or --ca, clients must present a certificate for their app
+id: see `nacp-cli keys --help`. unix:PATH and, for browsers, ws://HOST:PORT are
+also supported.
 
-Its abilities: echo gives back its argument; add takes {"a":1,"b":2}; sleep
-takes {"ms":500}; fail always fails, with {"error":".."}; sink takes anything
-and answers its size in bytes. Its jobs: countdown takes
-{"from":5,"ms":500}, sends each number, and obeys pause, resume, abort and a
-number as input; flood is for `bench`, and emits what it is signalled to. It
-emits clock:tick every second for who subscribes."#;
+Abilities: echo returns its argument; add takes {"a":1,"b":2}; sleep takes
+{"ms":500}; fail takes {"error":".."} and always fails; sink returns the size of
+its argument in bytes.
 
-/// Run an app to try things on
+Jobs: countdown takes {"from":5,"ms":500}, reports each number, and accepts
+pause, resume, abort and a number as input; flood emits events for `bench`. The
+server also emits clock:tick every second."#;
+
+/// Run a test server
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct ServeArgs {
-    /// Where to listen; port 0 is a free one
+    /// Listen address; 0 picks a free port
     #[arg(
         value_name = "[SCHEME://]HOST:PORT",
         default_value = "127.0.0.1:7420",
@@ -36,7 +37,7 @@ pub(crate) struct ServeArgs {
     )]
     pub(crate) listen: Place,
 
-    /// Its AppId
+    /// The server's app id
     #[arg(
         long = "as",
         env = "NACP_AS",
@@ -49,11 +50,11 @@ pub(crate) struct ServeArgs {
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
 
-    /// Let pages of this origin connect at ws://, beside those of this machine; `*` for every page
+    /// Allow WebSocket pages from this origin as well as loopback; `*` allows any
     #[arg(long = "origin", value_name = "ORIGIN")]
     pub(crate) origins: Vec<String>,
 
-    /// Keep jobs with a key in this file: they go on after a restart
+    /// Persist keyed jobs in this file, to resume after a restart
     #[arg(long, value_name = "FILE")]
     pub(crate) store: Option<PathBuf>,
 
@@ -61,11 +62,11 @@ pub(crate) struct ServeArgs {
     #[arg(long, hide_short_help = true)]
     pub(crate) gateway: bool,
 
-    /// Let every answer wait
+    /// Delay every response
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) latency: Option<Duration>,
 
-    /// The share of requests that fail: 0.05 or 5%
+    /// Fraction of requests to fail: 0.05 or 5%
     #[arg(long, value_name = "SHARE", default_value = "0", value_parser = share)]
     pub(crate) error_rate: f64,
 }
@@ -76,7 +77,7 @@ pub(crate) fn share(text: &str) -> Result<f64, String> {
         Some(percent) => (percent, 100.0),
         None => (text, 1.0),
     };
-    let number: f64 = number.parse().map_err(|_| "is no number".to_owned())?;
+    let number: f64 = number.parse().map_err(|_| "must be a number".to_owned())?;
     let share = number / unit;
     if (0.0..=1.0).contains(&share) {
         Ok(share)

@@ -7,24 +7,25 @@ use crate::target::event_name;
 
 const EXAMPLES: &str = "\
 Examples:
-  nacp-cli sub                              all of the app that `serve` runs
-  nacp-cli sub -t host:7420 'clock:*'       some of another one
+  nacp-cli sub                              all events of the test server
+  nacp-cli sub -t host:7420 'clock:*'       matching events of another app
   nacp-cli sub -n 1 clock:tick              the next one
-  nacp-cli sub --idle 5s 'clock:*' 'day:*'  until 5 s have passed without any
+  nacp-cli sub --idle 5s 'clock:*' 'day:*'  until 5 s pass without an event
   nacp-cli sub --format '{name} {/user/id}' 'login:*'
   nacp-cli sub --json 'clock:*' | jq .payload
 
-Names are segments joined by `:`; in a pattern * stands for exactly one. Without
-a pattern, events of nine segments or more do not come, nor those of three
-segments from a TypeScript app: see --force.
+Names are segments joined by `:`; in a pattern, * matches exactly one segment.
+The default patterns omit events with nine or more segments, and those with
+three segments from a TypeScript app: see --force.
 
-With -n, a --timeout says how long to wait for so many. A broken connection is
-made again, and standard error tells. So it does of a pattern that the app
-refuses afterwards; the others go on, and the exit code at the end is of the
-first that was lost. A template has {name}, {payload}, {app}, {pattern},
-{missed}, and {/a/b} for a part of the payload (a JSON pointer).";
+With -n, --timeout limits the total wait. Reconnects are automatic and noted on
+standard error. If the app refuses a resubscription, the other patterns
+continue, and the first such failure sets the exit code.
 
-/// Print the events of an app as they come
+Templates support {name}, {payload}, {app}, {pattern}, {missed}, and JSON
+pointers into the payload, such as {/a/b}.";
+
+/// Subscribe to an app's events and print them
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct SubArgs {
@@ -32,15 +33,15 @@ pub(crate) struct SubArgs {
     #[arg(value_name = "PATTERN", value_parser = event_name)]
     pub(crate) patterns: Vec<String>,
 
-    /// Stop after so many
+    /// Stop after N events
     #[arg(short = 'n', short_alias = 'C', long, value_name = "N")]
     pub(crate) count: Option<u64>,
 
-    /// Stop after so much silence
+    /// Stop after this long without an event
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) idle: Option<Duration>,
 
-    /// Print each so
+    /// Format each event with a template
     #[arg(long, value_name = "TEMPLATE")]
     pub(crate) format: Option<String>,
 

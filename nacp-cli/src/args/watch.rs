@@ -7,10 +7,10 @@ const EXAMPLES: &str = "\
 Examples:
   nacp-cli watch weather@host:7420       a line for each change, until Ctrl-C
   nacp-cli watch --json host:7420 | jq -r .state
-  nacp-cli watch -n 1 host:7420          the first change alone
+  nacp-cli watch -n 1 host:7420          only the first change
 
-Broken connections are made again. It ends with 6 when the link is dropped for
-good: the peer said good-bye, or did not come back within the grace of 120 s.";
+It reconnects automatically, and exits with 6 when the link is dropped: the peer
+unregistered, or did not return within the grace period of 120 s.";
 
 /// Watch the link to an app: one line per change
 #[derive(Debug, Clone, Args)]
@@ -20,7 +20,7 @@ pub(crate) struct WatchArgs {
     #[arg(id = "place", value_name = "TARGET")]
     pub(crate) target: Option<Target>,
 
-    /// Stop after so many changes
+    /// Stop after N changes
     #[arg(short = 'n', long, value_name = "N")]
     pub(crate) count: Option<u64>,
 

@@ -87,10 +87,10 @@ fn without_short_flag(word: &str) -> &str {
 fn unfit(first: &str, error: &impl ToString) -> Failure {
     let error = error.to_string();
     Failure::usage(format!(
-        "{} is no target: {error}",
+        "{} is not a valid target: {error}",
         crate::escape::escaped(first)
     ))
-    .hint("what stands before the name is whom to talk to: [APP@]HOST:PORT")
+    .hint("the word before the name must be a target: [APP@]HOST:PORT")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Measuring an app.
+//! Benchmarks a running app.
 
 mod compare;
 mod load;
@@ -87,7 +87,7 @@ async fn prepare(
 ) -> Result<(AppId, Load), Failure> {
     let peer = session.connect(plan.deadline()).await?;
     let load = timeout_at(plan.deadline(), Load::new(args, &session.node, &peer)).await;
-    let late = |_| Failure::timed_out("bench", "the app does not begin");
+    let late = |_| Failure::timed_out("bench", "timed out starting the benchmark");
     Ok((peer, load.map_err(late)??))
 }
 

@@ -1,4 +1,4 @@
-//! Events for apps that have subscribed to us.
+//! Publishes events to subscribed apps.
 
 use std::io;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::value;
 
 #[derive(Default, Serialize)]
 struct Emitted {
-    /// Events that somebody had subscribed to.
+    /// Events that had at least one subscriber.
     emitted: u64,
     /// Subscriptions that they hit, together.
     delivered: u64,
@@ -33,14 +33,14 @@ struct Emitted {
 /// Where the events come from.
 enum Source {
     One(String, Payload),
-    /// Of standard input, until it ends; no longer than that if somebody has set a limit.
+    /// Lines from standard input, with an optional timeout.
     Lines(Option<Duration>),
 }
 
 /// A node that emits.
 struct Emitter<'a> {
     node: &'a NApp,
-    /// Told each time that something was answered, a subscribe maybe.
+    /// Notified after each response, which may have confirmed a subscription.
     answered: Arc<Notify>,
     plan: &'a Plan,
     done: Emitted,
@@ -125,7 +125,7 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    /// Emits one event, as soon as somebody has subscribed to it.
+    /// Waits for a subscriber, then emits one event.
     async fn emit(
         &mut self,
         name: &str,
@@ -170,21 +170,15 @@ impl<'a> Emitter<'a> {
                 "peer-gone",
                 format!("{} was not delivered: {error}", escaped(name)),
             )),
-            Err(_) => Err(Failure::timed_out(
-                "emit",
-                "the event was not taken in time",
-            )),
+            Err(_) => Err(Failure::timed_out("emit", "timed out sending the event")),
         }
     }
 
     fn nobody(&self, name: &str) -> Failure {
         let limit = self.plan.timeout;
-        let message = format!(
-            "nobody has subscribed to {} within {limit:?}",
-            escaped(name)
-        );
+        let message = format!("no app subscribed to {} within {limit:?}", escaped(name));
         Failure::new(Exit::SaidNo, "emit", "not-subscribed", message)
-            .hint("the other app must subscribe to this one, under the AppId of --as")
+            .hint("the receiver must subscribe to the app id given by --as")
     }
 }
 

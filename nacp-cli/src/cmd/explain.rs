@@ -30,7 +30,7 @@ pub(crate) fn run(args: &ExplainArgs, output: &mut Output) -> Result<(), Stop> {
     let known = reasons::find(code).or_else(|| reasons::find_retired(code));
     let known = known.ok_or_else(|| unknown(code))?;
     output.human(Tone::Strong.paint(known.word))?;
-    told("met as", known.met.words(), output)?;
+    told("type", known.met.words(), output)?;
     told("means", known.meaning, output)?;
     told("heals", known.heals, output)?;
     told("try", known.advice, output)?;
@@ -48,7 +48,7 @@ fn list(output: &mut Output) -> Result<(), Stop> {
         output.human(format_args!("{:<25} {}", exit.number(), exit.meaning()))?;
     }
     output.human("")?;
-    output.human(Tone::Strong.paint("Reasons, and where they are met"))?;
+    output.human(Tone::Strong.paint("Reasons, and where they occur"))?;
     for known in reasons::all() {
         output.human(format_args!("{:<25} {}", known.word, known.met.words()))?;
     }
@@ -105,7 +105,7 @@ fn exit_code(text: &str) -> Option<Exit> {
 }
 
 fn unknown(code: &str) -> Failure {
-    let message = format!("there is no reason `{}`", crate::escape::escaped(code));
+    let message = format!("unknown reason `{}`", crate::escape::escaped(code));
     let failure = Failure::usage(message);
     match reasons::nearest(code) {
         Some(word) => failure.hint(format!("did you mean {word}?")),
@@ -115,27 +115,25 @@ fn unknown(code: &str) -> Failure {
 
 const fn when(exit: Exit) -> &'static str {
     match exit {
-        Exit::Fine => {
-            "everything that was asked for was done; also when the reader of the output went away"
-        }
+        Exit::Fine => "the command succeeded, or the reader of its output closed the pipe",
         Exit::SaidNo => {
-            "the app was reached and answered no: no such ability, an argument that it does not take, a handler that failed, a threshold that was passed"
+            "the app was reached but the operation failed: an unknown ability, an invalid \
+             argument, a handler error or an exceeded threshold"
         }
         Exit::Usage => {
-            "an option, argument, address or file that cannot be: found before anything was dialled"
+            "an option, argument, address or file is invalid; no connection was attempted"
         }
         Exit::CannotConnect => {
-            "the name does not resolve, nothing listens, or the address swallows the packets"
+            "the name does not resolve, nothing is listening, or packets are being dropped"
         }
         Exit::Refused => {
-            "the connection stands and the register was refused, or another app answered"
+            "the connection was established, but registration was refused or a different app \
+             responded"
         }
-        Exit::TimedOut => "no answer came within --timeout: to the register, a heartbeat or a call",
-        Exit::LinkLost => "the connection ended before the answer came",
-        Exit::Violation => "what came was not NACP: wrong frames, or messages that cannot be read",
-        Exit::Local => {
-            "something of this machine: a port in use, a full disk, an output that cannot be written"
-        }
-        Exit::Interrupted => "Ctrl-C, or the system asked the program to end",
+        Exit::TimedOut => "a register, heartbeat or call got no response within --timeout",
+        Exit::LinkLost => "the connection closed before the response arrived",
+        Exit::Violation => "the peer sent invalid frames or undecodable messages",
+        Exit::Local => "a local error, such as a port in use, a full disk or unwritable output",
+        Exit::Interrupted => "Ctrl-C or a termination signal",
     }
 }

@@ -1,4 +1,4 @@
-//! What is made from the arguments' own description.
+//! Generates shell completions and manual pages.
 
 use std::fs;
 use std::io;

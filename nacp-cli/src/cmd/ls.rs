@@ -1,4 +1,4 @@
-//! What an app offers, or which apps are at a gateway.
+//! Lists an app's handlers, or a gateway's apps.
 
 use nacp::proto::AppId;
 use nacp::{Decl, Entry, Member};
@@ -90,7 +90,7 @@ fn show(gateway: &AppId, members: Vec<Member>, output: &mut Output) -> Result<()
     }
     if apps.is_empty() {
         let notes = output.notes();
-        notes.note(format_args!("nobody else is connected to {gateway}"));
+        notes.note(format_args!("no other apps are connected to {gateway}"));
     }
     for line in table(HEAD, apps.iter().map(Listing::cells), output.width()) {
         output.human(line)?;

@@ -1,4 +1,4 @@
-//! Apps as tools for AI assistants, by the Model Context Protocol.
+//! Exposes apps as tools for AI assistants over the Model Context Protocol.
 
 mod changes;
 mod progress;

@@ -1,4 +1,4 @@
-//! What an app offers, and whether an argument fits it.
+//! Displays an app's declarations, and validates arguments against their schemas.
 
 use std::cell::Cell;
 
@@ -117,7 +117,7 @@ pub(crate) fn check(entry: &Entry, argument: &Payload) -> Result<(), Failure> {
     } else {
         format!(" at {place}")
     };
-    let message = format!("the argument does not fit{at}: {error}");
+    let message = format!("the argument does not match the schema{at}: {error}");
     let takes = format!("{} takes {}", entry.name, shape(&schema));
     let failure = Failure::new(Exit::SaidNo, "call", "processor-rejected", escaped(message));
     Err(failure.hint(escaped(takes)))
@@ -189,7 +189,7 @@ impl Shape<'_> {
     }
 }
 
-/// As many as anybody reads.
+/// Joins the parts, truncating a long list.
 fn joined(parts: impl Iterator<Item = String>, between: &str) -> String {
     parts.take(MAX_PARTS).collect::<Vec<_>>().join(between)
 }

@@ -1,4 +1,4 @@
-//! Whether an app is well, stage by stage.
+//! Checks an app's health in stages.
 
 mod bug_report;
 mod connection;
@@ -178,11 +178,14 @@ fn conclude(report: &Report, failure: Option<Failure>, output: &mut Output) -> R
         return Err(Stop::Told(failure));
     }
     let (tone, verdict) = match report.warnings().count() {
-        0 => (Tone::Good, "the app is well".to_owned()),
-        1 => (Tone::Doubtful, "the app answers, with 1 warning".to_owned()),
+        0 => (Tone::Good, "the app is healthy".to_owned()),
+        1 => (
+            Tone::Doubtful,
+            "the app responds, with 1 warning".to_owned(),
+        ),
         many => (
             Tone::Doubtful,
-            format!("the app answers, with {many} warnings"),
+            format!("the app responds, with {many} warnings"),
         ),
     };
     Ok(output.word(tone.paint(verdict))?)

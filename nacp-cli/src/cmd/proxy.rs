@@ -1,4 +1,4 @@
-//! A bad line between two apps.
+//! A TCP proxy that injects network faults.
 
 mod faults;
 mod pipe;
@@ -165,7 +165,7 @@ fn tell(record: &Record, output: &mut Output) -> std::io::Result<()> {
                 sent,
                 received,
             } => output.notes().note(format_args!(
-                "#{connection} {why}; {sent} bytes there, {received} back"
+                "#{connection} {why}; {sent} bytes sent, {received} received"
             )),
         }
     }

@@ -77,8 +77,8 @@ pub(crate) async fn run(
             .note("every app that reaches this address may register");
     }
     output.notes().note(
-        "abilities echo, add, sleep, fail, sink; jobs countdown, flood; emits clock:tick every \
-         second; Ctrl-C ends it",
+        "abilities echo, add, sleep, fail, sink; jobs countdown, flood; emits clock:tick \
+         every second; Ctrl-C to stop",
     );
     let mut ticks = interval(Duration::from_secs(1));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);

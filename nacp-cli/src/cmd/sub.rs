@@ -1,4 +1,4 @@
-//! Events of an app, as they come.
+//! Subscribes to an app's events and prints them.
 
 mod recursion;
 pub(crate) mod template;
@@ -99,7 +99,8 @@ pub(crate) async fn run(
     for pattern in &args.patterns {
         if let Some(part) = foreign_wildcard(pattern) {
             notes.note(format_args!(
-                "warning: {part} is no wildcard: * stands for one part, and each length takes a pattern of its own"
+                "warning: {part} is not a wildcard: * matches one segment, so use one pattern \
+                 per name length"
             ));
         }
     }
@@ -202,7 +203,7 @@ impl Listening<'_> {
                         failure
                     })
             });
-        let late = |_| Failure::timed_out("subscribe", "no answer to the subscribe");
+        let late = |_| Failure::timed_out("subscribe", "no response to the subscribe");
         let events = timeout_at(deadline, try_join_all(subscribing)).await;
         Ok(events.map_err(late)??.into_iter().collect())
     }
@@ -217,8 +218,9 @@ impl Listening<'_> {
         let idle = self.args.idle.unwrap_or(Duration::ZERO);
         match self.count {
             0 => {
-                let failure = Failure::timed_out("sub", format!("nothing came within {idle:?}"));
-                Err(failure.hint("a longer --idle waits longer").into())
+                let failure =
+                    Failure::timed_out("sub", format!("no event arrived within {idle:?}"));
+                Err(failure.hint("increase --idle to wait longer").into())
             }
             _ => Ok(()),
         }
@@ -228,12 +230,12 @@ impl Listening<'_> {
     fn late(&mut self, limit: Duration) -> Result<(), Stop> {
         self.result()?;
         let wanted = self.args.count.unwrap_or(0);
-        let message = format!("{} of {wanted} events came within {limit:?}", self.count);
+        let message = format!("{} of {wanted} events arrived within {limit:?}", self.count);
         let failure = Failure::timed_out("sub", message);
-        Err(failure.hint("a longer --timeout waits longer").into())
+        Err(failure.hint("increase --timeout to wait longer").into())
     }
 
-    /// A pattern has ended. That is told at once; the end of all, once at the end of the command.
+    /// Reports that a subscription has ended. The loss of all of them is reported once, on exit.
     fn lose(&mut self, pattern: usize, end: StreamEnd, peer: &AppId, notes: Notes) {
         let is_of_all = matches!(end, StreamEnd::Undelivered(Undelivered::PeerGone));
         let pattern = self.patterns.get(pattern).map_or("", String::as_str);
@@ -320,7 +322,7 @@ fn lost(pattern: &str, end: StreamEnd, peer: &AppId) -> Failure {
     let (error, why) = match end {
         StreamEnd::Refused { why } => {
             let word = escaped(why.as_deref().unwrap_or("without a reason"));
-            let told = format!("{peer} refused to subscribe it again: {word}");
+            let told = format!("{peer} refused the resubscription: {word}");
             (SubscribeError::Rejected { why }, told)
         }
         StreamEnd::Undelivered(reason @ Undelivered::PeerGone) => {
@@ -328,7 +330,7 @@ fn lost(pattern: &str, end: StreamEnd, peer: &AppId) -> Failure {
             (SubscribeError::Undelivered(reason), told)
         }
         StreamEnd::Undelivered(reason) => {
-            let told = format!("it could not be subscribed again: {reason}");
+            let told = format!("cannot resubscribe: {reason}");
             (SubscribeError::Undelivered(reason), told)
         }
         _ => {

@@ -28,7 +28,7 @@ pub(crate) async fn run(
     let plan = Plan::new(&args.dial, args.targets.first())?;
     if !args.once && !std::io::stdout().is_terminal() && output.is_human() {
         return Err(Failure::usage("standard output is not a terminal")
-            .hint("--once prints one frame; --json prints one a line")
+            .hint("use --once for one snapshot, or --json for one per line")
             .into());
     }
     let session = start(&args, &plan).await?;

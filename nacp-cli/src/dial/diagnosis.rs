@@ -1,5 +1,4 @@
-//! What a failed attempt to connect means: the stage at which it failed, what is wrong there, and
-//! what to try.
+//! Diagnoses a failed connection attempt: its stage, its cause and a hint.
 
 use std::io;
 use std::time::Duration;
@@ -14,10 +13,10 @@ use crate::failure::Failure;
 use crate::target::{Place, Target};
 
 /// What to try when a connect gets no answer at all.
-const NO_ANSWER: &str = "no answer at all: a wrong address, a machine that is down, or a firewall";
+const NO_ANSWER: &str = "no response: check the address, that the host is up, and any firewall";
 
 /// What to try when the resolver gets none.
-const NO_RESOLVER: &str = "the DNS server does not answer; try an address in numbers";
+const NO_RESOLVER: &str = "the DNS server is not responding; try an IP address";
 
 /// Why there is no link.
 pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Failure {
@@ -41,8 +40,8 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
         }
         ConnectError::Target(error) => Failure::usage(error.to_string()),
         ConnectError::Exposed => {
-            let message = "others could read the credential on its way";
-            Failure::usage(message).hint("dial tls://HOST:PORT, or say --expose-auth")
+            let message = "refusing to send the credential unencrypted";
+            Failure::usage(message).hint("use tls://HOST:PORT, or pass --expose-auth")
         }
         ConnectError::Register(_) | _ => closed(),
     }
@@ -107,9 +106,8 @@ fn unreachable(error: &TcpError) -> Failure {
     match error {
         TcpError::Resolve { host, source } => {
             let message = format!("cannot resolve {}: {source}", escaped(host));
-            Failure::new(Exit::CannotConnect, "resolve", "unresolvable", message).hint(
-                "check the spelling, /etc/hosts and the DNS server; an address in numbers needs none",
-            )
+            Failure::new(Exit::CannotConnect, "resolve", "unresolvable", message)
+                .hint("check the spelling, /etc/hosts and the DNS server, or use an IP address")
         }
         TcpError::ResolveTimeout { host } => {
             let message = format!("{} was not resolved in time", escaped(host));
@@ -129,11 +127,11 @@ fn not_connected(error: &TcpError, attempts: &[Attempt]) -> Failure {
     match kind {
         // The connection was there, and has been reset before anybody could use it.
         Some(io::ErrorKind::ConnectionReset) => closed(),
-        Some(io::ErrorKind::ConnectionRefused) => cannot_connect(
-            "connection-refused",
-            refusal(attempts),
-        )
-        .hint("nothing listens there: is the app running, on this port? `nacp-cli serve` runs one"),
+        Some(io::ErrorKind::ConnectionRefused) => {
+            cannot_connect("connection-refused", refusal(attempts)).hint(
+                "check that the app is running on this port; `nacp-cli serve` starts a test server",
+            )
+        }
         Some(io::ErrorKind::TimedOut) => cannot_connect("connect-timeout", message).hint(NO_ANSWER),
         _ => cannot_connect("unreachable", message)
             .hint("check the address and this machine's network"),
@@ -189,10 +187,8 @@ pub(super) fn late(seen: &Seen, target: &Target, limit: Duration) -> Failure {
 fn undecided(limit: Duration) -> Failure {
     let message =
         format!("the app has acknowledged the register and did not answer it within {limit:?}");
-    Failure::new(Exit::TimedOut, "register", "response-timeout", message).hint(
-        "the app is there and does not decide: is it busy or stuck? Its log should tell; a longer \
-         --timeout gives it more time",
-    )
+    Failure::new(Exit::TimedOut, "register", "response-timeout", message)
+        .hint("the app may be busy or stuck: check its log, or increase --timeout")
 }
 
 fn silent(target: &Target, limit: Duration) -> Failure {
@@ -200,17 +196,19 @@ fn silent(target: &Target, limit: Duration) -> Failure {
     let failure = Failure::new(Exit::TimedOut, "register", "response-timeout", message);
     failure.hint(match &target.app {
         Some(app) => format!(
-            "an app of the TypeScript implementation by another name stays silent: is {app} the \
-             right one? Behind a TypeScript gateway, name that too: APP@GATEWAY@HOST:PORT. Or the port \
-             belongs to no NACP app"
+            "check that the app id is {app}: a TypeScript app ignores other ids. Behind a \
+             TypeScript gateway, use APP@GATEWAY@HOST:PORT. The port may also belong to \
+             another program"
         ),
-        None => "an app of the TypeScript implementation answers to its own AppId alone: name it, \
-                 APP@HOST:PORT; or the port belongs to no NACP app"
-            .to_owned(),
+        None => {
+            "a TypeScript app responds only to its own app id: use APP@HOST:PORT. The port may \
+         also belong to another program"
+                .to_owned()
+        }
     })
 }
 
-/// Adds what the address says to somebody who does not speak NACP.
+/// Adds what the server's first bytes reveal about its protocol.
 pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8], target: &Target) -> Failure {
     let Some(stranger) = stranger::name(first_bytes) else {
         let begin = stranger::shown(first_bytes);
@@ -224,7 +222,7 @@ pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8], target: &Target) 
     }
     let address = &target.address;
     failure.hint(match &target.app {
-        Some(app) => format!("with TLS it may be one: {app}@tls://{address}"),
-        None => format!("with TLS it may be one: gateway@tls://{address}, if that is its name"),
+        Some(app) => format!("try TLS: {app}@tls://{address}"),
+        None => format!("try TLS, with the app's id: gateway@tls://{address}"),
     })
 }

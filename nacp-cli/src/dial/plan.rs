@@ -22,14 +22,14 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// environment, then from the context, then from here.
 #[derive(Debug, Clone)]
 pub(crate) struct Plan {
-    /// If nobody named one, where `serve` listens.
+    /// Defaults to the address on which `serve` listens.
     pub(crate) target: Target,
     pub(crate) own: AppId,
-    /// Whether somebody chose that name.
+    /// Whether the user chose the app id.
     pub(crate) is_named: bool,
-    /// Of the run, or of each wait where it goes on for long.
+    /// The timeout of the command, or of each wait in a long-running one.
     pub(crate) timeout: Duration,
-    /// Whether somebody has said so: work may take as long as it likes otherwise.
+    /// Whether the user set the timeout. Otherwise jobs have none.
     pub(crate) is_limited: bool,
     /// Of resolving and connecting.
     pub(crate) connect_timeout: Duration,

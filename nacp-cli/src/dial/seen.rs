@@ -6,10 +6,10 @@ use nacp::transport::{Close, Sender};
 use nacp::{ConnectStage, PeerInfo, Report};
 use serde::Deserialize;
 
-/// Why a connection was closed that broke or stood still: nobody is at fault.
+/// Close reasons that indicate a network problem rather than a protocol violation.
 const OF_THE_LINE: [&str; 3] = ["transport-error", "write-stalled", "reassembly-timeout"];
 
-/// What the library has told of the connection that was dialled last.
+/// What the library has reported about the latest connection.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) began: Option<Instant>,
@@ -46,7 +46,7 @@ pub(crate) struct Connected {
 pub(crate) struct Answer {
     pub(crate) at: Instant,
     pub(crate) app: AppId,
-    /// What the app tells of itself; the reason, if it refused.
+    /// The app's register information, or its reason for refusing.
     pub(crate) outcome: Result<PeerInfo, String>,
 }
 
@@ -100,7 +100,7 @@ impl Seen {
         self.version = envelope.map(|Envelope { v }| format!("{}.{}", v.major, v.minor));
     }
 
-    /// Takes note of how connections end. The fault is told before the end.
+    /// Records how connections end. A fault is reported before the disconnect.
     pub(super) fn reported(&mut self, report: &Report) {
         if let Report::PeerDisconnect { .. } = report {
             self.ended += 1;

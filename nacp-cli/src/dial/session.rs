@@ -72,7 +72,7 @@ impl Session {
         })
     }
 
-    /// From now on a connection that ends is made again, and what was asked for goes on.
+    /// Enables automatic reconnection.
     #[must_use]
     pub(crate) fn reconnecting(self) -> Self {
         Self {
@@ -177,7 +177,8 @@ impl Session {
         if matches!(error, RequestError::NotFound(_)) && self.is_of_gateway() {
             let address = &self.target.address;
             return failure.hint(format!(
-                "this is a gateway: call an app at it as APP@{address}; `nacp-cli ls` lists them"
+                "this is a gateway: call an app behind it as APP@{address}; `nacp-cli ls` \
+                 lists them"
             ));
         }
         failure
@@ -193,7 +194,7 @@ impl Session {
         links.any(|link| link.is_gateway && is_meant(&link))
     }
 
-    /// Nothing came within the limit. Whether the other side has what was sent tells whether it is busy or away.
+    /// Returns a timeout failure, with a hint that depends on whether the request was acknowledged.
     pub(crate) fn unanswered(&self, stage: &'static str, what: &str) -> Failure {
         let links = self.node.links();
         let is_online = |link: &LinkInfo| link.state == LinkState::Online;
@@ -207,12 +208,13 @@ impl Session {
         let (fate, hint) = if is_acknowledged {
             (
                 "was acknowledged",
-                "the app has it and is busy, stuck or away; a longer --timeout gives it more time",
+                "the app received it but is busy, stuck or offline; increase --timeout to \
+                 wait longer",
             )
         } else {
             (
                 "was not acknowledged",
-                "the app may not have it: the line or the app is stuck",
+                "the app may not have received it: check the network and the app",
             )
         };
         let limit = self.timeout;
@@ -233,7 +235,7 @@ impl Session {
                 Exit::LinkLost,
                 stage,
                 "transport-error",
-                "the connection ended before the answer came",
+                "the connection closed before the response arrived",
             ),
         }
     }
@@ -248,7 +250,7 @@ impl Session {
         }
     }
 
-    /// Tells each time that the connection to the target has ended or is made again, for ever.
+    /// Prints a note for each disconnect and reconnect. Never returns.
     pub(crate) async fn tell_cuts(&self, notes: Notes) -> Infallible {
         let mut changes = self.node.watch_links();
         let mut is_cut = false;
@@ -262,9 +264,9 @@ impl Session {
                 (LinkState::Offline, _) => {
                     notes.note(format_args!("{app} is offline; reconnecting"));
                 }
-                (LinkState::Online, Some(false)) if is_cut => notes.note(format_args!(
-                    "{app} is online again, without what it knew of this link"
-                )),
+                (LinkState::Online, Some(false)) if is_cut => {
+                    notes.note(format_args!("{app} is online again, with a new session"))
+                }
                 (LinkState::Online, _) if is_cut => {
                     notes.note(format_args!("{app} is online again"));
                 }
@@ -318,9 +320,11 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
             failure.hint = Some("the job may have run; the same call starts it again".to_owned());
         } else if why == "processor-rejected" {
             let hint = match failure.kind() {
-                Some("bad-argument") => "`nacp-cli ls` shows what it takes, if the app tells",
-                Some("answer-lost") => "it has been done; only its answer did not come",
-                _ => "it was refused for now: try again later",
+                Some("bad-argument") => {
+                    "`nacp-cli ls` shows the argument's schema, if the app declares one"
+                }
+                Some("answer-lost") => "the handler ran, but its response could not be delivered",
+                _ => "the refusal is temporary: try again later",
             };
             failure.hint = Some(hint.to_owned());
         } else if matches!(error, RequestError::Failed(_) | RequestError::Aborted(_)) {
@@ -341,7 +345,7 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
         return Failure::new(exit, stage, reason.as_str(), message);
     }
     if let RequestError::Decode(error) = error {
-        let message = format!("the answer cannot be read: {error}");
+        let message = format!("cannot decode the response: {error}");
         return Failure::new(Exit::Violation, stage, "malformed", message);
     }
     Failure::usage(error.to_string())

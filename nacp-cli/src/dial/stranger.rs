@@ -4,8 +4,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-/// What comes first from an address when it is spoken to in no language at all: many servers speak first, and most
-/// others answer with an error of their own. `None` if nothing comes in time.
+/// Returns the server's greeting or its error response to invalid input, or `None` on timeout.
 pub(super) async fn first_bytes(remote: SocketAddr, deadline: Instant) -> Option<Vec<u8>> {
     let asking = async {
         let mut stream = TcpStream::connect(remote).await.ok()?;

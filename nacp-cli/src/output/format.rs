@@ -3,13 +3,13 @@ use clap::ValueEnum;
 /// In what form results are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Human,
-    /// One document, over several lines; a stream of documents is one a line.
+    /// Indented JSON; streams print one document per line.
     Json,
-    /// One document a line.
+    /// One JSON document per line.
     Ndjson,
-    /// A table with a head line.
+    /// CSV with a header row.
     Csv,
 }

@@ -10,8 +10,8 @@ const LAST: usize = 16;
 /// A wider cell would pad every other row, so it selects the block layout even in a pipe.
 const MAX_COLUMN: usize = 1024;
 
-/// Lines with a head. Nothing is cut: what is in the last column goes on in the next line, and rows that
-/// do not fit beside each other become a block of lines each.
+/// Formats a table without truncation: the last column wraps, and rows that are too wide become
+/// blocks.
 pub(crate) fn table<const N: usize>(
     head: [&str; N],
     rows: impl Iterator<Item = [String; N]>,

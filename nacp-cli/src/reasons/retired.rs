@@ -62,7 +62,7 @@ pub(super) const RETIRED: &[Known] = &[
         word: "aborted",
         met: Met::Here,
         meaning: "Ctrl-C aborted a job of nacp-cli 0.1 that had already succeeded.",
-        heals: "Nothing to heal.",
+        heals: "No recovery is needed.",
         advice: "nothing to do",
     },
     Known {

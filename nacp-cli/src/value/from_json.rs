@@ -42,7 +42,7 @@ fn number(given: &Number) -> Result<Value> {
     let float = given.as_f64().map(Value::Float);
     float.ok_or(ValueError::BadForm {
         key: "number",
-        expected: "a number that 64 bits hold",
+        expected: "a 64-bit number",
     })
 }
 

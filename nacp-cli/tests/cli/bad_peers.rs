@@ -98,7 +98,7 @@ fn a_closed_port_cannot_be_connected_to() {
             stage: "connect",
             reason: "connection-refused",
             message: "refused",
-            hint: "is the app running",
+            hint: "check that the app is running",
         },
     );
 }
@@ -128,7 +128,7 @@ fn a_wrong_app_id_times_out_and_asks_for_the_right_one() {
             stage: "register",
             reason: "response-timeout",
             message: "no answer to the register within 2s",
-            hint: "is weather the right one?",
+            hint: "check that the app id is weather",
         },
     );
 }
@@ -365,10 +365,10 @@ fn a_peer_that_leaves_introduce_unanswered_is_slow_and_no_probe_is_advised() {
 #[test]
 fn each_refusal_is_told_with_its_reason_and_what_heals_it() {
     for (reason, hint) in [
-        ("appId-in-use", "another AppId"),
+        ("appId-in-use", "another app id"),
         ("version-mismatch", "upgrade the older one"),
         ("unauthorized", "credential"),
-        ("limit-reached", "try again"),
+        ("limit-reached", "retry later"),
     ] {
         let address = server(move |stream| FakePeer::new(stream, "strict").refuse(reason));
         expect(
@@ -442,7 +442,7 @@ fn an_address_that_swallows_packets_cannot_be_connected_to() {
             stage: "connect",
             reason: "connect-timeout",
             message: "cannot connect to 127.0.0.1",
-            hint: "a firewall",
+            hint: "any firewall",
         },
     );
     drop(waiting);

@@ -102,7 +102,7 @@ fn a_job_with_a_key_goes_on_without_its_caller_and_is_joined_by_the_next() {
     lines.for_each(drop);
     let refused = finish(other);
     assert_eq!(refused.code, 1, "{refused:?}");
-    let told = "refused: key-in-use: the job with this key has another argument\nhint: call it with the same";
+    let told = "refused: key-in-use: the job with this key has another argument\nhint: to join that job, pass the same";
     assert!(refused.stderr.contains(told), "{refused:?}");
 
     let (second, mut lines) = call("7")(&["--as", "second"]);
@@ -253,7 +253,7 @@ fn sub_stops_after_silence() {
         "100ms",
     ]);
     assert_eq!(run.code, 5, "{run:?}");
-    let told = "error: nothing came within 100ms\nhint: a longer --idle waits longer\n";
+    let told = "error: no event arrived within 100ms\nhint: increase --idle to wait longer\n";
     assert!(run.stderr.contains(told), "{run:?}");
 }
 
@@ -263,7 +263,8 @@ fn sub_waits_for_so_many_events_no_longer_than_its_timeout() {
     let sub = ["sub", "-t", &served.target, "-n", "1", "--timeout", "500ms"];
     let run = run(&[&sub[..], &["nothing:here"]].concat());
     assert_eq!(run.code, 5, "{run:?}");
-    let told = "error: 0 of 1 events came within 500ms\nhint: a longer --timeout waits longer\n";
+    let told =
+        "error: 0 of 1 events arrived within 500ms\nhint: increase --timeout to wait longer\n";
     assert!(run.stderr.contains(told), "{run:?}");
     assert!(run.took < Duration::from_millis(1500), "{run:?}");
 }
@@ -273,7 +274,7 @@ fn the_wildcards_of_other_tools_are_warned_of() {
     let served = Served::start();
     let sub = ["sub", "-t", &served.target, "--idle", "1ms", "clock:>"];
     let told = run(&sub).stderr;
-    assert!(told.starts_with("warning: > is no wildcard"), "{told}");
+    assert!(told.starts_with("warning: > is not a wildcard"), "{told}");
 }
 
 #[test]
@@ -309,7 +310,7 @@ fn sub_survives_a_restart_of_the_peer_and_says_so() {
     let mut note = |what: &str| while !notes.next().unwrap().unwrap().contains(what) {};
     note("is offline; reconnecting");
     let _again = Served::start_with(&[&address]);
-    note("is online again, without what it knew of this link");
+    note("is online again, with a new session");
     assert_eq!(document(&mut lines)["name"], "clock:tick");
     signal(child.id(), "INT");
     lines.for_each(drop);
@@ -350,13 +351,13 @@ fn sub_says_that_it_is_forgotten_where_the_peer_is_the_same_instance() {
     });
     let target = format!("forgetful@{address}");
     let run = run(&["sub", "-t", &target, "clock:*", "--json"]);
-    let back = "forgetful is online again, without what it knew of this link\n";
+    let back = "forgetful is online again, with a new session\n";
     assert!(run.stderr.contains(back), "{run:?}");
     assert!(!run.stderr.contains("new instance"), "{run:?}");
     assert_eq!(run.code, 1, "{run:?}");
     let error = &run.json()["error"];
     assert_eq!(error["reason"], "limit-reached");
-    let message = "clock:* has ended: forgetful refused to subscribe it again: limit-reached";
+    let message = "clock:* has ended: forgetful refused the resubscription: limit-reached";
     assert_eq!(error["message"], message);
     assert_eq!(run.stderr.matches(message).count(), 1, "{run:?}");
 }
@@ -385,7 +386,7 @@ fn sub_tells_a_pattern_that_is_refused_after_a_restart_and_goes_on_with_the_othe
         let builder = builder.listen(&address);
         builder.config(|config| config.max_subscriptions(1))
     });
-    let ended = "job:later has ended: narrow refused to subscribe it again: limit-reached";
+    let ended = "job:later has ended: narrow refused the resubscription: limit-reached";
     assert_eq!(told(" has ended"), format!("error: {ended}"));
     assert_eq!(second.node.emit("job:done", &7).unwrap(), 1);
     let run = finish(child);

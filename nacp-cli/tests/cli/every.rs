@@ -464,7 +464,7 @@ fn a_table_has_a_head_and_rows_and_who_has_none_refuses_it() {
             let refused = run(&with(&world.args(case), &["-o", "csv"]));
             assert_eq!(refused.code, 2, "{}: {refused:?}", case.name);
             assert_eq!(refused.stdout, "", "{}", case.name);
-            let said = format!("error: {} has no csv form\n", case.command());
+            let said = format!("error: {} does not support csv output\n", case.command());
             assert!(refused.stderr.starts_with(&said), "{refused:?}");
         }
     }

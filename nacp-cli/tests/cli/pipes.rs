@@ -273,7 +273,8 @@ fn input_that_goes_on_is_left_after_the_timeout() {
         writing.join().unwrap();
         assert_eq!(run.code, 5, "{args:?}: {run:?}");
         assert!(
-            run.stderr.contains("standard input goes on after 300ms"),
+            run.stderr
+                .contains("standard input is still open after 300ms"),
             "{run:?}"
         );
         assert!(run.took < Duration::from_millis(1300), "{args:?}: {run:?}");

@@ -165,8 +165,8 @@ fn the_key_c_cuts_and_a_subscription_comes_back() {
         ("b", "black hole off"),
         ("d", "delay of 200ms on"),
         ("d", "delay of 200ms off"),
-        ("s", "16000 bytes a second on"),
-        ("s", "16000 bytes a second off"),
+        ("s", "16000 bytes per second on"),
+        ("s", "16000 bytes per second off"),
     ] {
         terminal.press(key);
         terminal.wait_for(said);

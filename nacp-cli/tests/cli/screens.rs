@@ -226,7 +226,7 @@ fn the_screens_of_what_goes_on_until_ctrl_c_are_as_recorded() {
     ];
     for size in SIZES {
         for (name, typed, last) in [
-            ("serve", &["serve", &listen][..], "Ctrl-C ends it"),
+            ("serve", &["serve", &listen][..], "Ctrl-C to stop"),
             ("gateway", &["gateway", &config], "gateway@"),
             ("proxy", &["proxy", &listen, served.address()], "c cut"),
             ("probe-watch", &["probe", "--watch", served.address()], "ok"),

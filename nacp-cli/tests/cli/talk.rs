@@ -294,7 +294,7 @@ fn a_request_that_is_refused_gets_the_hint_that_fits_why() {
         builder.ability("double", double).ability("busy", busy)
     });
     let target = peer.target();
-    let ls = "hint: `nacp-cli ls` shows what it takes, if the app tells\n";
+    let ls = "hint: `nacp-cli ls` shows the argument's schema, if the app declares one\n";
     for (args, told, hint) in [
         (
             &["double"][..],
@@ -309,7 +309,7 @@ fn a_request_that_is_refused_gets_the_hint_that_fits_why() {
         (
             &["busy"],
             "refused: too many wait",
-            "hint: it was refused for now: try again later\n",
+            "hint: the refusal is temporary: try again later\n",
         ),
     ] {
         let run = run(&[&["call", &target], args].concat());
@@ -330,7 +330,7 @@ fn who_calls_a_gateway_for_what_an_app_at_it_offers_is_told_how() {
     assert_eq!(run.code, 1, "{run:?}");
     let address = hub.address();
     let hint = format!(
-        "hint: this is a gateway: call an app at it as APP@{address}; `nacp-cli ls` lists them\n"
+        "hint: this is a gateway: call an app behind it as APP@{address}; `nacp-cli ls` lists them\n"
     );
     assert!(run.stderr.ends_with(&hint), "{run:?}");
 }

@@ -100,7 +100,7 @@ fn whose_authority_is_not_trusted_and_what_helps_is_told() {
     let served = ours.worker();
     let target = served.target.as_str();
     let unknown = "error: connect: the peer's certificate was not issued by a trusted CA\n\
-        hint: name its authority: --keys FOLDER if `nacp-cli keys` has made it, or else --ca FILE\n";
+        hint: trust its CA with --ca FILE, or with --keys FOLDER if `nacp-cli keys` created it\n";
     assert_eq!(told(&["ls", target], 3), unknown);
     let of_theirs = ["ls", target, "--as", "client", "--keys", theirs.dir()];
     assert_eq!(told(&of_theirs, 3), unknown);
@@ -111,7 +111,7 @@ fn whose_authority_is_not_trusted_and_what_helps_is_told() {
         theirs.file("client.key"),
     ];
     let distrusted = "error: register: the peer does not trust the CA that issued our certificate\n\
-        hint: show a certificate that it knows: --keys FOLDER --as NAME, or --cert FILE --key FILE\n";
+        hint: present a certificate that it trusts: --keys FOLDER --as NAME, or --cert FILE --key FILE\n";
     let args = [
         "ls", target, "--as", "client", "--ca", &ca, "--cert", &cert, "--key", &key,
     ];
@@ -143,10 +143,10 @@ fn a_target_that_is_dialled_without_its_tls_is_told_with_it() {
     let served = keys.worker();
     let address = served.address().strip_prefix("tls://").unwrap();
     let named = told(&["ls", &format!("worker@{address}")], 7);
-    let hint = format!("hint: with TLS it may be one: worker@tls://{address}\n");
+    let hint = format!("hint: try TLS: worker@tls://{address}\n");
     assert!(named.ends_with(&hint), "{named}");
     let nameless = told(&["ls", address], 7);
-    let hint = format!("with TLS it may be one: gateway@tls://{address}, if that is its name\n");
+    let hint = format!("try TLS, with the app's id: gateway@tls://{address}\n");
     assert!(nameless.ends_with(&hint), "{nameless}");
 
     let plain = Served::start();

@@ -8,8 +8,9 @@ use crate::failure::Failure;
 pub(super) fn read(path: &Path) -> Result<Measured, Failure> {
     let text = nacp::net::text::read(path)
         .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
-    serde_json::from_str(&text)
-        .map_err(|error| Failure::usage(format!("{} is no saved result: {error}", path.display())))
+    serde_json::from_str(&text).map_err(|error| {
+        Failure::usage(format!("{} is not a saved result: {error}", path.display()))
+    })
 }
 
 pub(super) fn write(path: &Path, measured: &Measured) -> Result<(), Failure> {
@@ -23,10 +24,7 @@ pub(super) fn write(path: &Path, measured: &Measured) -> Result<(), Failure> {
 /// What has become worse by more than is allowed.
 pub(super) fn compare(before: &Measured, now: &Measured, max_regress: f64) -> Option<Failure> {
     if before.mode != now.mode {
-        let message = format!(
-            "the saved result is of {}, not of {}",
-            before.mode, now.mode
-        );
+        let message = format!("the saved result is for {}, not {}", before.mode, now.mode);
         return Some(Failure::usage(message));
     }
     let slower = now.latency.p50_ms / before.latency.p50_ms - 1.0;

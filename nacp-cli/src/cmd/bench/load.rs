@@ -24,7 +24,7 @@ enum Kind {
     Signal {
         id: MessageId,
         signal: Signal,
-        /// Kept, so that the job goes on.
+        /// Held for the duration of the benchmark.
         _job: Job,
     },
     Events(Mutex<Flood>),
@@ -37,7 +37,7 @@ struct Flood {
     id: MessageId,
     /// How many were asked for and have not come.
     due: u64,
-    /// Kept, so that the job goes on.
+    /// Held for the duration of the benchmark.
     _job: Job,
 }
 
@@ -80,7 +80,7 @@ impl Load {
         })
     }
 
-    /// In flight, if nobody says otherwise.
+    /// Returns the default number of requests in flight.
     pub(super) const fn concurrency(&self) -> u32 {
         match self.mode {
             BenchMode::Rtt | BenchMode::Notify | BenchMode::Large => 1,

@@ -115,7 +115,7 @@ impl Measure<'_> {
         if progress.1.elapsed() < self.limit {
             return Ok(());
         }
-        let message = format!("no answer within {:?}", self.limit);
+        let message = format!("no response within {:?}", self.limit);
         Err(Failure::timed_out("bench", message))
     }
 

@@ -11,7 +11,7 @@ const MAX_DEPTH: usize = 128;
 /// Why bytes cannot be shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum DiagError {
-    #[error("no item begins or goes on with the byte at {at}")]
+    #[error("invalid byte at offset {at}")]
     Syntax { at: usize },
     #[error("the item is not complete after {at} bytes")]
     Truncated { at: usize },

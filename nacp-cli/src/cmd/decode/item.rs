@@ -108,7 +108,7 @@ pub(super) fn message(
 /// Reads items until the bytes end: a sequence (RFC 8742).
 pub(super) fn cbor(bytes: &Bytes, as_diag: bool, items: &mut Vec<Item>) -> Result<(), Failure> {
     if bytes.is_empty() {
-        return Err(fault(0, "decode-failed", "there is nothing"));
+        return Err(fault(0, "decode-failed", "the input is empty"));
     }
     let mut at = 0;
     while at < bytes.len() {

@@ -34,7 +34,7 @@ pub(super) struct Server {
     patience: Duration,
     /// What each app declared last, also if it is away now.
     declared: Mutex<BTreeMap<AppId, Decl>>,
-    /// What each tool is, as it was told last.
+    /// The tools as last listed, by name.
     known: Mutex<BTreeMap<String, Offered>>,
     tasks: Tasks,
     /// Never marked as seen, so that a new listener cannot miss a change made while it subscribes.
@@ -258,7 +258,10 @@ impl ServerHandler for Server {
                     .await
                     .map_err(unconfirmed)
             }
-            Found::Away(_) => Err(ErrorData::internal_error("its app is away now", None)),
+            Found::Away(_) => Err(ErrorData::internal_error(
+                "the task's app is unreachable",
+                None,
+            )),
             Found::Nothing => Err(no_task()),
         }
     }

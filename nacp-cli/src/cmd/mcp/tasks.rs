@@ -1,4 +1,4 @@
-//! Jobs that outlive the assistant which has asked for them.
+//! MCP tasks: jobs that outlive the client that started them.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -109,8 +109,7 @@ impl fmt::Display for TaskId {
 }
 
 impl Tasks {
-    /// Has a job done. Completes when its worker has it, and will go on with it whatever happens here; cancelled before, the
-    /// job is aborted.
+    /// Starts a job and waits until its worker accepts it. Cancelling before that aborts the job.
     ///
     /// # Errors
     ///
@@ -181,12 +180,12 @@ impl Tasks {
 }
 
 impl Found {
-    /// What the client is told of it; `None` if there is nothing to tell.
+    /// Returns the task's status for the client, or `None` if the task is unknown.
     pub(super) fn shown(&self) -> Option<DetailedTask> {
         let (id, state) = match self {
             Self::Task(id, followed) => (id, followed.state.borrow().clone()),
             Self::Away(id) => {
-                let message = Some("its app is away now".to_owned());
+                let message = Some("the task's app is unreachable".to_owned());
                 let state = State {
                     message,
                     ..State::new()

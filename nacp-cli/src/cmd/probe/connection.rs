@@ -1,4 +1,4 @@
-//! The stages before there is a link, as the library tells them.
+//! The stages up to registration, as the library reports them.
 
 use std::io;
 use std::net::SocketAddr;
@@ -41,7 +41,7 @@ fn connect(seen: &Seen) -> Option<Stage> {
     Some(match failed.unwrap_or(0) {
         0 => stage,
         failed => stage.warn(format!(
-            "{failed} other address(es) of this name did not answer; each costs time at every dial"
+            "{failed} other address(es) of this host failed, which slows down every connection"
         )),
     })
 }
@@ -64,6 +64,8 @@ pub(super) fn register(seen: &Seen) -> Option<Stage> {
     let stage = Stage::ok("register", took, format!("{},{kind} {gateway}", answer.app));
     Some(match seen.is_acknowledged {
         true => stage,
-        false => stage.warn("the app did not acknowledge the register, as the protocol asks for"),
+        false => {
+            stage.warn("the app did not acknowledge the register, which the protocol requires")
+        }
     })
 }

@@ -36,7 +36,7 @@ pub(super) async fn introduce(
         }
         Err(refusal) if refusal.exit == Exit::SaidNo && wanted.is_empty() => {
             let stage = refused("introduce", took, &refusal);
-            let hint = "what the app declares is not known; the protocol asks for an answer";
+            let hint = "the app did not return its declarations, which the protocol requires";
             Ok((stage.warn(hint), None))
         }
         Err(failure) => Err(failure),
@@ -94,7 +94,7 @@ pub(super) async fn heartbeat(
         );
     }
     let Some(summary) = latency.summary() else {
-        return Ok((Stage::ok("heartbeat", None, "none asked for"), None));
+        return Ok((Stage::ok("heartbeat", None, "none requested"), None));
     };
     let is_over = |limit: &Duration| summary.max_ms > millis(*limit);
     let too_slow = |limit| {
@@ -116,8 +116,8 @@ pub(super) async fn heartbeat(
     let stage = match args.warn {
         Some(limit) if is_over(&limit) => stage.warn(too_slow(limit)),
         None if is_delayed => stage.warn(
-            "on one machine this is slow: does the app write header and body apart, without \
-             TCP_NODELAY? TypeScript apps do",
+            "this is slow for loopback: the app may write header and body separately without \
+             TCP_NODELAY, as TypeScript apps do",
         ),
         Some(_) | None => stage,
     };
@@ -133,7 +133,7 @@ fn is_local(probe: Context<'_>) -> bool {
     remote.is_some_and(|remote| remote.ip().to_canonical().is_loopback())
 }
 
-/// Subscribes to a name that nobody else uses, and unsubscribes.
+/// Subscribes to an unused name, then unsubscribes.
 pub(super) async fn subscribe(probe: Context<'_>, peer: &AppId) -> Result<Stage, Failure> {
     let began = Instant::now();
     let name = format!("nacp-cli:probe:{}", Uuid::new_v4().simple());
@@ -150,12 +150,12 @@ pub(super) async fn subscribe(probe: Context<'_>, peer: &AppId) -> Result<Stage,
             if failure.exit != Exit::SaidNo {
                 return Err(failure);
             }
-            let hint = "the probe's own job was refused; others may not be";
+            let hint = "the probe's test subscription was refused; other patterns may be allowed";
             Ok(refused("subscribe", took, &failure).warn(hint))
         }
         Err(_) => Err(Failure::timed_out(
             "subscribe",
-            "no answer to the subscribe",
+            "no response to the subscribe",
         )),
     }
 }
@@ -213,7 +213,7 @@ pub(super) async fn unregister(probe: Context<'_>, peer: &AppId) -> Result<Stage
         Ok(Ok(())) => Ok(Stage::ok("unregister", Some(began.elapsed()), "")),
         Ok(Err(_)) | Err(_) => Err(Failure::timed_out(
             "unregister",
-            "no answer to the unregister",
+            "no response to the unregister",
         )),
     }
 }

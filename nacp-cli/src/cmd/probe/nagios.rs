@@ -1,4 +1,4 @@
-//! The verdict as a Nagios plugin tells it: one line with performance data behind the bar, and an exit code.
+//! Nagios plugin output: one status line with performance data, and an exit code.
 
 use std::time::Duration;
 

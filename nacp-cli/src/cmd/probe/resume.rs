@@ -53,10 +53,7 @@ pub(super) async fn resume(probe: Context<'_>, peer: &AppId) -> Result<(Stage, R
         Ok(Ok(())) => {}
         Ok(Err(error)) => return Err(not_back(&error)),
         Err(_) => {
-            return Err(Failure::timed_out(
-                STAGE,
-                "the link did not come back in time",
-            ));
+            return Err(Failure::timed_out(STAGE, "timed out reconnecting"));
         }
     }
     let took = began.elapsed();
@@ -73,12 +70,12 @@ fn stage(found: Resumed, took: std::time::Duration) -> Stage {
     let stage = Stage::ok(
         STAGE,
         Some(took),
-        "cut, registered again, and a call made meanwhile answered",
+        "reconnected, and a call queued while offline succeeded",
     );
     match found.resumed {
         true => stage,
         false => {
-            stage.warn("the app had forgotten the link: calls under way at a cut are lost there")
+            stage.warn("the app lost the session: calls in progress do not survive a disconnect")
         }
     }
 }
@@ -88,7 +85,7 @@ fn not_back(error: &str) -> Failure {
         Exit::LinkLost,
         STAGE,
         "peer-gone",
-        format!("the link did not come back: {error}"),
+        format!("cannot reconnect: {error}"),
     )
 }
 
@@ -106,6 +103,6 @@ async fn wait_for(
         }
         false
     };
-    let late = |_| Failure::timed_out(STAGE, "the cut was not noticed in time");
+    let late = |_| Failure::timed_out(STAGE, "timed out detecting the disconnect");
     timeout_at(probe.deadline, waiting).await.map_err(late)
 }

@@ -150,8 +150,7 @@ impl Stages {
     }
 }
 
-/// A row of the table, and for people the same over as many lines as it takes. Why a stage has failed is told with the
-/// end of the command.
+/// Prints one stage. The cause of a failure is printed when the command ends.
 fn show(stage: &Stage, is_told: bool, output: &mut Output) -> io::Result<()> {
     let ms = stage.ms.map_or_else(String::new, |ms| ms.to_string());
     let detail = stage.detail.as_deref().unwrap_or_default();

@@ -125,8 +125,8 @@ impl<'a> Probe<'a> {
     /// What is usually advised is to run a probe.
     fn advise(&self, failure: &mut Failure) {
         if self.current.is_some() && failure.reason == "timeout" {
-            let advice = "the link stands and this stage is slow: give it more time with --timeout; the \
-                 app's log should tell what it does meanwhile";
+            let advice = "the link is online but this stage is slow: increase --timeout, and check the \
+             app's log";
             failure.hint = Some(advice.to_owned());
         }
     }

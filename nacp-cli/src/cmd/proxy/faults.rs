@@ -62,7 +62,7 @@ impl Faults {
             's' => {
                 self.slow = self.slow.xor(Some(self.asked.slow));
                 format!(
-                    "{} bytes a second {}",
+                    "{} bytes per second {}",
                     self.asked.slow,
                     switched(self.slow.is_some())
                 )

@@ -148,7 +148,7 @@ impl<'a> Way<'a> {
         }
     }
 
-    /// Says when these bytes may go on, if ever.
+    /// Schedules the bytes for forwarding, or drops them.
     fn hold(&mut self, bytes: &[u8]) {
         let faults = *self.faults.borrow();
         let now = Instant::now();

@@ -51,25 +51,22 @@ pub(super) fn add_to(builder: Builder, trouble: Trouble) -> Builder {
     };
     builder
         .ability_raw("echo", echo)
-        .describe("echo", "gives back its argument")
+        .describe("echo", "returns its argument")
         .ability("add", with_schema((trouble, add)))
-        .describe("add", "their sum")
+        .describe("add", "adds a and b")
         .ability("sleep", with_schema((trouble, sleep)))
-        .describe("sleep", "answers after so many milliseconds")
+        .describe("sleep", "responds after ms milliseconds")
         .ability("fail", with_schema((trouble, fail)))
-        .describe("fail", "always fails, with that text")
+        .describe("fail", "fails with the given error")
         .ability_raw("sink", sink)
-        .describe("sink", "takes anything and answers its size in bytes")
+        .describe("sink", "returns its argument's size in bytes")
         .job("countdown", with_schema(countdown))
         .describe(
             "countdown",
             "counts down to 0; pause, resume, abort, or a number",
         )
         .job("flood", with_schema(flood))
-        .describe(
-            "flood",
-            "emits flood:REQUEST as often as each signalled number says",
-        )
+        .describe("flood", "emits flood:REQUEST n times for each signal n")
 }
 
 /// A whole sum is answered as a whole number.

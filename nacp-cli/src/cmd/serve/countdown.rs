@@ -30,8 +30,8 @@ pub(super) struct Counted {
     counted: u64,
 }
 
-/// Sends each number, and waits between two. A pause holds it, an abort ends it, and a number as a
-/// signal is where it goes on from. With a key and `--store` it goes on after a restart.
+/// Reports each number, with a delay between them. It can be paused and aborted, and a numeric
+/// signal sets the counter. With a key and `--store` it resumes after a restart.
 pub(super) async fn countdown(
     ctx: JobContext,
     Countdown { from, ms }: Countdown,

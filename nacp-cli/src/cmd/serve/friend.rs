@@ -44,7 +44,7 @@ impl Friend {
         let address = self.node.listen_addresses().into_iter().next();
         let target = address.map(|address| format!("{}@{address}", self.node.app_id().as_str()));
         let target = target.and_then(|target| target.parse().ok());
-        target.ok_or_else(|| Failure::local("listen", "it listens nowhere"))
+        target.ok_or_else(|| Failure::local("listen", "the server has no listen address"))
     }
 
     /// Unregisters at everybody, unless the user is in a hurry.

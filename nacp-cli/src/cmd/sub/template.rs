@@ -37,7 +37,7 @@ impl FromStr for Template {
                 continue;
             }
             let inside = from.strip_prefix('{').and_then(|from| from.split_once('}'));
-            let (place, behind) = inside.ok_or("the template has a brace without its partner")?;
+            let (place, behind) = inside.ok_or("the template has an unmatched brace")?;
             parts.push(place_of(place)?);
             rest = behind;
         }
@@ -64,7 +64,7 @@ fn place_of(place: &str) -> Result<Part, String> {
         pointer if pointer.starts_with('/') => Part::Pointer(pointer.to_owned()),
         unknown => {
             return Err(format!(
-                "the template has no place for `{}`",
+                "unknown template placeholder `{}`",
                 escaped(unknown)
             ));
         }
