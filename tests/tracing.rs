@@ -1,4 +1,4 @@
-//! What a node reports is also told to `tracing`, once, at its level (specification, section 13).
+//! Each report is logged once through `tracing`, at its level (specification, section 13).
 
 #[path = "facade/isolation.rs"]
 mod isolation;

@@ -1,4 +1,4 @@
-//! The inputs that are kept of each target.
+//! Replays the saved corpus of each fuzz target.
 #![expect(clippy::unwrap_used, reason = "a corpus that cannot be read fails")]
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! The matcher answers like a list that is searched from front to back.
+//! Compares the matcher with a linear search.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Streams of events: bounded, honest about gaps, woken in time.
+//! Event streams: capacity, gap counts and wake-ups.
 #![expect(clippy::unwrap_used, reason = "helpers of tests may fail the test")]
 
 use std::num::NonZeroUsize;

@@ -1,10 +1,9 @@
 //! The node against recorded traffic of the reference implementation.
 //!
-//! Each recording is played once for each of its apps: a node takes the app's place, is fed what the
-//! app was sent, is told to do what the app did of itself, and must send what the app sent, in the
-//! same order, with the same reasons and payloads. Where it does not, the table in
-//! `reference/differences.rs` says by which clause of the specification that is ours; a difference
-//! that is not in it fails, and so does a line of it that does not occur.
+//! Each recording is replayed once per app, with a node in that app's role. Given the same input
+//! and commands, the node must send the same messages in the same order. `reference/differences.rs`
+//! lists each intended difference with its clause of the specification. An unlisted difference
+//! fails the test, and so does a listed one that does not occur.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "a test picks the variants that it looks for"

@@ -1,4 +1,4 @@
-//! The house of this crate: who may know whom, and who may see what.
+//! Module dependency and visibility rules for this crate.
 #![expect(
     clippy::unwrap_used,
     reason = "a file that cannot be read fails the test"

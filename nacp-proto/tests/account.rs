@@ -1,4 +1,4 @@
-//! Section 6: all that somebody makes us keep is charged to him, until the last of it is dropped.
+//! Memory held for a peer stays charged to it until it is freed (specification, section 6).
 #![expect(clippy::unwrap_used, reason = "a test that fails should say where")]
 
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! A WebSocket of ours beside one of tungstenite (specification, section 14).
+//! Interoperability with tungstenite (specification, section 14).
 #![expect(
     clippy::unwrap_used,
     reason = "a test that fails in its set-up has failed"

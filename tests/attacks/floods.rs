@@ -1,4 +1,4 @@
-//! Whoever sends much, or reads nothing, pays for it himself.
+//! A peer that floods or does not read harms only itself.
 
 use std::collections::VecDeque;
 use std::io;

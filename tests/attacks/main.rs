@@ -1,5 +1,5 @@
-//! What is defended, line by line of `SECURITY.md`: peers made by hand attack an app in a process of its own, while an
-//! honest one is served.
+//! Tests each defence in `SECURITY.md`: scripted peers attack an app in a separate process while it
+//! serves an honest one.
 #![cfg(target_os = "linux")]
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! Nobody takes the name of another, reads what waits for him, or speaks for him.
+//! A peer cannot take another app's id, read its queue or impersonate it.
 
 use std::time::Duration;
 

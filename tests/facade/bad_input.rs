@@ -1,4 +1,4 @@
-//! What strangers send: each costs them their connection, and nobody else anything.
+//! Invalid input closes the sender's connection and affects no other.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What a line between two nodes does to what passes over it: hold, swallow, cut, slow, reset, sift.
+//! Injected network faults: delay, loss, disconnects, throttling, resets and filtering.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};

@@ -1,4 +1,4 @@
-//! Apps that meet at a gateway, and who may come in.
+//! Routing and admission at a gateway.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Who is there, and work for whoever can do it (specification, section 9).
+//! Membership and load balancing (specification, section 9).
 
 use std::future::IntoFuture as _;
 use std::sync::Arc;

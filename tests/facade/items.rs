@@ -1,4 +1,4 @@
-//! Process items around the final answer, as the wire and broken lines have them.
+//! The order and loss of progress updates around a job's response.
 
 use std::sync::Arc;
 use std::time::Duration;

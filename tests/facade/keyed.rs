@@ -1,4 +1,4 @@
-//! Jobs with a key: they belong to whoever asks for them (specification, section 15).
+//! Jobs with idempotency keys (specification, section 15).
 
 use std::sync::Arc;
 

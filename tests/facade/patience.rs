@@ -1,4 +1,4 @@
-//! What a caller puts up with before a job has ended for him.
+//! A caller's retries and offline timeouts.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What comes close beside a register, its answer and its policy.
+//! Messages that race with registration and its policy.
 
 use std::time::Duration;
 

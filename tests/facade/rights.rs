@@ -1,4 +1,4 @@
-//! What an app may do that has been let in (specification, section 10).
+//! Authorization of admitted apps (specification, section 10).
 
 use nacp::{Allowed, Grants, HandlerError, JobContext, NApp, RequestError, Signal, SubscribeError};
 

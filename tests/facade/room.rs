@@ -1,4 +1,4 @@
-//! Callers that wait for room, and calls that nobody waits for any more.
+//! Backpressure and cancelled calls.
 
 use std::time::Duration;
 

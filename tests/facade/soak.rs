@@ -1,4 +1,4 @@
-//! Full load over a line that is cut again and again. `NACP_SOAK` says for how many seconds.
+//! Full load with repeated disconnects. `NACP_SOAK` sets the duration in seconds.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

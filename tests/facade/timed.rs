@@ -1,4 +1,4 @@
-//! Dialling again, and doing nothing, with a clock that stands still until nobody has anything to do.
+//! Reconnect timing and idle behaviour, on a paused clock.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

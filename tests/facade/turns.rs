@@ -1,4 +1,4 @@
-//! Jobs that wait for their turn, and how a job stands (specification, section 15).
+//! Concurrency limits, queue positions and job status (specification, section 15).
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Everybody who can wait for a node, at once, and each way in which that ends.
+//! Every kind of pending operation, against every way in which it can end.
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -1,5 +1,5 @@
-//! What is no NACP app, or does not let us in: each case names the stage that failed, what is wrong
-//! there and what to try, within the limit, in both forms.
+//! Peers that are not NACP apps or refuse registration. Each case reports the stage, cause and hint
+//! within the timeout, as text and as JSON.
 
 use std::io::Write;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Every command that dials, against every peer that is not well: one exit code, whatever the form, in
-//! its time.
+//! Every command against every faulty peer: the exit code is timely and independent of the output
+//! format.
 
 use std::io::{Read, Write};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Events: started by `call`, heard by `sub`.
+//! Jobs started by `call`, and events received by `sub`.
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, ChildStdout, Stdio};

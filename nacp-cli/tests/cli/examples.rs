@@ -1,4 +1,4 @@
-//! The examples of the helps, as they stand there, against peers that have what they ask for.
+//! Runs the examples in the help texts verbatim.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};

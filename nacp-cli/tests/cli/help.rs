@@ -1,4 +1,4 @@
-//! The helps: how long they are, and that what they show works.
+//! The size and completeness of help texts, completions and manual pages.
 
 use crate::support::{Run, command, finish};
 

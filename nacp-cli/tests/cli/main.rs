@@ -1,4 +1,4 @@
-//! The binary as a user meets it.
+//! End-to-end tests of the binary.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod bad_peers;

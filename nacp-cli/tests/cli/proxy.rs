@@ -1,4 +1,4 @@
-//! `proxy`: a bad line, and what the others make of it.
+//! `proxy`: injected faults, and how other commands handle them.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};

@@ -1,5 +1,5 @@
-//! What a person sees, in terminals of two sizes. `docs/screens` has it as pictures, which are drawn again here: with
-//! INSTA_UPDATE=always those that show something else are written anew.
+//! Compares terminal output at two sizes with the images in `docs/screens`. `INSTA_UPDATE=always`
+//! rewrites those that differ.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

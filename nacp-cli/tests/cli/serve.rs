@@ -1,4 +1,4 @@
-//! `serve`: where it listens, what it reports, and who may not come in twice.
+//! `serve`: listening, reporting, and duplicate app ids.
 
 use std::io::{BufRead, BufReader};
 

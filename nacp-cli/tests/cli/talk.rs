@@ -1,4 +1,4 @@
-//! The binary against a peer that is well: what it prints, in each form.
+//! Output in each format against a healthy peer.
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;

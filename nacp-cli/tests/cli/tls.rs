@@ -1,4 +1,4 @@
-//! Certificates: made by `keys`, shown with `--keys`, and what is said when they do not fit.
+//! Creating certificates with `keys`, using them with `--keys`, and certificate errors.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

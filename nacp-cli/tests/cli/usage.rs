@@ -1,4 +1,4 @@
-//! What is typed wrong is found before anything is dialled.
+//! Usage errors are detected before connecting.
 
 use crate::support::terminal::Terminal;
 use crate::support::{Served, run};

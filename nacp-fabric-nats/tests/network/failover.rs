@@ -1,4 +1,4 @@
-//! How long an app cannot be reached when its gateway dies or says nothing more.
+//! Failover time when a gateway crashes or hangs.
 
 use std::time::Duration;
 

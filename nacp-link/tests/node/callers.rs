@@ -1,4 +1,4 @@
-//! Callers and drivers that err.
+//! API misuse by callers and drivers.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Repeats (specification, sections 6 and 8).
+//! Deduplication (specification, sections 6 and 8).
 
 use nacp_proto::{Body, Signal};
 

@@ -1,4 +1,4 @@
-//! Saying good-bye to one app (specification, section 4.5).
+//! Graceful disconnects (specification, section 4.5).
 
 use nacp_link::{Cause, LinkState};
 use nacp_proto::{Body, Close};

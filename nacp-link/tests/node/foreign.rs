@@ -1,4 +1,4 @@
-//! Towards an app that does not know our additions to the wire (specification, section 11).
+//! Foreign peers, which lack the protocol extensions (specification, section 11).
 
 use nacp_link::{Event, LinkState, Token};
 use nacp_proto::{Body, MessageId, Response};

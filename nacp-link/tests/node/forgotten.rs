@@ -1,4 +1,4 @@
-//! Has the other side forgotten us? (specification, section 11)
+//! Detection of session loss (specification, section 11).
 
 use nacp_link::{Event, Undelivered};
 use nacp_proto::{Body, RequestKind};

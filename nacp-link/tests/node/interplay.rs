@@ -1,4 +1,4 @@
-//! Where rules meet: what one app sends, asks or leaves undone, and what that costs the others.
+//! Isolation: the effect of one app's behaviour on the others.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The node in virtual time: one module a theme, one claim of the specification a test.
+//! Tests the node in virtual time, with a module per topic and a test per rule of the
+//! specification.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "a test picks the variants that it looks for"

@@ -1,4 +1,4 @@
-//! Who pays when memory or room runs short: whoever holds most, never who comes next (specification, section 6).
+//! At a memory or link limit, the largest consumer is evicted (specification, section 6).
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! A full backlog, and which record gives way (specification, section 6).
+//! Eviction order in a full backlog (specification, section 6).
 
 use nacp_link::{Config, Interest, MessageReport, OverflowPolicy, Token};
 use nacp_proto::{Body, RequestKind};

@@ -1,4 +1,4 @@
-//! How far jobs are: nobody waits, and the newest report arrives (specification, section 8).
+//! Progress updates never block, and the newest is delivered (specification, section 8).
 
 use nacp_link::{MessageReport, Settlement, Token};
 

@@ -1,4 +1,4 @@
-//! What is reported, and what a node tells of itself (specification, section 13).
+//! Reports and snapshots (specification, section 13).
 
 use nacp_link::{Cause, Interest, MessageReport, Reason, Report};
 use nacp_proto::MessageType;

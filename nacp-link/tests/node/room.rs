@@ -1,4 +1,4 @@
-//! Who waits for room, and what makes it (specification, sections 5 and 6).
+//! Backpressure (specification, sections 5 and 6).
 
 use nacp_link::{Config, Interest, MessageReport, OverflowPolicy, Token};
 use nacp_proto::{Body, RequestKind};

@@ -1,4 +1,4 @@
-//! Zero, one, the largest number, and never (specification, section 4.6).
+//! Boundary values of limits and timeouts (specification, section 4.6).
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What a job tells whoever asked for it, and waits until it is taken (specification, section 15).
+//! Acknowledged partial results and status updates (specification, section 15).
 
 use nacp_link::{Answer, Event, RunningId, Tell};
 use nacp_proto::{Body, RequestKind, RequestOptions};

@@ -1,4 +1,4 @@
-//! Calls that reach their limit (specification, section 5).
+//! Call timeouts (specification, section 5).
 
 use nacp_link::{LinkState, MessageReport};
 use nacp_proto::{Body, RequestKind, Response};

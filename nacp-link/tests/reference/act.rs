@@ -1,4 +1,4 @@
-//! Does what a recorded app did of itself.
+//! Repeats the commands that a recorded app initiated.
 
 use nacp_link::{Answer, LinkState, Request};
 use nacp_proto::{Body, Headers, Message, Outcome, PeerInfo};

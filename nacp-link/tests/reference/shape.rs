@@ -1,4 +1,4 @@
-//! What of a message must be as recorded.
+//! The message fields that must match the recording.
 
 use std::collections::HashMap;
 

@@ -1,13 +1,11 @@
-//! Nodes meet in virtual time, over a network that does what networks do, and are held to their
-//! promises.
+//! A deterministic simulation that checks the node's invariants over a faulty network.
 //!
-//! A seed stands for a plan: up to five apps, up to two gateways among them, what their users do, and
-//! what breaks. Each plan runs twice, with a hostile neighbour and without: what honest users see must
-//! be the same.
+//! A seed generates a plan: up to five apps, including up to two gateways, with user actions and
+//! faults. Each plan runs with and without a hostile peer, and honest apps must observe the same in
+//! both runs.
 //!
 //! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 2000, `NACP_SIM_FROM=n` begins there.
-//! - `NACP_SIM_SEED=n` runs that one, takes away what its failure does not need, and tells the rest
-//!   line by line.
+//! - `NACP_SIM_SEED=n` runs one seed, shrinks its failure, and prints the trace.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "a simulation reacts to what it looks for"

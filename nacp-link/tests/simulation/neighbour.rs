@@ -1,4 +1,4 @@
-//! A peer that does what it can to harm others. It is admitted as itself, as anybody is.
+//! A hostile peer that is admitted under its own id and tries to harm the others.
 
 use std::time::Duration;
 

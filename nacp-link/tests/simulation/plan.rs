@@ -1,4 +1,4 @@
-//! What a seed stands for: who is there, who dials whom, what users do and what breaks, and when.
+//! The plan that a seed generates: topology, user actions and faults.
 
 use std::time::Duration;
 

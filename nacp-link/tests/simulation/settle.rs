@@ -1,4 +1,4 @@
-//! What must be true when nothing breaks any more.
+//! Invariants that must hold once the faults have stopped.
 
 use std::time::Duration;
 

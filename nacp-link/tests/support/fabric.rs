@@ -1,4 +1,4 @@
-//! What carries messages between gateways: at once, and in order.
+//! A simulated fabric with immediate, ordered delivery.
 
 use nacp_proto::{Inbound, Message};
 

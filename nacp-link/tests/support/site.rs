@@ -1,4 +1,4 @@
-//! A node, its driver, and everything that it has told.
+//! A node, its simulated driver, and its recorded events.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! What nodes have told, and what has crossed the wires, to be compared. Times are in milliseconds.
+//! Queries over recorded events and traffic. Times are in milliseconds.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is taken, and what becomes of the rest (specification, section 3).
+//! Decoding of valid and invalid messages (specification, section 3).
 
 use bytes::Bytes;
 use ciborium::{Value, cbor};

@@ -1,4 +1,4 @@
-//! Messages and payloads, through the public face of the crate.
+//! Messages and payloads, through the public API.
 #![expect(
     clippy::unwrap_used,
     reason = "what a test builds is good, or the test fails"

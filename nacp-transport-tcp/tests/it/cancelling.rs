@@ -1,4 +1,4 @@
-//! Nothing that is dropped tears a frame.
+//! Cancellation never leaves a truncated frame in a live connection.
 
 use std::time::Duration;
 

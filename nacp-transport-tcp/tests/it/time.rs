@@ -1,4 +1,4 @@
-//! Everything timed, with a clock that stands still until all wait.
+//! Timeouts, on a paused clock.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! A screen as a picture, which is light or dark as its reader is.
+//! Renders a terminal screen as an SVG with light and dark themes.
 
 use std::fmt::Write;
 
