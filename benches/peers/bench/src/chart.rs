@@ -10,8 +10,8 @@ const WIDTH: f64 = 800.0;
 const MARGIN: f64 = 20.0;
 const COLUMN: f64 = 400.0;
 /// From a panel's left to its bars, and the room of the longest.
-const LABELS: f64 = 92.0;
-const LONGEST: f64 = 210.0;
+const LABELS: f64 = 122.0;
+const LONGEST: f64 = 190.0;
 /// From a panel's top to its first bar.
 const HEAD: f64 = 48.0;
 const ROW: f64 = 21.0;
@@ -51,56 +51,95 @@ const CALLS: &[(&str, PeerId)] = &[
     ("nacp", PeerId::Nacp),
     ("tarpc", PeerId::Tarpc),
     ("gRPC", PeerId::GrpcUnary),
-    ("NATS", PeerId::Nats),
-    ("raw frames", PeerId::Raw),
+    ("gRPC stream¹", PeerId::GrpcStream),
+    ("bare TCP calls¹", PeerId::RawCalls),
+];
+
+const CONNECTIONS: &[(&str, PeerId)] = &[CALLS[0], CALLS[1], CALLS[2], CALLS[4]];
+
+const RELAYED: &[(&str, PeerId)] = &[("nacp gateway", PeerId::NacpRelay), ("NATS", PeerId::Nats)];
+
+const JOBS: &[(&str, PeerId)] = &[
+    ("nacp, direct", PeerId::NacpJobs),
+    ("BullMQ²", PeerId::Bullmq),
+];
+
+const NOTES: [&str; 3] = [
+    "¹ An echo loop without handlers, timeouts or replay. Bare TCP has no envelope either.",
+    "² Node.js, on Redis with appendfsync always.",
+    "³ JetStream does more work: a third process stores each message, and it is acknowledged twice.",
 ];
 
 /// Two to a row.
-const PANELS: [Panel; 6] = [
+const PANELS: [Panel; 10] = [
     Panel {
-        title: "Calls, one after another",
-        unit: "calls a second, 64 bytes",
+        title: "Typed calls, one at a time",
+        unit: "calls per second; the handler awaits",
         metric: "w1_req_s",
         bars: CALLS,
     },
     Panel {
-        title: "Calls, 64 in flight",
-        unit: "calls a second, 64 bytes",
+        title: "Typed calls, 64 in flight",
+        unit: "calls per second; the handler awaits",
         metric: "w2_req_s",
         bars: CALLS,
     },
     Panel {
+        title: "Durable jobs, 64 concurrent",
+        unit: "jobs per second, from submission to result",
+        metric: "j2_jobs_s",
+        bars: JOBS,
+    },
+    Panel {
         title: "One-way messages",
-        unit: "messages a second, 64 bytes",
+        unit: "messages per second",
         metric: "w3_msg_s",
         bars: &[
             ("nacp", PeerId::Nacp),
-            ("gRPC stream", PeerId::GrpcStream),
             ("NATS", PeerId::Nats),
-            ("raw frames", PeerId::Raw),
+            ("gRPC stream", PeerId::GrpcStream),
+            ("bare TCP frames", PeerId::RawBatched),
         ],
     },
     Panel {
-        title: "One-way messages, each acknowledged",
-        unit: "messages a second, 64 bytes",
-        metric: "w3_msg_s",
-        bars: &[
-            ("nacp", PeerId::NacpSignal),
-            ("JetStream", PeerId::NatsJetstream),
-            ("MQTT QoS 1", PeerId::Mqtt),
-        ],
-    },
-    Panel {
-        title: "Large messages",
-        unit: "MB a second, 64 MiB each",
-        metric: "w4_mb_s",
-        bars: CALLS,
+        title: "Calls from 1,000 connections",
+        unit: "calls per second",
+        metric: "w9_req_s",
+        bars: CONNECTIONS,
     },
     Panel {
         title: "Memory of an idle connection",
-        unit: "KiB at the server, less is better",
+        unit: "KiB at the server; less is better",
         metric: "w5_kib_conn",
-        bars: CALLS,
+        bars: CONNECTIONS,
+    },
+    Panel {
+        title: "Acknowledged one-way messages",
+        unit: "messages per second",
+        metric: "w3_msg_s",
+        bars: &[
+            ("nacp signal_all", PeerId::NacpSignalAll),
+            ("nacp signal", PeerId::NacpSignal),
+            ("JetStream³", PeerId::NatsJetstream),
+        ],
+    },
+    Panel {
+        title: "Typed calls with 64 MiB",
+        unit: "MB per second",
+        metric: "w4_mb_s",
+        bars: &[CALLS[0], CALLS[1], CALLS[2]],
+    },
+    Panel {
+        title: "Relayed calls, one at a time",
+        unit: "calls per second through a third process",
+        metric: "w1_req_s",
+        bars: RELAYED,
+    },
+    Panel {
+        title: "Relayed calls, 64 in flight",
+        unit: "calls per second through a third process",
+        metric: "w2_req_s",
+        bars: RELAYED,
     },
 ];
 
@@ -141,6 +180,10 @@ pub fn svg(report: &[u8]) -> Result<String> {
         let bars = row.iter().map(|panel| panel.bars.len()).max();
         top += HEAD + bars.unwrap_or_default() as f64 * ROW + GAP;
     }
+    for note in NOTES {
+        panels += &format!("<text class=\"unit\" x=\"{MARGIN}\" y=\"{top}\">{note}</text>\n");
+        top += ROW;
+    }
     let height = top + MARGIN;
     let Machine { cpu, cores } = &report.machine;
     Ok(format!(
@@ -149,7 +192,7 @@ pub fn svg(report: &[u8]) -> Result<String> {
          <style>{STYLE}</style>\n\
          <rect class=\"page\" width=\"100%\" height=\"100%\" rx=\"6\"/>\n\
          {panels}\
-         <text class=\"unit\" x=\"{MARGIN}\" y=\"{top}\">Median of {} rounds, the line from the lowest to the highest. Over loopback on {cores} cores, {cpu}.</text>\n\
+         <text class=\"unit\" x=\"{MARGIN}\" y=\"{top}\">Median and range of {} rounds. 64-byte payloads unless noted, over loopback on {cores} cores ({cpu}).</text>\n\
          </svg>\n",
         report.rounds
     ))
@@ -179,7 +222,11 @@ impl Panel {
 }
 
 fn bar(label: &str, figure: &Figure, y: f64, scale: f64) -> String {
-    let class = if label == "nacp" { " nacp" } else { "" };
+    let class = if label.starts_with("nacp") {
+        " nacp"
+    } else {
+        ""
+    };
     let [length, min, max] = [figure.median, figure.min, figure.max].map(|v| v * scale);
     let (from, to) = (LABELS + min, LABELS + max);
     let (middle, baseline) = (y + BAR / 2.0, y + BAR - 2.5);
