@@ -1,4 +1,4 @@
-//! A transport is something that dials and listens. This one has Unix sockets, which `unix:PATH` has as well.
+//! A custom transport that dials and listens on Unix sockets. Real programs can use the built-in `unix:PATH`.
 
 #[cfg(not(unix))]
 fn main() {}
@@ -60,7 +60,7 @@ mod unix {
 
     impl Drop for Accepting {
         fn drop(&mut self) {
-            // Somebody may have removed it already.
+            // The file may already have been removed.
             let _ = std::fs::remove_file(&self.path);
         }
     }

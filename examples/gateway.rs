@@ -1,4 +1,4 @@
-//! Two apps that cannot dial each other meet at a gateway.
+//! Two apps call each other through a gateway that admits only known names.
 
 use std::io::Write as _;
 
@@ -13,7 +13,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         .listen("127.0.0.1:0")
         .start()
         .await?;
-    let meeting_point = gateway.listen_addrs()[0];
+    let address = gateway.listen_addrs()[0];
 
     let bob = NApp::builder("bob")
         .ability("greet", async |name: String| {
@@ -21,18 +21,18 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         })
         .start()
         .await?;
-    bob.connect(meeting_point).await?;
+    bob.connect(address).await?;
 
     let alice = NApp::builder("alice").start().await?;
-    alice.connect(meeting_point).await?;
+    alice.connect(address).await?;
     let greeting: String = alice.request("bob", "greet", "Alice").await?;
 
     let mut out = std::io::stdout();
     writeln!(out, "bob says: {greeting}")?;
 
     let eve = NApp::builder("eve").start().await?;
-    match eve.connect(meeting_point).await {
-        Ok(_) => writeln!(out, "eve came in")?,
+    match eve.connect(address).await {
+        Ok(_) => writeln!(out, "eve was admitted")?,
         Err(error) => writeln!(out, "eve: {error}")?,
     }
     for app in [alice, bob, gateway] {

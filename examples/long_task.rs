@@ -1,11 +1,11 @@
-//! A task that takes its time: progress, a pause, a broken connection, and the result all the same.
+//! A job reports progress, is paused and resumed, and survives a disconnect.
 
 use std::io::Write as _;
 use std::time::Duration;
 
 use nacp::{HandlerError, JobContext, LinkState, MemoryTransport, NApp};
 
-/// Works in steps; pauses and stops between two of them when it is told to.
+/// Runs in steps, and honours pause and abort between them.
 async fn work(ctx: JobContext, steps: u32) -> Result<String, HandlerError> {
     for step in 1..=steps {
         ctx.pause_point().await?;
@@ -17,7 +17,7 @@ async fn work(ctx: JobContext, steps: u32) -> Result<String, HandlerError> {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // Connections in memory, for they are easily broken; over TCP the program is the same.
+    // The in-memory transport can simulate a disconnect. The rest works the same over TCP.
     let network = MemoryTransport::new();
     let worker = NApp::builder("worker")
         .transport(network.clone())
@@ -40,7 +40,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         match step {
             5 => {
                 job.pause().await?;
-                writeln!(out, "paused, and on again")?;
+                writeln!(out, "paused; resuming")?;
                 job.resume().await?;
             }
             10 => {

@@ -1,4 +1,4 @@
-//! The parts by themselves: a bus, payloads, and a node without any I/O.
+//! Uses the lower layers directly: the event bus, payloads and the sans-IO node.
 
 use std::io::Write as _;
 use std::time::Instant;
@@ -11,10 +11,10 @@ use nacp::proto::Payload;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut out = std::io::stdout();
 
-    // A bus inside one process; what it carries is anything.
+    // An in-process bus, generic over the payload.
     let bus = EventBus::new();
     bus.listen(&Pattern::parse("orders:*:paid")?, |event| {
-        // Whoever emits calls it.
+        // Listeners run on the emitting thread.
         let _ = writeln!(
             std::io::stdout(),
             "{} for {} euros",
@@ -29,11 +29,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (word, number): (String, u32) = payload.decode()?;
     writeln!(out, "{word}: {number} in {} bytes", payload.len())?;
 
-    // A node is fed and drained; time and bytes come from its owner.
+    // The driver supplies time and input, and polls for output. Use a random seed in production.
     let now = clock();
     let mut node = Node::new(Config::new(AppId::new("node")?), now, 0.0, [7; 32])?;
     let dial = node.connect(now, None, None, Some(Token(0)));
-    let dial = dial.ok_or("there is no attempt to make")?;
+    let dial = dial.ok_or("already connected")?;
     node.handle_connected(now, Origin::Dialled(dial));
     while let Some(transmit) = node.poll_transmit() {
         if let Transmit::Send { lane, .. } = transmit {
@@ -42,12 +42,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     node.terminate_now(now);
     let ended = std::iter::from_fn(|| node.poll_event()).any(|event| event == Event::Terminated);
-    writeln!(out, "the node has ended: {ended}")?;
+    writeln!(out, "the node has terminated: {ended}")?;
     Ok(())
 }
 
-/// The only clock of this program.
-#[expect(clippy::disallowed_methods, reason = "somebody has to read it")]
+#[expect(clippy::disallowed_methods, reason = "a driver reads the clock")]
 fn clock() -> Instant {
     Instant::now()
 }

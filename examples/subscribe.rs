@@ -1,4 +1,4 @@
-//! One app listens to the events of another: by pattern, as a stream.
+//! Subscribes to another app's events by pattern, and reads them as a stream.
 
 use std::io::Write as _;
 

@@ -1,4 +1,4 @@
-//! One trace through a job, a call that its worker makes, and a gateway between all of them, with OpenTelemetry.
+//! Propagates an OpenTelemetry trace through a gateway, a job and a nested call.
 
 use std::io::Write as _;
 
@@ -12,16 +12,16 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-/// What tells another app of which trace a call is part.
+/// Returns headers that carry the current trace context.
 fn headers() -> Headers {
     let mut headers = Headers::new();
     TraceContextPropagator::new().inject_context(&Span::current().context(), &mut headers);
     headers
 }
 
-/// A span of the trace that a call has brought.
+/// Makes `span` a child of the caller's span.
 fn continued(span: Span, headers: &Headers) -> Span {
-    // Whoever calls without a trace begins none.
+    // A failure to link the span must not fail the request.
     let _ = span.set_parent(TraceContextPropagator::new().extract(headers));
     span
 }
@@ -37,7 +37,7 @@ async fn render(ctx: JobContext, film: String) -> Result<String, HandlerError> {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    // In production an exporter of `opentelemetry-otlp` takes its place.
+    // In production, use an exporter from `opentelemetry-otlp`.
     let exported = InMemorySpanExporter::default();
     let provider = SdkTracerProvider::builder().with_simple_exporter(exported.clone());
     let provider = provider.build();

@@ -1,4 +1,4 @@
-//! Two apps in one process, over TCP: one has an ability, the other calls it.
+//! One app calls an ability of another over TCP.
 
 use std::io::Write as _;
 

@@ -1,4 +1,4 @@
-//! An app and a web server on one port: the server answers HTTP, and gives away the connections that ask for a WebSocket.
+//! Shares a port with an axum server, which passes WebSocket upgrades to the app.
 //!
 //! `cargo run --features ws --example web -- 127.0.0.1:8000` serves until it is stopped; without an address it calls itself once.
 
@@ -47,15 +47,15 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// What this server is called. A page from elsewhere may have its own name lead here.
-fn is_ours(request: &Request) -> bool {
+/// Checks the `Host` header, to prevent DNS rebinding.
+fn is_allowed_host(request: &Request) -> bool {
     let host = request.headers().get("host");
     let host = host.and_then(|host| host.to_str().ok()?.split(':').next());
     matches!(host, Some("localhost" | "127.0.0.1"))
 }
 
 async fn upgrade(State(app): State<NApp>, mut request: Request) -> Response {
-    if !is_ours(&request) || !is_same_origin(&request) {
+    if !is_allowed_host(&request) || !is_same_origin(&request) {
         return StatusCode::FORBIDDEN.into_response();
     }
     let response = match respond(&request) {

@@ -1,4 +1,4 @@
-//! Has a file transcoded. Start it before the worker or after it, stop either and start it again: the job goes on.
+//! Submits a transcoding job. The client and the worker can start in any order, and either can restart.
 //!
 //!     cargo run --example transcoder_client -- transcoder@127.0.0.1:4700 input output
 
@@ -17,10 +17,10 @@ struct Clip {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
-    let target = args.next().ok_or("where is the transcoder?")?;
-    let input = PathBuf::from(args.next().ok_or("which file?")?);
-    let output = PathBuf::from(args.next().ok_or("where to?")?);
-    // Whoever asks for the same key joins the job, or gets its result.
+    let target = args.next().ok_or("missing target")?;
+    let input = PathBuf::from(args.next().ok_or("missing input path")?);
+    let output = PathBuf::from(args.next().ok_or("missing output path")?);
+    // A request with the same key joins the job or returns its result.
     let key = output.display().to_string();
 
     let client = NApp::builder("client").start().await?;

@@ -1,4 +1,4 @@
-//! The worker of a transcoder: a job that takes long, and goes on where it was when this program is started again.
+//! A worker whose transcoding job resumes from its last checkpoint after a restart.
 //!
 //!     cargo run --example transcoder_worker -- 127.0.0.1:4700 jobs.redb
 
@@ -27,7 +27,7 @@ async fn transcode(ctx: JobContext, clip: Clip) -> Result<u64, HandlerError> {
         .append(true)
         .open(&clip.output)
         .await?;
-    // What came behind the last checkpoint is done again.
+    // Discard the output written after the last checkpoint, because those frames run again.
     output.set_len(done * FRAME).await?;
     loop {
         ctx.pause_point().await?;
@@ -47,7 +47,7 @@ async fn transcode(ctx: JobContext, clip: Clip) -> Result<u64, HandlerError> {
     }
 }
 
-/// As good as any codec, for this purpose.
+/// A placeholder for a real codec.
 fn encode(frame: &mut [u8]) {
     frame.iter_mut().for_each(|byte| *byte = !*byte);
 }
@@ -55,8 +55,8 @@ fn encode(frame: &mut [u8]) {
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
-    let address = args.next().ok_or("where to listen?")?;
-    let store = args.next().ok_or("where to keep the jobs?")?;
+    let address = args.next().ok_or("missing listen address")?;
+    let store = args.next().ok_or("missing store path")?;
     let worker = NApp::builder("transcoder")
         .listen(address)
         .jobs(JobStore::open(store)?)

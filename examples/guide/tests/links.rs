@@ -1,9 +1,13 @@
-//! Every link inside the repository leads somewhere: to a file, and to the heading that it names.
+//! Checks that every link resolves in a plain checkout.
+
+mod markdown;
 
 use std::fs;
-use std::path::{Component, Path, PathBuf};
+use std::path::Path;
 
-/// The page without its code.
+use markdown::{pages, root};
+
+/// Returns a page without its code blocks.
 fn prose(text: &str) -> String {
     let mut is_code = false;
     let lines = text.lines().filter(|line| {
@@ -14,99 +18,101 @@ fn prose(text: &str) -> String {
     lines.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// What the links of a page say.
-fn links(text: &str) -> Vec<String> {
-    let until = |text: &str, end: &[char]| text.split(end).next().unwrap_or_default().to_owned();
-    let prose = prose(text);
-    let inline = prose
-        .split("](")
-        .skip(1)
-        .map(|rest| until(rest, &[')', ' ']));
-    let below = prose
-        .lines()
-        .filter_map(|line| line.strip_prefix('[')?.split_once("]: "));
-    let below = below.map(|(_, link)| link.to_owned());
-    inline.chain(below).collect()
-}
-
-/// How GitHub and mdBook name the place of a heading.
+/// Returns the anchor that GitHub and mdBook give a heading.
 fn anchor(heading: &str) -> String {
-    let letters = heading.trim_start_matches('#').trim().chars();
-    let kept = letters.filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
-    kept.map(|c| {
-        if c == ' ' {
-            '-'
-        } else {
-            c.to_ascii_lowercase()
-        }
-    })
-    .collect()
+    let mut anchor = heading.trim_start_matches('#').trim().to_lowercase();
+    anchor.retain(|c| c.is_alphanumeric() || " -_".contains(c));
+    anchor.replace(' ', "-")
 }
 
-fn has_heading(page: &Path, wanted: &str) -> bool {
-    let text = fs::read_to_string(page).unwrap_or_default();
-    let text = prose(&text);
-    let mut headings = text.lines().filter(|line| line.starts_with('#'));
-    headings.any(|heading| anchor(heading) == wanted)
-}
-
-/// Where a link of a page leads, if that is in the repository.
-fn place(root: &Path, page: &Path, link: &str) -> Option<PathBuf> {
+/// Checks a link's file, its heading, and the test function that its title names.
+///
+/// Other sites cannot be checked offline. A URL of this project is rejected, because it is not hosted anywhere.
+fn resolves(page: &Path, link: &str) -> bool {
     if link.contains("://") {
-        return None;
+        return !link.contains("/nacp");
     }
-    let path = match link.strip_prefix('/') {
-        Some(path) => root.join(path),
-        None if link.is_empty() => page.to_owned(),
-        None => page.parent()?.join(link),
+    let (link, test) = link.split_once(' ').unwrap_or((link, ""));
+    let (path, heading) = link.split_once('#').unwrap_or((link, ""));
+    let target = match path {
+        "" => page.to_owned(),
+        _ => page.parent().unwrap().join(path),
     };
-    let mut plain = PathBuf::new();
-    for part in path.components() {
-        match part {
-            Component::ParentDir => drop(plain.pop()),
-            part => plain.push(part),
-        }
-    }
-    Some(plain)
+    let is_inside = target
+        .canonicalize()
+        .is_ok_and(|target| target.starts_with(root().canonicalize().unwrap()));
+    let text = fs::read_to_string(target).unwrap_or_default();
+    let is_heading = |line: &str| line.starts_with('#') && anchor(line) == heading;
+    is_inside
+        && !path.starts_with('/')
+        && (heading.is_empty() || prose(&text).lines().any(is_heading))
+        && (test.is_empty() || text.contains(&format!("fn {}(", test.trim_matches('"'))))
 }
 
-/// Returns the Markdown files below a directory, without hidden files, build output and installed packages.
-fn pages(directory: &Path) -> Vec<PathBuf> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory).unwrap().map(Result::unwrap) {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if name.starts_with('.') || name == "target" || name == "node_modules" {
-            continue;
-        }
-        if entry.file_type().unwrap().is_dir() {
-            found.extend(pages(&entry.path()));
-        } else if name.ends_with(".md") {
-            found.push(entry.path());
-        }
-    }
-    found
+fn broken_links(page: &Path, text: &str) -> Vec<String> {
+    // Even pieces are outside inline code.
+    let prose: String = prose(text).split('`').step_by(2).collect();
+    let between = |open, close| {
+        prose
+            .split(open)
+            .skip(1)
+            .filter_map(move |rest| rest.split(close).next())
+    };
+    let definitions = prose
+        .lines()
+        .filter_map(|line| Some(line.strip_prefix('[')?.split_once("]: ")?.1));
+    let dead = between("](", ')')
+        .chain(definitions)
+        .filter(|link| !resolves(page, link));
+    let undefined = between("][", ']').filter(|label| !prose.contains(&format!("\n[{label}]: ")));
+    dead.chain(undefined)
+        .map(|link| format!("{}: {link}", page.display()))
+        .collect()
 }
 
 #[test]
-fn every_link_inside_the_repository_leads_somewhere() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .nth(2)
-        .unwrap();
-    let pages = pages(root);
-    assert!(pages.len() > 30, "these are not all pages: {pages:?}");
-    let mut dead = Vec::new();
-    for page in pages {
-        let text = fs::read_to_string(&page).unwrap();
-        for link in links(&text) {
-            let (path, heading) = link.split_once('#').unwrap_or((&link, ""));
-            let Some(place) = place(root, &page, path) else {
-                continue;
-            };
-            if !place.exists() || !(heading.is_empty() || has_heading(&place, heading)) {
-                dead.push(format!("{}: {link}", page.display()));
+fn every_link_resolves() {
+    let broken: Vec<_> = pages()
+        .iter()
+        .flat_map(|(page, text)| broken_links(page, text))
+        .collect();
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+#[test]
+fn each_kind_of_broken_link_is_detected() {
+    for text in [
+        "[file](missing.md)",
+        "![image](docs/missing.svg)",
+        "[heading](#missing)",
+        "[outside](..)",
+        "[absolute](/README.md)",
+        "[hosted](https://example.org/nacp/blob/main/README.md)",
+        "[reference][undefined]",
+        "[test]: tests/survival.rs \"missing\"",
+    ] {
+        assert_eq!(
+            broken_links(&root().join("README.md"), text).len(),
+            1,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn the_tables_of_contents_list_every_page() {
+    for (index, directory) in [
+        ("README.md", "docs"),
+        ("docs/guide/SUMMARY.md", "docs/guide"),
+    ] {
+        let index = root().join(index);
+        let text = fs::read_to_string(&index).unwrap();
+        for (page, _) in pages() {
+            if page.starts_with(root().join(directory)) && !page.ends_with("SUMMARY.md") {
+                let path = page.strip_prefix(index.parent().unwrap()).unwrap();
+                let link = format!("]({})", path.display()).replace('\\', "/");
+                assert!(text.contains(&link), "{index:?} does not list {path:?}");
             }
         }
     }
-    assert!(dead.is_empty(), "dead links:\n{}", dead.join("\n"));
 }

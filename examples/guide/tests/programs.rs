@@ -1,13 +1,13 @@
-//! The pages show whole programs, and they are those that run.
+//! Checks that the programs in the guide are copies of their source files.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// Links a program. Its text stands in the fence below.
+/// The start of a link to a program. The code block after it holds the source.
 const LINK: &str = "](../../examples/guide/";
 
-/// The files of a folder whose names end so.
+/// Returns a directory's files with this extension.
 fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
     let files = fs::read_dir(folder).unwrap();
     let paths = files.map(|file| file.unwrap().path());
@@ -16,7 +16,7 @@ fn files(folder: &Path, end: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The page with its programs as they are now, whose files join those that are `shown`.
+/// Returns the page with up-to-date programs, and adds their paths to `shown`.
 fn renewed(page: &str, programs: &Path, shown: &mut BTreeSet<PathBuf>) -> String {
     let mut text = String::new();
     let mut rest = page;
@@ -46,7 +46,7 @@ fn every_program_is_on_a_page_as_it_is() {
         } else {
             assert!(
                 old == new,
-                "{} shows a program as it was; `NACP_RENEW=1 cargo test -p nacp-guide --test programs` renews it",
+                "{} shows an outdated program; `NACP_RENEW=1 cargo test -p nacp-guide --test programs` renews it",
                 page.display()
             );
         }

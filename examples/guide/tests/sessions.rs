@@ -1,30 +1,33 @@
-//! The chapters show what happens in terminals. Here it happens.
+//! Runs every `console` block of the documentation, and compares its output.
 //!
-//! Each block of the language `console` is a piece of a terminal's life. What stands behind `$` is run, and has to print the
-//! lines below it, before the page goes on; `…` is whatever comes there. `^C` interrupts the command. A terminal that is shown in
-//! several blocks has a name: `console worker`. `$ cat FILE` shows a file that the reader makes. Ports are exchanged for free
-//! ones.
+//! A line that starts with `$` is run, and must print the lines below it. `…` matches any text or any number of lines, and
+//! `^C` interrupts the command. Blocks with the same name, such as `console worker`, share a terminal. `$ cat FILE` creates
+//! that file. Ports are replaced with free ones.
 #![cfg(unix)]
+
+mod markdown;
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, pipe};
 use std::net::TcpListener;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 use std::{env, fs, thread};
 
-/// What the chapters say.
+/// The ports that the pages use.
 const PORTS: [u16; 5] = [7420, 7421, 7422, 7423, 9420];
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// What runs in one terminal.
+/// The current command of a terminal.
 struct Running {
     child: Child,
     lines: Receiver<String>,
     /// Whether the page has said `…`.
     may_say_more: bool,
+    /// Whether any output was compared. If not, the command must at least succeed.
+    is_checked: bool,
 }
 
 impl Running {
@@ -55,6 +58,7 @@ impl Running {
             child,
             lines,
             may_say_more: false,
+            is_checked: false,
         }
     }
 
@@ -65,23 +69,25 @@ impl Running {
         }
         loop {
             let line = self.lines.recv_timeout(LIMIT);
-            let line = line.unwrap_or_else(|_| panic!("`{shown}` does not come"));
+            let line = line.unwrap_or_else(|_| panic!("`{shown}` was not printed"));
             if fits(&real(shown), &line) {
                 break;
             }
             assert!(
                 self.may_say_more,
-                "`{line}` comes in the place of `{shown}`"
+                "`{line}` was printed instead of `{shown}`"
             );
         }
         self.may_say_more = false;
+        self.is_checked = true;
     }
 
     fn end(mut self) {
         while let Ok(line) = self.lines.recv_timeout(LIMIT) {
             assert!(self.may_say_more, "`{line}` is not shown");
         }
-        self.child.wait().unwrap();
+        let status = self.child.wait().unwrap();
+        assert!(self.is_checked || status.success(), "{status}");
     }
 
     fn interrupt(&self) {
@@ -123,11 +129,11 @@ fn hold_ports() -> TcpListener {
 /// Does what a page shows.
 fn play(page: &Path) {
     let text = fs::read_to_string(page).unwrap();
-    let name = page.file_stem().unwrap().to_str().unwrap();
-    let folder = env::temp_dir().join(format!("nacp-guide-{name}-{}", std::process::id()));
-    fs::create_dir_all(&folder).unwrap();
     let held = hold_ports();
-    let free = held.local_addr().unwrap().port() + 1..;
+    let id = held.local_addr().unwrap().port();
+    let folder = env::temp_dir().join(format!("nacp-guide-{}-{id}", std::process::id()));
+    fs::create_dir_all(&folder).unwrap();
+    let free = id + 1..;
     let real = |shown: &str| {
         let ports = PORTS.iter().zip(free.clone());
         ports.fold(shown.to_owned(), |text, (port, free)| {
@@ -188,18 +194,12 @@ fn play_pages(is_selected: fn(&str) -> bool) {
         cli.exists(),
         "test with `--workspace`, or run `cargo build -p nacp-cli` first"
     );
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/guide");
-    let files = fs::read_dir(guide)
-        .unwrap()
-        .map(|file| file.unwrap().path());
-    let pages: Vec<PathBuf> = files
-        .filter(|file| file.extension().is_some_and(|end| end == "md"))
-        .filter(|page| is_selected(&fs::read_to_string(page).unwrap()))
-        .collect();
+    let mut pages = markdown::pages();
+    pages.retain(|(_, text)| text.contains("```console") && is_selected(text));
     assert!(!pages.is_empty());
     thread::scope(|scope| {
-        for page in &pages {
-            let name = page.file_name().unwrap().to_string_lossy().into_owned();
+        for (page, _) in &pages {
+            let name = page.display().to_string();
             let playing = thread::Builder::new().name(name);
             playing.spawn_scoped(scope, || play(page)).unwrap();
         }

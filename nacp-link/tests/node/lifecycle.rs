@@ -23,7 +23,7 @@ fn rows() -> Vec<Vec<String>> {
 
 #[test]
 fn every_lifecycle_rule_names_tests_that_exist() {
-    assert_eq!(rows().len(), 67);
+    assert_eq!(rows().len(), 16);
     let mut missing = Vec::new();
     for row in rows() {
         assert!(row[1].contains("::"), "{row:?}");

@@ -10,7 +10,7 @@ async fn scan(ctx: JobContext, pages: u32) -> Result<String, HandlerError> {
     let mut done: u32 = ctx.last_checkpoint()?.unwrap_or(0);
     while done < pages {
         ctx.pause_point().await?;
-        // The work on one page.
+        // Simulates the work on one page.
         sleep(Duration::from_millis(200)).await;
         done += 1;
         println!("page {done}");
@@ -22,7 +22,7 @@ async fn scan(ctx: JobContext, pages: u32) -> Result<String, HandlerError> {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let address = env::args().nth(1).context("where to listen?")?;
+    let address = env::args().nth(1).context("missing listen address")?;
     let archive = NApp::builder("archive")
         .listen(address)
         .jobs(JobStore::open("jobs.redb")?)
@@ -32,7 +32,7 @@ async fn main() -> anyhow::Result<()> {
     println!("archive is up");
 
     tokio::signal::ctrl_c().await?;
-    // Jobs keep where they are, and go on at the next start.
+    // Interrupts stored jobs. They resume at the next start.
     archive.drain(Duration::from_secs(10)).await;
     Ok(())
 }

@@ -18,9 +18,9 @@ struct Progress {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let target = env::args().nth(1).context("where is the studio?")?;
-    let title = env::args().nth(2).context("which film?")?;
-    let frames = env::args().nth(3).context("how many frames?")?.parse()?;
+    let target = env::args().nth(1).context("missing target")?;
+    let title = env::args().nth(2).context("missing title")?;
+    let frames = env::args().nth(3).context("missing frame count")?.parse()?;
 
     let director = NApp::builder("director/*").start().await?;
     director.connect(target).await?;
@@ -29,8 +29,8 @@ async fn main() -> anyhow::Result<()> {
         .run("studio", "render", &Film { title, frames })
         .await?;
     let watching = async {
-        while let Some(report) = job.next().await {
-            let Progress { done, total } = report.decode()?;
+        while let Some(update) = job.next().await {
+            let Progress { done, total } = update.decode()?;
             println!("{done} of {total}");
         }
         anyhow::Ok(())

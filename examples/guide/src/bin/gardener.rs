@@ -5,7 +5,7 @@ use nacp::NApp;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let target = env::args().nth(1).context("where is the station?")?;
+    let target = env::args().nth(1).context("missing target")?;
     let gardener = NApp::builder("gardener").start().await?;
     let station = gardener.connect(target).await?;
 
@@ -20,6 +20,6 @@ async fn main() -> anyhow::Result<()> {
             }
             println!("{}: {} °C", event.name, event.decode::<i32>()?);
         }
-        println!("the station has left");
+        println!("subscription ended");
     }
 }

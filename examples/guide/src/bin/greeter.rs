@@ -5,14 +5,14 @@ use nacp::{HandlerError, NApp};
 
 async fn greet(name: String) -> Result<String, HandlerError> {
     if name.is_empty() {
-        return Err("whom shall I greet?".into());
+        return Err("name must not be empty".into());
     }
     Ok(format!("Hello, {name}!"))
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let address = env::args().nth(1).context("where to listen?")?;
+    let address = env::args().nth(1).context("missing listen address")?;
     let greeter = NApp::builder("greeter")
         .listen(address)
         .ability("greet", greet)

@@ -12,11 +12,11 @@ async fn main() -> anyhow::Result<()> {
         .start()
         .await?;
 
-    // This program ends with its only connection.
+    // Exit when the only connection closes.
     let (hang_up, hung_up) = oneshot::channel();
     greeter.listen_once(Report::PEER_DISCONNECT, |_| _ = hang_up.send(()))?;
 
-    // Whoever has started it is at the other end.
+    // The peer is the parent process.
     let channel = Channel::from_io(join(stdin(), stdout()), &Options::default());
     greeter.accept(channel);
     hung_up.await?;

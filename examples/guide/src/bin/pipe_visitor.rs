@@ -34,7 +34,7 @@ impl Transport for Commands {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let command = env::args().nth(1).context("which command?")?;
+    let command = env::args().nth(1).context("missing command")?;
     let greeter = AppId::new("greeter")?;
     let visitor = NApp::builder("visitor").transport(Commands).start().await?;
     visitor.connect(Target::at(command).expect(greeter)).await?;

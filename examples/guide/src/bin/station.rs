@@ -16,7 +16,7 @@ async fn measure(station: NApp) -> Result<(), EmitError> {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let address = env::args().nth(1).context("where to listen?")?;
+    let address = env::args().nth(1).context("missing listen address")?;
     let station = NApp::builder("station").listen(address).start().await?;
     println!("station listens on {}", station.listen_addresses()[0]);
     tokio::spawn(measure(station.clone()));

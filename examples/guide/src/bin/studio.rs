@@ -20,9 +20,9 @@ struct Progress {
 
 async fn render(ctx: JobContext, film: Film) -> Result<String, HandlerError> {
     for done in 1..=film.frames {
-        // Stands still here while it is paused, and ends here when it is aborted.
+        // Waits while the job is paused, and returns an error once it is aborted.
         ctx.pause_point().await?;
-        // The work on one frame.
+        // Simulates the work on one frame.
         sleep(Duration::from_millis(100)).await;
         ctx.progress(&Progress {
             done,
@@ -34,7 +34,7 @@ async fn render(ctx: JobContext, film: Film) -> Result<String, HandlerError> {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let address = env::args().nth(1).context("where to listen?")?;
+    let address = env::args().nth(1).context("missing listen address")?;
     let studio = NApp::builder("studio")
         .listen(address)
         .job("render", render)

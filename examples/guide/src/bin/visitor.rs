@@ -6,7 +6,7 @@ use nacp::NApp;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let target = env::args().nth(1).context("where is the greeter?")?;
+    let target = env::args().nth(1).context("missing target")?;
     let name = env::args().nth(2).unwrap_or_default();
 
     let visitor = NApp::builder("visitor").start().await?;

@@ -6,22 +6,22 @@ use nacp::{HandlerError, JobContext, NApp};
 use tokio::time::sleep;
 
 async fn square(_: JobContext, n: u64) -> Result<u64, HandlerError> {
-    // Work takes time.
+    // Simulates slow work.
     sleep(Duration::from_millis(300)).await;
     Ok(n * n)
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let target = env::args().nth(1).context("where is the hub?")?;
-    // Each gets a name of its own, such as `worker/7f3a9c0144d2e6b1`.
+    let target = env::args().nth(1).context("missing target")?;
+    // Each process gets a unique name, such as `worker/7f3a9c0144d2e6b1`.
     let worker = NApp::builder("worker/*")
         .job("square", square)
         .at_most(2)
         .start()
         .await?;
     worker.connect(target).keep_trying().await?;
-    println!("{} is at work", worker.app_id());
+    println!("{} is connected", worker.app_id());
 
     tokio::signal::ctrl_c().await?;
     worker.drain(Duration::from_secs(30)).await;

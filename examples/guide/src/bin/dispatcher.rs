@@ -6,14 +6,14 @@ use tokio::task::JoinSet;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let address = env::args().nth(1).context("where to listen?")?;
-    let hub = NApp::builder("hub").listen(address).start().await?;
-    println!("hub listens on {}", hub.listen_addresses()[0]);
+    let address = env::args().nth(1).context("missing listen address")?;
+    let app = NApp::builder("dispatcher").listen(address).start().await?;
+    println!("dispatcher listens on {}", app.listen_addresses()[0]);
 
-    // Each waits until somebody can do it.
+    // Each job is queued until a worker has a free slot.
     let mut squares = JoinSet::new();
     for n in 1..=20_u64 {
-        squares.spawn(hub.run_any::<u64>("square", &n).idempotent().into_future());
+        squares.spawn(app.run_any::<u64>("square", &n).idempotent().into_future());
     }
     let mut sum = 0;
     while let Some(square) = squares.join_next().await {
@@ -21,6 +21,6 @@ async fn main() -> anyhow::Result<()> {
         println!("{} to go", squares.len());
     }
     println!("the sum is {sum}");
-    hub.terminate().await;
+    app.terminate().await;
     Ok(())
 }

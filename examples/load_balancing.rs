@@ -1,4 +1,4 @@
-//! A hub with many workers, of which some are lost: every job is done all the same.
+//! Dispatches 1000 jobs to 50 workers, and fails over when ten of them crash.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -12,22 +12,25 @@ async fn square(_: JobContext, n: u64) -> Result<u64, HandlerError> {
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let names = std::env::temp_dir().join(format!("nacp-hub-{}", std::process::id()));
-    let hub = NApp::builder("hub").listen("127.0.0.1:0").start().await?;
+    let names = std::env::temp_dir().join(format!("nacp-dispatcher-{}", std::process::id()));
+    let dispatcher = NApp::builder("dispatcher")
+        .listen("127.0.0.1:0")
+        .start()
+        .await?;
     let mut workers = Vec::new();
     for _ in 0..50 {
-        // Each would be a process of its own.
+        // In production, each worker is a separate process.
         let worker = NApp::builder("square/*")
             .names_in(&names)
             .job("square", square);
         let worker = worker.start().await?;
         worker
-            .connect(format!("hub@{}", hub.listen_addrs()[0]))
+            .connect(format!("dispatcher@{}", dispatcher.listen_addrs()[0]))
             .await?;
         workers.push(worker);
     }
 
-    let jobs = (0..1000_u64).map(|n| hub.run_any::<u64>("square", &n).idempotent());
+    let jobs = (0..1000_u64).map(|n| dispatcher.run_any::<u64>("square", &n).idempotent());
     let working = futures_util::future::try_join_all(jobs.map(IntoFuture::into_future));
     let working = tokio::spawn(working);
     tokio::time::sleep(Duration::from_millis(20)).await;
@@ -37,7 +40,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let squares = working.await??;
 
     assert!(squares.into_iter().eq((0..1000).map(|n| n * n)));
-    writeln!(std::io::stdout(), "1000 jobs, every result right")?;
+    writeln!(std::io::stdout(), "1000 jobs, all results correct")?;
     std::fs::remove_dir_all(names)?;
     Ok(())
 }

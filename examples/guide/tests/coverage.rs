@@ -1,0 +1,128 @@
+//! Checks that a test or CI step runs each program and shell command that the pages show in a code block.
+//!
+//! `sessions.rs` runs all `console` blocks. Prefer those to `sh` blocks, which need an entry here.
+
+mod markdown;
+
+use std::fs;
+use std::path::Path;
+
+use markdown::{pages, root};
+
+/// The start of a command, the file that runs it (possibly with other sizes or filters), and the text there that does so.
+#[rustfmt::skip]
+const RUNNERS: &[(&str, &str, &str)] = &[
+    ("cargo add ", ".ci/standalone", "/^cargo add /"),
+    ("cargo bench -p ", ".ci/run", "cargo bench --workspace"),
+    ("cargo install --locked --path nacp-cli", ".ci/release", "cargo install "),
+    ("cargo run -p nacp-cli -- demo", ".ci/release", "nacp-cli demo"),
+    ("cargo run -p nacp-cli -- probe 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli probe 127.0.0.1:7420"),
+    ("cargo run -p nacp-cli -- serve ws://", "js/test/readme.test.js", "\"serve\""),
+    ("cargo run -p nacp-link --example tcp_driver", "nacp-link/Cargo.toml", "test = true"),
+    ("cargo test ", ".ci/run", "cargo test --workspace"),
+    ("nacp-cli demo", ".ci/release", "nacp-cli demo"),
+    ("npm ci && npm run lint && npm test", ".ci/run", "npm test"),
+];
+
+/// Commands that nothing runs.
+const EXEMPT: &[&str] = &[
+    // Needs a nightly toolchain. The corpus runs as an ordinary test.
+    "cargo +nightly fuzz ",
+    // The browser tests serve the package and the page themselves.
+    "npm install ",
+    "python3 -m http.server ",
+];
+
+fn read(path: impl AsRef<Path>) -> String {
+    fs::read_to_string(root().join(path)).unwrap_or_default()
+}
+
+/// Returns the code blocks in these languages.
+fn blocks<'a>(text: &'a str, languages: &[&str]) -> Vec<&'a str> {
+    let fenced = text.split("```").skip(1).step_by(2);
+    let blocks = fenced.filter_map(|block| {
+        let (info, code) = block.split_once('\n')?;
+        languages.contains(&info.split(',').next()?).then_some(code)
+    });
+    blocks.collect()
+}
+
+/// Returns whether the package and the test target that a Cargo command names exist.
+fn targets_exist(words: &[&str]) -> bool {
+    let value = |flag| {
+        words
+            .windows(2)
+            .find(|pair| pair[0] == flag)
+            .map(|pair| pair[1])
+    };
+    let package = root().join(value("-p").filter(|name| *name != "nacp").unwrap_or("."));
+    let test = value("--test").map(|name| package.join("tests").join(name));
+    package.exists() && test.is_none_or(|test| test.exists() || test.with_extension("rs").exists())
+}
+
+#[test]
+fn every_shell_command_has_a_runner() {
+    for (command, file, text) in RUNNERS {
+        assert!(
+            read(file).contains(text),
+            "{file} no longer runs `{command}`"
+        );
+    }
+    let mut unchecked = Vec::new();
+    for (page, text) in pages() {
+        for line in blocks(&text, &["sh", "bash", "shell"])
+            .concat()
+            .replace("\\\n", "")
+            .lines()
+        {
+            let words = line
+                .split_whitespace()
+                .skip_while(|word| word.contains('='));
+            let words: Vec<_> = words.take_while(|word| *word != "#").collect();
+            let mut known = RUNNERS.iter().map(|runner| &runner.0).chain(EXEMPT);
+            let is_covered =
+                known.any(|start| words.join(" ").starts_with(start)) && targets_exist(&words);
+            if !words.is_empty() && !is_covered {
+                unchecked.push(format!("{}: {line}", page.display()));
+            }
+        }
+    }
+    assert!(unchecked.is_empty(), "{unchecked:#?}");
+}
+
+#[test]
+fn every_rust_block_has_a_runner() {
+    let compact = |code: &str| code.split_whitespace().collect::<String>();
+    let pages = pages();
+    let sessions = pages
+        .iter()
+        .flat_map(|(_, text)| text.lines())
+        .filter(|line| line.starts_with("$ "));
+    let names = sessions
+        .flat_map(|line| line.split("--bin ").skip(1))
+        .filter_map(|rest| rest.split([' ', '"']).next());
+    let programs: String = names
+        .map(|name| compact(&read(format!("examples/guide/src/bin/{name}.rs"))))
+        .collect();
+    for (page, text) in &pages {
+        let package = page
+            .ancestors()
+            .find(|path| path.join("Cargo.toml").exists())
+            .unwrap();
+        let include = format!(
+            "include_str!(\"../{}\")",
+            page.strip_prefix(package).unwrap().display()
+        );
+        if !read(package.join("src/lib.rs")).contains(&include.replace('\\', "/")) {
+            // `.ci/standalone` runs the first program of a library's README.
+            let is_library =
+                *page == package.join("README.md") && package.join("src/lib.rs").exists();
+            for code in blocks(text, &["rust"]).into_iter().skip(is_library.into()) {
+                assert!(
+                    programs.contains(&compact(code)),
+                    "nothing runs this block of {page:?}:\n{code}"
+                );
+            }
+        }
+    }
+}
