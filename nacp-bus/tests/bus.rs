@@ -76,7 +76,7 @@ fn off_twice_is_harmless_and_takes_nobody_else_out() {
 }
 
 #[test]
-fn t20_two_listeners_for_one_name_are_two() {
+fn two_listeners_for_one_name_are_two() {
     let bus = Bus::new();
     let log = Log::default();
     let s1 = log.listen(&bus, "x:*", "s1");
@@ -149,7 +149,7 @@ fn a_listener_of_one_event_may_emit_that_event() {
 }
 
 #[test]
-fn t25_a_callback_may_listen_take_out_and_emit() {
+fn a_callback_may_listen_take_out_and_emit() {
     let bus = Bus::new();
     let log = Log::default();
     let (callback_bus, callback_log) = (bus.clone(), log.clone());

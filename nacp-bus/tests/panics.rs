@@ -37,7 +37,7 @@ fn reporting_bus() -> (Bus, Arc<Mutex<Vec<Report>>>) {
 }
 
 #[test]
-fn t22_the_others_are_called_each_time_and_the_listener_stays() {
+fn the_others_are_called_each_time_and_the_listener_stays() {
     let (bus, reports) = reporting_bus();
     let order = Arc::new(Mutex::new(Vec::new()));
     let note = |label: &'static str| {
@@ -76,7 +76,7 @@ fn t22_the_others_are_called_each_time_and_the_listener_stays() {
 }
 
 #[test]
-fn t22_the_bus_works_on_after_panics() {
+fn the_bus_works_on_after_panics() {
     let (bus, reports) = reporting_bus();
     let id = bus.listen(&pattern("a"), |event| panic!("event {}", event.payload()));
     for i in 0..100 {
@@ -208,7 +208,7 @@ impl Subscriber for Errors {
 }
 
 #[test]
-fn t22_without_a_hook_each_panic_is_one_error_in_the_trace() {
+fn without_a_hook_each_panic_is_one_error_in_the_trace() {
     let bus = Bus::new();
     bus.listen(&pattern("a"), |_| panic!("listener"));
     let errors = Errors::default();

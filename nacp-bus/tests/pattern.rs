@@ -45,7 +45,7 @@ const EDGES: [(&str, &str, bool); 28] = [
 ];
 
 #[test]
-fn t19_a_pattern_matches_segment_by_segment() {
+fn a_pattern_matches_segment_by_segment() {
     for (text, name, expected) in EDGES {
         assert_eq!(
             pattern(text).matches(name),
@@ -56,7 +56,7 @@ fn t19_a_pattern_matches_segment_by_segment() {
 }
 
 #[test]
-fn t19_the_trie_agrees_on_every_line() {
+fn the_trie_agrees_on_every_line() {
     for (text, name, expected) in EDGES {
         let mut matcher = Matcher::new();
         matcher.insert(&pattern(text), ());
@@ -72,7 +72,7 @@ fn t19_the_trie_agrees_on_every_line() {
 }
 
 #[test]
-fn t19_the_trie_agrees_with_all_lines_in_one_table() {
+fn the_trie_agrees_with_all_lines_in_one_table() {
     let mut matcher = Matcher::new();
     for (index, (text, ..)) in EDGES.iter().enumerate() {
         matcher.insert(&pattern(text), index);
@@ -88,7 +88,7 @@ fn t19_the_trie_agrees_with_all_lines_in_one_table() {
 }
 
 #[test]
-fn t19_the_bus_agrees_on_every_line() {
+fn the_bus_agrees_on_every_line() {
     for (text, name, expected) in EDGES {
         let bus = EventBus::new();
         bus.listen(&pattern(text), |_| {});
@@ -106,7 +106,7 @@ fn t19_the_bus_agrees_on_every_line() {
 }
 
 #[test]
-fn t19_a_star_in_a_name_is_a_literal_segment() {
+fn a_star_in_a_name_is_a_literal_segment() {
     let bus = EventBus::new();
     let counts = ["a:*:c", "a:b:c", "*:*:*"].map(|text| {
         let count = Arc::new(AtomicUsize::new(0));
@@ -121,7 +121,7 @@ fn t19_a_star_in_a_name_is_a_literal_segment() {
 }
 
 #[test]
-fn t19_a_pattern_of_1024_bytes_is_the_longest() {
+fn a_pattern_of_1024_bytes_is_the_longest() {
     let longest = "x".repeat(1024);
     assert!(pattern(&longest).matches(&longest));
     assert_eq!(
@@ -134,7 +134,7 @@ fn t19_a_pattern_of_1024_bytes_is_the_longest() {
 }
 
 #[test]
-fn t19_512_colons_are_513_empty_segments() {
+fn a_name_of_512_colons_has_513_empty_segments() {
     let colons = ":".repeat(512);
     assert_eq!(pattern(&colons).segments().count(), 513);
     let starred = ["*"; 512].join(":");
@@ -219,7 +219,7 @@ fn segments_tell_a_star_from_a_literal() {
 }
 
 #[test]
-fn t05_any_text_becomes_one_literal_segment_and_back() {
+fn any_text_becomes_one_literal_segment_and_back() {
     for text in [
         "",
         ":",
@@ -241,7 +241,7 @@ fn t05_any_text_becomes_one_literal_segment_and_back() {
 }
 
 #[test]
-fn t05_an_escaped_star_does_not_hear_the_others() {
+fn an_escaped_star_does_not_hear_the_others() {
     let heard = pattern(&format!("run:{}:signal", escape_segment("*")));
     assert!(heard.is_literal());
     assert!(heard.matches("run:%2A:signal"));

@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn t24_what_is_no_target_is_refused_before_any_dial() {
+    fn what_is_no_target_is_refused_before_any_dial() {
         assert_eq!(parse("@h:1"), Err(AppIdError::Empty.into()));
         assert_eq!(parse("h:0"), Err(AddressError::PortZero.into()));
         assert_eq!(parse(""), Err(AddressError::Empty.into()));

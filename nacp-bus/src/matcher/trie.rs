@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn t19_patterns_that_share_their_segments_share_the_walk() {
+    fn patterns_that_share_their_segments_share_the_walk() {
         let shared = ["s:*"; 10].join(":");
         let trie = with_patterns((0..10_000).map(|i| format!("{shared}:{i}")));
         let name = format!("{}:77", ["s:x"; 10].join(":"));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn t19_a_level_never_holds_more_nodes_than_there_are_patterns() {
+    fn a_level_never_holds_more_nodes_than_there_are_patterns() {
         // Bit by bit a star or a literal: the walk doubles at each of the 20 segments until every
         // pattern has a node of its own, and no further.
         let pattern = |i: u32| {

@@ -79,7 +79,7 @@ fn each_dialling(target: &str, code: i32, said: &str) {
 }
 
 #[test]
-fn t31_every_command_is_here() {
+fn every_command_is_here() {
     for command in crate::help::commands() {
         let dials = DIALLING.iter().any(|args| args[0] == command);
         assert!(dials || NO_DIAL.contains(&command.as_str()), "{command}");
@@ -87,7 +87,7 @@ fn t31_every_command_is_here() {
 }
 
 #[test]
-fn t31_line_2_what_cannot_be_read_ends_with_2() {
+fn line_2_what_cannot_be_read_ends_with_2() {
     for command in crate::help::commands() {
         in_every_form(&[&command, "--frobnicate"], 2);
     }
@@ -112,18 +112,18 @@ fn t31_line_2_what_cannot_be_read_ends_with_2() {
 }
 
 #[test]
-fn t31_line_3_what_cannot_be_reached_ends_with_3() {
+fn line_3_what_cannot_be_reached_ends_with_3() {
     each_dialling(&closed_port().to_string(), 3, "refused");
     each_dialling("no-such-host.invalid:7420", 3, "resolve");
 }
 
 #[test]
-fn t31_line_4_what_stays_silent_ends_with_5() {
+fn line_4_what_stays_silent_ends_with_5() {
     each_dialling(&server(stay_silent).to_string(), 5, "no answer");
 }
 
 #[test]
-fn t31_line_4_an_http_server_ends_with_7() {
+fn line_4_an_http_server_ends_with_7() {
     let http = server(|mut stream| {
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
         stay_silent(stream);
@@ -132,7 +132,7 @@ fn t31_line_4_an_http_server_ends_with_7() {
 }
 
 #[test]
-fn t31_line_4_garbage_and_a_close_at_once_end_with_7() {
+fn line_4_garbage_and_a_close_at_once_end_with_7() {
     let garbage = server(|stream| {
         let mut peer = FakePeer::new(stream, "mad");
         peer.recv();
@@ -142,20 +142,20 @@ fn t31_line_4_garbage_and_a_close_at_once_end_with_7() {
 }
 
 #[test]
-fn t31_line_5_a_refused_register_ends_with_4() {
+fn line_5_a_refused_register_ends_with_4() {
     let strict = server(|stream| FakePeer::new(stream, "strict").refuse("unauthorized"));
     each_dialling(&format!("strict@{strict}"), 4, "unauthorized");
 }
 
 #[test]
-fn t31_line_5_another_app_than_was_asked_for_ends_with_4() {
+fn line_5_another_app_than_was_asked_for_ends_with_4() {
     let served = Served::start();
     let target = format!("weather@{}", served.address());
     each_dialling(&target, 4, "nacp-cli-serve answered instead of weather");
 }
 
 #[test]
-fn t31_a_peer_that_hangs_up_ends_with_6() {
+fn a_peer_that_hangs_up_ends_with_6() {
     let rude = server(|stream| {
         FakePeer::new(stream, "rude").recv();
     });
@@ -163,7 +163,7 @@ fn t31_a_peer_that_hangs_up_ends_with_6() {
 }
 
 #[test]
-fn t31_line_6_a_peer_that_says_no_ends_with_1() {
+fn line_6_a_peer_that_says_no_ends_with_1() {
     let served = Served::start();
     let no = server(|stream| {
         stream.set_nodelay(true).unwrap();
@@ -194,7 +194,7 @@ fn t31_line_6_a_peer_that_says_no_ends_with_1() {
 }
 
 #[test]
-fn t31_line_7_a_limit_that_passes_while_the_peer_works_ends_with_5() {
+fn line_7_a_limit_that_passes_while_the_peer_works_ends_with_5() {
     let stuck = server(|stream| {
         let mut peer = FakePeer::new(stream, "stuck");
         peer.accept();
@@ -219,7 +219,7 @@ fn t31_line_7_a_limit_that_passes_while_the_peer_works_ends_with_5() {
 }
 
 #[test]
-fn t31_line_8_ctrl_c_while_waiting_ends_with_130() {
+fn line_8_ctrl_c_while_waiting_ends_with_130() {
     for args in DIALLING {
         for form in [&[][..], &["--json"]] {
             let (came, connected) = std::sync::mpsc::channel();
@@ -251,7 +251,7 @@ fn t31_line_8_ctrl_c_while_waiting_ends_with_130() {
 }
 
 #[test]
-fn t31_line_9_a_peer_that_goes_away_in_the_middle_ends_with_6() {
+fn line_9_a_peer_that_goes_away_in_the_middle_ends_with_6() {
     for args in [
         &["sub", "-t", "TARGET", "a:b"][..],
         &["call", "-t", "TARGET", "echo"],
@@ -278,7 +278,7 @@ fn t31_line_9_a_peer_that_goes_away_in_the_middle_ends_with_6() {
 }
 
 #[test]
-fn t31_local_problems_end_with_8() {
+fn local_problems_end_with_8() {
     let served = Served::start();
     let used = served.address();
     for args in [

@@ -286,7 +286,7 @@ fn a_pattern_that_may_not_be_heard_is_refused_with_its_reason() {
 }
 
 #[test]
-fn t31_sub_ends_with_6_when_the_peer_unregisters() {
+fn sub_ends_with_6_when_the_peer_unregisters() {
     let mut served = Served::start();
     let (child, mut lines) = start(&["sub", "-t", &served.target, "clock:*", "--json"]);
     assert_eq!(document(&mut lines)["name"], "clock:tick");
@@ -420,7 +420,7 @@ fn the_end_of_the_link_is_told_once_however_many_patterns_it_ends() {
 }
 
 #[test]
-fn t32_sub_ends_when_the_reader_of_its_pipe_has_gone() {
+fn sub_ends_when_the_reader_of_its_pipe_has_gone() {
     let served = Served::start();
     for form in [&[][..], &["--json"], &["-o", "csv"]] {
         let (child, mut lines) = start(&[&["sub", "-t", &served.target, "clock:*"], form].concat());
@@ -433,7 +433,7 @@ fn t32_sub_ends_when_the_reader_of_its_pipe_has_gone() {
 }
 
 #[test]
-fn t32_a_reader_that_sleeps_slows_the_output_and_not_the_link() {
+fn a_reader_that_sleeps_slows_the_output_and_not_the_link() {
     let served = Served::start();
     let argument = r#"{"from":3000000,"ms":0}"#;
     let mut call = command();

@@ -482,7 +482,7 @@ fn with<'a>(args: &'a [String], more: &[&'a str]) -> Vec<&'a str> {
 }
 
 #[test]
-fn t32_a_closed_pipe_is_success_for_every_command_in_every_form() {
+fn a_closed_pipe_is_success_for_every_command_in_every_form() {
     let world = World::new();
     for case in CASES.iter().filter(|case| case.code == 0) {
         for form in FORMS {
@@ -500,7 +500,7 @@ fn t32_a_closed_pipe_is_success_for_every_command_in_every_form() {
 }
 
 #[test]
-fn t32_a_full_disk_is_an_error_for_every_command_in_every_form() {
+fn a_full_disk_is_an_error_for_every_command_in_every_form() {
     let world = World::new();
     for case in CASES.iter().filter(|case| case.code == 0) {
         for form in FORMS {

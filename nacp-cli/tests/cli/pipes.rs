@@ -30,7 +30,7 @@ fn shell(line: &str) -> crate::support::Run {
 }
 
 #[test]
-fn t32_a_closed_pipe_is_success() {
+fn a_closed_pipe_is_success() {
     let served = Served::start();
     let target = &served.target;
     for line in [
@@ -47,7 +47,7 @@ fn t32_a_closed_pipe_is_success() {
 }
 
 #[test]
-fn t32_closed_streams_are_no_panic() {
+fn closed_streams_are_no_panic() {
     for line in [
         "$cli probe >&-",
         "$cli probe 2>&-",
@@ -63,7 +63,7 @@ fn t32_closed_streams_are_no_panic() {
 }
 
 #[test]
-fn t32_a_full_disk_is_an_error() {
+fn a_full_disk_is_an_error() {
     let served = Served::start();
     for args in [
         &["probe", &served.target][..],
@@ -83,7 +83,7 @@ fn t32_a_full_disk_is_an_error() {
 }
 
 #[test]
-fn t31_the_code_is_the_same_in_a_pipe_and_in_a_file() {
+fn the_code_is_the_same_in_a_pipe_and_in_a_file() {
     for (tail, code) in [("probe", 0), ("probe localhost:1", 3), ("probe x", 2)] {
         for form in ["", " --json"] {
             for into in [" | cat >/dev/null", " >/dev/null"] {
@@ -310,7 +310,7 @@ fn busy_peer() -> NativePeer {
 }
 
 #[test]
-fn t32_line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
+fn line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
     let peer = busy_peer();
     let mut changes = peer.node.watch_links();
     let target = peer.target();
@@ -353,7 +353,7 @@ fn emit(peer: &NativePeer, numbers: std::ops::Range<u64>) {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn t32_line_5_a_reader_that_sleeps_costs_no_beat_and_no_memory_and_what_is_dropped_is_counted() {
+fn line_5_a_reader_that_sleeps_costs_no_beat_and_no_memory_and_what_is_dropped_is_counted() {
     let peer = NativePeer::start("busy", |builder| builder);
     let mut changes = peer.node.watch_links();
     let mut sub = command();

@@ -255,7 +255,7 @@ fn call_takes_its_argument_from_standard_input_and_from_a_file() {
 }
 
 #[test]
-fn t31_a_peer_that_says_no_ends_with_1_and_tells_why() {
+fn a_peer_that_says_no_ends_with_1_and_tells_why() {
     let served = Served::start();
     for (args, reason, text) in [
         (&["fail"][..], "processor-failed", "as asked for"),
@@ -336,7 +336,7 @@ fn who_calls_a_gateway_for_what_an_app_at_it_offers_is_told_how() {
 }
 
 #[test]
-fn t31_a_call_that_takes_too_long_ends_with_5_within_its_limit_and_a_second() {
+fn a_call_that_takes_too_long_ends_with_5_within_its_limit_and_a_second() {
     let served = Served::start();
     let args = [
         "call",
