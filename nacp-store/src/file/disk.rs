@@ -21,7 +21,13 @@ impl StorageBackend for Disk {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        let grows = len > self.len()?;
+        self.0.set_len(len)?;
+        // The next header declares this length. If only the header survived a power failure, the file would look truncated.
+        if grows {
+            self.0.sync_data(false)?;
+        }
+        Ok(())
     }
 
     fn sync_data(&self, eventual: bool) -> io::Result<()> {

@@ -247,6 +247,23 @@ fn a_crash_at_any_step_of_a_write_is_atomic_and_keeps_what_was_acknowledged() {
     }
 }
 
+#[test]
+fn a_power_failure_that_keeps_the_header_and_loses_the_files_growth_loses_nothing() {
+    let [image, _] = format_3();
+    let growing = [(vec![99], Some(vec![9; image.len()]))];
+    for steps in 0.. {
+        let disk = SimulatedDisk::new(&image);
+        let mut engine = disk.open().unwrap();
+        disk.fail_after(Some(steps));
+        if engine.write(&growing).is_ok() {
+            break;
+        }
+        let mut torn = disk.synced.lock().unwrap().clone();
+        torn[..HEADER_LEN].copy_from_slice(&disk.image()[..HEADER_LEN]);
+        assert_eq!(load(&torn), entries(2), "step {steps}");
+    }
+}
+
 /// Returns the stores that nacp 0.2.0 wrote, each with its entries as redb alone reads them.
 fn released_stores() -> [(Vec<u8>, Entries); 2] {
     ["killed", "drained"].map(|name| {
@@ -341,6 +358,15 @@ fn a_bit_flip_in_the_header_is_refused_or_harmless() {
             .chain((64 * 8..HEADER_LEN * 8).step_by(61));
         assert!(bits.filter(|bit| is_flip_refused(&image, *bit)).count() > 200);
     }
+}
+
+#[test]
+fn a_damaged_commit_id_does_not_select_the_previous_commit() {
+    let [killed, _] = format_3();
+    let bits = [64, 192]
+        .into_iter()
+        .flat_map(|slot| ((slot + 104) * 8..).take(8));
+    assert_eq!(bits.filter(|bit| is_flip_refused(&killed, *bit)).count(), 8);
 }
 
 #[test]

@@ -20,7 +20,12 @@ pub(super) fn latest_commit(disk: &Disk) -> Result<Commit, Fault> {
     let (primary, secondary) = (header.primary(), header.secondary());
     // The bit that selects the primary has no checksum, so the ids decide.
     let candidates = if secondary.id() > primary.id() {
-        vec![secondary, primary]
+        // The primary's id may only be lower because it is damaged.
+        if header.may_be_torn() || is_intact(disk, header.pinned(&primary))? {
+            vec![secondary, primary]
+        } else {
+            Vec::new()
+        }
     } else if header.may_be_torn() {
         vec![primary, secondary]
     } else {
