@@ -9,8 +9,12 @@
 pub mod conformance;
 #[cfg(feature = "redb")]
 mod file;
+#[cfg(feature = "postgres")]
+mod postgres;
 mod storage;
 
 #[cfg(feature = "redb")]
 pub use file::{JobStore, OpenError, OpenErrorKind};
+#[cfg(feature = "postgres")]
+pub use postgres::{ConnectStoreError, ConnectStoreErrorKind, PostgresStore};
 pub use storage::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};

@@ -55,7 +55,8 @@ pub trait HubStorage: JobStorage {
         Ok(())
     }
 
-    /// Completes once another hub has taken over, even if this handle is idle. Writes then fail with [`WriteError::Fenced`].
+    /// Completes once another hub has taken over, or must be assumed to have, even if this handle is idle. Writes then fail
+    /// with [`WriteError::Fenced`].
     ///
     /// The default never completes. Implementations must be cancel safe.
     async fn fenced(&self) {
@@ -81,7 +82,7 @@ pub trait HubStorage: JobStorage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// Another writer has taken over the storage. Retrying cannot succeed.
+    /// Another writer has taken over the storage. Retrying cannot succeed. The batch may have been committed before the takeover.
     #[error("another hub has taken over the store")]
     Fenced,
     /// The batch may or may not be committed, because the reply was lost. It cannot take effect after a later write.

@@ -82,7 +82,7 @@ const LINE_BUDGETS: &[(&str, usize)] = &[
     ("nacp-net", 3_200),
     ("nacp-proto", 7_800),
     ("nacp-queue", 1_800),
-    ("nacp-store", 1_000),
+    ("nacp-store", 2_400),
     ("nacp-transport-tcp", 3_000),
     ("nacp-transport-ws", 1_000),
 ];

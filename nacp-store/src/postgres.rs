@@ -1,0 +1,174 @@
+//! The PostgreSQL backend.
+//!
+//! The [`lease`] only decides when a standby takes over. Safety rests on the epoch, which every read and write checks in the
+//! same statement.
+
+mod error;
+mod lease;
+mod reader;
+mod schema;
+mod session;
+mod settings;
+mod tls;
+mod writer;
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use tokio::sync::{Mutex, OnceCell, watch};
+
+use self::error::Fault;
+pub use self::error::{ConnectStoreError, ConnectStoreErrorKind};
+use self::lease::Lease;
+use self::reader::Reader;
+use self::settings::Settings;
+use self::writer::Writer;
+use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
+
+/// A [`HubStorage`] in PostgreSQL 14 or later, shared by one active hub and any number of standbys.
+///
+/// The first read or write waits for [`acquire`](HubStorage::acquire). The store stays acquired until the last clone is dropped,
+/// the process exits, or the lease expires and a standby takes over. From then on, reads and writes fail with
+/// [`WriteError::Fenced`]; connect again to become a standby.
+///
+/// A batch costs one round trip. An operation whose connection breaks or times out is repeated once on a new connection. A
+/// write that is still unconfirmed then fails with [`WriteError::OutcomeUnknown`]. Keys may have up to 2,600 bytes, and a batch
+/// must be smaller than 1 GiB.
+///
+/// # Cancel safety
+///
+/// All methods are cancel safe. A cancelled write may be committed, but not after a later one.
+#[derive(Clone)]
+pub struct PostgresStore(Arc<Shared>);
+
+struct Shared {
+    settings: Arc<Settings>,
+    lease: OnceCell<Lease>,
+    is_fenced: watch::Sender<bool>,
+    reader: Mutex<Reader>,
+    writer: Mutex<Writer>,
+}
+
+impl PostgresStore {
+    /// Connects to `postgres://USER:PASSWORD@HOST:PORT/DATABASE?PARAMETERS`, and creates the tables if they are missing.
+    ///
+    /// This does not disturb an active hub. The README of `nacp-store` lists the parameters and environment variables.
+    ///
+    /// # Errors
+    ///
+    /// See [`ConnectStoreErrorKind`]. No error or log message contains the password.
+    pub async fn connect(url: &str) -> Result<Self, ConnectStoreError> {
+        let settings = parse(url)?;
+        let prepared = schema::prepare(&settings).await;
+        prepared.map_err(|fault| ConnectStoreError::new(&settings, &fault))?;
+        Ok(Self(Arc::new(Shared {
+            settings: Arc::new(settings),
+            lease: OnceCell::new(),
+            is_fenced: watch::Sender::new(false),
+            reader: Mutex::default(),
+            writer: Mutex::default(),
+        })))
+    }
+
+    /// Validates a URL without connecting or reading the files that it names.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`ConnectStoreErrorKind::InvalidSettings`].
+    pub fn check_url(url: &str) -> Result<(), ConnectStoreError> {
+        parse(url).map(drop)
+    }
+
+    /// Returns this handle's epoch, once it has acquired the store.
+    async fn epoch(&self) -> Result<i64, StorageError> {
+        let acquire = || Lease::acquire(&self.0.settings, &self.0.is_fenced);
+        Ok(self.run(self.0.lease.get_or_try_init(acquire)).await?.epoch)
+    }
+
+    /// Runs `operation` until it completes or this handle is fenced.
+    async fn run<T>(
+        &self,
+        operation: impl Future<Output = Result<T, Fault>>,
+    ) -> Result<T, StorageError> {
+        let result = tokio::select! {
+            biased;
+            () = self.fenced() => Err(Fault::Write(WriteError::Fenced)),
+            result = operation => result,
+        };
+        result.map_err(|fault| {
+            let Fault::Write(error) = fault else {
+                return format!("{}: {fault}", self.0.settings).into();
+            };
+            if error == WriteError::Fenced {
+                self.0.is_fenced.send_replace(true);
+            }
+            error.into()
+        })
+    }
+}
+
+fn parse(url: &str) -> Result<Settings, ConnectStoreError> {
+    Settings::parse(url, |name| std::env::var(name).ok())
+        .map_err(|fault| ConnectStoreError::new("PostgreSQL", &fault))
+}
+
+#[async_trait]
+impl JobStorage for PostgresStore {
+    async fn load(&self) -> Result<Entries, StorageError> {
+        let epoch = self.epoch().await?;
+        let mut reader = self.0.reader.lock().await;
+        self.run(reader.load(&self.0.settings, epoch)).await
+    }
+
+    async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError> {
+        let epoch = self.epoch().await?;
+        let mut writer = self.0.writer.lock().await;
+        self.run(writer.write(&self.0.settings, epoch, &changes))
+            .await
+    }
+}
+
+#[async_trait]
+impl HubStorage for PostgresStore {
+    async fn acquire(&self) -> Result<(), StorageError> {
+        self.epoch().await.map(drop)
+    }
+
+    async fn fenced(&self) {
+        // This cannot fail, because `self` holds the sender.
+        let _ = self
+            .0
+            .is_fenced
+            .subscribe()
+            .wait_for(|is_fenced| *is_fenced)
+            .await;
+    }
+
+    async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let epoch = self.epoch().await?;
+        let mut reader = self.0.reader.lock().await;
+        self.run(reader.get(&self.0.settings, epoch, &keys)).await
+    }
+
+    async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {
+        let epoch = self.epoch().await?;
+        let mut reader = self.0.reader.lock().await;
+        self.run(reader.scan(&self.0.settings, epoch, range, limit))
+            .await
+    }
+}
+
+/// Shows the hosts and the database, without credentials.
+impl fmt::Display for PostgresStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.settings.fmt(f)
+    }
+}
+
+impl fmt::Debug for PostgresStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "PostgresStore({self})")
+    }
+}

@@ -1,0 +1,34 @@
+//! `PostgresStore` against servers that the tests start.
+#![cfg(unix)]
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+
+mod connecting;
+mod relay;
+mod server;
+mod takeover;
+mod writing;
+
+use std::time::Duration;
+
+use nacp_store::{HubStorage as _, JobStorage as _, PostgresStore, WriteError};
+
+async fn connect(url: &str) -> PostgresStore {
+    PostgresStore::connect(url).await.unwrap()
+}
+
+async fn within<T>(seconds: u64, future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Duration::from_secs(seconds), future)
+        .await
+        .unwrap()
+}
+
+/// Writes the one key that most tests use. An ordinary failure is `Err(None)`.
+async fn put(store: &PostgresStore, value: &str) -> Result<(), Option<WriteError>> {
+    let written = within(15, store.write(vec![(b"key".to_vec(), Some(value.into()))])).await;
+    written.map_err(|error| error.downcast_ref().copied())
+}
+
+async fn get(store: &PostgresStore) -> String {
+    let mut values = within(15, store.get(vec![b"key".to_vec()])).await.unwrap();
+    String::from_utf8(values.remove(0).unwrap()).unwrap()
+}

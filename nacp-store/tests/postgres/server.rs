@@ -1,0 +1,186 @@
+//! A PostgreSQL server in a temporary folder. The `nacp` role, which owns the `nacp` database, is not a superuser.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::{PermissionsExt as _, chown};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, geteuid, kill_process};
+use tempfile::TempDir;
+use tokio::time::{Instant, sleep};
+
+pub(crate) struct Server {
+    folder: TempDir,
+    port: u16,
+    options: Vec<String>,
+    process: Option<Child>,
+}
+
+/// PostgreSQL refuses to run as root, so root runs it as `nobody`.
+fn user() -> Option<u32> {
+    geteuid().is_root().then_some(65534)
+}
+
+fn output(command: &mut Command) -> String {
+    let output = command.output().expect("PostgreSQL must be installed");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+impl Server {
+    /// Starts a server that listens only on a Unix socket.
+    pub(crate) async fn new() -> Self {
+        let mut server = Self {
+            folder: TempDir::new().unwrap(),
+            port: 5432,
+            options: Vec::new(),
+            process: None,
+        };
+        chown(server.folder(), user(), user()).unwrap();
+        output(server.command("initdb").args([
+            "-D.",
+            "-Upostgres",
+            "-Atrust",
+            "--no-sync",
+            "--no-locale",
+        ]));
+        server.write(
+            "pg_hba.conf",
+            "local all postgres trust\nlocal all all password\n",
+        );
+        server.start().await;
+        let set_up = [
+            "-cCREATE USER nacp PASSWORD 'secret'",
+            "-cCREATE DATABASE nacp OWNER nacp",
+        ];
+        output(server.psql().args(set_up));
+        server
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        self.folder.path()
+    }
+
+    pub(crate) fn socket(&self) -> PathBuf {
+        self.folder().join(format!(".s.PGSQL.{}", self.port))
+    }
+
+    /// Returns a URL to which `&NAME=VALUE` can be appended.
+    pub(crate) fn url(&self) -> String {
+        format!(
+            "postgres://nacp:secret@/nacp?host={}&port={}",
+            self.folder().display(),
+            self.port
+        )
+    }
+
+    pub(crate) fn write(&self, name: &str, contents: &str) {
+        let path = self.folder().join(name);
+        fs::write(&path, contents).unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
+        chown(path, user(), user()).unwrap();
+    }
+
+    /// Runs SQL as the superuser, and returns the rows as text.
+    pub(crate) fn sql(&self, sql: &str) -> String {
+        output(self.psql().args(["-dnacp", "-c", sql]))
+    }
+
+    /// Restarts with these options and a loopback port, which TLS needs. Returns the port.
+    pub(crate) async fn listen(&mut self, options: &[&str]) -> u16 {
+        self.stop();
+        // PostgreSQL cannot bind port 0. It fails to start if the port is taken in between.
+        self.port = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+            .port();
+        self.options = options
+            .iter()
+            .chain(&["-h127.0.0.1"])
+            .map(ToString::to_string)
+            .collect();
+        self.start().await;
+        self.port
+    }
+
+    pub(crate) async fn start(&mut self) {
+        let (log, status) = (
+            self.folder().join("log"),
+            self.folder().join("postmaster.pid"),
+        );
+        let mut command = self.command("postgres");
+        // The tests cannot cut the power, so `fsync` would only slow them down.
+        command
+            .args(["-D.", "-h", "", "--fsync=off", "-k"])
+            .arg(self.folder());
+        command
+            .args(&self.options)
+            .stderr(File::create(&log).unwrap());
+        let process = self.process.insert(command.spawn().unwrap());
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while !fs::read_to_string(&status).is_ok_and(|status| status.trim_end().ends_with("ready"))
+        {
+            let is_starting = process.try_wait().unwrap().is_none() && Instant::now() < deadline;
+            assert!(is_starting, "{}", fs::read_to_string(&log).unwrap());
+            sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    pub(crate) fn stop(&mut self) {
+        self.end(Signal::INT);
+    }
+
+    /// Stops without a checkpoint, so that the next start runs crash recovery.
+    pub(crate) fn crash(&mut self) {
+        self.end(Signal::QUIT);
+    }
+
+    fn end(&mut self, signal: Signal) {
+        if let Some(mut process) = self.process.take()
+            && process.try_wait().unwrap().is_none()
+        {
+            kill_process(Pid::from_child(&process), signal).unwrap();
+            process.wait().unwrap();
+        }
+    }
+
+    fn psql(&self) -> Command {
+        let mut command = self.command("psql");
+        command
+            .args(["-XAtq", "-Upostgres", "-h"])
+            .arg(self.folder());
+        command
+    }
+
+    fn command(&self, program: &str) -> Command {
+        // Debian keeps the server's programs out of `PATH`.
+        let versions = fs::read_dir("/usr/lib/postgresql")
+            .into_iter()
+            .flatten()
+            .flatten();
+        let debian = versions
+            .map(|version| version.path().join("bin").join(program))
+            .filter(|path| path.exists())
+            .max();
+        let mut command = Command::new(debian.unwrap_or_else(|| program.into()));
+        command
+            .current_dir(self.folder())
+            .env_clear()
+            .env("LC_ALL", "C")
+            .env("PGPORT", self.port.to_string());
+        command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+        if let Some(user) = user() {
+            command.uid(user).gid(user);
+        }
+        command
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.crash();
+    }
+}
