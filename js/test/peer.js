@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 import { NApp } from "../nacp.js";
 import { FieldApp } from "./field.js";
 
-const { name, connect, listen, isForeign, ...options } = JSON.parse(process.argv[2]);
+const { name, connect, reach, listen, isForeign, ...options } = JSON.parse(process.argv[2]);
 
 /** How often each number was handled. */
 const handled = [];
@@ -113,5 +113,5 @@ const jobs = {
 
 const App = isForeign ? FieldApp : NApp;
 const app = new App(name, { abilities, jobs, ...options });
-console.log(listen ? await app.listen(listen) : await app.connect(connect).then(() => "online"));
+console.log(listen ? await app.listen(listen) : await app.connect(connect).then(() => reach && app.reach(reach)).then(() => "online"));
 process.stdin.on("end", () => process.exit()).resume();

@@ -16,7 +16,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use crate::proxy::Proxy;
-use crate::support::{Heard, Outcome, app, quick, sees, until, within};
+use crate::support::{Heard, Outcome, app, quick, sees, target, until, within};
 
 mod keyed;
 
@@ -27,6 +27,8 @@ enum Kind {
     Tcp,
     /// Ours, which dials over WebSocket.
     Web,
+    /// Ours, behind a gateway.
+    Relayed,
     /// One as they are in the field. It is dialled, since it does not dial again.
     Field,
 }
@@ -34,6 +36,7 @@ enum Kind {
 /// An app of this process, and one under Node.
 struct Pair {
     rust: NApp,
+    gateway: Option<NApp>,
     proxy: Proxy,
     /// What the app under Node was started with.
     arguments: Value,
@@ -87,17 +90,29 @@ impl Pair {
             rust.connect(target).await.unwrap();
             return Self {
                 rust,
+                gateway: None,
                 proxy,
                 arguments,
                 child,
             };
         }
-        let proxy = Proxy::to(rust.listen_addrs()[0]).await;
+        let mut gateway = None;
+        if kind == Kind::Relayed {
+            let builder = NApp::builder("gateway").gateway().listen(listens);
+            let gateway = gateway.insert(builder.start().await.unwrap());
+            rust.connect(target(gateway)).await.unwrap();
+            arguments["reach"] = "rust".into();
+        }
+        let (name, server) = gateway
+            .as_ref()
+            .map_or(("rust", &rust), |gateway| ("gateway", gateway));
+        let proxy = Proxy::to(server.listen_addrs()[0]).await;
         let scheme = if kind == Kind::Web { "ws://" } else { "" };
-        arguments["connect"] = format!("rust@{scheme}{}", proxy.addr()).into();
+        arguments["connect"] = format!("{name}@{scheme}{}", proxy.addr()).into();
         let (child, _) = start(&arguments).await;
         Self {
             rust,
+            gateway,
             proxy,
             arguments,
             child,
@@ -176,6 +191,12 @@ macro_rules! with_each {
                 #[ignore = "needs node"]
                 async fn over_websocket() -> Outcome {
                     body(Kind::Web).await
+                }
+
+                #[tokio::test]
+                #[ignore = "needs node"]
+                async fn through_a_gateway() -> Outcome {
+                    body(Kind::Relayed).await
                 }
 
                 #[tokio::test]
@@ -374,6 +395,9 @@ with_each! {
         let again = abilities("rust").listen(address).reconnect(quick()).start().await?;
         if kind == Kind::Field {
             again.connect(format!("{JS}@{}", pair.proxy.addr())).await?;
+        }
+        if let Some(gateway) = &pair.gateway {
+            again.connect(target(gateway)).await?;
         }
         sees(&again, JS, LinkState::Online).await;
         let sum = again.request::<u64>(JS, "add", &json!({"a": 1, "b": 2}));

@@ -154,10 +154,12 @@ async fn equal_values_are_the_same_argument_in_both_directions() -> Outcome {
 #[tokio::test]
 #[ignore = "needs node"]
 async fn a_dispatcher_uses_a_handler_that_javascript_adds_later() -> Outcome {
-    let pair = Pair::new(Kind::Tcp).await;
-    pair.call::<()>("offer", "late").await?;
-    let job = pair.rust.run_any::<u32>("late", &7).key("k");
-    assert_eq!(within("the result", job.into_future()).await?, 7);
+    for kind in [Kind::Tcp, Kind::Relayed] {
+        let pair = Pair::new(kind).await;
+        pair.call::<()>("offer", "late").await?;
+        let job = pair.rust.run_any::<u32>("late", &7).key("k");
+        assert_eq!(within("the result", job.into_future()).await?, 7);
+    }
     Ok(())
 }
 
