@@ -26,10 +26,11 @@ export default [
   js.configs.recommended,
   { rules: { eqeqeq: "error", "no-var": "error", "prefer-const": "error" } },
   {
-    files: ["js/*.js", "nacp-cli/console/*.mjs"],
+    files: ["js/*.js", "js/examples/**/*.js", "nacp-cli/console/*.mjs"],
     languageOptions: { globals: globals["shared-node-browser"] },
     plugins: { local: { rules: { "ts-check": requireTsCheck } } },
     rules: { "local/ts-check": "error" },
   },
-  { files: ["js/test/**"], languageOptions: { globals: globals.nodeBuiltin } },
+  { files: ["nacp-cli/console/*.mjs"], languageOptions: { globals: globals.browser } },
+  { files: ["js/test/**", "js/examples/**/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
 ];

@@ -2,12 +2,10 @@
 // The built-in abilities of workers, gateways and hubs, as methods of `Link`. `nacp.d.ts` documents them.
 
 import { RequestError } from "./error.js";
+import { STAGES } from "./stages.js";
 
 /** @typedef {import("./nacp.js").JobRecord} JobRecord */
 /** @typedef {{ timeout?: number }} Options */
-
-/** The stage for each state in `NApp.jobs`. */
-export const STAGES = Object.freeze(/** @type {const} */ ({ runs: "running", waits: "queued", paused: "paused" }));
 
 /** @param {unknown} error */
 const isUnsupported = (error) => error instanceof RequestError && (error.kind === "not-found" || error.reason === "no-processor");

@@ -1,5 +1,4 @@
 // The page of `nacp-cli console` in a browser. It takes Chromium, and a built `nacp-cli` (or where NACP_CLI says).
-// With NACP_SCREENSHOTS it leaves pictures of itself in that folder.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -59,22 +58,22 @@ test("a job shows its progress, is paused, goes on, and is aborted", async () =>
   await offer("countdown").getByLabel("from").fill("1000");
   await offer("countdown").getByLabel("ms").fill("20");
   await offer("countdown").getByRole("button", { name: "Run" }).click();
-  await shows(job("countdown"), /runs/);
+  await shows(job("countdown"), /running/);
   await shows(job("countdown").locator("code"), /left/);
   await page.waitForFunction(() => JSON.parse(document.querySelector("#jobs code").textContent).left < 990);
   await job("countdown").getByRole("button", { name: "Pause" }).click();
   await shows(job("countdown"), /paused/);
   await job("countdown").getByRole("button", { name: "Resume" }).click();
-  await shows(job("countdown"), /runs/);
+  await shows(job("countdown"), /running/);
   await job("countdown").getByRole("button", { name: "Abort" }).click();
-  await job("countdown").getByRole("button", { name: "Really?" }).click();
-  await shows(offer("countdown").getByRole("status"), /told to end/);
+  await job("countdown").getByRole("button", { name: "Confirm abort" }).click();
+  await offer("countdown").locator(".error").waitFor();
   await job("countdown").waitFor({ state: "detached" });
 });
 
 test("ten thousand events arrive while the page stays awake", async (t) => {
   await page.getByLabel("Pattern").fill("flood:*");
-  await page.getByRole("button", { name: "Listen" }).click();
+  await page.getByRole("button", { name: "Subscribe" }).click();
   await page.locator("#events li", { hasText: "clock:tick" }).first().waitFor();
   const app = new NApp("flooder");
   t.after(() => app.close());
@@ -101,7 +100,7 @@ test("ten thousand events arrive while the page stays awake", async (t) => {
 test("a lost app is told, and found again", async () => {
   const address = studio.line.split("@")[1];
   studio.child.kill("SIGKILL");
-  await shows(page.locator("#state"), /lost .* trying again/);
+  await shows(page.locator("#state"), /offline for .* reconnecting/);
   studio = await start("serve", address, "--as", "studio");
   await shows(page.locator("#state"), /online/);
   await offer("echo").locator("summary").click();
@@ -139,29 +138,11 @@ test("the page does not freeze a TypeScript app, by default or by a typed patter
   await shows(other.locator("#events .name"), "a:b:c:last");
   const listen = async (pattern) => {
     await other.getByLabel("Pattern").fill(pattern);
-    await other.getByRole("button", { name: "Listen" }).click();
+    await other.getByRole("button", { name: "Subscribe" }).click();
   };
   await listen("*:*:*");
   assert.match(await other.getByLabel("Pattern").evaluate((input) => input.validationMessage), /would freeze/);
   await listen("a:*:*");
   await shows(other.locator("#events .name"), /^a:b:c$/);
   assert.equal(field.isFrozen, false);
-});
-
-const pictures = process.env.NACP_SCREENSHOTS;
-
-test("pictures for the documentation", { skip: !pictures }, async () => {
-  const apps = ["editor-anna", "editor-ben", "archive"].map((name) => new NApp(name));
-  const [anna, ben] = await Promise.all(apps.map((app) => app.connect(studio.line)));
-  anna.run("countdown", { from: 240, ms: 100 }, { key: "trailer" });
-  ben.run("countdown", { from: 900, ms: 100 }, { key: "interview" });
-  await page.reload();
-  await page.waitForTimeout(15_000);
-  const picture = (name) => page.screenshot({ path: `${pictures}/${name}.png`, fullPage: true });
-  await picture("console");
-  await page.emulateMedia({ colorScheme: "dark" });
-  await picture("console-dark");
-  await page.setViewportSize({ width: 390, height: 844 });
-  await picture("console-phone");
-  await Promise.all(apps.map((app) => app.close()));
 });

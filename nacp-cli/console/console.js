@@ -1,9 +1,14 @@
 // What a running app looks like to its owner. It talks to the app itself: `nacp-cli console` only passes the bytes on.
 
+import { h } from "./dom.mjs";
 import { defaultPatterns, missedLabel } from "./events.mjs";
+import { age, number } from "./format.mjs";
+import { JobPanel } from "./job-panel.mjs";
+import { JobSource } from "./job-source.mjs";
 import { parse, parseNumber, print as shown } from "./json.mjs";
 import { NApp } from "./nacp.js";
 import { triggersItself } from "./stream.js";
+import { MAX_ROWS, queueRow, sortLinks } from "./workers.mjs";
 
 /** Milliseconds from one look at links and jobs to the next, and how many looks a plot has: five minutes. */
 const LOOK = 1000;
@@ -15,23 +20,8 @@ const MAX_NEW = 100;
 const about = await (await fetch("about.json")).json();
 const $ = (selector, from = document) => from.querySelector(selector);
 
-/** An element with properties, attributes and children. */
-function h(tag, properties = {}, ...children) {
-  const element = Object.assign(document.createElement(tag), properties);
-  for (const [name, value] of Object.entries(properties.data ?? {})) element.dataset[name] = value;
-  element.append(...children.filter((child) => child !== undefined && child !== false));
-  return element;
-}
-
 function millis(time) {
   return time === undefined ? "–" : `${time < 10 ? time.toFixed(2) : time.toFixed(0)} ms`;
-}
-
-function age(ms) {
-  const seconds = Math.round(ms / 1000);
-  if (seconds < 60) return `${seconds} s`;
-  if (seconds < 3600) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`;
-  return `${Math.floor(seconds / 3600)} h ${Math.floor((seconds % 3600) / 60)} min`;
 }
 
 function count(section, text) {
@@ -52,7 +42,7 @@ function tellState(link) {
   lostSince = link.state === "online" ? undefined : (lostSince ?? Date.now());
   state.dataset.state = link.state;
   state.textContent =
-    link.state === "online" ? `online, ${millis(roundTrip)}` : `lost ${age(Date.now() - lostSince)} ago, trying again`;
+    link.state === "online" ? `online, ${millis(roundTrip)}` : `offline for ${age(Date.now() - lostSince)}, reconnecting`;
   document.title = `${link.app} – NACP console`;
 }
 
@@ -76,7 +66,11 @@ link.onstate = () => {
 };
 
 // Whoever goes says so, and is not waited for.
-addEventListener("pagehide", () => app.close());
+addEventListener("pagehide", () => {
+  app.close();
+  // `close` would first wait for the apps behind a gateway, and a closing page cannot wait.
+  if (link.isGateway) link.disconnect();
+});
 
 // Links, with the round trips of the last minutes.
 
@@ -97,16 +91,18 @@ function plot(history) {
   return svg;
 }
 
-function showLinks(links) {
+function showLinks(all) {
+  const links = sortLinks(all, workers, own).slice(0, MAX_ROWS);
+  for (const known of histories.keys()) if (!links.some(({ app }) => app === known)) histories.delete(known);
   for (const { app, state, roundTripMs } of links) {
     const history = histories.get(app) ?? [];
     history.push(app === own ? roundTrip : state === "online" ? roundTripMs : undefined);
     histories.set(app, history.slice(-LOOKS));
   }
-  const rows = links.sort((one, other) => one.app.localeCompare(other.app)).map((other) => {
+  const rows = links.map((other) => {
     const history = histories.get(other.app);
     const via = other.via && ` via ${other.via}`;
-    const waiting = other.waiting > 0 ? `, ${other.waiting} waiting` : "";
+    const waiting = other.waiting > 0 ? `, ${other.waiting} unacknowledged` : "";
     const traffic = `${other.messagesIn} in, ${other.messagesOut} out${waiting}`;
     const state = other.state === "online" ? "" : `${other.state}, `;
     return h("li", {},
@@ -117,12 +113,13 @@ function showLinks(links) {
       h("span", { className: "now" }, millis(history.at(-1))));
   });
   $("#links .rows").replaceChildren(...rows);
-  count("links", links.length);
+  count("links", all.length > links.length ? `${links.length} of ${number(all.length)}` : all.length);
 }
 
 function showReported(reported) {
-  const rows = Object.entries(reported).flatMap(([reason, times]) => [
-    h("dt", {}, h("span", { className: "name" }, reason), h("span", { className: "soft" }, `${times} times`)),
+  // A gateway also counts the messages that it delivered.
+  const rows = Object.entries(reported).filter(([reason]) => reason !== "forwarded").flatMap(([reason, times]) => [
+    h("dt", {}, h("span", { className: "name" }, reason), h("span", { className: "soft" }, times === 1 ? "once" : `${number(times)} times`)),
     h("dd", {}, about.reasons[reason] ?? ""),
   ]);
   $("#reported .rows").replaceChildren(...rows);
@@ -130,82 +127,15 @@ function showReported(reported) {
 
 // Jobs.
 
-/** How far a job is, if its report says so in one of the usual ways. `most` is what was left when it was first seen. */
-function fraction(report, most) {
-  if (typeof report === "number" && report > 0 && report <= 1) return report;
-  const { done, total, progress, percent, left } = report ?? {};
-  if (typeof left === "number" && most > 0) return 1 - left / most;
-  if (typeof done === "number" && total > 0) return done / total;
-  if (typeof percent === "number") return percent / 100;
-  return typeof progress === "number" && progress <= 1 ? progress : undefined;
-}
-
-const jobs = new Map();
-
-function steering(id, kind, text) {
-  const button = h("button", { type: "button" }, text);
-  button.onclick = async () => {
-    if (kind === "abort" && !button.dataset.sure) {
-      button.dataset.sure = button.textContent = "Really?";
-      setTimeout(() => (button.textContent = text, delete button.dataset.sure), 3000);
-      return;
-    }
-    button.disabled = true;
-    const failed = await link.request("NApp.steer", { job: id, kind }).catch((error) => error);
-    button.disabled = false;
-    $(`#jobs [data-id="${CSS.escape(id)}"] .error`).textContent = failed?.message ?? "";
-    look();
-  };
-  return button;
-}
-
-/** The row of a job stays the same, so that its buttons keep the focus. */
-function rowOf(job) {
-  const known = jobs.get(job.id);
-  if (known) return known;
-  const parts = {
-    state: h("span"),
-    report: h("code", { className: "soft" }),
-    bar: h("progress", { max: 1, hidden: true }),
-    pause: steering(job.id, "pause", "Pause"),
-    resume: steering(job.id, "resume", "Resume"),
-  };
-  parts.bar.setAttribute("aria-label", `progress of ${job.name}`);
-  const from = `${job.key ? `${job.key} · ` : ""}from ${job.from}`;
-  parts.row = h("li", { data: { id: job.id } },
-    h("div", { className: "head" },
-      h("span", { className: "name" }, job.name), parts.state, h("span", { className: "soft" }, from),
-      h("span", { className: "buttons" }, parts.pause, parts.resume, steering(job.id, "abort", "Abort"))),
-    parts.bar, parts.report, h("div", { className: "error", role: "alert" }));
-  jobs.set(job.id, parts);
-  return parts;
-}
-
-function showJobs(list) {
-  const gone = new Set(jobs.keys());
-  const rows = list.map((job) => {
-    gone.delete(job.id);
-    const parts = rowOf(job);
-    const { row, state, report, bar, pause, resume } = parts;
-    const place = job.state === "waits" ? `, place ${job.place}` : "";
-    state.dataset.state = job.state;
-    state.title = job.quarantined ?? "";
-    state.textContent = `${job.quarantined ? "quarantined" : job.state}${place}, ${age(job.ageMs)}`;
-    [pause.hidden, resume.hidden] = [job.state === "paused", job.state !== "paused"];
-    report.textContent = job.progress === undefined ? "" : shown(job.progress);
-    parts.most ??= job.progress?.left;
-    const done = fraction(job.progress, parts.most);
-    bar.hidden = !Number.isFinite(done);
-    bar.value = bar.hidden ? 0 : done;
-    return row;
-  });
-  gone.forEach((id) => jobs.delete(id));
-  const rowsNow = [...$("#jobs .rows").children];
-  if (rows.length !== rowsNow.length || rows.some((row, at) => row !== rowsNow[at])) {
-    $("#jobs .rows").replaceChildren(...rows);
-  }
-  count("jobs", rows.length || "");
-}
+let workers = new Set();
+const source = new JobSource(app, link);
+const jobs = new JobPanel($("#jobs"), source, ({ queues }) => {
+  const atHub = new Set(queues?.flatMap((queue) => queue.workers.map(({ app }) => app)));
+  workers = new Set([...source.workers, ...atHub]);
+  $("#workers").hidden = !queues?.length;
+  $("#workers .rows").replaceChildren(...(queues ?? []).map(queueRow));
+  count("workers", atHub.size);
+});
 
 // What the app offers, with a form for each.
 
@@ -270,13 +200,13 @@ function offer({ name, description, argument }, isJob) {
       tell(error.message, true);
     }
   };
-  const kind = h("span", { className: "soft" }, ` ${isJob ? "job" : "ability"}${description === name ? "" : ` · ${description}`}`);
+  const kind = h("span", { className: "soft" }, ` ${isJob ? "job" : "ability"}${!description || description === name ? "" : ` · ${description}`}`);
   return h("details", { data: { name } }, h("summary", {}, h("span", { className: "name" }, name), kind), form);
 }
 
 async function run(name, argument, key, tell) {
   const job = link.run(name, argument, { key: key || undefined });
-  look();
+  jobs.refresh();
   for await (const report of job) tell(shown(report), false);
   return job.response();
 }
@@ -375,12 +305,12 @@ async function look() {
   try {
     const began = performance.now();
     if (await ask("NApp.heartbeat")) roundTrip = performance.now() - began;
-    const [node, list] = await Promise.all([ask("NApp.links"), ask("NApp.jobs"), showOffers()]);
+    jobs.poll();
+    const [node] = await Promise.all([ask("NApp.links"), showOffers()]);
     if (node) {
       showLinks(node.links);
       showReported(node.reported);
     }
-    if (list) showJobs(list);
   } finally {
     isLooking = false;
   }

@@ -6,12 +6,15 @@ use crate::target::Target;
 const EXAMPLES: &str = "\
 Examples:
   nacp-cli console               the app that `nacp-cli serve` runs
-  nacp-cli console host:7420     another one
-  nacp-cli console --no-open     only tell the address, to open it yourself
+  nacp-cli console host:7420     another app, a gateway or a hub
+  nacp-cli console --no-open     print the URL without opening a browser
 
-The page shows links, jobs, events, what the app offers, and what it dropped.
-Only this machine can reach it, and only whoever knows the address: there is a
-secret in it. Keep this running as long as you look.";
+The page shows jobs, links, events, handlers and dropped messages. At a hub it
+adds finished jobs, attempts, logs and workers. At a gateway it lists the jobs
+of up to 32 apps together, or of one that you select.
+
+It is served on loopback while this command runs. Its URL contains a secret that
+grants this command's permissions.";
 
 /// Show an app in the browser
 #[derive(Debug, Clone, Args)]
@@ -21,11 +24,11 @@ pub(crate) struct ConsoleArgs {
     #[arg(id = "place", value_name = "TARGET")]
     pub(crate) target: Option<Target>,
 
-    /// Port of the page; 0 is a free one
+    /// Port of the page; 0 picks a free port
     #[arg(long, default_value_t = 0)]
     pub(crate) port: u16,
 
-    /// Open no browser
+    /// Do not open a browser
     #[arg(long)]
     pub(crate) no_open: bool,
 

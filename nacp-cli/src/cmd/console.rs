@@ -1,5 +1,4 @@
-//! A running app in the browser. The page is an app itself, which talks to the other one over a WebSocket; from here to there
-//! its bytes are passed on as they are.
+//! The web console. The page is itself an app, and this command proxies its WebSocket to the target unchanged.
 
 mod browser;
 mod files;
@@ -53,7 +52,7 @@ pub(crate) async fn run(
     };
     output
         .notes()
-        .note("whoever knows this address can use the page; Ctrl-C ends it");
+        .note("this URL grants access, so keep it private; press Ctrl-C to stop");
     let respond = move |request| Arc::clone(&page).respond(request);
     tokio::select! {
         () = http::serve(listener, respond) => {}

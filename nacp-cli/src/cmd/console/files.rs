@@ -1,4 +1,4 @@
-//! What the page consists of.
+//! The static files of the console, embedded in the binary.
 
 /// A file of the page: its type and what it holds.
 pub(super) type File = (&'static str, &'static str);
@@ -28,12 +28,17 @@ files! {
     "collections.js": "text/javascript; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
     "digest.js": "text/javascript; charset=utf-8",
+    "dom.mjs": "text/javascript; charset=utf-8",
     "error.js": "text/javascript; charset=utf-8",
     "events.mjs": "text/javascript; charset=utf-8",
+    "format.mjs": "text/javascript; charset=utf-8",
     "frames.js": "text/javascript; charset=utf-8",
     "handlers.js": "text/javascript; charset=utf-8",
     "ids.js": "text/javascript; charset=utf-8",
     "introduction.js": "text/javascript; charset=utf-8",
+    "job-panel.mjs": "text/javascript; charset=utf-8",
+    "job-row.mjs": "text/javascript; charset=utf-8",
+    "job-source.mjs": "text/javascript; charset=utf-8",
     "job.js": "text/javascript; charset=utf-8",
     "json.mjs": "text/javascript; charset=utf-8",
     "keyed.js": "text/javascript; charset=utf-8",
@@ -46,6 +51,7 @@ files! {
     "names.js": "text/javascript; charset=utf-8",
     "outbox.js": "text/javascript; charset=utf-8",
     "parts.js": "text/javascript; charset=utf-8",
+    "progress.mjs": "text/javascript; charset=utf-8",
     "queries.js": "text/javascript; charset=utf-8",
     "registering.js": "text/javascript; charset=utf-8",
     "relay.js": "text/javascript; charset=utf-8",
@@ -56,8 +62,10 @@ files! {
     "signals.js": "text/javascript; charset=utf-8",
     "slots.js": "text/javascript; charset=utf-8",
     "sockets.js": "text/javascript; charset=utf-8",
+    "stages.js": "text/javascript; charset=utf-8",
     "stream.js": "text/javascript; charset=utf-8",
     "submission.js": "text/javascript; charset=utf-8",
     "timer.js": "text/javascript; charset=utf-8",
     "validation.js": "text/javascript; charset=utf-8",
+    "workers.mjs": "text/javascript; charset=utf-8",
 }

@@ -82,10 +82,7 @@ impl Page {
         let (token, name) = path.split_once('/').unwrap_or_default();
         let is_known: bool = token.as_bytes().ct_eq(self.token.as_bytes()).into();
         if !is_known || !is_same_origin(&request) {
-            return refused(
-                StatusCode::FORBIDDEN,
-                "open the address that nacp-cli has told",
-            );
+            return refused(StatusCode::FORBIDDEN, "open the URL that nacp-cli printed");
         }
         match name {
             "" => file("index.html"),
@@ -147,7 +144,7 @@ impl Page {
         let channel = dialled.map_err(|error| error.to_string())?;
         let is_safe = self.plan.auth.is_none() || channel.is_private() || self.plan.exposes_auth;
         is_safe.then_some(channel).ok_or_else(|| {
-            "others could read the credential: use tls:// or --expose-auth".to_owned()
+            "refusing to send the credential in plain text: use tls:// or --expose-auth".to_owned()
         })
     }
 

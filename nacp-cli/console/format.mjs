@@ -1,0 +1,17 @@
+// @ts-check
+// Formats durations, counts and errors.
+
+/** @param {number} ms */
+export function age(ms) {
+  const seconds = Math.max(Math.round(ms / 1000), 0);
+  const [minutes, hours] = [Math.floor(seconds / 60), Math.floor(seconds / 3600)];
+  if (minutes === 0) return `${seconds} s`;
+  if (hours === 0) return `${minutes} min ${seconds % 60} s`;
+  return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+}
+
+/** @param {number} count */
+export const number = (count) => count.toLocaleString("en");
+
+/** @param {unknown} error */
+export const messageOf = (error) => (error instanceof Error ? error.message : String(error));

@@ -1,0 +1,136 @@
+// @ts-check
+// One job in the list. A row is updated in place, so that its buttons keep the focus.
+
+import { h, setText } from "./dom.mjs";
+import { age, messageOf, number } from "./format.mjs";
+import { TIMEOUT } from "./job-source.mjs";
+import { print } from "./json.mjs";
+import { Progress } from "./progress.mjs";
+
+/** @typedef {import("./job-source.mjs").Job} Job */
+
+/** Milliseconds in which an abort must be confirmed. */
+const CONFIRM_WITHIN = 3000;
+const MAX_LOG_LENGTH = 256 << 10;
+
+export class JobRow {
+  #state = h("span");
+  #summary = h("span");
+  #bar = h("progress", { max: 1 });
+  #update = h("code", { className: "soft" });
+  #failure = h("div", { className: "error" });
+  #alert = h("div", { className: "error", role: "alert" });
+  #attempts = h("pre", { ariaLabel: "Attempts" });
+  #log = h("pre", { className: "log", role: "log", tabIndex: 0 });
+  #details = h("details", { ontoggle: () => this.#followLog() }, h("summary", {}, "Attempts and log"), this.#attempts, this.#log);
+  #pause = this.#button("Pause", (job) => job.link.steer(job, "pause"));
+  #resume = this.#button("Resume", (job) => job.link.steer(job, "resume"));
+  #abort = this.#button("Abort", (job) => job.link.steer(job, "abort"), "Confirm abort");
+  #retry = this.#button("Retry", (job) => job.link.retry(job));
+  #progress = new Progress();
+  #logOffset = 0;
+  #isReadingLog = false;
+  #job;
+  #onchange;
+
+  /**
+   * @param {Job} job
+   * @param {() => void} onchange Called after the user has acted on the job.
+   */
+  constructor(job, onchange) {
+    this.#job = job;
+    this.#onchange = onchange;
+    this.#bar.ariaLabel = `progress of ${job.name}`;
+    this.element = h("li", {},
+      h("div", { className: "head" },
+        h("span", { className: "name" }, job.name), h("span", { className: "key" }, job.key ?? ""), this.#state,
+        h("span", { className: "buttons" }, this.#pause, this.#resume, this.#abort, this.#retry)),
+      h("div", { className: "soft" }, this.#summary), this.#bar, this.#update, this.#failure, this.#alert, this.#details);
+  }
+
+  /** @param {Job} job */
+  show(job) {
+    const { stage, attempts } = (this.#job = job);
+    const canRetry = stage === "failed" || stage === "aborted";
+    const isFinished = canRetry || stage === "succeeded";
+    const { fraction, eta } = this.#progress.observe(job.progress, stage === "running", performance.now());
+    this.#state.dataset.state = stage;
+    setText(this.#state, job.quarantined ? "quarantined" : stage);
+    setText(this.#summary, summarize(job, eta));
+    setText(this.#update, job.progress === undefined || isFinished ? "" : print(job.progress));
+    setText(this.#failure, job.quarantined ?? job.error ?? "");
+    setText(this.#attempts, attempts.map(describeAttempt).join("\n"));
+    this.#bar.hidden = fraction === undefined || isFinished;
+    this.#bar.value = fraction ?? 0;
+    this.#pause.hidden = isFinished || stage === "paused";
+    this.#resume.hidden = stage !== "paused";
+    this.#abort.hidden = isFinished;
+    this.#retry.hidden = !canRetry;
+    this.#details.hidden = attempts.length === 0;
+    this.#followLog();
+  }
+
+  async #followLog() {
+    if (!this.#details.open || this.#isReadingLog) return;
+    this.#isReadingLog = true;
+    const log = this.#log;
+    try {
+      const { text, start, end } = await this.#job.link.log(this.#job, { offset: this.#logOffset, ...TIMEOUT });
+      const isAtEnd = log.scrollTop + log.clientHeight >= log.scrollHeight - 1;
+      if (start > this.#logOffset) log.append(`[${number(start - this.#logOffset)} bytes were dropped]\n`);
+      if (text) log.append(text);
+      while ((log.textContent ?? "").length > MAX_LOG_LENGTH) log.firstChild?.remove();
+      if (isAtEnd) log.scrollTop = log.scrollHeight;
+      this.#logOffset = end;
+      log.dataset.note = end === 0 ? "The log is empty." : "";
+    } catch (error) {
+      log.dataset.note = `Cannot read the log: ${messageOf(error)}.`;
+    }
+    this.#isReadingLog = false;
+  }
+
+  /**
+   * @param {string} label
+   * @param {(job: Job) => Promise<unknown>} act
+   * @param {string} [confirmation] The label for a required second click.
+   */
+  #button(label, act, confirmation) {
+    const button = h("button", { type: "button" }, label);
+    button.onclick = async () => {
+      if (confirmation && button.textContent === label) {
+        button.textContent = confirmation;
+        setTimeout(() => (button.textContent = label), CONFIRM_WITHIN);
+        return;
+      }
+      button.disabled = true;
+      this.#alert.textContent = await act(this.#job).then(() => "", messageOf);
+      button.disabled = false;
+      this.#onchange();
+    };
+    return button;
+  }
+}
+
+/**
+ * @param {Job} job
+ * @param {number} [eta]
+ */
+function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, retryAt, attempts }, eta) {
+  const now = Date.now();
+  const latest = attempts.at(-1);
+  return [
+    place && `position ${number(place)}`,
+    latest && `attempt ${latest.number} on ${latest.worker}`,
+    link.via && !hasHistory && `on ${link.app}`,
+    from && `from ${from}`,
+    finishedAt ? `finished ${age(now - finishedAt)} ago` : submittedAt && `submitted ${age(now - submittedAt)} ago`,
+    retryAt && `retry in ${age(retryAt - now)}`,
+    eta && `ETA ${age(eta)}`,
+  ].filter(Boolean).join(" · ");
+}
+
+/** @param {Job["attempts"][number]} attempt */
+function describeAttempt({ number, worker, startedAt, endedAt, end, error }) {
+  const outcome = end ? `${end.replace("-", " ")} after ${age((endedAt ?? startedAt) - startedAt)}` : "in progress";
+  return `${number}. ${worker}: ${outcome}${error ? ` (${error})` : ""}`;
+}
