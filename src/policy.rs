@@ -7,7 +7,23 @@ use bytes::Bytes;
 use nacp_proto::{AppId, Payload};
 use subtle::ConstantTimeEq;
 
-use crate::{Applicant, Decision, RegisterPolicy};
+use crate::{Applicant, Decision, NApp, RegisterPolicy};
+
+impl NApp {
+    /// Authenticates the apps on accepted connections again, after the policy's data or the CA has changed. Closes the
+    /// connections that the policy does not admit or whose certificate is no longer trusted, and returns their apps.
+    ///
+    /// Their links go offline, so an app that returns with valid credentials within the grace period resumes. The policy
+    /// sees the original credential, unless it exceeds 8 KiB. Without a policy, and for apps behind a gateway, nothing is checked.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future leaves the remaining connections unchecked.
+    #[doc(alias("revoke", "reauthenticate"))]
+    pub async fn revise_policy(&self) -> Vec<AppId> {
+        self.driver().revise_policy().await
+    }
+}
 
 /// Authenticates apps by a client certificate that names their id or its [prefix](AppId::kind). See
 /// `Tls` (feature `tls`).
@@ -106,7 +122,8 @@ impl Secrets {
         let text = || auth.decode::<String>().ok().map(Bytes::from);
         let given = auth.as_byte_string().or_else(text);
         let secret = app.lookup(|app| self.secrets.get(app));
-        let known = secret.zip(given);
+        // An empty secret usually comes from an unset variable or an empty file.
+        let known = secret.filter(|secret| !secret.is_empty()).zip(given);
         known.is_some_and(|(secret, given)| given.ct_eq(secret).into())
     }
 }
@@ -144,6 +161,8 @@ mod tests {
         assert!(!kinds.are_met_by(&other, &text));
         assert!(!policy.are_met_by(&ali, &Payload::new("open sesam").unwrap()));
         assert!(!policy.are_met_by(&ali, &Payload::new(&7).unwrap()));
+        let empty = Secrets::new([(ali.clone(), "")]);
+        assert!(!empty.are_met_by(&ali, &Payload::new("").unwrap()));
         assert!(!format!("{policy:?}").contains("sesame"));
     }
 }

@@ -3,6 +3,7 @@ use nacp_transport_tcp::{Connection, Options};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::headers::HttpHeaders;
+use crate::validity::Validity;
 
 /// A connection and what the transport knows about its peer.
 #[derive(Debug)]
@@ -11,6 +12,7 @@ pub struct Channel {
     pub(crate) remote: Option<String>,
     pub(crate) proof: Proof,
     headers: HttpHeaders,
+    validity: Validity,
     pub(crate) is_private: bool,
     /// Set for loopback and in-memory connections, and by the deprecated `trust`.
     pub(crate) is_trusted: bool,
@@ -41,6 +43,7 @@ impl Channel {
             remote: None,
             proof: Proof::default(),
             headers: HttpHeaders::default(),
+            validity: Validity::default(),
             is_private: false,
             is_trusted: false,
         }
@@ -71,6 +74,11 @@ impl Channel {
         &self.headers
     }
 
+    /// Returns the check that the peer's transport-level credentials are still trusted.
+    pub const fn peer_validity(&self) -> &Validity {
+        &self.validity
+    }
+
     /// Returns whether the connection is safe from eavesdropping.
     pub const fn is_private(&self) -> bool {
         self.is_private
@@ -88,6 +96,13 @@ impl Channel {
     #[must_use]
     pub fn proof(mut self, proof: Proof) -> Self {
         self.proof = proof;
+        self
+    }
+
+    /// Sets the check that the peer's transport-level credentials are still trusted.
+    #[must_use]
+    pub fn validity(mut self, validity: Validity) -> Self {
+        self.validity = validity;
         self
     }
 
@@ -114,6 +129,7 @@ impl From<Connection> for Channel {
             remote: peer.map(|addr| addr.to_string()),
             proof: Proof::default(),
             headers: HttpHeaders::default(),
+            validity: Validity::default(),
             is_private: is_loopback,
             is_trusted: is_loopback,
             connection,

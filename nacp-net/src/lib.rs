@@ -20,6 +20,7 @@ mod transport;
 #[cfg(unix)]
 mod unix;
 mod url;
+mod validity;
 #[cfg(feature = "ws")]
 mod ws;
 
@@ -36,5 +37,6 @@ pub use target::{Target, TargetError};
 pub use tls::Tls;
 pub use transport::{Listener, OnRefused, Transport};
 pub use url::{Scheme, SocketUrl};
+pub use validity::Validity;
 #[cfg(feature = "ws")]
 pub use ws::{IpRange, IpRangeError};

@@ -19,7 +19,23 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(read_bytes(path.as_ref())?)
 }
 
-pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+/// Reads a PEM file of at most 16 MiB, and removes indentation, byte order marks and empty lines, because parsers
+/// silently skip a section that follows them.
+///
+/// # Errors
+///
+/// Fails like [`read`], except that comments between sections may use any 8-bit encoding.
+pub fn read_pem(path: impl AsRef<Path>) -> io::Result<String> {
+    let bytes = transcode(read_bytes(path.as_ref())?)?;
+    let pem = String::from_utf8_lossy(&bytes);
+    let lines = pem.split(['\r', '\n', '\u{feff}']).map(str::trim);
+    Ok(lines
+        .filter(|line| !line.is_empty())
+        .flat_map(|line| [line, "\n"])
+        .collect())
+}
+
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(MAX_FILE_BYTES + 1)
@@ -52,7 +68,7 @@ pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
 }
 
 /// Like [`decode`], but does not validate UTF-8 input.
-pub(crate) fn transcode(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
+fn transcode(bytes: Vec<u8>) -> io::Result<Vec<u8>> {
     if let Some((Encoding::Utf8, 0)) = Encoding::detect(&bytes) {
         return Ok(bytes);
     }

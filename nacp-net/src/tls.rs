@@ -84,6 +84,15 @@ impl Tls {
         keys.check_name(app)
     }
 
+    /// Checks that clients which trust the same CAs will accept this certificate's chain. Blocks while it reads the files.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`TlsError::File`] if a file is unusable or the chain does not verify.
+    pub fn check_issuer(&self) -> Result<(), TlsError> {
+        Keys::load(self)?.check_issuer()
+    }
+
     /// The file name of the CA certificate in a folder created by `nacp-cli keys`.
     pub const AUTHORITY: &str = "ca.pem";
 

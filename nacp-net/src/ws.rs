@@ -92,13 +92,17 @@ impl WebEndpoint {
         let mut proof = Proof::default();
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
+            let mut validity = crate::validity::Validity::default();
             let connecting = connection.wrap(async |stream| {
                 let (stream, presented) = encryption.accept(stream).await?;
-                proof = presented;
+                (proof, validity) = presented;
                 self.accept(stream, &mut proof, headers).await
             });
             let connection = connecting.await?;
-            return Ok(Channel::from(connection).private().proof(proof));
+            return Ok(Channel::from(connection)
+                .private()
+                .proof(proof)
+                .validity(validity));
         }
         let connection =
             connection.wrap(async |stream| self.accept(stream, &mut proof, headers).await);

@@ -21,6 +21,7 @@ mod inspect;
 mod invocation;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod revoke;
 mod send;
 mod serve;
 mod shutdown;

@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
-use nacp_net::{HttpHeaders, Proof};
+use nacp_link::Authorize;
+use nacp_net::{HttpHeaders, Proof, Validity};
 use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
 use tokio::sync::mpsc;
@@ -18,6 +19,9 @@ pub(crate) struct Peer {
     pub(crate) proof: Proof,
     pub(crate) headers: HttpHeaders,
     pub(crate) is_proven: bool,
+    pub(crate) validity: Validity,
+    /// What the policy was asked, so that it can be asked again.
+    pub(crate) register: Option<Box<Authorize>>,
     /// The attempt that it was dialled for.
     pub(crate) attempt: Weak<Attempt>,
     /// Bulk messages given to it so far, and how many of them its transport has refused.

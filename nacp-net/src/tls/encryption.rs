@@ -18,6 +18,7 @@ use crate::handshake::{Handshake, HandshakeListener};
 use crate::stages::Stages;
 use crate::tcp;
 use crate::transport::Listener;
+use crate::validity::Validity;
 
 /// Performs TLS handshakes. Clones share their configuration.
 #[derive(Debug, Clone, Default)]
@@ -77,8 +78,9 @@ impl Encryption {
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
-    ) -> io::Result<(server::TlsStream<TcpStream>, Proof)> {
+    ) -> io::Result<(server::TlsStream<TcpStream>, (Proof, Validity))> {
         let server = self.server().await.map_err(io::Error::other)?;
+        let verified_by = Arc::downgrade(&server);
         let stream = TlsAcceptor::from(server).accept(stream).await?;
         let presented = stream.get_ref().1.peer_certificates();
         let certificate = presented.and_then(<[_]>::first);
@@ -86,7 +88,15 @@ impl Encryption {
             certificate: certificate.map(names::apps_of).unwrap_or_default(),
             ..Proof::default()
         };
-        Ok((stream, proof))
+        let validity = presented.map(|chain| {
+            let (chain, reloader) = (chain.to_vec(), Arc::clone(&self.0));
+            Validity::new(move || {
+                reloader
+                    .loaded()
+                    .is_some_and(|keys| keys.trusts_client(&chain, &verified_by))
+            })
+        });
+        Ok((stream, (proof, validity.unwrap_or_default())))
     }
 }
 
@@ -97,13 +107,16 @@ impl Handshake for Encryption {
         connection: Connection,
         _: &mut Option<SocketAddr>,
     ) -> io::Result<Channel> {
-        let mut proof = Proof::default();
+        let (mut proof, mut validity) = (Proof::default(), Validity::default());
         let connection = connection.wrap(async |stream| {
             let (stream, presented) = self.accept(stream).await?;
-            proof = presented;
+            (proof, validity) = presented;
             Ok(stream)
         });
-        Ok(Channel::from(connection.await?).private().proof(proof))
+        Ok(Channel::from(connection.await?)
+            .private()
+            .proof(proof)
+            .validity(validity))
     }
 
     fn address(&self, addr: Address) -> String {

@@ -1,10 +1,11 @@
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use nacp_proto::AppId;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -74,15 +75,7 @@ impl Keys {
         let config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_safe_default_protocol_versions()
             .map_err(TlsError::config)?;
-        let config = if self.has_private_ca {
-            let (roots, provider) = (Arc::clone(&self.roots), Arc::clone(&self.provider));
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
-            // The register policy decides about clients without a certificate.
-            let verifier = verifier.allow_unauthenticated().build();
-            config.with_client_cert_verifier(verifier.map_err(TlsError::config)?)
-        } else {
-            config.with_no_client_auth()
-        };
+        let config = config.with_client_cert_verifier(self.client_verifier()?);
         let mut config = config.with_cert_resolver(identity.resolver());
         // A resumed session would skip the check that the client's certificate is still valid.
         config.session_storage = Arc::new(NoServerSessionStorage {});
@@ -90,11 +83,42 @@ impl Keys {
         Ok(config)
     }
 
-    /// Fails if the local certificate is outside its validity period.
-    pub(super) fn check_validity(&self) -> Result<(), TlsError> {
-        let Some(Identity { path, key }) = &self.identity else {
-            return Ok(());
+    fn client_verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+        if !self.has_private_ca {
+            return Ok(WebPkiClientVerifier::no_client_auth());
+        }
+        let (roots, provider) = (Arc::clone(&self.roots), Arc::clone(&self.provider));
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider);
+        // The register policy decides about clients without a certificate.
+        verifier
+            .allow_unauthenticated()
+            .build()
+            .map_err(TlsError::config)
+    }
+
+    /// Returns whether these keys accept a client's chain, which passed a handshake under `verified_by`.
+    pub(super) fn trusts_client(
+        &self,
+        chain: &[CertificateDer<'_>],
+        verified_by: &Weak<ServerConfig>,
+    ) -> bool {
+        if self.server.as_ref().map(Arc::as_ptr) == Some(verified_by.as_ptr()) {
+            return true;
+        }
+        let (Some((leaf, intermediates)), Ok(verifier)) =
+            (chain.split_first(), self.client_verifier())
+        else {
+            return false;
         };
+        self.has_private_ca
+            && verifier
+                .verify_client_cert(leaf, intermediates, UnixTime::now())
+                .is_ok()
+    }
+
+    /// Verifies the local certificate as a peer with the same CAs would. Returns its path and that peer's error.
+    fn own_fault(&self) -> Option<(&Path, TlsError)> {
+        let Identity { path, key } = self.identity.as_ref()?;
         let algorithms = self.provider.signature_verification_algorithms.all;
         let parsed = key.end_entity_cert().and_then(ParsedCertificate::try_from);
         let verified = parsed.and_then(|leaf| {
@@ -106,14 +130,30 @@ impl Keys {
                 algorithms,
             )
         });
+        Some((path, TlsError::from_rustls(&verified.err()?)?))
+    }
+
+    /// Fails if the local certificate is outside its validity period.
+    pub(super) fn check_validity(&self) -> Result<(), TlsError> {
         // Dates are checked before the issuer, which may be one that only the peers trust.
-        match verified.err().as_ref().and_then(TlsError::from_rustls) {
-            Some(TlsError::Expired) => Err(TlsError::file(path, "the certificate has expired")),
-            Some(TlsError::NotYetValid) => {
+        match self.own_fault() {
+            Some((path, TlsError::Expired)) => {
+                Err(TlsError::file(path, "the certificate has expired"))
+            }
+            Some((path, TlsError::NotYetValid)) => {
                 Err(TlsError::file(path, "the certificate is not valid yet"))
             }
             _ => Ok(()),
         }
+    }
+
+    pub(super) fn check_issuer(&self) -> Result<(), TlsError> {
+        self.own_fault().map_or(Ok(()), |(path, error)| {
+            Err(TlsError::file(
+                path,
+                format!("clients with the same CA will report: {error}"),
+            ))
+        })
     }
 
     /// Fails if the local certificate was issued to apps other than `app`.

@@ -36,13 +36,7 @@ pub(super) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsErro
 }
 
 fn read(path: &Path) -> Result<String, TlsError> {
-    let bytes = text::read_bytes(path).and_then(text::transcode);
-    let bytes = bytes.map_err(|error| TlsError::file(path, error))?;
-    // Comments between sections may use any 8-bit encoding.
-    let pem = String::from_utf8_lossy(&bytes);
-    // The parser silently skips a section that is indented, or that follows the BOM of a concatenated file.
-    let lines: Vec<_> = pem.split(['\r', '\n', '\u{feff}']).map(str::trim).collect();
-    Ok(lines.join("\n"))
+    text::read_pem(path).map_err(|error| TlsError::file(path, error))
 }
 
 /// Does not quote the parser's message, which can contain part of a key.

@@ -54,6 +54,13 @@ impl Reloader {
         task.await.map_err(TlsError::config)?
     }
 
+    /// Returns the keys in use, without checking the files.
+    pub(super) fn loaded(&self) -> Option<Arc<Keys>> {
+        lock(&self.current)
+            .as_ref()
+            .map(|(keys, _)| Arc::clone(keys))
+    }
+
     pub(super) fn replace(&self, tls: Tls) -> Result<(), TlsError> {
         let mut files = lock(&self.files);
         if files.tls.identity.is_some() && tls.identity.is_none() {

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use nacp_link::{Authorize, Origin, Source, Verdict};
-use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError};
+use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError, Validity};
+use nacp_proto::{Decl, Payload};
 use tokio::time::timeout;
 
 use super::Driver;
@@ -19,6 +20,9 @@ const POLICY_LIMIT: Duration = Duration::from_secs(10);
 
 /// The log target for refused connections.
 const REFUSED: &str = "nacp::refused";
+
+/// The largest credential that is retained, because it is not charged to `memory_max`.
+const MAX_RETAINED_AUTH: usize = 8 << 10;
 
 impl Driver {
     /// Accepts connections until the node ends.
@@ -54,7 +58,15 @@ impl Driver {
     }
 
     /// Asks the policy about an app, in a task of its own.
-    pub(super) fn ask_policy(self: &Arc<Self>, authorize: Authorize, known: Option<&Peer>) {
+    pub(super) fn ask_policy(self: &Arc<Self>, authorize: Authorize, mut known: Option<&mut Peer>) {
+        let mut validity = Validity::default();
+        if let Some(known) = &mut known
+            && authorize.gateway.is_none()
+        {
+            known.register = Some(Box::new(retained(&authorize)));
+            validity = known.validity.clone();
+        }
+        let known = known.as_deref();
         let remote = known.and_then(|known| known.remote.clone());
         let proof = known.map(|known| known.proof.clone()).unwrap_or_default();
         let headers = known.map(|known| known.headers.clone()).unwrap_or_default();
@@ -63,7 +75,12 @@ impl Driver {
         self.spawn(async move {
             let id = authorize.id;
             let applicant = Applicant::new(authorize, remote, proof, headers, is_proven);
-            let verdict = driver.judge(&applicant).await;
+            // The CA may have been replaced since the TLS handshake.
+            let verdict = if validity.holds() {
+                driver.judge(&applicant).await
+            } else {
+                Verdict::Refuse
+            };
             driver.drive(|state, now| state.node().handle_authorized(now, id, verdict));
         });
     }
@@ -91,7 +108,7 @@ impl Driver {
         verdict
     }
 
-    async fn decide(&self, applicant: &Applicant) -> Verdict {
+    pub(super) async fn decide(&self, applicant: &Applicant) -> Verdict {
         let Some(policy) = &self.options.policy else {
             return Verdict::Admit;
         };
@@ -112,4 +129,13 @@ fn source_of(remote: Option<&str>, proof: &Proof) -> Source {
     let address = || Some(Source::address(addr()?.ip()));
     let user = proof.user.map(Source::User);
     user.or_else(address).unwrap_or_default()
+}
+
+/// Copies a register without the declarations, which its link holds, and without pinning the read buffer.
+fn retained(authorize: &Authorize) -> Authorize {
+    let mut copy = authorize.clone();
+    copy.info.decl = Decl::default();
+    let auth = copy.auth.filter(|auth| auth.len() <= MAX_RETAINED_AUTH);
+    copy.auth = auth.and_then(|auth| Payload::from_received(auth.as_cbor().to_vec()).ok());
+    copy
 }

@@ -46,6 +46,7 @@ impl Driver {
             .map_or_else(Stages::default, |attempt| attempt.stages.clone());
         let is_proven = channel.is_proven();
         let headers = channel.peer_headers().clone();
+        let validity = channel.peer_validity().clone();
         let (connection, remote, proof) = channel.into_parts();
         let local = connection.local_addr();
         let (sender, mut receiver, writer) = connection.split();
@@ -68,6 +69,8 @@ impl Driver {
                 proof,
                 headers,
                 is_proven,
+                validity,
+                register: None,
                 attempt,
                 sent: 0,
                 refused: 0,

@@ -83,7 +83,7 @@ impl State {
             }
             Event::Room(app) => self.wake_sender(&app, deferred),
             Event::Authorize(authorize) => {
-                let peer = self.peers.get(authorize.peer);
+                let peer = self.peers.get_mut(authorize.peer);
                 driver.ask_policy(*authorize, peer);
             }
             Event::Notified {
