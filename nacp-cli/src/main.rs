@@ -21,6 +21,7 @@ mod reasons;
 mod run;
 #[cfg(test)]
 mod scaling;
+mod service;
 mod target;
 mod usage;
 mod value;

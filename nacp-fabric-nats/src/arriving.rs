@@ -1,4 +1,4 @@
-//! The way in: pieces become messages again.
+//! Receives frames and reassembles messages.
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -11,21 +11,24 @@ use nacp::Arrivals;
 use nacp::proto::{FrameHeader, Instance, MsgId};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
+use crate::schedule::Route;
+use crate::sending::Publisher;
 use crate::subjects::Subjects;
+use crate::window::Control;
 
-/// Messages that are handed on at once.
-const TURN: usize = 24;
+/// Frames handled under one lock of the gateway.
+const BATCH: usize = 24;
 
-/// Bytes of unfinished messages; beyond, the largest is given up.
-const MOST_BYTES: usize = 1 << 30;
+/// The limit on bytes of unfinished messages. Beyond it, the largest is dropped.
+const MAX_BYTES: usize = 1 << 30;
 
-/// How often unfinished messages are looked at, and whether the gateway has ended.
-const LOOK: Duration = Duration::from_secs(1);
+/// The interval of checks for expired messages and for termination.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A message whose next piece does not come for so long is given up.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// A message is dropped if its next frame takes this long.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Unfinished messages, by the subject of the gateway that sends them and the one that they come by.
+/// Unfinished messages, by source and destination subject.
 #[derive(Default)]
 struct Pieces(HashMap<(String, String), Unfinished>);
 
@@ -36,71 +39,95 @@ struct Unfinished {
     at: Instant,
 }
 
-/// Brings a gateway what comes for it, until it has ended.
-pub(crate) async fn read(client: Client, subjects: Subjects, own: Instance, arrivals: Arrivals) {
-    let (mut for_all, mut for_us) = loop {
-        let subscribed = tokio::join!(
-            client.subscribe(subjects.of(None)),
-            client.subscribe(subjects.of(Some(own)))
-        );
-        match subscribed {
-            (Ok(for_all), Ok(for_us)) => break (for_all, for_us),
-            (Err(error), _) | (_, Err(error)) => {
-                tracing::error!(%error, "cannot listen to other gateways");
-                sleep(LOOK).await;
+/// The task that receives for one gateway.
+pub(crate) struct Reader {
+    arrivals: Arrivals,
+    publisher: Publisher,
+    pieces: Pieces,
+}
+
+impl Reader {
+    pub(crate) fn new(arrivals: Arrivals, publisher: Publisher) -> Self {
+        Self {
+            arrivals,
+            publisher,
+            pieces: Pieces::default(),
+        }
+    }
+
+    /// Runs until the gateway has terminated.
+    pub(crate) async fn run(mut self, client: Client, subjects: Subjects, own: Instance) {
+        let (mut for_all, mut for_us) = loop {
+            let subscribed = tokio::join!(
+                client.subscribe(subjects.of(None)),
+                client.subscribe(subjects.of(Some(own)))
+            );
+            match subscribed {
+                (Ok(for_all), Ok(for_us)) => break (for_all, for_us),
+                (Err(error), _) | (_, Err(error)) => {
+                    tracing::error!(%error, "cannot subscribe to NATS");
+                    sleep(SWEEP_INTERVAL).await;
+                }
+            }
+        };
+        // Completes once a server is reachable and the subscriptions have been sent.
+        let mut joining = pin!(client.flush());
+        let mut has_joined = false;
+        let mut looking = interval(SWEEP_INTERVAL);
+        looking.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let first = tokio::select! {
+                biased;
+                message = for_all.next() => message,
+                message = for_us.next() => {
+                    // A membership update must be handled before the new members' messages.
+                    self.deliver(&mut for_all, None);
+                    message
+                }
+                _ = &mut joining, if !has_joined => {
+                    has_joined = true;
+                    self.arrivals.joined();
+                    continue;
+                }
+                _ = looking.tick() => {
+                    self.pieces.tidy();
+                    if !self.arrivals.take([]) {
+                        return;
+                    }
+                    continue;
+                }
+            };
+            let Some(first) = first else {
+                return;
+            };
+            self.deliver(&mut for_us, Some(first));
+        }
+    }
+
+    /// Delivers `first` and the frames that are already waiting in `subscriber`.
+    fn deliver(&mut self, subscriber: &mut Subscriber, first: Option<Message>) {
+        let more = std::iter::from_fn(|| subscriber.next().now_or_never().flatten());
+        let mut complete = Vec::new();
+        for message in first.into_iter().chain(more).take(BATCH) {
+            let Some(control) = Control::parse(&message.payload) else {
+                complete.extend(self.pieces.add(message));
+                continue;
+            };
+            if let Some(to) = message.reply {
+                let route = Route {
+                    from: message.subject,
+                    to,
+                };
+                self.publisher
+                    .update(|schedule, now| schedule.handle(now, route, control));
             }
         }
-    };
-    // Done when a server has heard what is listened to, which may not be up yet.
-    let mut joining = pin!(client.flush());
-    let mut has_joined = false;
-    let mut pieces = Pieces::default();
-    let mut looking = interval(LOOK);
-    looking.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        let first = tokio::select! {
-            biased;
-            message = for_all.next() => message,
-            message = for_us.next() => {
-                // What a gateway tells all of its apps comes before what these send.
-                hand_on(&mut pieces, &mut for_all, None, &arrivals);
-                message
-            }
-            _ = &mut joining, if !has_joined => {
-                has_joined = true;
-                arrivals.joined();
-                continue;
-            }
-            _ = looking.tick() => {
-                pieces.tidy();
-                if !arrivals.take([]) {
-                    return;
-                }
-                continue;
-            }
-        };
-        let Some(first) = first else {
-            return;
-        };
-        hand_on(&mut pieces, &mut for_us, Some(first), &arrivals);
+        self.arrivals.take(complete);
     }
 }
 
-/// Hands on a message, and what is there already behind it.
-fn hand_on(
-    pieces: &mut Pieces,
-    subscriber: &mut Subscriber,
-    first: Option<Message>,
-    arrivals: &Arrivals,
-) {
-    let more = std::iter::from_fn(|| subscriber.next().now_or_never().flatten());
-    let messages = first.into_iter().chain(more).take(TURN);
-    let whole: Vec<_> = messages.filter_map(|piece| pieces.add(piece)).collect();
-    arrivals.take(whole);
-}
-
 impl Pieces {
-    /// Takes a piece; the message that it completes.
+    /// Adds a frame, and returns the message if it is now complete.
     fn add(&mut self, message: Message) -> Option<Bytes> {
         let Message {
             subject,
@@ -113,7 +140,7 @@ impl Pieces {
         if header.is_whole() && body.len() == header.body_len() as usize {
             return Some(body);
         }
-        // One message after the other comes by each way, its pieces in order.
+        // Messages on one route are never interleaved.
         let way = (reply?.to_string(), subject.to_string());
         if header.offset() == 0 {
             let (id, bytes) = (header.msg_id(), BytesMut::new());
@@ -137,10 +164,10 @@ impl Pieces {
 
     fn keep_small(&mut self) {
         let held = self.0.values().map(|message| message.bytes.len());
-        if self.0.len() > 1 && held.sum::<usize>() > MOST_BYTES {
+        if self.0.len() > 1 && held.sum::<usize>() > MAX_BYTES {
             let most = self.0.iter().max_by_key(|(_, message)| message.bytes.len());
             if let Some(way) = most.map(|(way, _)| way.clone()) {
-                tracing::warn!(by = %way.0, "a message of another gateway is given up for want of memory");
+                tracing::warn!(by = %way.0, "dropped a message from another gateway: the reassembly buffer is full");
                 self.0.remove(&way);
             }
         }
@@ -148,7 +175,8 @@ impl Pieces {
 
     /// Forgets messages of which the end was lost.
     fn tidy(&mut self) {
-        self.0.retain(|_, message| message.at.elapsed() < PATIENCE);
+        self.0
+            .retain(|_, message| message.at.elapsed() < FRAME_TIMEOUT);
     }
 }
 
@@ -157,7 +185,7 @@ mod tests {
     use nacp::proto::{ChunkSize, Chunker, Encoded};
 
     use super::*;
-    use crate::sending::to_bytes;
+    use crate::schedule::to_bytes;
 
     /// The pieces of a message.
     fn pieces(id: u8, message: &[u8]) -> Vec<Message> {

@@ -2,81 +2,107 @@
 #![warn(missing_docs)]
 
 mod arriving;
+mod error;
+mod login;
+mod schedule;
 mod sending;
 mod servers;
+mod status;
 mod subjects;
+mod tls;
+mod window;
 
 use std::fmt;
+use std::time::Duration;
 
 use async_nats::Client;
 use nacp::proto::{Encoded, Instance};
 use nacp::{Arrivals, Fabric};
-use std::time::Duration;
+use tokio::sync::watch;
 
-use sending::Queue;
-pub use servers::{NatsError, Servers};
+pub use error::NatsError;
+use schedule::Route;
+use sending::Publisher;
+pub use servers::Servers;
+pub use status::Status;
 use subjects::Subjects;
 
-/// A connection to NATS that gateways share their apps by.
-///
-/// When the last gateway that uses it has ended, so has the connection.
+/// A NATS connection that joins a gateway to a network. It closes after the gateway has terminated.
 pub struct Nats {
     client: Client,
     subjects: Subjects,
-    queue: Queue,
+    publisher: Publisher,
+    status: watch::Receiver<Status>,
 }
 
-/// A server that says nothing for about three times as long is left for another one.
-const PING: Duration = Duration::from_secs(1);
+/// The client fails over after about three silent intervals.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Messages that wait in the client, each of [`PIECE`](sending::PIECE) at most.
-const WAITING: usize = 64;
+/// Outgoing frames that the client buffers.
+const SEND_CAPACITY: usize = 64;
 
-/// Messages that have come and wait for the gateway, each of the same size at most. More are lost.
-const ARRIVED: usize = 1024;
+/// Incoming frames that each subscription buffers. Further frames are dropped.
+const RECEIVE_CAPACITY: usize = 4096;
 
 impl Nats {
-    /// Connects to one of these servers, and to another one when that is gone, as long as this lives. It need not be up yet.
+    /// Starts connecting to one of the servers, and returns without waiting. Failed attempts and lost connections are
+    /// logged, reported in [`status`](Self::status), and retried indefinitely.
     ///
-    /// Gateways that are given the same `network` share their apps: whoever may publish to subjects below it speaks for any of
-    /// them, so it is to be theirs alone.
+    /// Gateways with the same `network` share their apps. It is a subject prefix, and any NATS client that may publish
+    /// under it can impersonate any app.
     ///
     /// # Errors
     ///
-    /// [`NatsError`] if a file cannot be read.
+    /// Fails if [`check`](Self::check) does, or a URL's scheme is unsupported.
     pub async fn connect(servers: Servers, network: &str) -> Result<Self, NatsError> {
-        let connecting = servers.connect(|options| {
-            options
-                .name("nacp")
-                .no_echo()
-                .ping_interval(PING)
-                .client_capacity(WAITING)
-                .subscription_capacity(ARRIVED)
-                .retry_on_initial_connect()
-        });
-        let client = connecting.await?;
+        let subjects = Subjects::new(network)?;
+        let (updates, status) = watch::channel(Status::default());
+        let connecting = status::observe(servers.options()?, updates)
+            .name("nacp")
+            .no_echo()
+            .ping_interval(PING_INTERVAL)
+            .client_capacity(SEND_CAPACITY)
+            .subscription_capacity(RECEIVE_CAPACITY)
+            .retry_on_initial_connect()
+            .connect(servers.addresses);
+        let client = connecting.await.map_err(NatsError::new)?;
         Ok(Self {
-            subjects: Subjects::new(network),
-            queue: Queue::new(client.clone()),
+            publisher: Publisher::spawn(client.clone()),
             client,
+            subjects,
+            status,
         })
+    }
+
+    /// Validates a configuration without connecting. Blocks while it reads the files.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file is missing or malformed, or `network` is not a NATS subject without wildcards.
+    pub fn check(servers: &Servers, network: &str) -> Result<(), NatsError> {
+        Subjects::new(network)?;
+        servers.options().map(drop)
+    }
+
+    /// Returns a receiver for the state of the connection, for use in health checks and metrics.
+    pub fn status(&self) -> watch::Receiver<Status> {
+        self.status.clone()
     }
 }
 
 impl Fabric for Nats {
     fn join(&self, gateway: Instance, arrivals: Arrivals) {
-        let subjects = self.subjects.clone();
-        tokio::spawn(arriving::read(
-            self.client.clone(),
-            subjects,
-            gateway,
-            arrivals,
-        ));
+        let reader = arriving::Reader::new(arrivals, self.publisher.clone());
+        tokio::spawn(reader.run(self.client.clone(), self.subjects.clone(), gateway));
     }
 
     fn send(&self, from: Instance, to: Option<Instance>, message: Encoded) -> bool {
-        let (to, from) = (self.subjects.of(to), self.subjects.of(Some(from)));
-        self.queue.push(to, from, message)
+        let route = Route {
+            from: self.subjects.of(Some(from)),
+            to: self.subjects.of(to),
+        };
+        self.publisher
+            .update(|schedule, now| schedule.push(now, &route, to.is_none(), message))
     }
 }
 

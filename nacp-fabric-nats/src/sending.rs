@@ -1,95 +1,75 @@
-//! The way out: messages in pieces that NATS takes.
+//! The task that publishes frames.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use async_nats::Client;
 use async_nats::connection::State;
-use async_nats::{Client, Subject};
-use bytes::{BufMut, Bytes, BytesMut};
-use nacp::proto::{ChunkSize, Chunker, Encoded, Frame, MsgId};
+use nacp::proto::ChunkSize;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
-/// Bytes of a piece, so that one large message does not hold up a server's others; servers take 1 MiB unless told otherwise.
-pub(crate) const PIECE: u32 = 256 << 10;
+use crate::schedule::Schedule;
 
-/// Bytes that wait for NATS, or one larger message.
-const MOST_BYTES: usize = 64 << 20;
+/// The size limit of a frame. A slow path must carry one well within the ping timeout.
+const FRAME_BYTES: u32 = 64 << 10;
 
-/// Messages that do.
-const MOST: usize = 1 << 16;
+const TICK: Duration = Duration::from_secs(1);
 
-/// Messages that wait for NATS, in their order.
-pub(crate) struct Queue {
-    sender: mpsc::Sender<Letter>,
-    waiting: Arc<AtomicUsize>,
+/// A handle to the task, which ends after the last handle is dropped.
+#[derive(Clone)]
+pub(crate) struct Publisher {
+    schedule: Arc<Mutex<Schedule>>,
+    wake: mpsc::Sender<()>,
 }
 
-struct Letter {
-    to: Subject,
-    from: Subject,
-    message: Encoded,
-}
-
-impl Queue {
-    pub(crate) fn new(client: Client) -> Self {
-        let (sender, letters) = mpsc::channel(MOST);
-        let waiting = Arc::new(AtomicUsize::new(0));
-        tokio::spawn(publish(client, letters, Arc::clone(&waiting)));
-        Self { sender, waiting }
+impl Publisher {
+    pub(crate) fn spawn(client: Client) -> Self {
+        let (schedule, (wake, woken)) = (Arc::default(), mpsc::channel(1));
+        tokio::spawn(publish(client, Arc::clone(&schedule), woken));
+        Self { schedule, wake }
     }
 
-    /// `false` if there is no room.
-    pub(crate) fn push(&self, to: Subject, from: Subject, message: Encoded) -> bool {
-        if self.waiting.load(Ordering::Relaxed) >= MOST_BYTES {
-            return false;
-        }
-        let bytes = message.len();
-        self.waiting.fetch_add(bytes, Ordering::Relaxed);
-        let letter = Letter { to, from, message };
-        let is_taken = self.sender.try_send(letter).is_ok();
-        if !is_taken {
-            self.waiting.fetch_sub(bytes, Ordering::Relaxed);
-        }
-        is_taken
+    /// Changes the schedule and wakes the task.
+    pub(crate) fn update<R>(&self, change: impl FnOnce(&mut Schedule, Instant) -> R) -> R {
+        let result = change(&mut lock(&self.schedule), Instant::now());
+        // A full channel already holds a wake-up.
+        let _ = self.wake.try_send(());
+        result
     }
 }
 
-async fn publish(client: Client, mut letters: mpsc::Receiver<Letter>, waiting: Arc<AtomicUsize>) {
-    let mut number = 0_u128;
-    while let Some(Letter { to, from, message }) = letters.recv().await {
-        let bytes = message.len();
-        number += 1;
-        let id = MsgId(number.to_be_bytes());
-        // Without a connection the client would keep what nobody waits for when it is back.
-        if client.connection_state() == State::Connected
-            && let Ok(mut chunker) = Chunker::new(message, id)
-        {
-            let size = piece(&client);
-            while let Some(frame) = chunker.next_frame(size) {
-                let piece = to_bytes(&frame);
-                let sent = client.publish_with_reply(to.clone(), from.clone(), piece);
-                if let Err(error) = sent.await {
-                    tracing::warn!(%error, "NATS does not take a message");
-                    break;
-                }
+async fn publish(client: Client, schedule: Arc<Mutex<Schedule>>, mut woken: mpsc::Receiver<()>) {
+    let mut tick = Instant::now();
+    loop {
+        let now = Instant::now();
+        if now >= tick {
+            lock(&schedule).tick(now);
+            tick = now + TICK;
+        }
+        let next = lock(&schedule).pop(now, frame_size(&client));
+        let Some((route, payload)) = next else {
+            if timeout_at(tick, woken.recv()).await == Ok(None) {
+                return;
             }
+            continue;
+        };
+        // A disconnected client would buffer frames that the apps retransmit anyway.
+        if client.connection_state() == State::Connected
+            && let Err(error) = client
+                .publish_with_reply(route.to, route.from, payload)
+                .await
+        {
+            tracing::warn!(%error, "cannot publish to NATS");
         }
-        waiting.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
 
-/// What the server takes at once, if that is less.
-fn piece(client: &Client) -> ChunkSize {
-    let most = u32::try_from(client.max_payload()).unwrap_or(PIECE);
-    ChunkSize::new(most.min(PIECE)).unwrap_or(ChunkSize::NATIVE)
+fn frame_size(client: &Client) -> ChunkSize {
+    let limit = u32::try_from(client.max_payload()).unwrap_or(FRAME_BYTES);
+    ChunkSize::new(limit.min(FRAME_BYTES)).unwrap_or(ChunkSize::NATIVE)
 }
 
-pub(crate) fn to_bytes(frame: &Frame) -> Bytes {
-    let header = frame.header.to_bytes();
-    let mut bytes = BytesMut::with_capacity(header.len() + frame.body.len());
-    bytes.put_slice(&header);
-    for piece in frame.body.pieces() {
-        bytes.put_slice(piece);
-    }
-    bytes.freeze()
+fn lock(schedule: &Mutex<Schedule>) -> MutexGuard<'_, Schedule> {
+    schedule.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,15 @@
 use std::path::PathBuf;
 
-use async_nats::{Client, ConnectOptions, ServerAddr};
-use thiserror::Error;
+use async_nats::{AuthError, ConnectOptions, ServerAddr};
 
-/// NATS servers of one cluster, and how to log in there.
+use crate::error::NatsError;
+use crate::login::{Login, Secret};
+use crate::tls::TlsFiles;
+
+/// The servers of one NATS cluster, and the credentials for them.
+///
+/// Each login method replaces the previous one, including one in a URL. A client certificate can be combined with any of
+/// them. Files are read again for each connection attempt, so they can be renewed in place.
 ///
 /// ```
 /// use nacp_fabric_nats::Servers;
@@ -14,74 +20,102 @@ use thiserror::Error;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Servers {
-    addresses: Vec<ServerAddr>,
-    credentials: Option<PathBuf>,
-    authorities: Option<PathBuf>,
-}
-
-/// Why there is no connection to NATS, nor will be.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0}")]
-pub struct NatsError(String);
-
-impl NatsError {
-    fn new(error: impl ToString) -> Self {
-        Self(error.to_string())
-    }
+    /// Without credentials, so that they can be logged.
+    pub(crate) addresses: Vec<ServerAddr>,
+    login: Login,
+    tls: TlsFiles,
 }
 
 impl Servers {
-    /// Servers at `HOST:PORT`, `nats://…` or `tls://…`, which may have `USER:PASSWORD@` before the host. Others of their cluster are
-    /// found by themselves.
+    /// Parses addresses of the form `HOST:PORT`, `nats://…` or `tls://…`. A percent-encoded `USER:PASSWORD@` or `TOKEN@`
+    /// before the host applies to all servers. The cluster's other servers are discovered automatically.
     ///
     /// # Errors
     ///
-    /// [`NatsError`] if there is none, or one is no such address.
+    /// Fails if the list is empty, an address is invalid, or two addresses have different credentials.
     pub fn new<A: AsRef<str>>(addresses: impl IntoIterator<Item = A>) -> Result<Self, NatsError> {
-        let addresses = addresses.into_iter().map(|address| {
-            let read = address.as_ref().parse();
-            read.map_err(|error| NatsError(format!("{}: {error}", address.as_ref())))
+        let mut servers = Self {
+            addresses: Vec::new(),
+            login: Login::Anonymous,
+            tls: TlsFiles::default(),
+        };
+        for (index, address) in addresses.into_iter().enumerate() {
+            let added = servers.add(address.as_ref().trim());
+            added.map_err(|error| NatsError::new(format!("server {}: {error}", index + 1)))?;
+        }
+        if servers.addresses.is_empty() {
+            return Err(NatsError::new("the list of servers is empty"));
+        }
+        Ok(servers)
+    }
+
+    fn add(&mut self, text: &str) -> Result<(), NatsError> {
+        let address: ServerAddr = text.parse().map_err(NatsError::new)?;
+        if let Some(login) = Login::from_url(&address) {
+            if self.login != Login::Anonymous && self.login != login {
+                return Err(NatsError::new("all servers must use the same credentials"));
+            }
+            self.login = login;
+        }
+        let mut url = address.into_inner();
+        let stripped = url.set_password(None).and_then(|()| url.set_username(""));
+        stripped.map_err(|()| NatsError::new("the URL has no host"))?;
+        if url.as_str().contains('@') {
+            return Err(NatsError::new(
+                "percent-encode `/`, `?` and `#` in the credentials",
+            ));
+        }
+        self.addresses
+            .push(ServerAddr::from_url(url).map_err(NatsError::new)?);
+        Ok(())
+    }
+
+    /// Logs in with a `.creds` file, which holds a user JWT and its NKey seed.
+    pub fn credentials_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.login = Login::Jwt(path.into());
+        self
+    }
+
+    /// Logs in as `user`, with the password in a file. Trailing whitespace is ignored.
+    pub fn password_file(mut self, user: impl Into<String>, path: impl Into<PathBuf>) -> Self {
+        self.login = Login::Password(user.into(), Secret::File(path.into()));
+        self
+    }
+
+    /// Logs in with the token in a file. Trailing whitespace is ignored.
+    pub fn token_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.login = Login::Token(Secret::File(path.into()));
+        self
+    }
+
+    /// Logs in with the NKey seed in a file.
+    pub fn nkey_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.login = Login::Nkey(path.into());
+        self
+    }
+
+    /// Requires TLS, and trusts the certificate authorities in this PEM file in addition to the system's.
+    pub fn authorities(mut self, path: impl Into<PathBuf>) -> Self {
+        self.tls.authorities = Some(path.into());
+        self
+    }
+
+    /// Requires TLS, and presents this client certificate. Both files are in PEM format.
+    pub fn identity(mut self, certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        self.tls.identity = Some((certificate.into(), key.into()));
+        self
+    }
+
+    /// Reads the files, so that an unusable one fails now instead of in every connection attempt.
+    pub(crate) fn options(&self) -> Result<ConnectOptions, NatsError> {
+        let login = self.login.clone();
+        login.respond(b"")?;
+        let options = ConnectOptions::with_auth_callback(move |nonce| {
+            std::future::ready(login.respond(&nonce).map_err(AuthError::new))
         });
-        let addresses: Vec<ServerAddr> = addresses.collect::<Result<_, _>>()?;
-        if addresses.is_empty() {
-            return Err(NatsError::new("no server is named"));
-        }
-        Ok(Self {
-            addresses,
-            credentials: None,
-            authorities: None,
+        Ok(match self.tls.config()? {
+            Some(config) => options.tls_client_config(config),
+            None => options,
         })
-    }
-
-    /// Logs in with a file that the tools of NATS make, with a JWT and its key.
-    pub fn credentials_file(self, path: impl Into<PathBuf>) -> Self {
-        Self {
-            credentials: Some(path.into()),
-            ..self
-        }
-    }
-
-    /// Trusts the authorities in this PEM file, beside those of the system.
-    pub fn authorities(self, path: impl Into<PathBuf>) -> Self {
-        Self {
-            authorities: Some(path.into()),
-            ..self
-        }
-    }
-
-    pub(crate) async fn connect(
-        self,
-        configure: impl FnOnce(ConnectOptions) -> ConnectOptions,
-    ) -> Result<Client, NatsError> {
-        let mut options = configure(ConnectOptions::new());
-        if let Some(path) = self.credentials {
-            let read = options.credentials_file(&path).await;
-            options = read.map_err(|error| NatsError(format!("{}: {error}", path.display())))?;
-        }
-        if let Some(path) = self.authorities {
-            options = options.add_root_certificates(path);
-        }
-        let connected = options.connect(self.addresses).await;
-        connected.map_err(NatsError::new)
     }
 }

@@ -3,41 +3,35 @@ use std::path::PathBuf;
 use clap::Args;
 
 const EXAMPLES: &str = r#"Examples:
-  nacp-cli gateway                        on 127.0.0.1:7420, for this machine
-  nacp-cli gateway gateway.toml           as its file says, until SIGTERM
-  nacp-cli gateway gateway.toml --check   whether the file is good
+  nacp-cli gateway                        listen on 127.0.0.1:7420
+  nacp-cli gateway gateway.toml           run with a configuration file
+  nacp-cli gateway gateway.toml --check   validate it and its files
 
-The least that a file must have:
+A minimal file:
   listen = ["tls://[::]:7420"]
   [tls]
-  keys = "keys"        # the folder of `nacp-cli keys`: who has a certificate
-                       # comes in
+  keys = "keys"   # created by `nacp-cli keys`; admits apps by certificate
 
-What else it may have:
-  name = "gateway"             memory-max = 2147483648    grace = "2m"
-  metrics = "127.0.0.1:9420"   # Prometheus at /metrics, and /ready
-  everybody = true             # instead of what follows
-  [apps."render/*"]            # these, too, by a secret or a Unix user
-  secret-file = "render.secret"
-  [apps.editor]
-  user = 1000
-  [nats]                       # the same on other machines: one network, in
-  servers = ["tls://n1:4222"]  # which apps reach each other, and go on by
-  credentials-file = "nats.creds"   # another gateway when theirs is gone
-  ca = "nats-ca.pem"           network = "nacp"    # what subjects begin with
+All keys:
+  top level     name listen metrics memory-max grace origins trusted-proxies
+                everybody
+  [tls]         keys ca cert key
+  [apps.NAME]   secret-file user offer
+  [nats]        servers network user password-file token-file nkey-file
+                credentials-file ca cert key
 
-Files are found from its folder. SIGHUP reads it again: who may come in counts
-from then on; the rest takes a restart, and a file that is not good changes
-nothing. A unit for systemd is in deploy/ of the repository."#;
+SIGHUP reloads everybody, [tls] and [apps], and disconnects apps that are no
+longer admitted. Other keys need a restart. An invalid file changes nothing.
+docs/guide/service.md describes each key."#;
 
-/// Run a gateway: apps that connect to it reach each other
+/// Run a gateway, which relays messages between connected apps
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct GatewayArgs {
-    /// The file that says where it listens, and who may come in
+    /// Configuration file, in TOML
     pub(crate) config: Option<PathBuf>,
 
-    /// Only tell whether the file is good
+    /// Do everything that a start does except listen, then exit
     #[arg(long, requires = "config")]
     pub(crate) check: bool,
 }

@@ -115,6 +115,15 @@ impl TlsArgs {
         self.check(own, places.iter())
     }
 
+    pub(crate) const fn is_incomplete(&self) -> bool {
+        self.cert.is_some() != self.key.is_some()
+    }
+
+    /// Returns whether the CA and the certificate both come from `keys`, and so should belong together.
+    pub(crate) const fn is_one_folder(&self) -> bool {
+        self.keys.is_some() && self.ca.is_none() && self.cert.is_none()
+    }
+
     pub(crate) fn to_tls(&self, own: &AppId) -> Tls {
         let mut tls = match &self.keys {
             Some(folder) => Tls::from_folder(folder, own),

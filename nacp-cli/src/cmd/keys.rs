@@ -1,43 +1,47 @@
-//! An authority, and certificates for apps.
+//! Creates a certificate authority (CA) and app certificates.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
-use std::ops::Range;
+use std::fmt::Display;
+use std::fs;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use nacp::Tls;
-use nacp::proto::AppId;
+use nacp::net::text;
+use nacp::{AppId, Tls};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose, SanType,
-    date_time_ymd,
+    BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    PublicKeyData, SanType,
 };
 use serde::Serialize;
+use tempfile::NamedTempFile;
+use x509_parser::pem::Pem;
 
 use crate::args::KeysArgs;
 use crate::failure::{Failure, Stop};
 use crate::output::Output;
 
 const CA_KEY: &str = "ca.key";
-
+const CA_DAYS: u32 = 3650;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// The authority outlives its certificates.
-const CA_DAYS: u32 = 3650;
-
 #[derive(Serialize)]
-struct Made {
+struct Created {
     files: Vec<String>,
 }
 
 pub(crate) fn run(args: &KeysArgs, output: &mut Output) -> Result<(), Stop> {
     let mut files = Vec::new();
     if args.apps.is_empty() {
-        files.extend(authority(&args.dir)?);
+        files.extend(create_ca(&args.dir)?);
     } else {
-        let issuer = issuer(&args.dir)?;
+        let ca = Ca::load(&args.dir)?;
+        if ca.certificate.is_none() {
+            output.notes().warning(
+                "ca.pem is missing: the certificates work only if `nacp-cli keys` created the CA",
+            );
+        }
         for app in &args.apps {
-            files.extend(certificate(app, &issuer, args)?);
+            files.extend(ca.issue(app, args)?);
         }
     }
     let files: Vec<_> = files
@@ -47,102 +51,163 @@ pub(crate) fn run(args: &KeysArgs, output: &mut Output) -> Result<(), Stop> {
     for file in &files {
         output.word(file)?;
     }
-    Ok(output.document("keys", Made { files }, None)?)
+    Ok(output.document("keys", Created { files }, None)?)
 }
 
-fn authority(dir: &Path) -> Result<[PathBuf; 2], Failure> {
-    fs::create_dir_all(dir).map_err(|error| unwritten(dir, &error))?;
-    let key = KeyPair::generate().map_err(unmade)?;
-    let certificate = authority_params().self_signed(&key).map_err(unmade)?;
+fn create_ca(dir: &Path) -> Result<[PathBuf; 2], Failure> {
+    fs::create_dir_all(dir).map_err(|error| cannot("write", dir, error))?;
     let [ca, ca_key] = [Tls::AUTHORITY, CA_KEY].map(|name| dir.join(name));
-    // Whoever made another one would lock out every app that has a certificate.
-    write_new(&ca_key, &key.serialize_pem()).map_err(|error| {
-        if error.kind() != io::ErrorKind::AlreadyExists {
-            return unwritten(&ca_key, &error);
-        }
-        let message = format!("there is an authority already: {}", ca_key.display());
-        Failure::local("keys", message).hint("`nacp-cli keys NAME` makes a certificate with it")
-    })?;
-    write(&ca, &certificate.pem())?;
+    // Replacing either file would lock out every app that has a certificate.
+    if let Some(existing) = [&ca_key, &ca].into_iter().find(|file| file.exists()) {
+        let message = format!("a CA already exists: {}", existing.display());
+        return Err(Failure::local("keys", message)
+            .hint("`nacp-cli keys NAME` issues a certificate with it"));
+    }
+    let key = KeyPair::generate().map_err(failure)?;
+    let certificate = ca_params().self_signed(&key).map_err(failure)?;
+    for (path, pem) in [(&ca_key, key.serialize_pem()), (&ca, certificate.pem())] {
+        let written = draft(dir, &pem)?.persist_noclobber(path);
+        written.map_err(|error| cannot("write", path, error.error))?;
+    }
     Ok([ca, ca_key])
 }
 
-/// Always the same: that and the key is what its certificates refer to.
-fn authority_params() -> CertificateParams {
+struct Ca {
+    issuer: Issuer<'static, KeyPair>,
+    /// `None` if the folder has only the key.
+    certificate: Option<PathBuf>,
+}
+
+impl Ca {
+    fn load(dir: &Path) -> Result<Self, Failure> {
+        let (key, path) = (read_key(&dir.join(CA_KEY))?, dir.join(Tls::AUTHORITY));
+        if !path.exists() {
+            return Ok(Self {
+                issuer: Issuer::new(ca_params(), key),
+                certificate: None,
+            });
+        }
+        let bundle = text::read_pem(&path).map_err(|error| cannot("read", &path, error))?;
+        let der = find_ca(&bundle, &key).map_err(|why| cannot("use", &path, why))?;
+        let issuer = Issuer::from_ca_cert_der(&der.into(), key)
+            .map_err(|error| cannot("use", &path, error))?;
+        Ok(Self {
+            issuer,
+            certificate: Some(path),
+        })
+    }
+
+    fn issue(&self, app: &AppId, args: &KeysArgs) -> Result<[PathBuf; 2], Failure> {
+        let names = ["pem", "key"].map(|end| format!("{}.{end}", Tls::file_of(app)));
+        if names[0].eq_ignore_ascii_case(Tls::AUTHORITY) {
+            let message = format!("the files of an app named `{app}` would overwrite the CA's");
+            return Err(Failure::usage(message).hint("choose another name"));
+        }
+        let mut params = params(app.as_str(), args.days);
+        params.subject_alt_names =
+            vec![SanType::URI(Tls::uri_of(app).try_into().map_err(failure)?)];
+        params.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate().map_err(failure)?;
+        let signed = params.signed_by(&key, &self.issuer).map_err(failure)?;
+        let drafts = [
+            draft(&args.dir, &signed.pem())?,
+            draft(&args.dir, &key.serialize_pem())?,
+        ];
+        // Verified before it replaces a working certificate.
+        if let Some(ca) = &self.certificate {
+            let tls = Tls::new().identity(drafts[0].path(), drafts[1].path());
+            tls.authorities(ca).check_issuer().map_err(|_| {
+                cannot(
+                    "use",
+                    ca,
+                    "its subject, constraints or key type are unsupported",
+                )
+                .hint(format!(
+                    "issue the certificate with the CA's own tool, with the subjectAltName URI:{}",
+                    Tls::uri_of(app)
+                ))
+            })?;
+        }
+        let paths = names.map(|name| args.dir.join(name));
+        for (draft, path) in drafts.into_iter().zip(&paths).rev() {
+            draft
+                .persist(path)
+                .map_err(|error| cannot("write", path, error.error))?;
+        }
+        Ok(paths)
+    }
+}
+
+fn sections(pem: &str) -> impl Iterator<Item = Pem> {
+    Pem::iter_from_buffer(pem.as_bytes()).map_while(Result::ok)
+}
+
+fn read_key(path: &Path) -> Result<KeyPair, Failure> {
+    let pem = text::read_pem(path).map_err(|error| {
+        cannot("read", path, error).hint("create a CA first, with `nacp-cli keys`")
+    })?;
+    // `openssl ecparam` writes the curve's parameters before the key.
+    let key = sections(&pem).find_map(|section| KeyPair::try_from(section.contents).ok());
+    key.ok_or_else(|| {
+        if pem.contains("ENCRYPTED") {
+            cannot("use", path, "the key is encrypted").hint("decrypt it with `openssl pkey`")
+        } else {
+            cannot(
+                "use",
+                path,
+                "it contains no supported private key in PEM format",
+            )
+        }
+    })
+}
+
+/// Returns the CA certificate of `key`. During a rotation the file holds several.
+fn find_ca(bundle: &str, key: &KeyPair) -> Result<Vec<u8>, &'static str> {
+    let mut why = "it contains no certificate that matches ca.key";
+    for section in sections(bundle) {
+        let Ok(certificate) = section.parse_x509() else {
+            continue;
+        };
+        if certificate.public_key().subject_public_key.data != key.der_bytes() {
+            continue;
+        }
+        if certificate.validity().is_valid() {
+            return Ok(section.contents.clone());
+        }
+        why = "the CA certificate has expired or is not valid yet";
+    }
+    Err(why)
+}
+
+fn ca_params() -> CertificateParams {
     let mut params = params("nacp-cli authority", CA_DAYS);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
 }
 
-fn issuer(dir: &Path) -> Result<Issuer<'static, KeyPair>, Failure> {
-    let path = dir.join(CA_KEY);
-    let read = fs::read_to_string(&path).map_err(|error| {
-        let message = format!("cannot read {}: {error}", path.display());
-        Failure::local("keys", message).hint("`nacp-cli keys` makes an authority first")
-    });
-    let key = KeyPair::from_pem(&read?).map_err(unmade)?;
-    Ok(Issuer::new(authority_params(), key))
-}
-
-fn certificate(
-    app: &AppId,
-    issuer: &Issuer<'_, KeyPair>,
-    args: &KeysArgs,
-) -> Result<[PathBuf; 2], Failure> {
-    let [certificate, private] = ["pem", "key"].map(|end| format!("{}.{end}", Tls::file_of(app)));
-    if certificate.eq_ignore_ascii_case(Tls::AUTHORITY) {
-        let message =
-            format!("the files of an app `{app}` would take the place of the authority's");
-        return Err(Failure::usage(message).hint("call it otherwise"));
-    }
-    let uri = Tls::uri_of(app).try_into().map_err(unmade)?;
-    let mut params = params(app.as_str(), args.days);
-    params.subject_alt_names = vec![SanType::URI(uri)];
-    let key = KeyPair::generate().map_err(unmade)?;
-    let signed = params.signed_by(&key, issuer).map_err(unmade)?;
-    let [certificate, private] = [certificate, private].map(|file| args.dir.join(file));
-    write(&private, &key.serialize_pem())?;
-    write(&certificate, &signed.pem())?;
-    Ok([certificate, private])
-}
-
 fn params(name: &str, days: u32) -> CertificateParams {
-    let date = |at: SystemTime| {
-        let text = humantime::format_rfc3339_seconds(at).to_string();
-        let number = |digits: Range<usize>| text.get(digits)?.parse::<u16>().ok();
-        let [year, month, day] = [0..4, 5..7, 8..10].map(|digits| number(digits).unwrap_or(1));
-        date_time_ymd(year.into(), month as u8, day as u8)
-    };
-    let mut params = CertificateParams::default();
+    let (mut params, now) = (CertificateParams::default(), SystemTime::now());
     params.distinguished_name.push(DnType::CommonName, name);
-    // Clocks differ.
-    params.not_before = date(SystemTime::now() - DAY);
-    params.not_after = date(SystemTime::now() + DAY * days);
+    // Backdated to tolerate clock skew.
+    params.not_before = (now - DAY).into();
+    params.not_after = (now + DAY * days).into();
     params
 }
 
-/// Puts a file in the place of another, so that nobody reads half of it, for nobody else to read.
-fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    let draft = path.with_extension("new");
-    // One that a run has left that was killed.
-    let _ = fs::remove_file(&draft);
-    let written = write_new(&draft, text).and_then(|()| fs::rename(&draft, path));
-    written.map_err(|error| unwritten(path, &error))
+/// Writes a file that only its owner can read. Renaming it later keeps readers from seeing half of it.
+fn draft(dir: &Path, pem: &str) -> Result<NamedTempFile, Failure> {
+    let written = NamedTempFile::new_in(dir).and_then(|mut file| {
+        file.write_all(pem.as_bytes())?;
+        Ok(file)
+    });
+    written.map_err(|error| cannot("write to", dir, error))
 }
 
-fn write_new(path: &Path, text: &str) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(path)?.write_all(text.as_bytes())
+fn cannot(action: &str, path: &Path, why: impl Display) -> Failure {
+    Failure::local("keys", format!("cannot {action} {}: {why}", path.display()))
 }
 
-fn unwritten(path: &Path, error: &io::Error) -> Failure {
-    Failure::local("keys", format!("cannot write {}: {error}", path.display()))
-}
-
-fn unmade(error: rcgen::Error) -> Failure {
+fn failure(error: rcgen::Error) -> Failure {
     Failure::local("keys", error.to_string())
 }

@@ -59,10 +59,7 @@ fn a_second_authority_is_not_made_in_the_place_of_the_first() {
     let keys = Keys::new("second", &["worker"]);
     let again = run(&["keys", "--dir", keys.dir()]);
     assert_eq!(again.code, 8, "{again:?}");
-    let told = format!(
-        "error: there is an authority already: {}/ca.key\n",
-        keys.dir()
-    );
+    let told = format!("error: a CA already exists: {}/ca.key\n", keys.dir());
     assert!(again.stderr.starts_with(&told), "{again:?}");
     assert!(again.stderr.contains("`nacp-cli keys NAME`"), "{again:?}");
 }

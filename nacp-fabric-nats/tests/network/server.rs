@@ -17,11 +17,20 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) async fn start() -> Self {
+        Self::with_config("").await
+    }
+
+    pub(crate) async fn with_config(config: &str) -> Self {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let name = format!("nacp-nats-{}-{number}", std::process::id());
         let folder = std::env::temp_dir().join(name);
         fs::create_dir_all(&folder).unwrap();
+        fs::write(
+            folder.join("nats.conf"),
+            format!("debug: false\n{config}\n"),
+        )
+        .unwrap();
         // -1 is a free port.
         let process = run("-1", &folder);
         let ports = folder.join(format!("nats-server_{}.ports", process.id()));
@@ -66,7 +75,7 @@ async fn read_port(ports: &Path) -> u16 {
     loop {
         looking.tick().await;
         let text = fs::read_to_string(ports).unwrap_or_default();
-        let rest = text.split_once("nats://127.0.0.1:");
+        let rest = text.split_once("://127.0.0.1:");
         let port = rest.and_then(|(_, rest)| rest.split('"').next()?.parse().ok());
         if let Some(port) = port {
             return port;
@@ -81,6 +90,8 @@ fn run(port: &str, folder: &Path) -> Child {
         .env("PATH", format!("{path}:/usr/sbin"))
         .args(["-a", "127.0.0.1", "-p", port, "--ports_file_dir"])
         .arg(folder)
+        .arg("-c")
+        .arg(folder.join("nats.conf"))
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()

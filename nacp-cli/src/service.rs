@@ -1,0 +1,246 @@
+//! What the gateway and the hub share: the configuration file, TLS, access control, reloading and monitoring.
+
+mod access;
+mod addresses;
+mod apps;
+mod config;
+mod monitor;
+mod nats;
+mod system;
+mod values;
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use nacp::{AppId, Builder, NApp, Sockets};
+use nacp_fabric_nats::Status;
+use serde::Serialize;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use self::access::{Access, Rules};
+pub(crate) use self::config::{Config, Role};
+use self::monitor::Monitor;
+use self::system::{Hangup, State};
+use crate::failure::{Failure, Stop};
+use crate::interrupt::Interrupt;
+use crate::output::{Notes, Output};
+
+/// The time limit for unregistering and for forwarding the last messages.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Serialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+enum Event<'a> {
+    Listening {
+        app: &'a str,
+        addresses: Vec<String>,
+        metrics: Option<&'a str>,
+    },
+    Reloaded(Reloaded),
+}
+
+#[derive(Default, Serialize)]
+struct Reloaded {
+    /// Why the running configuration differs from the file.
+    failure: Option<String>,
+    needs_restart: Vec<&'static str>,
+    disconnected: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct Checked {
+    listen: Vec<String>,
+}
+
+pub(crate) struct Service {
+    load: Box<dyn Fn() -> Result<Config, Failure>>,
+    /// The settings in effect.
+    config: Config,
+    access: Access,
+    sockets: Sockets,
+    hangup: Hangup,
+    monitor: Option<Monitor>,
+}
+
+impl Service {
+    /// Does everything that precedes binding, so `--check` and a start cannot disagree.
+    pub(crate) async fn prepare(
+        load: impl Fn() -> Result<Config, Failure> + 'static,
+        notes: Notes,
+    ) -> Result<Self, Failure> {
+        let hangup =
+            Hangup::listen().map_err(|error| Failure::local("signals", error.to_string()))?;
+        let config = load()?;
+        config.validate()?;
+        addresses::check(&config).await?;
+        let rules = Rules::load(&config)?;
+        config.warn(notes);
+        let sockets = Sockets::default()
+            .tls(config.tls())
+            .origins(&config.origins)
+            .trusted_proxies(config.trusted_proxies.iter().copied())
+            .unix_world_accessible(config.has_file);
+        Ok(Self {
+            load: Box::new(load),
+            access: Access::new(rules),
+            config,
+            sockets,
+            hangup,
+            monitor: None,
+        })
+    }
+
+    pub(crate) const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Prints the result of `--check`.
+    pub(crate) fn report_valid(&self, output: &mut Output) -> Result<(), Stop> {
+        let listen = self.config.listen.iter().map(ToString::to_string).collect();
+        output.word("the configuration is valid")?;
+        Ok(output.document(self.config.role.name(), Checked { listen }, None)?)
+    }
+
+    /// Starts the HTTP endpoint, if there is one. Call it before the node starts recording.
+    pub(crate) async fn serve_metrics(
+        &mut self,
+        nats: Option<watch::Receiver<Status>>,
+    ) -> Result<(), Failure> {
+        if let Some(address) = &self.config.metrics {
+            self.monitor = Some(Monitor::start(address, self.config.name(), nats).await?);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn builder(&self) -> Builder {
+        let mut builder = NApp::builder(self.config.name())
+            .transport(self.sockets.clone())
+            .policy(self.access.clone())
+            .rights(self.access.clone());
+        for address in &self.config.listen {
+            builder = builder.listen(nacp::Target::from(address).address());
+        }
+        if let Some(bytes) = self.config.memory_max {
+            builder = builder.memory_max(bytes);
+        }
+        if let Some(grace) = self.config.grace {
+            builder = builder.reconnect_grace(grace);
+        }
+        builder
+    }
+
+    /// Announces the node and runs it until `end` completes, or until an interrupt, which returns `None`.
+    pub(crate) async fn serve(
+        &mut self,
+        node: &NApp,
+        end: impl Future<Output = ()>,
+        output: &mut Output,
+        interrupt: &Interrupt,
+    ) -> io::Result<Option<()>> {
+        if let Some(monitor) = &self.monitor {
+            monitor.observe(node);
+        }
+        let (app, addresses) = (node.app_id(), node.listen_addresses());
+        for address in &addresses {
+            output.human(format_args!("{app}@{address}"))?;
+        }
+        let metrics = self.monitor.as_ref().map(Monitor::url);
+        self.report(
+            Event::Listening {
+                app: app.as_str(),
+                addresses,
+                metrics,
+            },
+            output,
+        )?;
+        let ended = self.reload_until(Some(node), end, output, interrupt).await;
+        system::notify(&State::Stopping);
+        tokio::select! {
+            _ = timeout(SHUTDOWN_TIMEOUT, node.terminate()) => {}
+            () = interrupt.times(2) => {}
+        }
+        node.terminate_now();
+        ended
+    }
+
+    async fn reload_until<T>(
+        &mut self,
+        node: Option<&NApp>,
+        end: impl Future<Output = T>,
+        output: &mut Output,
+        interrupt: &Interrupt,
+    ) -> io::Result<Option<T>> {
+        let mut end = pin!(end);
+        loop {
+            system::notify(&State::Ready);
+            tokio::select! {
+                biased;
+                () = interrupt.times(1) => return Ok(None),
+                ended = &mut end => return Ok(Some(ended)),
+                () = self.hangup.recv() => {}
+            }
+            system::notify(&State::Reloading);
+            let reloaded = self.reload(node, output.notes()).await;
+            if let Some(monitor) = &self.monitor {
+                monitor.record_reload(reloaded.failure.is_none());
+            }
+            self.report(Event::Reloaded(reloaded), output)?;
+        }
+    }
+
+    async fn reload(&mut self, node: Option<&NApp>, notes: Notes) -> Reloaded {
+        let mut reloaded = Reloaded::default();
+        match self.apply(notes) {
+            Ok(keys) => reloaded.needs_restart = keys,
+            Err(failure) => {
+                notes.warning(format_args!(
+                    "reload failed, and nothing changed: {}",
+                    failure.message
+                ));
+                reloaded.failure = Some(failure.message.clone());
+                return reloaded;
+            }
+        }
+        if let Some(node) = node {
+            let apps = node.revise_policy().await;
+            reloaded.disconnected = apps.iter().map(AppId::as_str).map(str::to_owned).collect();
+            node.revise_rights();
+        }
+        if reloaded.needs_restart.is_empty() {
+            notes.note("reloaded the configuration");
+        } else {
+            let keys = reloaded.needs_restart.join(", ");
+            let message = format!("reloaded, except for keys that need a restart: {keys}");
+            notes.warning(&message);
+            reloaded.failure = Some(message);
+        }
+        reloaded
+    }
+
+    /// Applies all reloadable settings or none. Returns the changed keys that need a restart.
+    fn apply(&mut self, notes: Notes) -> Result<Vec<&'static str>, Failure> {
+        let mut config = (self.load)()?;
+        config.validate()?;
+        let needs_restart = config.keep_fixed_keys(&self.config)?;
+        let rules = Rules::load(&config)?;
+        if config.uses_tls() {
+            let reloaded = self.sockets.reload_tls(config.tls());
+            reloaded.map_err(|error| Failure::local("tls", error.to_string()))?;
+        }
+        self.access.replace(rules);
+        config.warn(notes);
+        for permission in config.apps.lifted_since(&self.config.apps) {
+            notes.warning(format_args!(
+                "every admitted app may now {permission} any job"
+            ));
+        }
+        self.config = config;
+        Ok(needs_restart)
+    }
+
+    fn report(&self, event: Event<'_>, output: &mut Output) -> io::Result<()> {
+        output.record(&format!("{}-event", self.config.role.name()), event)
+    }
+}

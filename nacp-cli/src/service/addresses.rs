@@ -1,0 +1,59 @@
+//! Finds addresses that cannot be bound, without binding them: a running instance may hold them.
+
+use std::collections::HashSet;
+use std::path::Path;
+
+use nacp::net::SocketUrl;
+use nacp::transport::Address;
+use tokio::net::lookup_host;
+
+use super::config::Config;
+use crate::failure::Failure;
+use crate::target::Place;
+
+pub(super) async fn check(config: &Config) -> Result<(), Failure> {
+    let mut used = HashSet::new();
+    let metrics = config.metrics.clone().map(Place::Tcp);
+    for place in config.listen.iter().chain(&metrics) {
+        let unusable =
+            |why: &str| Failure::local("listen", format!("cannot listen on `{place}`: {why}"));
+        let endpoint = if let Place::Unix(path) = place {
+            check_path(Path::new(path)).map_err(unusable)?;
+            Some(path.clone())
+        } else if let Some(host) = host(place) {
+            let resolved = lookup_host(host.to_string()).await;
+            let first = resolved
+                .map_err(|error| unusable(&error.to_string()))?
+                .next();
+            first
+                .filter(|addr| addr.port() != 0)
+                .map(|addr| addr.to_string())
+        } else {
+            None
+        };
+        if endpoint.is_some_and(|endpoint| !used.insert(endpoint)) {
+            return Err(unusable("the configuration uses this address twice"));
+        }
+    }
+    Ok(())
+}
+
+fn host(place: &Place) -> Option<Address> {
+    SocketUrl::to_listen_on(&place.to_string())
+        .ok()?
+        .host()
+        .cloned()
+}
+
+fn check_path(path: &Path) -> Result<(), &'static str> {
+    if path.is_file() || path.is_dir() {
+        Err("the path exists and is not a socket")
+    } else if path
+        .parent()
+        .is_some_and(|folder| !Path::new(".").join(folder).is_dir())
+    {
+        Err("its directory does not exist")
+    } else {
+        Ok(())
+    }
+}

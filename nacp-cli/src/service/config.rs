@@ -1,0 +1,256 @@
+//! The configuration file and its rules.
+
+use std::mem;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nacp::net::{IpRange, text};
+use nacp::transport::Address;
+use nacp::{AppId, Tls};
+use serde::Deserialize;
+
+use super::apps::{Apps, Entry};
+use super::nats::NatsSection;
+use super::values;
+use crate::args::TlsArgs;
+use crate::failure::Failure;
+use crate::output::Notes;
+use crate::target::Place;
+
+/// The configuration without a file.
+const DEFAULT: &str = "listen = ['127.0.0.1:7420']\neverybody = true";
+
+/// Anything less is a forgotten unit.
+const MIN_MEMORY: u64 = 1 << 20;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Role {
+    #[default]
+    Gateway,
+}
+
+impl Role {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Gateway => "gateway",
+        }
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct Config {
+    #[serde(deserialize_with = "values::name")]
+    name: Option<AppId>,
+    #[serde(deserialize_with = "values::listeners")]
+    pub(crate) listen: Vec<Place>,
+    #[serde(deserialize_with = "values::address")]
+    pub(crate) metrics: Option<Address>,
+    #[serde(deserialize_with = "values::size")]
+    pub(super) memory_max: Option<u64>,
+    #[serde(deserialize_with = "values::duration")]
+    pub(super) grace: Option<Duration>,
+    #[serde(deserialize_with = "values::origins")]
+    pub(super) origins: Vec<String>,
+    #[serde(deserialize_with = "values::ranges")]
+    pub(super) trusted_proxies: Vec<IpRange>,
+    pub(crate) nats: Option<NatsSection>,
+    pub(super) everybody: bool,
+    #[serde(deserialize_with = "values::tls")]
+    tls: TlsArgs,
+    pub(super) apps: Apps,
+    #[serde(skip)]
+    pub(super) role: Role,
+    #[serde(skip)]
+    pub(super) has_file: bool,
+    /// The base of relative file names.
+    #[serde(skip)]
+    pub(crate) folder: PathBuf,
+}
+
+impl Config {
+    /// Parses the file. Without one, the service listens on loopback and admits every app.
+    pub(crate) fn load(role: Role, path: Option<&Path>) -> Result<Self, Failure> {
+        let Some(path) = path else {
+            return Ok(Self {
+                role,
+                ..values::from_toml(DEFAULT).map_err(Failure::usage)?
+            });
+        };
+        let shown = path.display();
+        let text = text::read(path)
+            .map_err(|error| Failure::local("config", format!("{shown}: {error}")))?;
+        let config: Self = values::from_toml(&text)
+            .map_err(|error| Failure::usage(format!("{shown}: {error}")))?;
+        let folder = path.parent().map(Path::to_owned).unwrap_or_default();
+        Ok(Self {
+            role,
+            has_file: true,
+            tls: TlsArgs::default().or(config.tls, &folder),
+            folder,
+            ..config
+        })
+    }
+
+    pub(super) fn name(&self) -> AppId {
+        let name = self
+            .name
+            .clone()
+            .or_else(|| AppId::new(self.role.name()).ok());
+        name.unwrap_or_else(|| unreachable!("a role's name is a valid app id"))
+    }
+
+    pub(super) fn tls(&self) -> Tls {
+        self.tls.to_tls(&self.name())
+    }
+
+    pub(super) fn uses_tls(&self) -> bool {
+        self.listen.iter().any(Place::is_encrypted)
+    }
+
+    /// Checks that the settings are consistent, and that the TLS and NATS files are usable.
+    pub(super) fn validate(&self) -> Result<(), Failure> {
+        if let Some(conflict) = self.conflict() {
+            return Err(Failure::usage(conflict));
+        }
+        if self.uses_tls() {
+            let exists = self.tls.check_to_listen(&self.name(), &self.listen);
+            exists.map_err(|failure| {
+                failure.hint("create one with `nacp-cli keys NAME`, and set `keys` under [tls]")
+            })?;
+            let usable = self.tls().check(&self.name());
+            usable.map_err(|error| Failure::local("listen", error.to_string()))?;
+        }
+        self.nats
+            .as_ref()
+            .map_or(Ok(()), |nats| nats.check(&self.folder))
+    }
+
+    fn conflict(&self) -> Option<&'static str> {
+        let has_web = self
+            .listen
+            .iter()
+            .any(|place| matches!(place, Place::Web(_)));
+        let is_gateway = self.role == Role::Gateway;
+        let rules = [
+            (
+                self.listen.is_empty(),
+                "`listen` must have at least one address",
+            ),
+            (
+                self.memory_max.is_some_and(|bytes| bytes < MIN_MEMORY),
+                "`memory-max` must be at least 1 MiB: a bare number is bytes, so add a unit, as in \"2GiB\"",
+            ),
+            (
+                self.tls != TlsArgs::default() && !self.uses_tls(),
+                "[tls] is set, but no `listen` address starts with tls:// or wss://",
+            ),
+            (
+                self.tls.is_incomplete(),
+                "[tls] must set `cert` and `key` together",
+            ),
+            (
+                self.serves_sites() && !has_web,
+                "`origins` and `trusted-proxies` need a ws:// or wss:// address in `listen`",
+            ),
+            (
+                !self.everybody && self.apps.named.is_empty() && !self.tls.knows_apps(),
+                "no app could authenticate: set `keys` or `ca` under [tls], list [apps], or set `everybody = true`",
+            ),
+            (
+                is_gateway && (self.apps.restricts_jobs || self.apps.scopes_keys),
+                "a gateway cannot enforce `run`, `watch`, `control` or `private-keys`: set them at the hub or worker that owns the jobs",
+            ),
+        ];
+        rules
+            .into_iter()
+            .find_map(|(is_broken, message)| is_broken.then_some(message))
+    }
+
+    const fn serves_sites(&self) -> bool {
+        !self.origins.is_empty() || !self.trusted_proxies.is_empty()
+    }
+
+    /// Prints settings that are valid but probably unintended.
+    pub(super) fn warn(&self, notes: Notes) {
+        let apps = &self.apps;
+        if self.tls.is_one_folder()
+            && let Err(error) = self.tls().check_issuer()
+        {
+            notes.warning(error);
+        }
+        if apps.restricts_jobs && !apps.restricts_offers {
+            notes
+                .warning("any admitted app can act as a worker and receive arguments: set `offer`");
+        }
+        if !self.everybody
+            && !self.tls.knows_apps()
+            && !apps.named.values().any(Entry::has_credential)
+        {
+            notes.warning("no app can authenticate: set `secret-file` or `user` under [apps]");
+        }
+        for (app, entry) in &apps.named {
+            if self.everybody && entry.grants_anything() && !apps.requires_credential(app) {
+                notes.warning(format_args!("with `everybody = true`, any client can claim the name `{app}` and its permissions"));
+            }
+        }
+    }
+
+    /// Resets the settings that a reload cannot change to their `running` values, and returns the keys that differed.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the remaining changes are invalid or unsafe without those.
+    pub(super) fn keep_fixed_keys(&mut self, running: &Self) -> Result<Vec<&'static str>, Failure> {
+        fn keep<T: Clone + PartialEq>(new: &mut T, running: &T) -> bool {
+            mem::replace(new, running.clone()) != *running
+        }
+        self.name = Some(self.name());
+        let keys = [
+            ("name", keep(&mut self.name, &Some(running.name()))),
+            ("listen", keep(&mut self.listen, &running.listen)),
+            ("metrics", keep(&mut self.metrics, &running.metrics)),
+            (
+                "memory-max",
+                keep(&mut self.memory_max, &running.memory_max),
+            ),
+            ("grace", keep(&mut self.grace, &running.grace)),
+            ("origins", keep(&mut self.origins, &running.origins)),
+            (
+                "trusted-proxies",
+                keep(&mut self.trusted_proxies, &running.trusted_proxies),
+            ),
+            ("nats", keep(&mut self.nats, &running.nats)),
+        ];
+        let keys: Vec<_> = keys
+            .into_iter()
+            .filter_map(|(key, differed)| differed.then_some(key))
+            .collect();
+        // The file may open access only because it also stops listening publicly.
+        let exposes = self.everybody
+            && !running.everybody
+            && keys.iter().any(|key| matches!(*key, "listen" | "origins"));
+        if exposes
+            || self.conflict().is_some()
+            || (self.uses_tls() && self.tls().check(&self.name()).is_err())
+        {
+            return Err(Failure::usage(format!(
+                "the changes depend on keys that need a restart: {}",
+                keys.join(", ")
+            )));
+        }
+        Ok(keys)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_address_is_the_one_that_clients_dial() {
+        let config = Config::load(Role::Gateway, None).unwrap();
+        let listen = config.listen.iter().map(ToString::to_string);
+        assert!(listen.eq(["127.0.0.1:7420"]));
+    }
+}

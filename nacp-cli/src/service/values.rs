@@ -1,0 +1,143 @@
+//! Parses the values of the configuration file, with the parsers that flags use.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use hyper::Uri;
+use nacp::AppId;
+use nacp::net::IpRange;
+use nacp::transport::Address;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, de};
+
+use crate::args::{self, TlsArgs};
+use crate::target::{Place, address_to_listen_on};
+
+/// Parses TOML. An error gives the line and the key but not the line's text, which may hold a password.
+pub(super) fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    toml::from_str(text).map_err(|error: toml::de::Error| {
+        let mut message = error.message().trim_end().to_owned();
+        if message.starts_with("invalid type: string")
+            && let Some((_, expected)) = message.rsplit_once(", expected ")
+        {
+            message = format!("found a string, expected {expected}");
+        }
+        let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
+            return message;
+        };
+        let number = before.split('\n').count();
+        let line = before.rsplit('\n').next().unwrap_or_default();
+        match line.split_once('=').filter(|(key, _)| !key.contains(':')) {
+            Some((key, _)) => format!("line {number}: `{}`: {message}", key.trim()),
+            None => format!("line {number}: {message}"),
+        }
+    })
+}
+
+/// Parses a number of bytes, or a size such as `2GiB` or `500 MB`.
+pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
+    match text.trim().parse() {
+        // The parser saturates.
+        Ok(ByteSize(bytes)) if bytes > 0 && bytes < u64::MAX => Ok(bytes),
+        Ok(_) | Err(_) => Err("expected a size above zero, such as 512MiB or 2GB".to_owned()),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string or a whole number")]
+enum Scalar {
+    Text(String),
+    Number(i64),
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a string or a list of strings")]
+enum List {
+    One(String),
+    Many(Vec<String>),
+}
+
+fn scalar<'de, D: Deserializer<'de>, T, E: Display>(
+    source: D,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<Option<T>, D::Error> {
+    let text = match Scalar::deserialize(source)? {
+        Scalar::Text(text) => text,
+        Scalar::Number(number) => number.to_string(),
+    };
+    parse(&text).map(Some).map_err(de::Error::custom)
+}
+
+pub(super) fn strings<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<String>, D::Error> {
+    Ok(match List::deserialize(source)? {
+        List::One(text) => vec![text],
+        List::Many(texts) => texts,
+    })
+}
+
+fn list<'de, D: Deserializer<'de>, T, E: Display>(
+    source: D,
+    parse: fn(&str) -> Result<T, E>,
+) -> Result<Vec<T>, D::Error> {
+    let items = strings(source)?.into_iter();
+    items
+        .map(|text| parse(&text).map_err(de::Error::custom))
+        .collect()
+}
+
+pub(super) fn name<'de, D: Deserializer<'de>>(source: D) -> Result<Option<AppId>, D::Error> {
+    scalar(source, str::parse)
+}
+
+pub(super) fn size<'de, D: Deserializer<'de>>(source: D) -> Result<Option<u64>, D::Error> {
+    scalar(source, parse_size)
+}
+
+pub(super) fn duration<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Duration>, D::Error> {
+    scalar(source, args::duration)
+}
+
+pub(super) fn address<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Address>, D::Error> {
+    scalar(source, |text| {
+        address_to_listen_on(text.strip_prefix("http://").unwrap_or(text))
+    })
+}
+
+pub(super) fn listeners<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<Place>, D::Error> {
+    list(source, Place::to_listen_on)
+}
+
+pub(super) fn ranges<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<IpRange>, D::Error> {
+    list(source, str::parse)
+}
+
+pub(super) fn origins<'de, D: Deserializer<'de>>(source: D) -> Result<Vec<String>, D::Error> {
+    list(source, |text| {
+        let is_origin =
+            |uri: Uri| uri.scheme().is_some() && uri.path() == "/" && !text.contains('*');
+        (text == "*" || text.parse().is_ok_and(is_origin))
+            .then(|| text.to_owned())
+            .ok_or("expected `*` or an origin such as https://example.org")
+    })
+}
+
+/// A list of job or ability names. `train*` is refused because it would silently match nothing.
+pub(super) fn names<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Vec<String>>, D::Error> {
+    let names = list(source, |text| {
+        (text == "*" || !text.contains('*'))
+            .then(|| text.to_owned())
+            .ok_or("expected exact names, or `*` for all")
+    });
+    names.map(Some)
+}
+
+pub(super) fn tls<'de, D: Deserializer<'de>>(source: D) -> Result<TlsArgs, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Section {
+        #[serde(flatten)]
+        tls: TlsArgs,
+    }
+    Section::deserialize(source).map(|section| section.tls)
+}

@@ -1,0 +1,11 @@
+//! The gateway and the hub as an operator runs them: each configuration key, at a start and at a reload.
+#![cfg(unix)]
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+
+mod access;
+mod certificates;
+mod check;
+mod nats;
+mod prometheus;
+mod settings;
+mod support;

@@ -1,0 +1,145 @@
+//! The keys that take effect at a start, and that a reload only reports.
+
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::net::UnixDatagram;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::support::{DEADLINE, Folder, OPEN, Service, app};
+
+const WEB: &str = "listen = 'WS://127.0.0.1:0/'\neverybody = true\n";
+
+#[tokio::test]
+async fn a_reload_names_the_keys_that_need_a_restart_and_applies_the_rest() {
+    let (folder, nats) = (Folder::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let gateway = folder.gateway(WEB);
+    let nats = format!("{{ servers = ['{}'] }}", nats.local_addr().unwrap());
+    for (key, value) in [
+        ("name", "'other'"),
+        ("metrics", "'127.0.0.1:0'"),
+        ("memory-max", "'2GiB'"),
+        ("grace", "'1s'"),
+        ("origins", "['*']"),
+        ("trusted-proxies", "['127.0.0.1']"),
+        ("nats", &nats),
+    ] {
+        // A second reload must not take the first for applied.
+        for _ in 0..2 {
+            assert_eq!(
+                gateway.reload(&format!("{WEB}{key} = {value}"))["needs_restart"],
+                json!([key])
+            );
+        }
+    }
+    assert_eq!(
+        gateway.reload(&format!("{WEB}name = 'gateway'"))["failure"],
+        json!(null)
+    );
+    let _guest = gateway.admit(app("guest")).await.unwrap();
+    let reloaded = gateway.reload("listen = 'unix:socket'\napps.a.user = 0");
+    assert_eq!(
+        reloaded["failure"],
+        "reloaded, except for keys that need a restart: listen"
+    );
+    assert_eq!(reloaded["disconnected"], json!(["guest"]));
+}
+
+#[test]
+fn name_listen_metrics_and_memory_max_take_effect() {
+    let folder = Folder::new();
+    for (size, bytes) in [
+        ("'2GiB'", 2_u64 << 30),
+        ("'1.6 GB'", 1_600_000_000),
+        ("'512Mi'", 512 << 20),
+        ("67108864", 64 << 20),
+    ] {
+        let gateway = folder.gateway(&format!("name = 'edge'\nlisten = ['tcp://127.0.0.1:0/']\nmetrics = 'localhost:0'\neverybody = true\nmemory-max = {size}"));
+        let probe = folder
+            .command(&format!("probe {} --json", gateway.address()))
+            .output()
+            .unwrap();
+        let probe: Value = serde_json::from_slice(&probe.stdout).unwrap();
+        assert_eq!(probe["peer"]["app"], "edge");
+        assert_eq!(probe["peer"]["max_message_bytes"], bytes / 8);
+        assert_eq!(gateway.get("/ready"), (200, "ready\n".to_owned()));
+        assert_eq!(gateway.log(), "", "an ordinary client causes no warning");
+    }
+}
+
+#[tokio::test]
+async fn grace_limits_how_long_an_offline_app_is_remembered() {
+    let folder = Folder::new();
+    let gateway = folder.gateway(&format!("{OPEN}grace = '50ms'"));
+    gateway.admit(app("a")).await.unwrap().terminate_now();
+    // With the default of two minutes, this would time out.
+    for state in ["online", "offline"] {
+        gateway
+            .wait_for_metric(&format!(
+                "nacp_links{{app=\"gateway\",state=\"{state}\"}} 0"
+            ))
+            .await;
+    }
+}
+
+/// Returns the status of a WebSocket handshake from a page behind a proxy.
+fn upgrade(gateway: &Service, origin: &str) -> String {
+    let mut stream = TcpStream::connect(gateway.address().trim_start_matches("ws://")).unwrap();
+    let request = format!(
+        "GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n\
+         Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nOrigin: {origin}\r\nX-Forwarded-For: 192.0.2.7\r\n\r\n"
+    );
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut status = String::new();
+    stream.take(12).read_to_string(&mut status).unwrap();
+    status.split_off(9)
+}
+
+#[tokio::test]
+async fn origins_and_trusted_proxies_take_effect() {
+    let folder = Folder::new();
+    for (proxies, source) in [("[]", "127.0.0.1"), ("['127.0.0.0/8']", "192.0.2.7")] {
+        let gateway = folder.gateway(&format!(
+            "{WEB}origins = ['https://example.org']\ntrusted-proxies = {proxies}"
+        ));
+        assert_eq!(upgrade(&gateway, "https://example.org"), "101");
+        assert_eq!(upgrade(&gateway, "https://example.com"), "403");
+        gateway
+            .wait_for_log(&format!("refused from={source}:"))
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn refused_origins_obey_the_log_rate_limit() {
+    let folder = Folder::new();
+    let gateway = folder.gateway(&format!("{WEB}metrics = '127.0.0.1:0'"));
+    for n in 0..30 {
+        assert_eq!(upgrade(&gateway, &format!("https://{n}.example")), "403");
+    }
+    gateway
+        .wait_for_metric("nacp_reports_total{app=\"gateway\",reason=\"handshake-failed\"} 30")
+        .await;
+    assert_eq!(gateway.log().lines().count(), 4);
+}
+
+#[test]
+fn systemd_is_notified_of_each_state() {
+    let folder = Folder::new();
+    let systemd = UnixDatagram::bind(folder.path("notify")).unwrap();
+    systemd.set_read_timeout(Some(DEADLINE)).unwrap();
+    folder.write("service.toml", OPEN);
+    let gateway = folder.spawn(
+        folder
+            .command("gateway service.toml")
+            .env("NOTIFY_SOCKET", folder.path("notify")),
+    );
+    gateway.reload(OPEN);
+    gateway.signal(Signal::TERM);
+    for state in ["READY=1", "RELOADING=1", "READY=1", "STOPPING=1"] {
+        let mut message = [0; 100];
+        systemd.recv(&mut message).unwrap();
+        assert!(message.starts_with(state.as_bytes()), "{state}");
+    }
+}
