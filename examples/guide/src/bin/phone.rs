@@ -5,7 +5,7 @@ use nacp::{NApp, Tls};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let gateway = env::args().nth(1).context("where is the gateway?")?;
+    let gateway = env::args().nth(1).context("missing GATEWAY")?;
     let phone = NApp::builder("phone")
         .tls(Tls::from_folder(".", "phone"))
         .start()

@@ -9,10 +9,10 @@ use tokio::time::sleep;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let gateway = env::args().nth(1).context("where is the gateway?")?;
+    let gateway = env::args().nth(1).context("missing GATEWAY")?;
     let degrees = Arc::new(AtomicU32::new(18));
-    let set = async |degrees: Arc<AtomicU32>, wish: u32| {
-        degrees.store(wish, Relaxed);
+    let set = async |degrees: Arc<AtomicU32>, target: u32| {
+        degrees.store(target, Relaxed);
         Ok::<_, HandlerError>(())
     };
     let thermostat = NApp::builder("thermostat")
@@ -21,7 +21,7 @@ async fn main() -> anyhow::Result<()> {
         .start()
         .await?;
     thermostat.connect(gateway).keep_trying().await?;
-    println!("thermostat is at the gateway");
+    println!("thermostat is connected");
 
     loop {
         thermostat.emit("temperature:kitchen", &degrees.load(Relaxed))?;

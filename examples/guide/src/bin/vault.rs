@@ -1,18 +1,18 @@
 use std::env;
 
 use anyhow::Context as _;
-use nacp::{Allowed, AppId, Certificates, Grants, HandlerError, NApp, Tls};
+use nacp::{Allowed, AppId, Certificates, Grants, HandlerError, JobContext, NApp, Tls};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let address = env::args().nth(1).context("where to listen?")?;
+    let address = env::args().nth(1).context("missing ADDRESS")?;
 
-    // Everybody who comes in may read. Only alice may open.
-    let grants = Grants::new(Allowed::default().call("read"));
-    grants.set(
-        AppId::new("alice")?,
-        Allowed::default().call("read").call("open"),
-    );
+    // Every app may read and audit, under job keys of its own. Only alice may open.
+    let basic = Allowed::default().call("read").run("audit").private_keys();
+    let grants = Grants::new(basic.clone());
+    grants.set(AppId::new("alice")?, basic.call("open"));
+    // The inspector may see all audits, but cannot start or abort one.
+    grants.set(AppId::new("inspector")?, Allowed::default().watch("audit"));
 
     let vault = NApp::builder("vault")
         .tls(Tls::from_folder(".", "vault"))
@@ -22,6 +22,9 @@ async fn main() -> anyhow::Result<()> {
         .ability("read", async |(): ()| Ok::<_, HandlerError>("42 coins"))
         .ability("open", async |(): ()| {
             Ok::<_, HandlerError>("the door is open")
+        })
+        .job("audit", async |ctx: JobContext, (): ()| {
+            Ok::<_, HandlerError>(format!("report for {}", ctx.caller()))
         })
         .start()
         .await?;
