@@ -16,9 +16,9 @@ use nacp_proto::{AppId, Payload, RequestKind, Signal};
 use crate::effect::{Effect, Outcome};
 use crate::failure;
 use crate::ids::CallId;
-use crate::io::{Alarm, Io, Purpose, Timer, backoff, is_transient};
+use crate::io::{Alarm, Io, Timer, backoff, is_transient};
 use crate::submission::Submission;
-use crate::wire::{self, Status};
+use crate::wire::Status;
 use call::{Call, Holder};
 use state::{Input, State};
 
@@ -312,8 +312,7 @@ impl Caller {
         self.due.insert(worker.clone());
         if io.node.link_state(worker).is_none() {
             // A link to an app behind a gateway opens with the first message. If this fails, the timer repeats.
-            let payload = wire::encode(&BTreeMap::from([("from", io.node.app_id())]));
-            let _ = io.call(Purpose::Probe, worker, wire::HEARTBEAT, payload);
+            io.probe(worker);
         }
     }
 

@@ -24,6 +24,12 @@ pub enum Effect {
     /// Write these changes atomically, then call [`handle_written`](crate::Endpoint::handle_written). At most one
     /// write is outstanding.
     Write(Vec<Change>),
+    /// Write these changes atomically to the hub's store, then call [`handle_hub_written`](crate::Endpoint::handle_hub_written).
+    /// At most one is outstanding.
+    HubWrite(Vec<Change>),
+    /// Read these keys from the hub's store, then call [`handle_hub_read`](crate::Endpoint::handle_hub_read). At most one is
+    /// outstanding; it may overlap a write of other keys.
+    HubRead(Vec<Vec<u8>>),
     /// A new job of this caller will start once it is committed. The driver may hold its place in the start order.
     Starting(AppId),
     /// Start a handler, and call [`handle_returned`](crate::Endpoint::handle_returned) when it returns.
@@ -123,6 +129,8 @@ pub struct Start {
     pub name: Text,
     /// Its idempotency key.
     pub key: Option<Text>,
+    /// The number of the attempt if a hub owns the job, otherwise 1.
+    pub attempt: u32,
     /// The caller that started it.
     pub from: AppId,
     /// The request that started it.

@@ -1,5 +1,6 @@
 //! The node together with the job machines.
 
+mod hub;
 mod reserved;
 mod routing;
 mod startup;
@@ -11,14 +12,16 @@ use nacp_proto::{Decl, MessageId, Payload, Signal, Text};
 
 use crate::caller::Caller;
 use crate::config::Config;
+use crate::controls::Operator;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, Parts};
 use crate::effect::Outcome;
+use crate::hub::Hub;
 use crate::ids::{CallId, HandlerId, RunId};
 use crate::io::Io;
 use crate::status::{Health, JobInfo};
 use crate::submission::{Placement, Submission};
-use crate::worker::{Operator, Worker};
+use crate::worker::Worker;
 use startup::Startup;
 
 /// A [`Node`] with jobs, dispatching and membership. It performs no I/O and reads no clock.
@@ -33,6 +36,7 @@ use startup::Startup;
 pub struct Endpoint {
     io: Io,
     worker: Worker,
+    hub: Option<Box<Hub>>,
     caller: Caller,
     dispatcher: Dispatcher,
     directory: Directory,
@@ -55,6 +59,7 @@ impl Endpoint {
             feed: node.is_gateway().then(|| Feed::new(unix)),
             io: Io::new(node, now),
             worker: Worker::new(config.clone(), now, unix),
+            hub: None,
             caller: Caller::default(),
             dispatcher: Dispatcher::new(config),
             directory: Directory::new(now),
@@ -132,6 +137,7 @@ impl Endpoint {
     pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
         self.touch(now);
         self.worker.close();
+        self.with_hub(Hub::close);
         self.io.node.terminate(now, token);
     }
 }
@@ -172,7 +178,11 @@ impl Endpoint {
     /// Returns whether the store is working.
     pub fn health(&self) -> Health {
         Health {
-            store_error: self.worker.store_error().map(str::to_owned),
+            store_error: self
+                .worker
+                .store_error()
+                .or_else(|| self.hub.as_ref()?.store_error())
+                .map(str::to_owned),
         }
     }
 
@@ -202,9 +212,18 @@ impl Endpoint {
     }
 
     /// Records a checkpoint. The token settles when it is committed, or fails if a write fails while the job is stopping.
+    ///
+    /// For an attempt it fails with [`Undelivered::Discarded`] once that is superseded, and with [`Undelivered::Refused`] if the
+    /// hub refuses the checkpoint.
     pub fn checkpoint(&mut self, now: Instant, run: RunId, state: Payload, token: Token) {
         self.touch(now);
         self.worker.checkpoint(&mut self.io, run, state, token);
+    }
+
+    /// Appends to the log of a hub's job. Returns `false` if the run is not an attempt, and so has no log.
+    pub fn log(&mut self, now: Instant, run: RunId, text: &str) -> bool {
+        self.touch(now);
+        self.worker.log(&mut self.io, run, text)
     }
 
     /// Reports that a handler cannot decode its checkpoint. If it then fails, a restored job is quarantined.
@@ -234,21 +253,21 @@ impl Endpoint {
     /// Returns this app's unfinished jobs, oldest first.
     pub fn jobs(&mut self, now: Instant) -> Vec<JobInfo> {
         self.touch(now);
-        self.worker.list(&self.io, self.io.node.app_id())
+        self.list(self.io.node.app_id())
     }
 
     /// Signals one of this app's jobs as its operator. [`Effect::Controlled`](crate::Effect::Controlled) follows.
     pub fn control(&mut self, now: Instant, job: &MessageId, signal: Signal, token: Token) {
         self.touch(now);
         let app = self.io.node.app_id().clone();
-        self.worker
-            .control(&mut self.io, &app, job, signal, Operator::Local(token));
+        self.control_as(&app, job, signal, Operator::Local(token));
     }
 
     /// Ends the job requests that the permissions no longer allow.
     pub fn revise_rights(&mut self, now: Instant) {
         self.touch(now);
         self.worker.revise_rights(&mut self.io);
+        self.with_hub(Hub::revise_rights);
         if let Some(feed) = &mut self.feed {
             feed.revise_rights(&mut self.io);
         }

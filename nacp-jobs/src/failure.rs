@@ -35,6 +35,10 @@ impl Failure {
     pub const EXPIRED: &str = "expired";
     /// The job is stored, but does not run until an operator or another release intervenes.
     pub const QUARANTINED: &str = "quarantined";
+    /// A hub has lost the job's worker too many times.
+    pub const WORKER_LOST: &str = "worker-lost";
+    /// The job's last attempt exceeded the hub's timeout.
+    pub const TIMED_OUT: &str = "timed-out";
 
     /// Creates a failure with a message.
     pub fn new(error: impl Into<String>) -> Self {
@@ -72,6 +76,11 @@ impl Failure {
 
     pub(crate) fn read(payload: &Payload) -> Self {
         payload.decode().unwrap_or_default()
+    }
+
+    /// Returns whether repeating an idempotent request may succeed.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.is_unavailable || self.is(nacp_link::ANSWER_LOST)
     }
 
     pub(crate) fn is(&self, kind: &str) -> bool {

@@ -1,6 +1,6 @@
 //! What the state machines act on: the node, the clock, timers and the effect queue.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
@@ -11,12 +11,16 @@ use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text
 
 use crate::effect::Effect;
 use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId};
+use crate::wire;
 
 /// Set in the tokens that the endpoint issues, and clear in the driver's.
 const INTERNAL: u64 = 1 << 63;
 
 /// Longer delays are shortened to this, so that adding one to an instant cannot overflow.
 const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// Resending an evicted message at once would evict another.
+pub(crate) const EVICTION_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns the instant `delay` after `start`.
 pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
@@ -39,7 +43,10 @@ pub(crate) enum Purpose {
     Declare(AppId),
     Locate(GroupId, AppId),
     Supersede(AppId, JobKey),
-    /// A request that only serves to open a link.
+    /// A checkpoint or log text on its way to a hub.
+    AttemptReport(JobId),
+    Hub(HubPurpose),
+    /// A request whose response does not matter.
     Probe,
 }
 
@@ -59,6 +66,32 @@ pub(crate) enum Timer {
     Task(CallId),
     Supersede(AppId),
     Routes,
+    AttemptReport(JobId),
+    HubSilent(AppId),
+    Hub(HubTimer),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum HubPurpose {
+    Attempt(JobId),
+
+    Signal(JobId),
+    /// With whether the attempts are to be listed.
+    Lease(AppId, bool),
+    /// The delivery of a retained failure.
+    Reported(JobId),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum HubTimer {
+    Tick,
+    /// A retry delay, an attempt timeout or a retention period ends.
+    Deadline,
+    Worker(AppId),
+    Positions(Text),
+    Control(JobId),
+    WriteRetry,
+    ReadRetry,
 }
 
 /// The deadline of one timer, held by its owner.
@@ -195,6 +228,20 @@ impl Io {
         self.send(purpose, |node, now, token| {
             node.request(now, &request, token)
         })
+    }
+
+    /// Sends a heartbeat, which opens a link behind a gateway and tests an existing one. A failure is ignored.
+    pub(crate) fn probe(&mut self, app: &AppId) {
+        let _ = self.heartbeat(Purpose::Probe, app);
+    }
+
+    pub(crate) fn heartbeat(
+        &mut self,
+        purpose: Purpose,
+        app: &AppId,
+    ) -> Result<Outstanding, Refused> {
+        let payload = wire::encode(&BTreeMap::from([("from", self.node.app_id())]));
+        self.call(purpose, app, wire::HEARTBEAT, payload)
     }
 
     /// Stops waiting for a message, and withdraws it if it has not been transmitted.

@@ -6,12 +6,12 @@ use std::time::Duration;
 use nacp_link::Token;
 use nacp_proto::Payload;
 
-use crate::effect::Effect;
+use crate::effect::Change;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer, backoff};
 use crate::record::{FIELDS, Field, entry_key};
 
-const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
 /// What happens to a job once a batch is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,31 +23,50 @@ pub(crate) enum Waiter {
     Checkpoint(Token),
 }
 
-pub(crate) type Waiters = Vec<(JobId, Waiter)>;
-
-#[derive(Debug, Default)]
-struct Batch {
+#[derive(Debug)]
+struct Batch<W> {
     /// Only the last change to each entry is kept, so a failing store does not make this grow without bound.
     changes: BTreeMap<Vec<u8>, Option<Payload>>,
-    waiters: Waiters,
+    waiters: Vec<W>,
 }
 
-#[derive(Debug, Default)]
-enum Phase {
-    #[default]
+impl<W> Default for Batch<W> {
+    fn default() -> Self {
+        Self {
+            changes: BTreeMap::new(),
+            waiters: Vec::new(),
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Phase<W> {
     Ready,
-    Writing(Batch),
+    Writing(Batch<W>),
     Backoff,
 }
 
-#[derive(Debug, Default)]
-pub(crate) struct Journal {
-    next: Batch,
-    phase: Phase,
+/// `W` is what waits for a commit.
+#[derive(Debug)]
+pub(crate) struct Journal<W = (JobId, Waiter)> {
+    next: Batch<W>,
+    phase: Phase<W>,
     failures: u32,
     error: Option<String>,
 }
 
+impl<W> Default for Journal<W> {
+    fn default() -> Self {
+        Self {
+            next: Batch::default(),
+            phase: Phase::Ready,
+            failures: 0,
+            error: None,
+        }
+    }
+}
+
+/// The entries of a worker.
 impl Journal {
     pub(crate) fn set(&mut self, job: &JobKey, field: Field, value: Option<Payload>) {
         self.next.changes.insert(entry_key(job, field as u8), value);
@@ -70,7 +89,29 @@ impl Journal {
 
     /// Waits for the changes made so far, of which there must be at least one.
     pub(crate) fn wait(&mut self, job: JobId, waiter: Waiter) {
-        self.next.waiters.push((job, waiter));
+        self.after_commit((job, waiter));
+    }
+}
+
+impl<W> Journal<W> {
+    pub(crate) fn put(&mut self, key: Vec<u8>, value: Option<Payload>) {
+        self.next.changes.insert(key, value);
+    }
+
+    pub(crate) fn after_commit(&mut self, waiter: W) {
+        self.next.waiters.push(waiter);
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.next.changes.is_empty()
+    }
+
+    /// Returns the latest change to an entry that is not known to be committed.
+    pub(crate) fn uncommitted(&self, key: &[u8]) -> Option<&Option<Payload>> {
+        self.next.changes.get(key).or_else(|| match &self.phase {
+            Phase::Writing(batch) => batch.changes.get(key),
+            Phase::Ready | Phase::Backoff => None,
+        })
     }
 
     pub(crate) fn error(&self) -> Option<&str> {
@@ -81,21 +122,23 @@ impl Journal {
         self.next.changes.is_empty() && !matches!(self.phase, Phase::Writing(_))
     }
 
-    /// Starts a write if one is due.
-    pub(crate) fn flush(&mut self, io: &mut Io) {
-        if matches!(self.phase, Phase::Ready) && !self.next.changes.is_empty() {
-            let batch = std::mem::take(&mut self.next);
-            let changes = batch
-                .changes
-                .iter()
-                .map(|(key, value)| (key.clone(), value.clone()));
-            io.emit(Effect::Write(changes.collect()));
-            self.phase = Phase::Writing(batch);
+    /// Returns the next write if one is due.
+    pub(crate) fn flush(&mut self) -> Option<Vec<Change>> {
+        if !matches!(self.phase, Phase::Ready) || !self.has_changes() {
+            return None;
         }
+        let batch = std::mem::take(&mut self.next);
+        let changes = batch
+            .changes
+            .iter()
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        self.phase = Phase::Writing(batch);
+        Some(changes)
     }
 
-    pub(crate) fn committed(&mut self) -> Waiters {
-        let Phase::Writing(batch) = std::mem::take(&mut self.phase) else {
+    pub(crate) fn committed(&mut self) -> Vec<W> {
+        let Phase::Writing(batch) = std::mem::replace(&mut self.phase, Phase::Ready) else {
             return Vec::new();
         };
         if self.error.take().is_some() {
@@ -106,7 +149,7 @@ impl Journal {
     }
 
     /// Schedules a retry and returns all waiters. Those that keep waiting must be registered again.
-    pub(crate) fn failed(&mut self, io: &mut Io, error: &str) -> Waiters {
+    pub(crate) fn failed(&mut self, io: &mut Io, error: &str, retry: Timer) -> Vec<W> {
         if let Phase::Writing(mut batch) = std::mem::replace(&mut self.phase, Phase::Backoff) {
             batch.changes.append(&mut self.next.changes);
             batch.waiters.append(&mut self.next.waiters);
@@ -118,8 +161,13 @@ impl Journal {
             ?retry_in,
             "cannot write to the job store; refusing new keyed jobs"
         );
-        io.wake_after(retry_in, Timer::StoreRetry);
+        io.wake_after(retry_in, retry);
         self.error = Some(error.to_owned());
+        self.take_waiters()
+    }
+
+    /// Returns what waits for the next write.
+    pub(crate) fn take_waiters(&mut self) -> Vec<W> {
         std::mem::take(&mut self.next.waiters)
     }
 

@@ -1,19 +1,30 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
+mod access;
+mod argument;
 mod caller;
+mod clock;
 mod config;
+mod controls;
 mod digest;
 mod directory;
 mod dispatcher;
 mod effect;
 mod endpoint;
 mod failure;
+mod history;
+mod hub;
 mod ids;
 mod io;
 mod journal;
+mod keyed;
+mod log;
 mod mailbox;
+mod pool;
+mod readers;
 mod record;
+mod shares;
 mod status;
 mod submission;
 #[cfg(test)]
@@ -26,6 +37,10 @@ pub use directory::{Directory, Member, MemberChange, MemberCursor};
 pub use effect::{Change, Effect, Outcome, Part, Start};
 pub use endpoint::Endpoint;
 pub use failure::{Failure, FailureClass};
+pub use history::{
+    AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo, WorkerInfo,
+};
+pub use hub::{HubConfig, HubIndex, HubJob, HubStoreError};
 pub use ids::{CallId, HandlerId, RunId};
 pub use mailbox::{Interrupted, Mailbox};
 pub use status::{Health, JobInfo, JobState};

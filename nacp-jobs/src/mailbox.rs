@@ -38,6 +38,15 @@ impl Mailbox {
         self.0.push_back((signal, charge));
     }
 
+    pub(crate) fn front(&self) -> Option<&Signal> {
+        self.0.front().map(|(signal, _)| signal)
+    }
+
+    pub(crate) fn retain_input(&mut self) {
+        self.0
+            .retain(|(signal, _)| matches!(signal, Signal::Normal(_)));
+    }
+
     /// Removes the oldest signal.
     pub fn pop(&mut self) -> Option<Signal> {
         self.0.pop_front().map(|(signal, _)| signal)

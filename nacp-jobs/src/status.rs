@@ -77,3 +77,8 @@ pub struct Health {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_error: Option<String>,
 }
+
+/// Returns whether a progress update may appear in a list: it has at most 1 KiB, and cannot make encoding the list fail.
+pub(crate) fn is_listable(update: &Payload) -> bool {
+    update.len() <= 1024 && Payload::new(&[[[update]]]).is_ok()
+}

@@ -1,4 +1,6 @@
-//! The reserved requests of the job protocol (specification, section 15).
+//! The reserved requests of the job protocol (specification, sections 15 and 16).
+
+mod hub;
 
 use std::ops::Not;
 
@@ -7,6 +9,8 @@ use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
 use crate::status::JobState;
+pub(crate) use hub::{Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED};
+pub use hub::{Selection, enqueue};
 
 /// Joins a keyed job, whose name is the argument, without starting it.
 pub const JOIN: &str = "NApp.join";
@@ -16,6 +20,19 @@ pub const JOBS: &str = "NApp.jobs";
 pub const STEER: &str = "NApp.steer";
 /// Returns the app's [`Health`](crate::Health).
 pub const HEALTH: &str = "NApp.health";
+/// Submits a job to a hub without waiting for it. The argument is made by [`enqueue`].
+pub const ENQUEUE: &str = "NApp.enqueue";
+/// Lists a hub's jobs: a [`JobQuery`](crate::JobQuery) returns a [`JobPage`](crate::JobPage).
+pub const HISTORY: &str = "NApp.history";
+/// Returns a [`JobLog`](crate::JobLog) from a hub. The argument is a [`Selection`].
+pub const LOG: &str = "NApp.log";
+/// Queues a failed or aborted job of a hub again. The argument is a [`Selection`].
+pub const RETRY: &str = "NApp.retry";
+/// Lists a hub's queues as [`QueueInfo`](crate::QueueInfo).
+pub const QUEUES: &str = "NApp.queues";
+pub(crate) const ATTEMPT: &str = "NApp.attempt";
+pub(crate) const LEASE: &str = "NApp.lease";
+pub(crate) const REPORT: &str = "NApp.report";
 pub(crate) const RESUBMIT: &str = "NApp.resubmit";
 pub(crate) const LOCATE: &str = "NApp.locate";
 pub(crate) const SUPERSEDE: &str = "NApp.supersede";
@@ -25,8 +42,9 @@ pub(crate) const LINKS: &str = "NApp.links";
 pub(crate) const HEARTBEAT: &str = "NApp.heartbeat";
 
 /// The abilities that an endpoint serves itself.
-pub const RESERVED: [&str; 8] = [
-    JOBS, STEER, HEALTH, LOCATE, SUPERSEDE, DECLARE, MEMBERS, LINKS,
+pub const RESERVED: [&str; 15] = [
+    ENQUEUE, HISTORY, LOG, RETRY, QUEUES, LEASE, REPORT, JOBS, STEER, HEALTH, LOCATE, SUPERSEDE,
+    DECLARE, MEMBERS, LINKS,
 ];
 
 /// The first `wire` version with marked resubmissions, key lookups and declaration updates.
@@ -38,6 +56,11 @@ pub(crate) const MAX_LOCATE: usize = 256;
 /// Encodes one of this crate's own types, which cannot fail.
 pub(crate) fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
     Payload::new(value).unwrap_or_default()
+}
+
+/// Copies a payload, so that holding it neither pins a receive buffer nor stays charged to its sender.
+pub(crate) fn detached(payload: &Payload) -> Payload {
+    Payload::from_received(payload.as_cbor().to_vec()).unwrap_or_else(|_| payload.clone())
 }
 
 /// The payload of `NApp.state`.

@@ -3,15 +3,12 @@
 //! [`state`] decides each transition and [`transition`] carries it out. The other modules turn requests, handler
 //! calls and store results into its inputs.
 
-mod access;
 mod admission;
-mod clock;
+mod attempts;
 mod control;
 mod index;
 mod job;
 mod persistence;
-mod pool;
-mod readers;
 mod retention;
 mod runs;
 mod state;
@@ -24,26 +21,23 @@ use hashbrown::HashMap;
 use nacp_link::{LinkState, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Text};
 
+use crate::clock::WallClock;
 use crate::config::Config;
+use crate::controls::Controls;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{HandlerId, JobId, ReaderId, RunId};
 use crate::io::{Alarm, Io, Timer};
 use crate::journal::Journal;
 use crate::mailbox::Interrupted;
-use clock::WallClock;
-pub(crate) use control::Operator;
-use control::PendingControl;
+use crate::pool::Pool;
+use crate::readers::Readers;
+use attempts::Hubs;
 use index::KeyIndex;
 use job::Job;
-use pool::Pool;
-use readers::Readers;
 use retention::Retention;
 use runs::Run;
 use state::{Input, State};
-
-/// The shortest time between two refreshes of one queue's positions.
-const POSITION_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -75,7 +69,8 @@ pub(crate) struct Worker {
     /// Runs that wait for a reader.
     streaming: BTreeSet<RunId>,
     readers: Readers,
-    controls: HashMap<JobId, Vec<PendingControl>>,
+    controls: Controls,
+    hubs: Hubs,
     retention: Retention,
     retention_alarm: Alarm,
     journal: Option<Journal>,
@@ -99,7 +94,8 @@ impl Worker {
             runs: BTreeMap::new(),
             streaming: BTreeSet::new(),
             readers: Readers::default(),
-            controls: HashMap::new(),
+            controls: Controls::default(),
+            hubs: Hubs::default(),
             retention: Retention::default(),
             retention_alarm: Alarm::default(),
             journal: None,
@@ -151,7 +147,7 @@ impl Worker {
     }
 
     fn is_stored(&self, job: &Job) -> bool {
-        job.key.is_some() && self.journal.is_some()
+        job.is_storable() && self.journal.is_some()
     }
 
     pub(crate) fn store_error(&self) -> Option<&str> {
@@ -170,9 +166,12 @@ impl Worker {
         while let Some(receipt) = self.readers.poll(io) {
             self.handle_receipt(io, receipt);
         }
-        if let Some(journal) = &mut self.journal {
-            journal.flush(io);
+        if let Some(changes) = self.journal.as_mut().and_then(Journal::flush) {
+            io.emit(Effect::Write(changes));
         }
+    }
+
+    pub(crate) fn notify_idle(&mut self, io: &mut Io) {
         if !self.idle_waiters.is_empty() && self.is_idle() {
             self.idle_waiters
                 .drain(..)
@@ -192,12 +191,7 @@ impl Worker {
         let Some(pool) = self.pools.get_mut(&handler) else {
             return;
         };
-        let places = pool.refresh();
-        if !places.is_empty() {
-            pool.is_throttled = true;
-            io.wake_after(POSITION_INTERVAL, Timer::Positions(handler));
-        }
-        for (id, place) in places {
+        for (id, place) in pool.refresh_throttled(io, || Timer::Positions(handler)) {
             if let Some(job) = self.jobs.get_mut(&id) {
                 job.place = place;
             }
@@ -285,7 +279,7 @@ impl Worker {
         let mut revoked = Vec::new();
         for (id, job) in &self.jobs {
             let readers = self.readers.of(*id);
-            let denied = readers.filter(|(_, reader)| !access::may_wait(io, &reader.from, job));
+            let denied = readers.filter(|(_, reader)| !job.may_wait(io, &reader.from));
             revoked.extend(denied.map(|(reader, _)| (*id, reader)));
         }
         for (id, reader) in revoked {
@@ -304,7 +298,7 @@ impl Worker {
     /// Suspends stored jobs, and refuses the others that have not started.
     pub(crate) fn drain(&mut self, io: &mut Io) {
         self.close();
-        for id in self.select(|job| self.is_stored(job)) {
+        for id in self.select(|job| self.is_stored(job) || job.attempt().is_some()) {
             self.apply(io, id, Input::Suspend);
         }
         for id in self
@@ -317,6 +311,7 @@ impl Worker {
     pub(crate) fn handle_terminated(&mut self, io: &mut Io) {
         self.drain(io);
         self.phase = Phase::Terminated;
+        self.release_all_attempts(io);
         for run in self.runs.keys().copied().collect::<Vec<_>>() {
             self.interrupt(io, run, Interrupted::Cancelled(Undelivered::Terminated));
         }
@@ -337,7 +332,9 @@ impl Worker {
 
     fn is_idle(&self) -> bool {
         let is_awaited = |run: &Run| !self.has_terminated() || run.outlives_node;
-        self.journal.as_ref().is_none_or(Journal::is_idle) && !self.runs.values().any(is_awaited)
+        self.hubs.is_idle()
+            && self.journal.as_ref().is_none_or(Journal::is_idle)
+            && !self.runs.values().any(is_awaited)
     }
 }
 

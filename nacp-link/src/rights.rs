@@ -80,14 +80,21 @@ impl<'a> JobAccess<'a> {
 }
 
 /// Abilities that every app may call.
-const OPEN: [&str; 10] = [
+const OPEN: [&str; 17] = [
     "NApp.declare",
+    "NApp.enqueue",
     "NApp.health",
     "NApp.heartbeat",
+    "NApp.history",
     "NApp.introduce",
     "NApp.jobs",
+    "NApp.lease",
     "NApp.locate",
+    "NApp.log",
     "NApp.part",
+    "NApp.queues",
+    "NApp.report",
+    "NApp.retry",
     "NApp.state",
     "NApp.steer",
     "NApp.supersede",

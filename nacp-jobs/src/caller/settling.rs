@@ -11,11 +11,8 @@ use super::{Caller, Note, signals};
 use crate::effect::Outcome;
 use crate::failure::{self, Failure, FailureClass, is_declined};
 use crate::ids::CallId;
-use crate::io::{Io, is_transient};
+use crate::io::{EVICTION_DELAY, Io, is_transient};
 use crate::wire::{self, Mode};
-
-/// Resubmitting an evicted request at once would evict another.
-const EVICTION_DELAY: Duration = Duration::from_millis(100);
 
 /// The delay before resubmitting to a worker that was unavailable.
 const UNAVAILABLE_DELAY: Duration = Duration::from_secs(1);

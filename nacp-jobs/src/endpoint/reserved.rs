@@ -5,25 +5,21 @@ use std::collections::BTreeMap;
 use nacp_link::{Answer, LinkInfo, Node, Requested, Wish};
 use nacp_proto::{AppId, Payload};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::Endpoint;
+use crate::argument::decode;
+use crate::controls::Operator;
 use crate::failure;
-
 use crate::wire::{self, Control, Locate, Supersede, encode};
-use crate::worker::Operator;
 
 /// The most links whose round trip one `NApp.links` request has measured.
 const MEASURED: usize = 64;
-
-/// Bounds the decoding that any peer can cause. Only the input in an `NApp.steer` may be larger.
-const MAX_ARGUMENT: usize = 1 << 20;
 
 impl Endpoint {
     /// Returns `false` if the ability is not a reserved one.
     pub(super) fn serve_reserved(&mut self, request: &Requested) -> bool {
         let served = match request.target.as_deref().unwrap_or_default() {
-            wire::JOBS => Ok(Some(encode(&self.worker.list(&self.io, &request.from)))),
+            wire::JOBS => Ok(Some(encode(&self.list(&request.from)))),
             wire::HEALTH => Ok(Some(encode(&self.health()))),
             wire::LINKS => {
                 self.io.node.measure(self.io.now, MEASURED);
@@ -34,6 +30,17 @@ impl Endpoint {
             wire::LOCATE => self.serve_locate(request).map(Some),
             wire::SUPERSEDE => self.serve_supersede(request).map(Some),
             wire::DECLARE => self.serve_declare(request).map(Some),
+            wire::LEASE => self.serve_lease(request).map(Some),
+            wire::REPORT => self.serve_report(request).map(|()| None),
+            name @ (wire::ENQUEUE | wire::HISTORY | wire::LOG | wire::RETRY | wire::QUEUES) => {
+                self.serve_hub(
+                    &request.from,
+                    name,
+                    &request.payload,
+                    Operator::Remote(request.running.clone()),
+                );
+                Ok(None)
+            }
             _ => return false,
         };
         if let Some(result) = served.transpose() {
@@ -53,8 +60,7 @@ impl Endpoint {
         let signal = control
             .signal()
             .ok_or_else(|| Answer::rejected(&format!("no such signal: {}", control.kind)))?;
-        self.worker.control(
-            &mut self.io,
+        self.control_as(
             &request.from,
             &control.job,
             signal,
@@ -72,30 +78,45 @@ impl Endpoint {
             &mut self.io,
             request.running.clone(),
             request.from.clone(),
-            argument(request)?,
+            decode(&request.payload)?,
         );
         Ok(())
     }
 
     fn serve_locate(&self, request: &Requested) -> Result<Payload, Answer> {
-        let locate: Locate = argument(request)?;
+        let locate: Locate = decode(&request.payload)?;
         self.check_may_run(request, &locate.name)?;
-        Ok(encode(&self.worker.locate(&self.io, &request.from, locate)))
+        Ok(encode(
+            &match self.hub.as_ref().filter(|hub| hub.owns(&locate.name)) {
+                Some(hub) => hub.locate(&self.io, &request.from, locate),
+                None => self.worker.locate(&self.io, &request.from, locate),
+            },
+        ))
     }
 
     fn serve_supersede(&mut self, request: &Requested) -> Result<Payload, Answer> {
-        let Supersede { name, key } = argument(request)?;
+        let Supersede { name, key } = decode(&request.payload)?;
         self.check_may_run(request, &name)?;
         self.worker
             .supersede(&mut self.io, &request.from, name, key)?;
         Ok(Payload::empty())
     }
 
+    fn serve_lease(&mut self, request: &Requested) -> Result<Payload, Answer> {
+        self.check_may_run(request, wire::ATTEMPT)?;
+        let mut leased =
+            self.worker
+                .handle_lease(&mut self.io, &request.from, decode(&request.payload)?);
+        // Two hubs at one gateway would otherwise take each other for workers.
+        leased.is_accepting &= self.hub.is_none();
+        Ok(encode(&leased))
+    }
+
     fn serve_declare(&mut self, request: &Requested) -> Result<Payload, Answer> {
         if !self
             .io
             .node
-            .set_peer_decl(self.io.now, &request.from, argument(request)?)
+            .set_peer_decl(self.io.now, &request.from, decode(&request.payload)?)
         {
             return Err(Answer::rejected("the declaration exceeds `max_decl_bytes`"));
         }
@@ -110,16 +131,6 @@ impl Endpoint {
             .then_some(())
             .ok_or_else(failure::forbidden)
     }
-}
-
-fn argument<T: DeserializeOwned>(request: &Requested) -> Result<T, Answer> {
-    if request.payload.len() > MAX_ARGUMENT {
-        return Err(failure::bad_argument(&"it exceeds 1 MiB"));
-    }
-    request
-        .payload
-        .decode()
-        .map_err(|error| failure::bad_argument(&error))
 }
 
 /// The response to `NApp.links`.

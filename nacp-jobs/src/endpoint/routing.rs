@@ -62,6 +62,12 @@ impl Endpoint {
         }
         self.worker.advance(&mut self.io);
         let members = self.directory.take_changes(&mut self.io);
+        if let Some(hub) = &mut self.hub {
+            hub.advance(&mut self.io, &self.directory, members.as_ref());
+        }
+        if !self.hub.as_ref().is_some_and(|hub| hub.is_finishing()) {
+            self.worker.notify_idle(&mut self.io);
+        }
         let (dispatcher, mut parts) = self.dispatching();
         dispatcher.advance(&mut parts, members);
         self.caller.advance(&mut self.io);
@@ -75,7 +81,14 @@ impl Endpoint {
             Timer::Retention => self.worker.expire(io),
             Timer::StoreRetry => self.worker.handle_store_retry(),
             Timer::Positions(handler) => self.worker.handle_positions_due(handler),
-            Timer::Readers(app) => self.worker.handle_room(io, &app),
+            Timer::Readers(app) => self.handle_room(&app),
+            Timer::AttemptReport(job) => self.worker.handle_report_due(io, job),
+            Timer::HubSilent(hub) => self.worker.handle_hub_silent(io, &hub),
+            Timer::Hub(timer) => {
+                if let Some(hub) = &mut self.hub {
+                    hub.fire(io, &self.directory, timer);
+                }
+            }
             Timer::Control(job) => self.worker.complete_controls(io, job),
             Timer::Call(call) => self.caller.handle_call_due(io, call),
             Timer::Probe(app) => self.caller.handle_probe_due(io, &app),
@@ -101,6 +114,13 @@ impl Endpoint {
     )]
     fn route(&mut self, now: Instant, event: Event) {
         self.touch(now);
+        if self
+            .hub
+            .as_mut()
+            .is_some_and(|hub| hub.intercept(&mut self.io, &event))
+        {
+            return;
+        }
         match event {
             Event::Unsent(token) => self.unsent = Some(token),
             Event::Settled { token, settlement } => self.handle_settled(token, settlement),
@@ -167,7 +187,7 @@ impl Endpoint {
                 return self.worker.handle_cancelled(&mut self.io, running, *reason);
             }
             Event::Room(app) => {
-                self.worker.handle_room(&mut self.io, app);
+                self.handle_room(app);
                 self.caller.handle_room(app);
                 self.dispatcher.handle_room(app);
             }
@@ -184,6 +204,11 @@ impl Endpoint {
             _ => {}
         }
         false
+    }
+
+    fn handle_room(&mut self, app: &AppId) {
+        self.worker.handle_room(&mut self.io, app);
+        self.with_hub(|hub, io| hub.handle_room(io, app));
     }
 
     fn call_of(&self, token: Token) -> Option<CallId> {
@@ -222,6 +247,12 @@ impl Endpoint {
                 self.worker.handle_reported(outcome)
             }
             Some(Purpose::Part(token)) => io.settle(token, consumed(&settlement)),
+            Some(Purpose::AttemptReport(job)) => {
+                self.worker.handle_report_settled(io, job, &settlement)
+            }
+            Some(Purpose::Hub(purpose)) => {
+                self.with_hub(|hub, io| hub.handle_settled(io, purpose, settlement, was_sent))
+            }
             Some(Purpose::Call(call)) => self.caller.handle_settled(io, call, settlement, was_sent),
             Some(Purpose::Signal(call, sequence, token)) => {
                 self.caller.handle_signal_settled(

@@ -1,105 +1,25 @@
 //! What a request for a job does: start it, join it, or read its outcome (specification, 15.3.7).
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Payload, Signal, Text};
 
-use super::job::{Job, detached, may_pin_buffer};
-use super::readers::Ending;
-use super::retention::Retained;
+use super::job::{Job, may_pin_buffer};
 use super::state::{Input, State};
-use super::{Phase, Worker, access, shutting_down};
-use crate::digest::Digest;
+use super::{Phase, Worker, shutting_down};
+use crate::access;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, JobKey};
-use crate::io::{Io, after};
-use crate::record::{FORMAT, Header, SubmissionId, Unfinished, Verdict};
-use crate::submission::is_key;
-use crate::wire::{self, Holding, Locate, Located, Mode, Resubmit};
+use crate::io::{Io, Purpose, after};
+use crate::keyed::Keyed;
+use crate::readers::Ending;
+use crate::record::{FORMAT, Header, Unfinished, Verdict};
+use crate::wire::{self, Holding, Locate, Located, Mode, detached};
 
 /// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
 const RETURN_PERIOD: Duration = Duration::from_secs(10);
-
-/// A request for a keyed job.
-struct Keyed {
-    key: JobKey,
-    /// `None` for an unmarked request.
-    mode: Option<Mode>,
-    submission: SubmissionId,
-    argument: Payload,
-    /// `None` for `NApp.join`, which has no argument.
-    digest: Option<Digest>,
-}
-
-impl Keyed {
-    fn parse(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
-        if !is_key(&key) {
-            return Err(Answer::rejected("a key has 1 to 256 bytes"));
-        }
-        let target = request.target.clone().unwrap_or_default();
-        let unmarked = (request.id.clone(), 0);
-        let (name, mode, submission, argument) = match target.as_str() {
-            wire::JOIN => (
-                request.payload.decode().unwrap_or_default(),
-                Some(Mode::Join),
-                unmarked,
-                None,
-            ),
-            wire::RESUBMIT => {
-                let mut items = request.payload.items();
-                let (mark, argument) = (items.next().zip(items.next()))
-                    .ok_or_else(|| failure::bad_argument(&"expected an array of two items"))?;
-                let mark: Resubmit = mark
-                    .decode()
-                    .map_err(|error| failure::bad_argument(&error))?;
-                (
-                    mark.name,
-                    Some(mark.mode),
-                    (mark.id, mark.retry),
-                    Some(argument),
-                )
-            }
-            _ => (target, None, unmarked, Some(request.payload.clone())),
-        };
-        Ok(Self {
-            key: access::scoped(io, &request.from, name, key),
-            mode,
-            submission,
-            digest: argument.as_ref().map(Digest::of),
-            argument: argument.unwrap_or_default(),
-        })
-    }
-
-    fn differs_from(&self, digest: Option<Digest>) -> bool {
-        self.digest
-            .zip(digest)
-            .is_some_and(|(ours, theirs)| ours != theirs)
-    }
-
-    fn check_argument(&self, digest: Option<Digest>) -> Result<(), Answer> {
-        if self.differs_from(digest) {
-            return Err(Answer::not_ok("key-in-use", Payload::empty()));
-        }
-        Ok(())
-    }
-
-    /// Returns whether this request starts a job in place of a retained outcome.
-    fn replaces(&self, outcome: &Retained, now: Instant, has_run: bool) -> bool {
-        let summary = &outcome.record.summary;
-        let differs = self.differs_from(summary.digest);
-        match (self.mode, summary.verdict) {
-            (Some(Mode::Abort), Verdict::Failed) => !differs,
-            _ if has_run || summary.submission.as_ref() == Some(&self.submission) => false,
-            (None, _) if outcome.fresh_until <= now => true,
-            (None, Verdict::Failed | Verdict::Aborted) => summary.is_reported || differs,
-            (Some(Mode::Reattach), Verdict::Failed) => differs,
-            (Some(Mode::Retry | Mode::Resume), Verdict::Failed) => true,
-            _ => false,
-        }
-    }
-}
 
 impl Worker {
     /// Handles an event request. Returns `false`, without responding, if it names no known job.
@@ -109,7 +29,8 @@ impl Worker {
             .options
             .as_ref()
             .and_then(|options| options.key.clone());
-        let is_reserved = key.is_some() && matches!(name.as_str(), wire::JOIN | wire::RESUBMIT);
+        let is_reserved =
+            key.is_some() && matches!(name.as_str(), wire::JOIN | wire::RESUBMIT | wire::ATTEMPT);
         if !is_reserved
             && !self.handlers.contains_key(&name)
             && !self.can_answer(io, &request.from, &name, key.as_ref())
@@ -117,6 +38,7 @@ impl Worker {
             return false;
         }
         let admitted = match key {
+            Some(key) if name == wire::ATTEMPT => self.admit_attempt(io, request, key),
             Some(key) => Keyed::parse(io, request, key)
                 .and_then(|keyed| self.admit_keyed(io, request, keyed)),
             None => self.admit_unkeyed(io, request, name),
@@ -186,11 +108,12 @@ impl Worker {
         }
         let has_run = self.retention.has_discarded(&keyed.submission);
         match self.retention.find(&keyed.key) {
-            Some(outcome) if !keyed.replaces(outcome, io.now, has_run) => {
+            Some(outcome) if !keyed.replaces(&outcome.as_previous(&keyed, io.now, has_run)) => {
                 may_watch?;
                 let summary = &outcome.record.summary;
                 keyed.check_argument(summary.digest)?;
-                let reports = (summary.verdict != Verdict::Succeeded).then_some(outcome.id);
+                let reports =
+                    (summary.verdict != Verdict::Succeeded).then_some(Purpose::Report(outcome.id));
                 let reader = self.readers.attach(io, outcome.id, request, Some(true));
                 self.readers.end(
                     reader,
@@ -204,10 +127,7 @@ impl Worker {
             }
             None if keyed.digest.is_none() => {
                 may_watch?;
-                let JobKey { name, key, .. } = keyed.key;
-                Err(failure::not_found(format!(
-                    "no job `{name}` with the key `{key}` is known here"
-                )))
+                Err(keyed.not_found())
             }
             None if has_run || keyed.mode == Some(Mode::Join) => {
                 may_watch.and_then(|()| Err(failure::expired()))
@@ -226,7 +146,7 @@ impl Worker {
         let job = self.jobs.get_mut(&id).ok_or_else(failure::expired)?;
         keyed.check_argument(job.digest)?;
         let reader = self.readers.attach(io, id, request, Some(true));
-        let may_control = access::allows(io, &request.from, JobAction::Control, job, true);
+        let may_control = job.allows(io, &request.from, JobAction::Control, true);
         self.readers.set_read_only(reader, !may_control);
         if let Some(progress) = job.progress() {
             // This fails only if the request has been cancelled.
@@ -255,6 +175,7 @@ impl Worker {
             self.report_quarantine(io, id);
         }
         self.apply(io, id, Input::Join);
+        self.advance_attempt(io, id);
         Ok(())
     }
 
@@ -297,15 +218,19 @@ impl Worker {
         let active = self
             .by_key
             .find(&self.jobs, key)
-            .and_then(|id| self.jobs.get(&id))
-            .map(|job| &job.header.from);
-        let owner = active.or_else(|| self.retention.find(key)?.record.summary.from.as_ref());
+            .and_then(|id| self.jobs.get(&id));
+        if active.is_some_and(|job| job.is_attempt_of(app)) {
+            return Ok(());
+        }
+        let owner = active
+            .map(|job| &job.header.from)
+            .or_else(|| self.retention.find(key)?.record.summary.from.as_ref());
         access::allows_by_key(io, app, action, key, owner)
             .then_some(())
             .ok_or_else(failure::forbidden)
     }
 
-    fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
+    pub(super) fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
         if !self.handlers.contains_key(name) {
             return Err(failure::not_found(format!(
                 "no job handler registered for '{name}'"
@@ -338,7 +263,7 @@ impl Worker {
         }
     }
 
-    fn record(&self, io: &Io, request: &Requested, argument: Payload) -> Unfinished {
+    pub(super) fn record(&self, io: &Io, request: &Requested, argument: Payload) -> Unfinished {
         let header = Header {
             format: FORMAT,
             from: request.from.clone(),
@@ -365,14 +290,19 @@ impl Worker {
         }
     }
 
-    fn insert_requested(&mut self, io: &mut Io, request: &Requested, mut job: Job) -> JobId {
+    pub(super) fn insert_requested(
+        &mut self,
+        io: &mut Io,
+        request: &Requested,
+        mut job: Job,
+    ) -> JobId {
         if may_pin_buffer(&job.argument) {
             job.argument = detached(&job.argument);
             let account = io.node.account_of(&request.from);
             job.charge = account.map(|account| account.charge(job.argument.len() as u64));
         }
         let is_joined = job.key.as_ref().map(|_| false);
-        let may_control = access::allows(io, &request.from, JobAction::Control, &job, true);
+        let may_control = job.allows(io, &request.from, JobAction::Control, true);
         let id = self.insert(io, job);
         let reader = self.readers.attach(io, id, request, is_joined);
         self.readers.set_read_only(reader, !may_control);

@@ -1,14 +1,14 @@
 //! Signals, and the operator's view of jobs (specification, 15.6).
 
-use std::time::{Duration, Instant};
-
 use hashbrown::HashMap;
-use nacp_link::{Answer, JobAction, RunningId, Token, Undelivered};
+use nacp_link::{Answer, JobAction, RunningId, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 
+use super::Worker;
 use super::job::Job;
 use super::state::{Input, State};
-use super::{Worker, access};
+use crate::access;
+use crate::controls::Operator;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
@@ -16,47 +16,7 @@ use crate::io::{Io, Timer};
 use crate::journal::Waiter;
 use crate::mailbox::Mailbox;
 use crate::record::{ABORTED, Field};
-use crate::status::{JobInfo, JobState};
-
-/// How long an operator waits for a job to pause or end.
-const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Larger progress updates are left out of the list.
-const MAX_LISTED_PROGRESS: usize = 1024;
-
-#[derive(Debug)]
-pub(crate) enum Operator {
-    Local(Token),
-    Remote(RunningId),
-}
-
-impl Operator {
-    fn respond(self, io: &mut Io, answer: Answer) {
-        match self {
-            Self::Local(token) => io.emit(Effect::Controlled { token, answer }),
-            Self::Remote(request) => io.respond(&request, answer),
-        }
-    }
-}
-
-/// A pause or an abort that has not taken effect.
-#[derive(Debug)]
-pub(super) struct PendingControl {
-    operator: Operator,
-    is_abort: bool,
-    deadline: Instant,
-}
-
-impl PendingControl {
-    fn time_out(self, io: &mut Io) {
-        let error = match self.is_abort {
-            true => "the abort was delivered, but the job has not stopped yet",
-            false => "the job pauses at its next pause point, and has not reached one yet",
-        };
-        self.operator
-            .respond(io, Failure::new(error).answer("not-yet"));
-    }
-}
+use crate::status::{JobInfo, JobState, is_listable};
 
 impl Worker {
     pub(crate) fn handle_signal(
@@ -72,7 +32,7 @@ impl Worker {
         if self
             .jobs
             .get(&id)
-            .is_none_or(|job| access::allows(io, from, JobAction::Control, job, true))
+            .is_none_or(|job| job.allows(io, from, JobAction::Control, true))
         {
             return self.signal(io, id, from, signal);
         }
@@ -165,7 +125,7 @@ impl Worker {
 
     fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId, job: &Job) -> bool {
         let is_attached = self.readers.of(id).any(|(_, reader)| reader.from == *app);
-        access::allows(io, app, action, job, is_attached)
+        job.allows(io, app, action, is_attached)
     }
 
     pub(crate) fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
@@ -179,10 +139,6 @@ impl Worker {
             }
             let has_ended = job.state == State::Committing && job.is_abort_committed;
             if !has_ended && self.allows(io, app, JobAction::Watch, *id, job) {
-                // One update that cannot be re-encoded must not fail the whole list.
-                let is_listed = |update: &&Payload| {
-                    update.len() <= MAX_LISTED_PROGRESS && Payload::new(&[[update]]).is_ok()
-                };
                 list.push(JobInfo {
                     id: job.header.id.clone(),
                     name: job.name.to_string(),
@@ -190,7 +146,7 @@ impl Worker {
                     from: job.header.from.clone(),
                     age_ms: self.clock.micros(io.now).saturating_sub(job.header.since) / 1000,
                     state,
-                    progress: job.progress().filter(is_listed).cloned(),
+                    progress: job.progress().filter(|update| is_listable(update)).cloned(),
                     quarantined: job.quarantine_reason().map(str::to_owned),
                 });
             }
@@ -238,27 +194,14 @@ impl Worker {
         if !is_abort && !is_pause {
             return operator.respond(io, Answer::ok(Payload::null()));
         }
-        let deadline = io.after(CONTROL_TIMEOUT);
-        self.controls.entry(id).or_default().push(PendingControl {
-            operator,
-            is_abort,
-            deadline,
-        });
-        io.wake_after(CONTROL_TIMEOUT, Timer::Control(id));
+        self.controls
+            .push(io, id, operator, is_abort, Timer::Control(id));
         self.complete_controls(io, id);
     }
 
-    /// Responds to the operators of a job whose command has taken effect or timed out.
     pub(crate) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
-        for control in self.controls.remove(&id).unwrap_or_default() {
-            let state = self.jobs.get(&id).map(|job| job.status(false).state());
-            if state.is_none_or(|state| !control.is_abort && state != JobState::Runs) {
-                control.operator.respond(io, Answer::ok(Payload::null()));
-            } else if control.deadline <= io.now || self.has_terminated() {
-                control.time_out(io);
-            } else {
-                self.controls.entry(id).or_default().push(control);
-            }
-        }
+        let is_last = self.has_terminated();
+        let state = || self.jobs.get(&id).map(|job| job.status(false).state());
+        self.controls.complete(io, id, state, is_last);
     }
 }

@@ -2,12 +2,15 @@
 
 use std::time::Instant;
 
-use nacp_link::{Answer, Token};
-use nacp_proto::{Charge, Payload, Text};
+use nacp_link::{Answer, JobAccess, JobAction, Token, Wish};
+use nacp_proto::{AppId, Charge, Payload, Text};
 
+use super::attempts::Attempt;
 use super::state::State;
+use crate::access;
 use crate::digest::Digest;
 use crate::ids::{HandlerId, JobKey, RunId};
+use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::record::{ABORTED, Finished, Header, Unfinished};
 use crate::wire::Status;
@@ -44,6 +47,8 @@ pub(super) struct Job {
 #[derive(Debug, Default)]
 pub(super) struct Detail {
     pub(super) run: Option<RunId>,
+    /// Set if a hub owns the job.
+    pub(super) attempt: Option<Box<Attempt>>,
     pub(super) mailbox: Mailbox,
     pub(super) checkpoint: Option<Payload>,
     pub(super) progress: Option<Payload>,
@@ -111,6 +116,45 @@ impl Job {
         })
     }
 
+    pub(super) fn attempt(&self) -> Option<&Attempt> {
+        self.detail.as_ref()?.attempt.as_deref()
+    }
+
+    /// Returns whether the job belongs in this app's store. An attempt belongs in its hub's.
+    pub(super) fn is_storable(&self) -> bool {
+        self.key.is_some() && self.attempt().is_none()
+    }
+
+    pub(super) fn allows(
+        &self,
+        io: &Io,
+        app: &AppId,
+        action: JobAction,
+        is_attached: bool,
+    ) -> bool {
+        let access = JobAccess::new(
+            action,
+            &self.name,
+            self.key.as_deref(),
+            Some(&self.header.from),
+        );
+        self.is_attempt_of(app) || access::allows(io, app, access, is_attached)
+    }
+
+    pub(super) fn is_attempt_of(&self, hub: &AppId) -> bool {
+        self.attempt().is_some() && self.header.from == *hub
+    }
+
+    /// Returns whether an app may stay attached to the job.
+    pub(super) fn may_wait(&self, io: &Io, app: &AppId) -> bool {
+        match self.job_key().filter(|_| !self.is_attempt_of(app)) {
+            Some(key) => {
+                access::allows_by_key(io, app, JobAction::Watch, &key, Some(&self.header.from))
+            }
+            None => io.node.may(app, Wish::Run(&self.name)),
+        }
+    }
+
     pub(super) fn run(&self) -> Option<RunId> {
         self.detail.as_ref()?.run
     }
@@ -153,7 +197,7 @@ impl Job {
         Status {
             // A job without a key ends with its caller, which must not rely on it.
             is_accepted: self.key.is_some(),
-            is_stored: self.key.is_some() && has_store,
+            is_stored: self.is_storable() && has_store,
             is_aborted: self.is_abort_committed,
             is_paused: matches!(
                 self.state,
@@ -163,11 +207,6 @@ impl Job {
             ..Status::default()
         }
     }
-}
-
-/// Copies a payload, so that holding it neither pins a receive buffer nor stays charged to its sender.
-pub(super) fn detached(payload: &Payload) -> Payload {
-    Payload::from_received(payload.as_cbor().to_vec()).unwrap_or_else(|_| payload.clone())
 }
 
 /// Returns whether a payload may be a small slice of a larger receive buffer.

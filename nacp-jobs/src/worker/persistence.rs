@@ -5,11 +5,11 @@ use std::time::Duration;
 use nacp_link::Undelivered;
 use nacp_proto::{Headers, MessageId, Payload};
 
-use super::clock::WallClock;
 use super::job::Job;
 use super::retention::Retained;
 use super::state::{Input, State};
 use super::{Phase, Worker};
+use crate::clock::WallClock;
 use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::ids::{JobId, JobKey};
@@ -135,6 +135,7 @@ impl Worker {
     pub(super) fn store(&mut self, id: JobId, write: impl FnOnce(&mut Journal, &JobKey, &mut Job)) {
         if let Some(journal) = &mut self.journal
             && let Some(job) = self.jobs.get_mut(&id)
+            && job.is_storable()
             && let Some(key) = job.job_key()
         {
             write(journal, &key, job);
@@ -220,7 +221,7 @@ impl Worker {
         let waiters = self
             .journal
             .as_mut()
-            .map(|journal| journal.failed(io, error));
+            .map(|journal| journal.failed(io, error, Timer::StoreRetry));
         for (id, waiter) in waiters.unwrap_or_default() {
             let state = self.jobs.get(&id).map(|job| job.state);
             match waiter {

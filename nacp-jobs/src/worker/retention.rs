@@ -1,15 +1,17 @@
 //! The outcomes of finished keyed jobs, within limits that no caller can use against another.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
 use hashbrown::{HashMap, HashSet};
 use nacp_link::Answer;
-use nacp_proto::{AppId, Payload};
+use nacp_proto::Payload;
 
 use crate::config::Config;
 use crate::ids::{JobId, JobKey};
+use crate::keyed::{Keyed, Previous};
 use crate::record::{Finished, SubmissionId};
+use crate::shares::Shares;
 
 /// Submissions remembered after their outcomes have been discarded.
 const TOMBSTONES: usize = 16_384;
@@ -34,29 +36,27 @@ impl Retained {
         }
     }
 
+    pub(super) fn as_previous(&self, keyed: &Keyed, now: Instant, has_run: bool) -> Previous {
+        let summary = &self.record.summary;
+        Previous {
+            verdict: summary.verdict,
+            digest: summary.digest,
+            is_reported: summary.is_reported,
+            is_stale: self.fresh_until <= now,
+            has_run: has_run || summary.submission.as_ref() == Some(&keyed.submission),
+        }
+    }
+
     fn bytes(&self) -> usize {
         self.record.payload.len() + self.record.checkpoint.as_ref().map_or(0, Payload::len)
     }
-}
-
-/// The caller that started a job; `None` in a format 1 record.
-type Owner = Option<AppId>;
-
-#[derive(Debug, Default)]
-struct Share {
-    ids: BTreeSet<JobId>,
-    bytes: usize,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     outcomes: BTreeMap<JobId, Box<Retained>>,
     by_key: HashMap<JobKey, JobId>,
-    bytes: usize,
-    shares: HashMap<Owner, Share>,
-    /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
-    by_count: BTreeSet<(std::cmp::Reverse<usize>, JobId)>,
-    by_bytes: BTreeSet<(std::cmp::Reverse<usize>, JobId)>,
+    shares: Shares<JobId>,
     tombstones: HashSet<SubmissionId>,
     tombstone_order: VecDeque<SubmissionId>,
 }
@@ -84,11 +84,11 @@ impl Retention {
     }
 
     pub(super) fn insert(&mut self, outcome: Retained) {
-        self.bytes += outcome.bytes();
-        self.change_share(&outcome.record.summary.from, |share| {
-            share.ids.insert(outcome.id);
-            share.bytes += outcome.bytes();
-        });
+        self.shares.insert(
+            outcome.record.summary.from.as_ref(),
+            outcome.id,
+            outcome.bytes() as u64,
+        );
         self.by_key.insert(outcome.key.clone(), outcome.id);
         self.outcomes.insert(outcome.id, Box::new(outcome));
     }
@@ -96,11 +96,11 @@ impl Retention {
     pub(super) fn remove(&mut self, id: JobId) -> Option<Box<Retained>> {
         let outcome = self.outcomes.remove(&id)?;
         self.by_key.remove(&outcome.key);
-        self.bytes -= outcome.bytes();
-        self.change_share(&outcome.record.summary.from, |share| {
-            share.ids.remove(&id);
-            share.bytes -= outcome.bytes();
-        });
+        self.shares.remove(
+            outcome.record.summary.from.as_ref(),
+            id,
+            outcome.bytes() as u64,
+        );
         if let Some(submission) = &outcome.record.summary.submission
             && self.tombstones.insert(submission.clone())
         {
@@ -116,28 +116,7 @@ impl Retention {
 
     /// Returns the outcome to evict next, and the limit that requires it.
     pub(super) fn excess(&self, config: &Config) -> Option<(JobId, &'static str)> {
-        if self.outcomes.len() > config.max_results {
-            Some((self.by_count.first()?.1, "max_results"))
-        } else if self.bytes > config.max_result_bytes && self.outcomes.len() > 1 {
-            Some((self.by_bytes.first()?.1, "max_result_bytes"))
-        } else {
-            None
-        }
-    }
-
-    fn change_share(&mut self, owner: &Owner, change: impl FnOnce(&mut Share)) {
-        use std::cmp::Reverse;
-        let share = self.shares.entry(owner.clone()).or_default();
-        if let Some(oldest) = share.ids.first() {
-            self.by_count.remove(&(Reverse(share.ids.len()), *oldest));
-            self.by_bytes.remove(&(Reverse(share.bytes), *oldest));
-        }
-        change(share);
-        if let Some(oldest) = share.ids.first() {
-            self.by_count.insert((Reverse(share.ids.len()), *oldest));
-            self.by_bytes.insert((Reverse(share.bytes), *oldest));
-        } else {
-            self.shares.remove(owner);
-        }
+        self.shares
+            .excess(config.max_results, config.max_result_bytes as u64)
     }
 }

@@ -6,7 +6,6 @@ use nacp_link::{Answer, Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
 
 use super::job::Job;
-use super::readers::{Item, Receipt};
 use super::state::{Input, State};
 use super::{Phase, Worker};
 use crate::effect::{Effect, Start};
@@ -15,6 +14,7 @@ use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::{Io, Purpose};
 use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
+use crate::readers::{Item, Receipt};
 use crate::record::Field;
 
 /// One execution of a handler. It holds a slot until it returns, even if it has responded early.
@@ -76,7 +76,12 @@ impl Worker {
             run,
             handler,
             name: job.name.clone(),
-            key: job.key.clone(),
+            key: job
+                .attempt()
+                .map(|attempt| &attempt.key)
+                .or(job.key.as_ref())
+                .cloned(),
+            attempt: job.attempt().map_or(1, |attempt| attempt.number),
             from: job.header.from.clone(),
             request: job.header.id.clone(),
             headers: job.header.headers.clone(),
@@ -94,7 +99,7 @@ impl Worker {
     }
 
     /// Returns the job of a run that has not responded.
-    fn job_of(&mut self, run: RunId) -> Option<(JobId, &mut Job)> {
+    pub(super) fn job_of(&mut self, run: RunId) -> Option<(JobId, &mut Job)> {
         let id = self.runs.get(&run)?.job;
         Some((
             id,
@@ -118,10 +123,7 @@ impl Worker {
     pub(crate) fn progress(&mut self, io: &mut Io, run: RunId, payload: &Payload) {
         if let Some((id, job)) = self.job_of(run) {
             job.detail().progress = Some(payload.clone());
-            for (_, reader) in self.readers.of(id) {
-                // This fails only if the request has been cancelled.
-                let _ = io.node.progress(io.now, &reader.running, payload);
-            }
+            self.readers.progress(io, id, payload);
         }
     }
 
@@ -197,8 +199,12 @@ impl Worker {
             && let Some(job) = self.jobs.get_mut(&run.job)
         {
             if let Some((item, receipt)) = &run.current {
+                // A hub holds a part until it has a caller, which must not delay a handover.
+                let is_handing_over = job.attempt().is_some() && run.interrupted.is_some();
                 let result = match (job.key.is_some(), item.number, *receipt) {
-                    _ if self.readers.is_awaited(io, run.job, item.token) => return,
+                    _ if !is_handing_over && self.readers.is_awaited(io, run.job, item.token) => {
+                        return;
+                    }
                     (true, None, _) => Ok(()),
                     (true, Some(_), Err(_)) if run.interrupted.is_none() => return,
                     (true, Some(_), Err(_)) => Err(refusal(run.interrupted)),
@@ -224,9 +230,7 @@ impl Worker {
             } else {
                 detail.progress = Some(item.payload.clone());
             }
-            for reader in self.readers.ids(run.job) {
-                self.readers.offer(io, reader, &item);
-            }
+            self.readers.offer_all(io, run.job, &item);
             run.current = Some((item, Err(Undelivered::Discarded)));
         }
         self.streaming.remove(&id);
@@ -275,6 +279,13 @@ impl Worker {
             // The handler has recovered, so a later failure is an ordinary one.
             run.decode_error = None;
         }
+        if self
+            .jobs
+            .get(&id)
+            .is_some_and(|job| job.attempt().is_some())
+        {
+            return self.report_checkpoint(io, id, token);
+        }
         if self.journal.is_none() {
             return io.settle(token, Ok(()));
         }
@@ -299,7 +310,10 @@ impl Worker {
     }
 
     pub(crate) fn respond(&mut self, io: &mut Io, run: RunId, result: Payload, token: Token) {
-        let Some((id, job)) = self.job_of(run) else {
+        let Some((id, job)) = self
+            .job_of(run)
+            .filter(|(_, job)| job.attempt().is_none_or(|attempt| !attempt.is_released))
+        else {
             return io.settle(token, Err(Undelivered::Discarded));
         };
         job.detail().answer = Some(Answer::ok(result));

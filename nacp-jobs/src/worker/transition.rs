@@ -3,16 +3,17 @@
 use nacp_link::{Answer, Undelivered};
 
 use super::Worker;
-use super::job::{Job, detached};
-use super::readers::Ending;
+use super::job::Job;
 use super::state::{Input, State, Stop};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
-use crate::io::Io;
+use crate::io::{Io, Purpose};
 use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
+use crate::readers::Ending;
 use crate::record::{FORMAT, Finished, Summary, Verdict};
+use crate::wire::detached;
 
 impl Worker {
     /// Applies an input and those that follow from it at once. This is the only place where a job's state changes.
@@ -29,6 +30,7 @@ impl Worker {
             next = self.enter(io, id, from, to);
         }
         self.publish(id);
+        self.advance_attempt(io, id);
         self.complete_controls(io, id);
     }
 
@@ -166,7 +168,7 @@ impl Worker {
 
     fn await_commit(&mut self, id: JobId) -> Option<Input> {
         let job = self.jobs.get(&id)?;
-        let Some(journal) = self.journal.as_mut().filter(|_| job.key.is_some()) else {
+        let Some(journal) = self.journal.as_mut().filter(|_| job.is_storable()) else {
             return Some(Input::Committed);
         };
         journal.wait(id, Waiter::Advance(job.step));
@@ -190,6 +192,10 @@ impl Worker {
             let error = Failure::read(answer.payload()).error;
             tracing::warn!(job = %job.name, key = job.key.as_deref(), why = answer.why(), error, "job failed");
         }
+        if job.attempt().is_some() {
+            // Its hub commits the outcome, and then releases it.
+            return None;
+        }
         if job.key.is_some() {
             let until = self.clock.micros(io.after(self.config.keep_results));
             let mut outcome = outcome(job, &answer, verdict, until);
@@ -207,20 +213,24 @@ impl Worker {
             return;
         };
         let detail = std::mem::take(job.detail());
+        let key = job.job_key().filter(|_| detail.attempt.is_none());
+        if let Some(attempt) = detail.attempt {
+            self.forget_attempt(io, &job, *attempt);
+        }
         let answer = detail.answer.unwrap_or_else(|| {
             Failure::new("another worker has taken over this job")
                 .unavailable()
                 .rejected()
         });
         let mut token = detail.on_response;
-        match (job.job_key(), detail.outcome.filter(|_| has_outcome)) {
+        match (key, detail.outcome.filter(|_| has_outcome)) {
             (Some(key), Some(outcome)) => {
                 let (parts, is_failure) = (outcome.summary.parts, answer.result().is_none());
                 let retained = self.retain(io, key, *outcome, self.config.keep_results);
                 let ending = Ending {
                     answer,
                     parts,
-                    reports: is_failure.then_some(retained),
+                    reports: is_failure.then_some(Purpose::Report(retained)),
                 };
                 for reader in self.readers.ids(id) {
                     self.readers.end(reader, ending.clone());

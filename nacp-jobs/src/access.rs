@@ -3,12 +3,11 @@
 use nacp_link::{JobAccess, JobAction, Wish};
 use nacp_proto::{AppId, Text};
 
-use super::job::Job;
 use crate::ids::JobKey;
 use crate::io::Io;
 
 /// Returns what a key means when this app uses it.
-pub(super) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
+pub(crate) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
     let scope = io
         .node
         .config()
@@ -25,14 +24,14 @@ fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
 }
 
 /// Decides for an app that names a job by its key.
-pub(super) fn allows_by_key(
+pub(crate) fn allows_by_key(
     io: &Io,
     app: &AppId,
     action: JobAction,
     key: &JobKey,
     owner: Option<&AppId>,
 ) -> bool {
-    let may_run = || io.node.may(app, Wish::Run(&key.name));
+    let may_run = || app == io.node.app_id() || io.node.may(app, Wish::Run(&key.name));
     match ruling(
         io,
         app,
@@ -44,35 +43,15 @@ pub(super) fn allows_by_key(
 }
 
 /// Decides for an app that lists jobs, names one by its id, or signals one that it is attached to.
-pub(super) fn allows(
-    io: &Io,
-    app: &AppId,
-    action: JobAction,
-    job: &Job,
-    is_attached: bool,
-) -> bool {
-    let access = JobAccess::new(
-        action,
-        &job.name,
-        job.key.as_deref(),
-        Some(&job.header.from),
-    );
+pub(crate) fn allows(io: &Io, app: &AppId, access: JobAccess<'_>, is_attached: bool) -> bool {
     ruling(io, app, access).unwrap_or_else(|| {
         let is_own =
-            is_attached && (job.header.from == *app || io.node.may(app, Wish::Run(&job.name)));
-        is_own || io.node.may(app, Wish::Steer(&job.name))
+            is_attached && (access.owner == Some(app) || io.node.may(app, Wish::Run(access.name)));
+        is_own || io.node.may(app, Wish::Steer(access.name))
     })
 }
 
-/// Returns whether an app may stay attached to a job.
-pub(super) fn may_wait(io: &Io, app: &AppId, job: &Job) -> bool {
-    match job.job_key() {
-        Some(key) => allows_by_key(io, app, JobAction::Watch, &key, Some(&job.header.from)),
-        None => io.node.may(app, Wish::Run(&job.name)),
-    }
-}
-
 /// The node has already checked [`Wish::Run`].
-pub(super) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
+pub(crate) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
     ruling(io, app, JobAccess::new(JobAction::Start, name, None, None)) != Some(false)
 }

@@ -2,30 +2,35 @@
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
+use std::time::Duration;
 
 use crate::ids::JobId;
+use crate::io::{Io, Timer};
 
 /// Positions refreshed each time at the front of the queue, and further back.
 const FRONT: usize = 32;
 const SWEEP: usize = 96;
 
+/// The shortest time between two refreshes of one queue's positions.
+const POSITION_INTERVAL: Duration = Duration::from_millis(100);
+
 #[derive(Debug, Default)]
-pub(super) struct Pool {
+pub(crate) struct Pool {
     limit: Option<usize>,
     busy: usize,
     queue: BTreeSet<JobId>,
     /// Jobs and runs that need the handler, plus one while it is registered.
-    pub(super) users: usize,
+    pub(crate) users: usize,
     /// Whether positions have changed since the current sweep began.
     is_stale: bool,
     /// The last job that the sweep has visited, and how many jobs are queued up to it.
     sweep: Option<(JobId, u64)>,
     /// Whether the last refresh was too recent for another.
-    pub(super) is_throttled: bool,
+    pub(crate) is_throttled: bool,
 }
 
 impl Pool {
-    pub(super) fn new(limit: Option<usize>) -> Self {
+    pub(crate) fn new(limit: Option<usize>) -> Self {
         Self {
             limit: limit.map(|limit| limit.max(1)),
             users: 1,
@@ -33,12 +38,16 @@ impl Pool {
         }
     }
 
-    pub(super) const fn is_limited(&self) -> bool {
+    pub(crate) const fn is_limited(&self) -> bool {
         self.limit.is_some()
     }
 
+    pub(crate) const fn queue(&self) -> &BTreeSet<JobId> {
+        &self.queue
+    }
+
     /// Queues a job by its age, and returns its position or an upper bound of it.
-    pub(super) fn push(&mut self, job: JobId) -> u64 {
+    pub(crate) fn push(&mut self, job: JobId) -> u64 {
         self.queue.insert(job);
         if self.queue.last() != Some(&job) {
             (self.is_stale, self.sweep) = (true, None);
@@ -46,7 +55,7 @@ impl Pool {
         self.queue.len() as u64
     }
 
-    pub(super) fn remove(&mut self, job: JobId) {
+    pub(crate) fn remove(&mut self, job: JobId) {
         self.queue.remove(&job);
         self.is_stale = !self.queue.is_empty();
         if let Some((_, count)) = self.sweep.as_mut().filter(|(last, _)| job <= *last) {
@@ -55,21 +64,35 @@ impl Pool {
     }
 
     /// Returns the job that may start now.
-    pub(super) fn next(&self) -> Option<JobId> {
+    pub(crate) fn next(&self) -> Option<JobId> {
         let has_slot = self.limit.is_none_or(|limit| self.busy < limit);
         self.queue.first().copied().filter(|_| has_slot)
     }
 
-    pub(super) const fn acquire(&mut self) {
+    pub(crate) const fn acquire(&mut self) {
         self.busy += 1;
     }
 
-    pub(super) const fn release(&mut self) {
+    pub(crate) const fn release(&mut self) {
         self.busy -= 1;
     }
 
+    /// Refreshes positions, and if there were any, stays throttled until `timer` fires.
+    pub(crate) fn refresh_throttled(
+        &mut self,
+        io: &mut Io,
+        timer: impl FnOnce() -> Timer,
+    ) -> Vec<(JobId, u64)> {
+        let places = self.refresh();
+        if !places.is_empty() {
+            self.is_throttled = true;
+            io.wake_after(POSITION_INTERVAL, timer());
+        }
+        places
+    }
+
     /// Returns a bounded number of exact positions, or none if all are up to date.
-    pub(super) fn refresh(&mut self) -> Vec<(JobId, u64)> {
+    fn refresh(&mut self) -> Vec<(JobId, u64)> {
         if self.is_throttled || (self.sweep.is_none() && !std::mem::take(&mut self.is_stale)) {
             return Vec::new();
         }

@@ -3,50 +3,46 @@
 //! A reader outlives its job until it has received the remaining parts and the response.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, Refused, Requested, RunningId, Settlement, Tell, Token, Undelivered};
 use nacp_proto::{AppId, Charge, MessageId, Payload};
 
 use crate::ids::{JobId, ReaderId};
-use crate::io::{Io, Purpose, Timer, consumed};
+use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
 use crate::wire::{Status, encode};
 
 /// What may wait for a reader that is offline.
 const MAX_ITEMS: usize = 64;
 const MAX_BYTES: usize = 4 << 20;
 
-/// Resending an evicted message at once would evict another.
-const EVICTION_DELAY: Duration = Duration::from_millis(100);
-
 /// A part, or a progress update that its handler waits for.
 #[derive(Debug, Clone)]
-pub(super) struct Item {
-    pub(super) token: Token,
-    pub(super) payload: Payload,
+pub(crate) struct Item {
+    pub(crate) token: Token,
+    pub(crate) payload: Payload,
     /// The number of a part.
-    pub(super) number: Option<u64>,
+    pub(crate) number: Option<u64>,
 }
 
 /// The end of a job, as its readers are to see it.
 #[derive(Debug, Clone)]
-pub(super) struct Ending {
-    pub(super) answer: Answer,
-    pub(super) parts: u64,
-    /// The retained failure that counts as reported once the response is acknowledged.
-    pub(super) reports: Option<JobId>,
+pub(crate) struct Ending {
+    pub(crate) answer: Answer,
+    pub(crate) parts: u64,
+    /// Marks a retained failure as reported once the response is acknowledged.
+    pub(crate) reports: Option<Purpose>,
 }
 
 /// What became of an item at one reader.
-pub(super) type Receipt = (JobId, Token, Result<(), Undelivered>);
+pub(crate) type Receipt = (JobId, Token, Result<(), Undelivered>);
 
 #[derive(Debug)]
-pub(super) struct Reader {
-    pub(super) job: JobId,
-    pub(super) running: RunningId,
-    pub(super) from: AppId,
-    pub(super) request: MessageId,
+pub(crate) struct Reader {
+    pub(crate) job: JobId,
+    pub(crate) running: RunningId,
+    pub(crate) from: AppId,
+    pub(crate) request: MessageId,
     /// `None` if the job has no key.
     is_joined: Option<bool>,
     status: Status,
@@ -125,7 +121,7 @@ impl Reader {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Readers {
+pub(crate) struct Readers {
     all: BTreeMap<ReaderId, Box<Reader>>,
     by_job: BTreeSet<(JobId, ReaderId)>,
     by_request: HashMap<RunningId, ReaderId>,
@@ -136,7 +132,7 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    pub(super) fn attach(
+    pub(crate) fn attach(
         &mut self,
         io: &mut Io,
         job: JobId,
@@ -164,7 +160,7 @@ impl Readers {
         id
     }
 
-    pub(super) fn detach(&mut self, id: ReaderId, reason: Undelivered) -> Option<Box<Reader>> {
+    pub(crate) fn detach(&mut self, id: ReaderId, reason: Undelivered) -> Option<Box<Reader>> {
         let reader = self.all.remove(&id)?;
         self.by_job.remove(&(reader.job, id));
         self.by_request.remove(&reader.running);
@@ -178,7 +174,7 @@ impl Readers {
     }
 
     /// Responds to one reader at once, whatever it was still to be sent.
-    pub(super) fn dismiss(
+    pub(crate) fn dismiss(
         &mut self,
         io: &mut Io,
         id: ReaderId,
@@ -190,24 +186,35 @@ impl Readers {
         }
     }
 
-    pub(super) fn find(&self, request: &RunningId) -> Option<(ReaderId, JobId)> {
+    pub(crate) fn find(&self, request: &RunningId) -> Option<(ReaderId, JobId)> {
         let id = self.by_request.get(request)?;
         Some((*id, self.all.get(id)?.job))
     }
 
-    pub(super) fn of(&self, job: JobId) -> impl Iterator<Item = (ReaderId, &Reader)> {
+    pub(crate) fn of(&self, job: JobId) -> impl Iterator<Item = (ReaderId, &Reader)> {
         let ids = self
             .by_job
             .range((job, ReaderId(0))..=(job, ReaderId(u64::MAX)));
         ids.filter_map(|(_, id)| Some((*id, &**self.all.get(id)?)))
     }
 
-    pub(super) fn ids(&self, job: JobId) -> Vec<ReaderId> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (ReaderId, &Reader)> {
+        self.all.iter().map(|(id, reader)| (*id, &**reader))
+    }
+
+    pub(crate) fn progress(&self, io: &mut Io, job: JobId, update: &Payload) {
+        for (_, reader) in self.of(job) {
+            // This fails only if the request has been cancelled.
+            let _ = io.node.progress(io.now, &reader.running, update);
+        }
+    }
+
+    pub(crate) fn ids(&self, job: JobId) -> Vec<ReaderId> {
         self.of(job).map(|(id, _)| id).collect()
     }
 
     /// Returns whether the handler must still wait for a reader to consume an item.
-    pub(super) fn is_awaited(&self, io: &Io, job: JobId, token: Token) -> bool {
+    pub(crate) fn is_awaited(&self, io: &Io, job: JobId, token: Token) -> bool {
         self.of(job).any(|(_, reader)| {
             reader
                 .items
@@ -217,7 +224,7 @@ impl Readers {
         })
     }
 
-    pub(super) fn set_status(&mut self, id: ReaderId, status: Status) {
+    pub(crate) fn set_status(&mut self, id: ReaderId, status: Status) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -232,13 +239,19 @@ impl Readers {
         }
     }
 
-    pub(super) fn set_read_only(&mut self, id: ReaderId, is_read_only: bool) {
+    pub(crate) fn set_read_only(&mut self, id: ReaderId, is_read_only: bool) {
         if let Some(reader) = self.all.get_mut(&id) {
             reader.status.is_read_only = is_read_only;
         }
     }
 
-    pub(super) fn offer(&mut self, io: &mut Io, id: ReaderId, item: &Item) {
+    pub(crate) fn offer_all(&mut self, io: &mut Io, job: JobId, item: &Item) {
+        for id in self.ids(job) {
+            self.offer(io, id, item);
+        }
+    }
+
+    pub(crate) fn offer(&mut self, io: &mut Io, id: ReaderId, item: &Item) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -268,7 +281,7 @@ impl Readers {
     }
 
     /// Takes back an item. Returns `false`, and changes nothing, if a reader is being sent it.
-    pub(super) fn retract(&mut self, job: JobId, token: Token) -> bool {
+    pub(crate) fn retract(&mut self, job: JobId, token: Token) -> bool {
         let is_sent = |reader: &Reader| {
             reader.is_item_in_flight
                 && reader
@@ -287,7 +300,7 @@ impl Readers {
         true
     }
 
-    pub(super) fn end(&mut self, id: ReaderId, ending: Ending) {
+    pub(crate) fn end(&mut self, id: ReaderId, ending: Ending) {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
@@ -303,7 +316,7 @@ impl Readers {
         self.due.insert(id);
     }
 
-    pub(super) fn handle_status_settled(
+    pub(crate) fn handle_status_settled(
         &mut self,
         io: &mut Io,
         id: ReaderId,
@@ -320,7 +333,7 @@ impl Readers {
         self.due.insert(id);
     }
 
-    pub(super) fn handle_item_settled(
+    pub(crate) fn handle_item_settled(
         &mut self,
         io: &mut Io,
         id: ReaderId,
@@ -374,7 +387,7 @@ impl Readers {
     }
 
     /// Serves the blocked readers of an app until its link is full again.
-    pub(super) fn unblock(&mut self, io: &mut Io, app: &AppId) {
+    pub(crate) fn unblock(&mut self, io: &mut Io, app: &AppId) {
         let range = (app.clone(), ReaderId(0))..=(app.clone(), ReaderId(u64::MAX));
         while let Some(entry) = self.blocked.range(range.clone()).next().cloned() {
             self.blocked.remove(&entry);
@@ -386,7 +399,7 @@ impl Readers {
     }
 
     /// Sends what is due, and returns the next receipt.
-    pub(super) fn poll(&mut self, io: &mut Io) -> Option<Receipt> {
+    pub(crate) fn poll(&mut self, io: &mut Io) -> Option<Receipt> {
         while let Some(id) = self.due.pop_first() {
             self.serve(io, id);
         }
@@ -411,9 +424,7 @@ impl Readers {
         if reader.items.is_empty()
             && let Some(ending) = reader.ending.take()
         {
-            let token = ending
-                .reports
-                .map(|outcome| io.token(Purpose::Report(outcome)));
+            let token = ending.reports.map(|purpose| io.token(purpose));
             let answer = ending.answer.joined(reader.is_joined == Some(true));
             self.dismiss(io, id, answer, token);
         }

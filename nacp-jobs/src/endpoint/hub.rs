@@ -1,0 +1,112 @@
+//! The endpoint's methods for a hub.
+
+use std::time::{Duration, Instant};
+
+use nacp_link::{Answer, Requested, Token};
+use nacp_proto::{AppId, MessageId, Payload, Signal};
+
+use super::Endpoint;
+use crate::controls::Operator;
+use crate::failure;
+use crate::history::QueueInfo;
+use crate::hub::{Hub, HubConfig, HubIndex};
+use crate::io::Io;
+use crate::status::JobInfo;
+
+/// The hub.
+impl Endpoint {
+    /// Makes this app a hub, with the jobs of a store that no other hub can write to. Call it once, before the first
+    /// connection. `unix` is the wall clock at `now`. It does not change the declaration.
+    pub fn start_hub(&mut self, now: Instant, unix: Duration, config: HubConfig, index: HubIndex) {
+        self.track_members(now);
+        self.hub = Some(Box::new(Hub::new(&mut self.io, unix, config, index)));
+    }
+
+    /// Reports the result of the outstanding [`Effect::HubWrite`](crate::Effect::HubWrite). A failed write may have been
+    /// committed. If the store has fenced this hub, also call [`Node::terminate_now`](nacp_link::Node::terminate_now).
+    pub fn handle_hub_written(&mut self, now: Instant, result: Result<(), &str>) {
+        self.touch(now);
+        self.with_hub(|hub, io| hub.handle_written(io, result));
+    }
+
+    /// Reports the values of the outstanding [`Effect::HubRead`](crate::Effect::HubRead), in the order of its keys.
+    pub fn handle_hub_read(&mut self, now: Instant, result: Result<Vec<Option<Vec<u8>>>, String>) {
+        self.touch(now);
+        self.with_hub(|hub, io| hub.handle_read(io, result));
+    }
+
+    /// Calls one of this hub's own abilities, such as [`HISTORY`](crate::wire::HISTORY).
+    /// [`Effect::Controlled`](crate::Effect::Controlled) follows.
+    pub fn call_hub(&mut self, now: Instant, ability: &str, argument: &Payload, token: Token) {
+        self.touch(now);
+        self.serve_hub(
+            &self.io.node.app_id().clone(),
+            ability,
+            argument,
+            Operator::Local(token),
+        );
+    }
+
+    /// Returns the hub's queues, or none if this app is not a hub.
+    pub fn queues(&self, now: Instant) -> Vec<QueueInfo> {
+        self.hub
+            .as_ref()
+            .map(|hub| hub.queues(now))
+            .unwrap_or_default()
+    }
+
+    pub(super) fn with_hub(&mut self, input: impl FnOnce(&mut Hub, &mut Io)) {
+        if let Some(hub) = &mut self.hub {
+            input(hub, &mut self.io);
+        }
+    }
+
+    pub(super) fn serve_hub(
+        &mut self,
+        app: &AppId,
+        ability: &str,
+        argument: &Payload,
+        operator: Operator,
+    ) {
+        match &mut self.hub {
+            Some(hub) => hub.serve(&mut self.io, app, ability, argument, operator),
+            None => operator.respond(&mut self.io, not_a_hub()),
+        }
+    }
+
+    pub(super) fn serve_report(&mut self, request: &Requested) -> Result<(), Answer> {
+        self.hub
+            .as_mut()
+            .ok_or_else(not_a_hub)?
+            .handle_report(request)
+    }
+
+    pub(super) fn list(&self, app: &AppId) -> Vec<JobInfo> {
+        let mut jobs = self.worker.list(&self.io, app);
+        if let Some(hub) = &self.hub {
+            jobs.extend(hub.list(&self.io, app));
+            jobs.sort_by_key(|job| std::cmp::Reverse(job.age_ms));
+        }
+        jobs
+    }
+
+    pub(super) fn control_as(
+        &mut self,
+        app: &AppId,
+        job: &MessageId,
+        signal: Signal,
+        operator: Operator,
+    ) {
+        if let Some(hub) = &mut self.hub
+            && let Some(id) = hub.find_unfinished(&self.io, app, job)
+        {
+            return hub.control(&mut self.io, app, id, signal, operator);
+        }
+        self.worker
+            .control(&mut self.io, app, job, signal, operator);
+    }
+}
+
+fn not_a_hub() -> Answer {
+    failure::not_found("this app is not a hub")
+}

@@ -1,0 +1,235 @@
+//! What operators see of a hub (specification, 16.4).
+
+use std::fmt;
+
+use nacp_proto::{AppId, MessageId, Payload};
+use serde::{Deserialize, Serialize};
+
+macro_rules! named {
+    ($(#[$doc:meta])+ $name:ident { $($(#[$variant_doc:meta])+ $variant:ident = $text:literal,)+ }) => {
+        $(#[$doc])+
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[non_exhaustive]
+        pub enum $name { $($(#[$variant_doc])+ #[serde(rename = $text)] $variant,)+ }
+
+        impl $name {
+            /// Returns the name used on the wire.
+            pub const fn as_str(self) -> &'static str {
+                match self { $(Self::$variant => $text,)+ }
+            }
+        }
+
+        impl fmt::Display for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.pad(self.as_str())
+            }
+        }
+    };
+}
+
+named! {
+    /// The state of a job at a hub.
+    JobStage {
+        /// Waiting for a free worker.
+        Queued = "queued",
+        /// Waiting for the delay before a retry.
+        Delayed = "delayed",
+        /// Paused, on a worker or before an attempt.
+        Paused = "paused",
+        /// Assigned to a worker.
+        Running = "running",
+        /// Finished with a result.
+        Succeeded = "succeeded",
+        /// Finished with an error.
+        Failed = "failed",
+        /// Finished by an abort.
+        Aborted = "aborted",
+    }
+}
+
+impl JobStage {
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Queued,
+        Self::Delayed,
+        Self::Paused,
+        Self::Running,
+        Self::Succeeded,
+        Self::Failed,
+        Self::Aborted,
+    ];
+
+    /// Returns whether the job has an outcome.
+    pub const fn is_finished(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Failed | Self::Aborted)
+    }
+}
+
+named! {
+    /// How an attempt ended.
+    AttemptEnd {
+        /// With a result.
+        Succeeded = "succeeded",
+        /// With an error.
+        Failed = "failed",
+        /// By an abort.
+        Aborted = "aborted",
+        /// It exceeded the attempt timeout.
+        TimedOut = "timed-out",
+        /// Its worker restarted, or was unreachable for longer than the lease.
+        Lost = "lost",
+        /// Its worker drained, or refused to start it.
+        HandedOver = "handed-over",
+    }
+}
+
+/// Selects jobs of a hub. The default is the newest 100.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+#[non_exhaustive]
+pub struct JobQuery {
+    /// The stages to include; empty for all.
+    pub stages: Vec<JobStage>,
+    /// The job name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The idempotency key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The most milliseconds since the job was submitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_age_ms: Option<u64>,
+    /// The page size, from 1 to 1000. Default 100.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit: Option<usize>,
+    /// The [`next`](JobPage::next) of the previous page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<u64>,
+}
+
+/// One page of the jobs that match a [`JobQuery`].
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct JobPage {
+    /// The jobs, newest first.
+    pub jobs: Vec<JobRecord>,
+    /// The cursor of the next page. A short or empty page may still have one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<u64>,
+}
+
+/// A job at a hub. Times are milliseconds since 1970, by the hub's clock.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct JobRecord {
+    /// The id by which the job can be controlled.
+    pub id: MessageId,
+    /// The job name.
+    pub name: String,
+    /// The idempotency key. A hub generates one for a job that has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+    /// The caller that started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<AppId>,
+    /// Its state.
+    pub stage: JobStage,
+    /// When it was submitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub submitted_at: Option<u64>,
+    /// When it finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished_at: Option<u64>,
+    /// When a delayed job will be queued again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_at: Option<u64>,
+    /// The queue position, from 1. Far back in a moving queue it may be out of date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub place: Option<u64>,
+    /// The latest progress update of at most 1 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<Payload>,
+    /// The first 512 bytes of the error of a failed or aborted job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The last 10 attempts, oldest first.
+    pub attempts: Vec<AttemptInfo>,
+}
+
+/// One run of a hub's job on a worker. Times are milliseconds since 1970, by the hub's clock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct AttemptInfo {
+    /// Its number, from 1.
+    pub number: u32,
+    /// The worker.
+    pub worker: AppId,
+    /// When it was assigned.
+    pub started_at: u64,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_at: Option<u64>,
+    /// How it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<AttemptEnd>,
+    /// The first 512 bytes of its error.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// The end of a job's log. Offsets count UTF-8 bytes across all attempts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct JobLog {
+    /// The text, at most 64 KiB.
+    pub text: String,
+    /// The offset of `text`. If it is above the requested one, the text in between was dropped.
+    pub start: u64,
+    /// The offset to request next.
+    pub end: u64,
+    /// Whether the job has finished, so that no more text follows unless it is retried.
+    pub is_finished: bool,
+}
+
+/// The jobs and workers of one job name at a hub.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct QueueInfo {
+    /// The job name.
+    pub name: String,
+    /// Jobs that wait for a free worker.
+    pub queued: u64,
+    /// Jobs that wait for the delay before a retry.
+    pub delayed: u64,
+    /// Paused jobs.
+    pub paused: u64,
+    /// Running jobs.
+    pub running: u64,
+    /// Retained results.
+    pub succeeded: u64,
+    /// Retained failures.
+    pub failed: u64,
+    /// Retained aborts.
+    pub aborted: u64,
+    /// Milliseconds since the oldest queued job was submitted; 0 if none is queued.
+    pub oldest_age_ms: u64,
+    /// The workers that accept this job or hold an attempt of it.
+    pub workers: Vec<WorkerInfo>,
+}
+
+/// A worker's share of one job name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct WorkerInfo {
+    /// The worker.
+    pub app: AppId,
+    /// The slots in use.
+    pub running: u64,
+    /// The slots that it offers; 0 while it is draining or unreachable.
+    pub slots: u64,
+}

@@ -1,0 +1,383 @@
+//! A hub: owns jobs in a store, and runs them as attempts on stateless workers (specification, section 16).
+//!
+//! Memory changes at once and the store follows. Whatever another app may rely on waits for the commit as a [`Commit`]. A
+//! write is repeated until it succeeds, so nothing is ever rolled back, and it does not matter whether a failed one took effect.
+
+mod admission;
+mod attempts;
+mod config;
+mod control;
+mod index;
+mod leases;
+mod lifecycle;
+mod queries;
+mod record;
+mod relay;
+mod store;
+mod table;
+mod workers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hashbrown::HashMap;
+use nacp_link::{Answer, Event, Requested, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, Payload, RequestKind, Text};
+
+use crate::clock::WallClock;
+use crate::controls::{Controls, Operator};
+use crate::directory::Directory;
+use crate::history::JobStage;
+use crate::ids::{JobId, ReaderId};
+use crate::io::{Alarm, HubPurpose, HubTimer, Io, Purpose, Timer};
+use crate::mailbox::Mailbox;
+use crate::readers::Readers;
+use attempts::Attempt;
+pub use config::{HubConfig, HubJob};
+pub use index::{HubIndex, HubStoreError};
+use record::Meta;
+use store::Store;
+use table::Table;
+use workers::Workers;
+
+/// What follows a commit.
+#[derive(Debug)]
+enum Commit {
+    Accept(JobId),
+    Abort(JobId),
+    /// With the attempt number.
+    Start(JobId, u32),
+    /// With the stage that the job had been given, which an abort can still change.
+    Finish(JobId, JobStage, Answer),
+    Respond(Operator, Answer),
+    /// An operator starts to wait for a pause or, if `true`, an abort.
+    Control(JobId, Operator, bool),
+    /// An attempt key that a worker may forget, with the job name if the attempt may still be running.
+    Release(AppId, Text, Option<Text>),
+}
+
+/// What a read is for.
+#[derive(Debug)]
+enum Read {
+    Inputs(JobId, u32),
+    Outcome {
+        reader: ReaderId,
+        job: JobId,
+        why: Option<Text>,
+        parts: u64,
+    },
+    /// With the offset, and whether the job has finished.
+    Log(Operator, u64, bool),
+    /// The log that a report appends to.
+    Report(JobId, u32, Box<Requested>),
+}
+
+#[derive(Debug)]
+pub(crate) struct Hub {
+    config: HubConfig,
+    clock: WallClock,
+    store: Store<Commit, Read>,
+    table: Table,
+    attempts: BTreeMap<JobId, Attempt>,
+    workers: Workers,
+    readers: Readers,
+    /// The signals that wait for each job's worker.
+    mailboxes: HashMap<JobId, Mailbox>,
+    controls: Controls,
+    deadline: Alarm,
+    tick: Alarm,
+    /// The outcomes evicted since the start.
+    evicted: u64,
+    is_closed: bool,
+}
+
+impl Hub {
+    pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, index: HubIndex) -> Self {
+        let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
+        let mut hub = Self {
+            clock: WallClock::new(io.now, unix),
+            store: Store::new(meta),
+            table: Table::new(&config.jobs),
+            attempts: BTreeMap::new(),
+            workers: Workers::default(),
+            readers: Readers::default(),
+            mailboxes: HashMap::new(),
+            controls: Controls::default(),
+            deadline: Alarm::default(),
+            tick: Alarm::default(),
+            evicted: 0,
+            is_closed: false,
+            config,
+        };
+        for (id, job) in index.jobs {
+            hub.restore(io, id, job);
+        }
+        hub.evict();
+        hub
+    }
+
+    /// Returns the time in milliseconds since 1970.
+    fn now(&self, io: &Io) -> u64 {
+        self.clock.micros(io.now) / 1000
+    }
+
+    fn after(&self, io: &Io, delay: Duration) -> u64 {
+        self.clock.micros(io.after(delay)).div_ceil(1000)
+    }
+
+    pub(crate) fn owns(&self, name: &str) -> bool {
+        self.table.queues.contains_key(name)
+    }
+
+    pub(crate) fn store_error(&self) -> Option<&str> {
+        self.store.error()
+    }
+
+    /// Returns whether a shutdown must wait for the store.
+    pub(crate) fn is_finishing(&self) -> bool {
+        self.is_closed && self.store.is_busy()
+    }
+
+    /// Changes no more jobs. Their attempts continue, for the next hub to re-attach.
+    pub(crate) fn close(&mut self, io: &mut Io) {
+        self.is_closed = true;
+        for id in self.controls.jobs() {
+            self.complete_controls(io, id);
+        }
+        self.abandon_store(io);
+    }
+
+    /// No timer fires after a shutdown, so a failing store would keep local operators waiting.
+    fn abandon_store(&mut self, io: &mut Io) {
+        if !self.is_closed || self.store.error().is_none() {
+            return;
+        }
+        let (commits, reads) = self.store.abandon();
+        let commits = commits.into_iter().filter_map(|commit| {
+            if let Commit::Respond(operator, _) | Commit::Control(_, operator, _) = commit {
+                Some(operator)
+            } else {
+                None
+            }
+        });
+        let reads = reads.into_iter().filter_map(|read| {
+            if let Read::Log(operator, ..) = read {
+                Some(operator)
+            } else {
+                None
+            }
+        });
+        for operator in commits.chain(reads) {
+            if let Operator::Local(token) = operator {
+                io.settle(token, Err(Undelivered::Terminated));
+            }
+        }
+    }
+
+    /// Handles an event of the node. Returns whether it concerns only the hub.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the hub needs no other events"
+    )]
+    pub(crate) fn intercept(&mut self, io: &mut Io, event: &Event) -> bool {
+        match event {
+            Event::Request(request) if request.kind == RequestKind::Event => {
+                return self.handle_request(io, request);
+            }
+            Event::Signal {
+                running,
+                from,
+                signal,
+            } => return self.handle_signal(io, running, from, signal),
+            Event::Cancelled { running, reason } => {
+                return self
+                    .readers
+                    .find(running)
+                    .and_then(|(reader, _)| self.readers.detach(reader, *reason))
+                    .is_some();
+            }
+            Event::Process { token, payload, .. } => {
+                return attempt_of(io, *token)
+                    .map(|id| self.handle_progress(io, id, payload))
+                    .is_some();
+            }
+            Event::Told {
+                running,
+                token,
+                what,
+                payload,
+            } => {
+                return attempt_of(io, *token)
+                    .map(|id| self.handle_told(io, id, *what, payload, running))
+                    .is_some();
+            }
+            // The worker's readers share these purposes. Each side ignores the other's ids.
+            Event::Settled { token, settlement } => match io.purpose(*token) {
+                Some(&Purpose::Status(reader)) => {
+                    self.readers.handle_status_settled(io, reader, settlement)
+                }
+                Some(&Purpose::Item(reader)) => {
+                    self.readers.handle_item_settled(io, reader, settlement)
+                }
+                _ => {}
+            },
+            Event::Link(change) if !self.is_closed => self.handle_link(io, change),
+            Event::Terminated => self.close(io),
+            _ => {}
+        }
+        false
+    }
+
+    pub(crate) fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        purpose: HubPurpose,
+        settlement: Settlement,
+        was_sent: bool,
+    ) {
+        if self.is_closed || settlement.undelivered() == Some(Undelivered::Terminated) {
+            return;
+        }
+        match purpose {
+            HubPurpose::Attempt(id) => self.handle_attempt_settled(io, id, settlement, was_sent),
+            HubPurpose::Lease(worker, is_listed) => {
+                self.handle_lease_settled(io, &worker, is_listed, &settlement)
+            }
+            HubPurpose::Signal(id) if settlement != Settlement::Delivered => {
+                self.handle_signal_lost(io, id)
+            }
+            HubPurpose::Reported(id) if settlement == Settlement::Delivered => {
+                self.handle_reported(id)
+            }
+            HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
+        }
+    }
+
+    pub(crate) fn handle_room(&mut self, io: &mut Io, app: &AppId) {
+        self.readers.unblock(io, app);
+        self.workers.change(app);
+    }
+
+    pub(crate) fn fire(&mut self, io: &mut Io, directory: &Directory, timer: HubTimer) {
+        match timer {
+            _ if self.is_closed => {}
+            HubTimer::Tick => self.handle_tick(io, directory),
+            HubTimer::Deadline => self.handle_deadlines(io),
+            HubTimer::Worker(app) => {
+                if let Some(worker) = self.workers.change(&app) {
+                    worker.end_delay();
+                }
+            }
+            HubTimer::Positions(name) => self.table.unthrottle(name),
+            HubTimer::Control(id) => self.complete_controls(io, id),
+            HubTimer::WriteRetry => self.store.retry_write(),
+            HubTimer::ReadRetry => self.store.retry_read(),
+        }
+    }
+
+    pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
+        for commit in self.store.handle_written(io, result) {
+            match commit {
+                Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
+                Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
+                Commit::Start(id, number) => self.handle_start_committed(id, number),
+                Commit::Finish(id, stage, answer) => {
+                    self.handle_finish_committed(io, id, stage, &answer)
+                }
+                Commit::Respond(operator, answer) => operator.respond(io, answer),
+                Commit::Control(id, operator, is_abort) => {
+                    self.await_control(io, id, operator, is_abort)
+                }
+                Commit::Release(worker, key, running) => self.workers.release(worker, key, running),
+            }
+        }
+        self.abandon_store(io);
+    }
+
+    pub(crate) fn handle_read(
+        &mut self,
+        io: &mut Io,
+        result: Result<Vec<Option<Vec<u8>>>, String>,
+    ) {
+        self.store.handle_read(io, result);
+        self.abandon_store(io);
+    }
+
+    /// Does the work that the inputs since the last call have made possible.
+    pub(crate) fn advance(
+        &mut self,
+        io: &mut Io,
+        directory: &Directory,
+        members: Option<&BTreeSet<AppId>>,
+    ) {
+        if !self.is_closed {
+            for app in members.into_iter().flatten() {
+                self.handle_member(io, directory, app);
+            }
+        }
+        loop {
+            if let Some((read, values)) = self.store.poll_read() {
+                self.complete_read(io, read, values);
+            } else if let Some(receipt) = self.readers.poll(io) {
+                self.handle_receipt(io, receipt);
+            } else if self.is_closed {
+                break;
+            } else if let Some(app) = self.workers.poll_changed() {
+                self.serve_worker(io, &app);
+            } else if let Some(name) = self.table.changed.pop_first() {
+                self.assign(io, &name);
+                self.refresh_positions(io, &name);
+            } else {
+                break;
+            }
+        }
+        self.store.flush(io);
+        let next = self.table.next_deadline().filter(|_| !self.is_closed);
+        let next = next.map(|at| io.after(Duration::from_millis(at.saturating_sub(self.now(io)))));
+        io.set(&mut self.deadline, Timer::Hub(HubTimer::Deadline), next);
+        if !self.tick.is_set() && !self.workers.is_empty() {
+            io.set(
+                &mut self.tick,
+                Timer::Hub(HubTimer::Tick),
+                Some(io.after(self.config.tick())),
+            );
+        }
+    }
+
+    fn complete_read(&mut self, io: &mut Io, read: Read, mut values: Vec<Option<Payload>>) {
+        match read {
+            Read::Inputs(id, number) => self.handle_inputs(io, id, number, values),
+            Read::Outcome {
+                reader,
+                job,
+                why,
+                parts,
+            } => self.readers.end(
+                reader,
+                lifecycle::ending(job, record::answer(why, values.pop().flatten()), parts),
+            ),
+            Read::Log(operator, offset, is_finished) => {
+                let log = record::log(values.pop().flatten()).read(offset, is_finished);
+                operator.respond(io, Answer::ok(crate::wire::encode(&log)));
+            }
+            Read::Report(id, number, request) => {
+                if let Some(attempt) = self.attempt_mut(id, number) {
+                    attempt
+                        .log
+                        .get_or_insert_with(|| record::log(values.pop().flatten()));
+                }
+                if let Err(refusal) = self.handle_report(&request) {
+                    io.respond(&request.running, refusal);
+                }
+            }
+        }
+    }
+}
+
+fn attempt_of(io: &Io, token: Token) -> Option<JobId> {
+    if let Purpose::Hub(HubPurpose::Attempt(id)) = io.purpose(token)? {
+        Some(*id)
+    } else {
+        None
+    }
+}

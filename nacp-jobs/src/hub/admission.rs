@@ -1,0 +1,323 @@
+//! What a request does at a hub: start a job, join it, or read its outcome (specification, 15.3.7 and 16.1).
+
+use nacp_link::{Answer, JobAction, Requested};
+use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
+use sha2::{Digest as _, Sha256};
+
+use super::record::{Field, Record};
+use super::table::Job;
+use super::{Commit, Hub, Read};
+use crate::digest::Digest;
+use crate::failure::{self, Failure};
+use crate::history::JobStage;
+use crate::ids::{JobId, JobKey};
+use crate::io::Io;
+use crate::keyed::{Keyed, Previous, check_key};
+use crate::record::Verdict;
+use crate::wire::{self, Enqueue, Holding, Locate, Located, Mode};
+use crate::{access, argument};
+
+impl Hub {
+    /// Handles an event request. Returns `false`, without responding, if it is not for one of the hub's names.
+    pub(super) fn handle_request(&mut self, io: &mut Io, request: &Requested) -> bool {
+        if !Keyed::name_of(request).is_some_and(|name| self.owns(&name)) {
+            return false;
+        }
+        // The connection is closing, and the caller will resubmit to the next hub.
+        if !self.is_closed
+            && let Err(refusal) = self.attach(io, request)
+        {
+            io.respond(&request.running, refusal);
+        }
+        true
+    }
+
+    fn attach(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
+        let (from, options) = (&request.from, request.options.as_deref());
+        let key = options.and_then(|options| options.key.clone());
+        let has_key = key.is_some();
+        let keyed = Keyed::parse(
+            io,
+            request,
+            key.unwrap_or_else(|| {
+                derive_id(from.as_str().as_bytes(), &request.id.to_text()).to_text()
+            }),
+        )?;
+        let origin = Origin {
+            from,
+            id: &request.id,
+            headers: options.map(|options| &options.headers),
+            has_key,
+        };
+        let (id, is_joined) = self.admit(io, &origin, &keyed)?;
+        let job = self.table.get(id).ok_or_else(failure::expired)?;
+        let reader = self.readers.attach(io, id, request, Some(is_joined));
+        if job.stage().is_finished() {
+            let why = job.record.error.as_ref().map(|error| error.why.clone());
+            self.store.read(
+                id,
+                &job.record,
+                &[Field::Result],
+                Read::Outcome {
+                    reader,
+                    job: id,
+                    why,
+                    parts: job.record.total_parts,
+                },
+            );
+            return Ok(());
+        }
+        self.readers
+            .set_read_only(reader, !self.allows(io, from, JobAction::Control, id));
+        self.catch_up(io, id, reader, &request.running);
+        if keyed.mode == Some(Mode::Abort) {
+            self.signal(io, id, from, Signal::Abort);
+        }
+        self.publish(id);
+        Ok(())
+    }
+
+    pub(super) fn enqueue(
+        &mut self,
+        io: &mut Io,
+        from: &AppId,
+        payload: &Payload,
+    ) -> Result<JobId, Answer> {
+        let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
+        check_key(&key)?;
+        let id = fresh_id(io);
+        let keyed = Keyed {
+            key: access::scoped(io, from, name, key),
+            mode: None,
+            submission: (id.clone(), 0),
+            digest: Some(Digest::of(&argument)),
+            argument,
+        };
+        Ok(self
+            .admit(
+                io,
+                &Origin {
+                    from,
+                    id: &id,
+                    headers: None,
+                    has_key: true,
+                },
+                &keyed,
+            )?
+            .0)
+    }
+
+    /// Returns the job of a request, and whether it existed before.
+    fn admit(
+        &mut self,
+        io: &mut Io,
+        origin: &Origin<'_>,
+        keyed: &Keyed,
+    ) -> Result<(JobId, bool), Answer> {
+        let found = self.table.find(&keyed.key);
+        let authorize = |action| {
+            let is_allowed = if origin.has_key {
+                access::allows_by_key(
+                    io,
+                    origin.from,
+                    action,
+                    &keyed.key,
+                    found.map(|(_, job)| &job.record.from),
+                )
+            } else {
+                io.node
+                    .may(origin.from, nacp_link::Wish::Run(&keyed.key.name))
+                    && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
+                    && found.is_none_or(|(_, job)| job.record.from == *origin.from)
+            };
+            is_allowed.then_some(()).ok_or_else(failure::forbidden)
+        };
+        if keyed.mode == Some(Mode::Abort) {
+            authorize(JobAction::Control)?;
+        }
+        match found {
+            Some((id, job))
+                if !previous(job, keyed).is_some_and(|previous| keyed.replaces(&previous)) =>
+            {
+                authorize(JobAction::Watch)?;
+                keyed.check_argument(Some(job.record.digest))?;
+                return Ok((id, true));
+            }
+            None if keyed.mode == Some(Mode::Join) => {
+                authorize(JobAction::Watch)?;
+                return Err(if keyed.digest.is_none() {
+                    keyed.not_found()
+                } else {
+                    failure::expired()
+                });
+            }
+            Some(_) | None => authorize(JobAction::Start)?,
+        }
+        self.check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
+        let id = match found.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
+            // The same work keeps its history.
+            Some((id, false)) if keyed.mode.is_some() => {
+                if let Some(record) = self.table.record_mut(id) {
+                    record.set_submission(keyed.submission.clone());
+                }
+                self.revive(io, id, keyed.mode == Some(Mode::Retry));
+                id
+            }
+            replaced => {
+                if let Some((id, _)) = replaced {
+                    self.delete(id);
+                }
+                self.create(io, origin, keyed)
+            }
+        };
+        Ok((id, false))
+    }
+
+    fn create(&mut self, io: &mut Io, origin: &Origin<'_>, keyed: &Keyed) -> JobId {
+        // Callers choose their request ids, so two may use the same.
+        let public_id = match self.table.find_id(origin.id) {
+            Some(_) => fresh_id(io),
+            None => origin.id.clone(),
+        };
+        let mut record = Record::new(
+            public_id,
+            keyed.key.clone(),
+            origin.from.clone(),
+            keyed.digest.unwrap_or_default(),
+            self.now(io),
+        );
+        record.set_submission(keyed.submission.clone());
+        let id = self.store.next_job();
+        let headers = origin.headers.filter(|headers| !headers.is_empty());
+        self.store.set(
+            id,
+            &mut record,
+            Field::Argument,
+            Some(keyed.argument.clone()),
+        );
+        self.store
+            .set(id, &mut record, Field::Headers, headers.map(wire::encode));
+        self.store.save(id, &record);
+        self.store.after_commit(Commit::Accept(id));
+        let mut job = Job::new(record);
+        job.is_accepted = false;
+        self.table.insert(id, job, None);
+        id
+    }
+
+    pub(super) fn check_capacity(
+        &self,
+        caller: &AppId,
+        name: &str,
+        bytes: usize,
+    ) -> Result<(), Answer> {
+        if self.table.policy(name).is_none() {
+            return Err(failure::not_found(format!(
+                "the hub accepts no job named `{name}`"
+            )));
+        }
+        self.config
+            .check_size("argument", bytes)
+            .map_err(|error| Failure::new(error).answer("limit-reached"))?;
+        self.check_store()?;
+        let (config, table) = (&self.config, &self.table);
+        let limits = [
+            (
+                "max_jobs",
+                table.unfinished as u64 + 1,
+                config.max_jobs as u64,
+            ),
+            (
+                "max_jobs_per_caller",
+                table.unfinished_of(caller) as u64 + 1,
+                config.max_jobs_per_caller as u64,
+            ),
+            (
+                "max_job_bytes",
+                table.unfinished_bytes + bytes as u64,
+                config.max_job_bytes,
+            ),
+        ];
+        match limits.into_iter().find(|(_, needed, limit)| needed > limit) {
+            Some((option, _, limit)) => Err(Failure::new(format!(
+                "the queue is full: the hub's `{option}` is {limit}"
+            ))
+            .unavailable()
+            .answer("limit-reached")),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses work that would pile up in memory behind a failing store.
+    pub(super) fn check_store(&self) -> Result<(), Answer> {
+        let error = match self.store.error() {
+            _ if self.is_closed => "the hub is shutting down".to_owned(),
+            Some(error) => format!("the job store is failing: {error}"),
+            None => return Ok(()),
+        };
+        Err(Failure::new(error).unavailable().rejected())
+    }
+
+    /// Responds to `NApp.locate`.
+    pub(crate) fn locate(&self, io: &Io, app: &AppId, Locate { name, keys }: Locate) -> Located {
+        let holding = |key: Text| {
+            let key: JobKey = access::scoped(io, app, name.clone(), key);
+            let found = self.table.find(&key).filter(|(_, job)| {
+                access::allows_by_key(io, app, JobAction::Watch, &key, Some(&job.record.from))
+            });
+            match found.map(|(_, job)| job.stage()) {
+                None => Holding::Unknown,
+                Some(JobStage::Succeeded) => Holding::Succeeded,
+                Some(stage) if stage.is_finished() => Holding::Ended,
+                Some(_) => Holding::Active,
+            }
+        };
+        Located {
+            is_accepting: self.check_store().is_ok(),
+            jobs: keys
+                .into_iter()
+                .take(wire::MAX_LOCATE)
+                .map(holding)
+                .collect(),
+        }
+    }
+}
+
+/// Where a submission comes from.
+struct Origin<'a> {
+    from: &'a AppId,
+    id: &'a MessageId,
+    headers: Option<&'a Headers>,
+    /// Whether the caller chose the key.
+    has_key: bool,
+}
+
+fn previous(job: &Job, keyed: &Keyed) -> Option<Previous> {
+    let verdict = match job.stage() {
+        JobStage::Succeeded => Verdict::Succeeded,
+        JobStage::Failed => Verdict::Failed,
+        JobStage::Aborted => Verdict::Aborted,
+        JobStage::Queued | JobStage::Delayed | JobStage::Paused | JobStage::Running => return None,
+    };
+    let record = &job.record;
+    Some(Previous {
+        verdict,
+        digest: Some(record.digest),
+        is_reported: verdict == Verdict::Aborted
+            || record.error.as_ref().is_some_and(|error| error.is_reported),
+        is_stale: false,
+        has_run: record.submission() == keyed.submission,
+    })
+}
+
+fn derive_id(namespace: &[u8], name: &str) -> MessageId {
+    let hash = Sha256::new_with_prefix(namespace)
+        .chain_update([0xff])
+        .chain_update(name)
+        .finalize();
+    MessageId::from_uuid_bytes(std::array::from_fn(|index| hash[index]))
+}
+
+fn fresh_id(io: &mut Io) -> MessageId {
+    derive_id(&io.node.instance().0, &io.next_id().to_string())
+}

@@ -1,0 +1,113 @@
+//! The options of a hub.
+
+use std::time::Duration;
+
+/// The ticks in one lease.
+pub(super) const TICKS: u32 = 8;
+const MIN_TICK: Duration = Duration::from_millis(10);
+
+/// The jobs, limits and delays of a hub.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HubConfig {
+    /// The job names that the hub accepts. Stored jobs of other names still run, without retries or a timeout.
+    pub jobs: Vec<HubJob>,
+    /// How long a worker may be unreachable before another resumes its jobs. Default 30 s; less than 80 ms counts as 80 ms.
+    pub lease: Duration,
+    /// How many workers a job may lose without a new checkpoint before it fails, since it may be the cause. Default 5.
+    pub max_losses: u32,
+    /// How long outcomes are retained. Default 7 days.
+    pub keep_results: Duration,
+    /// The most retained outcomes. Default 1,048,576.
+    pub max_results: usize,
+    /// The most bytes stored for finished jobs: results, logs, and what a retry needs. Default 4 GiB.
+    pub max_result_bytes: u64,
+    /// The most unfinished jobs. Default 1,048,576.
+    pub max_jobs: usize,
+    /// The most unfinished jobs started by one caller. Default 1,048,576.
+    pub max_jobs_per_caller: usize,
+    /// The most bytes in the arguments of all unfinished jobs. Default 4 GiB.
+    pub max_job_bytes: u64,
+    /// The most bytes in one argument, checkpoint or result. Default 16 MiB.
+    pub max_value_bytes: usize,
+}
+
+impl Default for HubConfig {
+    fn default() -> Self {
+        Self {
+            jobs: Vec::new(),
+            lease: Duration::from_secs(30),
+            max_losses: 5,
+            keep_results: Duration::from_secs(7 * 24 * 3600),
+            max_results: 1 << 20,
+            max_result_bytes: 4 << 30,
+            max_jobs: 1 << 20,
+            max_jobs_per_caller: 1 << 20,
+            max_job_bytes: 4 << 30,
+            max_value_bytes: 16 << 20,
+        }
+    }
+}
+
+impl HubConfig {
+    /// Returns the default options for these job names.
+    pub fn new<N: Into<String>>(names: impl IntoIterator<Item = N>) -> Self {
+        Self {
+            jobs: names.into_iter().map(HubJob::new).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn tick(&self) -> Duration {
+        (self.lease / TICKS).max(MIN_TICK)
+    }
+
+    /// Returns the error message if a value is too large.
+    pub(super) fn check_size(&self, what: &str, len: usize) -> Result<(), String> {
+        let limit = self.max_value_bytes;
+        if len > limit {
+            return Err(format!(
+                "the {what} has {len} bytes, and the hub's `max_value_bytes` is {limit}"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// A job name of a hub, with its retry policy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HubJob {
+    /// The name that callers request and workers declare.
+    pub name: String,
+    /// The description in the hub's declaration. Defaults to the name.
+    pub description: String,
+    /// How often a failed or timed-out attempt is retried, from the last checkpoint. Default 0. Losing a worker needs no retry.
+    pub retries: u32,
+    /// The delay before the first retry. It doubles with each further one, up to an hour. Default 1 s.
+    pub retry_delay: Duration,
+    /// How long one attempt may run. A pause stops the clock, and a resume restarts it from zero. Unlimited by default.
+    pub attempt_timeout: Option<Duration>,
+}
+
+impl HubJob {
+    /// Returns a job without retries or a timeout.
+    pub fn new(name: impl Into<String>) -> Self {
+        let name = name.into();
+        Self {
+            description: name.clone(),
+            name,
+            retries: 0,
+            retry_delay: Duration::from_secs(1),
+            attempt_timeout: None,
+        }
+    }
+
+    /// Returns the first and the longest delay before a retry.
+    pub(super) fn backoff(&self) -> (Duration, Duration) {
+        (
+            self.retry_delay,
+            self.retry_delay.max(Duration::from_secs(3600)),
+        )
+    }
+}

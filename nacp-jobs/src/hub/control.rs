@@ -1,0 +1,262 @@
+//! Signals on their way from callers and operators to attempts (specification, 16.1.5).
+
+use std::time::Duration;
+
+use nacp_link::{Answer, JobAccess, JobAction, Refused, RunningId};
+use nacp_proto::{AppId, MessageId, Payload, Signal};
+
+use super::attempts::Phase;
+use super::{Commit, Hub};
+use crate::controls::Operator;
+use crate::history::{AttemptEnd, JobStage};
+use crate::ids::JobId;
+use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, is_transient};
+use crate::mailbox::Mailbox;
+use crate::{access, failure};
+
+impl Hub {
+    pub(super) fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId) -> bool {
+        self.table
+            .get(id)
+            .map(|job| &job.record)
+            .is_some_and(|record| {
+                let is_attached = record.from == *app
+                    || self.readers.of(id).any(|(_, reader)| reader.from == *app);
+                access::allows(
+                    io,
+                    app,
+                    JobAccess::new(action, &record.name, Some(&record.key), Some(&record.from)),
+                    is_attached,
+                )
+            })
+    }
+
+    /// Ends the requests that the permissions no longer allow.
+    pub(crate) fn revise_rights(&mut self, io: &mut Io) {
+        let denied = self.readers.iter().filter(|(_, reader)| {
+            self.table.get(reader.job).is_some_and(|job| {
+                !access::allows_by_key(
+                    io,
+                    &reader.from,
+                    JobAction::Watch,
+                    &job.record.job_key(),
+                    Some(&job.record.from),
+                )
+            })
+        });
+        for reader in denied.map(|(id, _)| id).collect::<Vec<_>>() {
+            self.readers.dismiss(io, reader, failure::forbidden(), None);
+        }
+    }
+
+    /// Returns `false` if the request is not for one of the hub's jobs.
+    pub(super) fn handle_signal(
+        &mut self,
+        io: &mut Io,
+        request: &RunningId,
+        from: &AppId,
+        signal: &Signal,
+    ) -> bool {
+        let Some((reader, id)) = self.readers.find(request) else {
+            return false;
+        };
+        if self.table.get(id).is_none() || self.allows(io, from, JobAction::Control, id) {
+            self.signal(io, id, from, signal.clone());
+        } else {
+            self.readers.dismiss(io, reader, failure::forbidden(), None);
+        }
+        true
+    }
+
+    pub(super) fn signal(&mut self, io: &mut Io, id: JobId, from: &AppId, signal: Signal) {
+        let Some(job) = self
+            .table
+            .get_mut(id)
+            .filter(|job| !job.stage().is_finished())
+        else {
+            return;
+        };
+        let (record, has_attempt) = (&mut job.record, self.attempts.contains_key(&id));
+        // A failure that is being committed can still be aborted, so that no retry revives the job.
+        let is_over = record.stage.is_finished()
+            && !(signal == Signal::Abort && record.stage == JobStage::Failed);
+        if is_over || record.is_aborted {
+            return;
+        }
+        match signal {
+            Signal::Abort => {
+                record.is_aborted = true;
+                self.store.save(id, record);
+                self.store.after_commit(Commit::Abort(id));
+                if !has_attempt {
+                    return self.finish(io, id, JobStage::Aborted, failure::aborted());
+                }
+                if self.is_unsent(id) {
+                    return self.end_attempt(
+                        io,
+                        id,
+                        AttemptEnd::Aborted,
+                        failure::aborted(),
+                        false,
+                    );
+                }
+                self.relay_parts(io, id);
+            }
+            Signal::Pause | Signal::Resume => {
+                let wants_pause = signal == Signal::Pause;
+                record.pause = Some(wants_pause);
+                self.store.save(id, record);
+                if !has_attempt {
+                    if wants_pause != (record.stage == JobStage::Paused) {
+                        self.requeue(io, id, Duration::ZERO);
+                    }
+                    return;
+                }
+            }
+            Signal::Normal(_) => {}
+        }
+        let charge = io
+            .node
+            .account_of(from)
+            .map(|account| account.charge(Mailbox::COST));
+        self.mailboxes.entry(id).or_default().push(signal, charge);
+        self.schedule(id);
+    }
+
+    /// Queues the last pause, resume or abort again, because the worker may not have it.
+    pub(super) fn repeat_controls(&mut self, id: JobId) {
+        if let Some(mailbox) = self.mailboxes.get_mut(&id) {
+            mailbox.retain_input();
+        }
+        let signal = match self
+            .table
+            .get(id)
+            .map(|job| (job.record.is_aborted, job.record.pause))
+        {
+            Some((true, _)) => Signal::Abort,
+            Some((false, Some(true))) => Signal::Pause,
+            Some((false, Some(false))) => Signal::Resume,
+            Some((false, None)) | None => return,
+        };
+        self.mailboxes.entry(id).or_default().push(signal, None);
+    }
+
+    pub(super) fn handle_signal_lost(&mut self, io: &mut Io, id: JobId) {
+        if let Some(attempt) = self.attempts.get(&id) {
+            self.workers
+                .change_or_insert(&attempt.worker)
+                .back_off(io, &attempt.worker);
+            self.repeat_controls(id);
+            self.schedule(id);
+        }
+    }
+
+    pub(super) fn send_signals(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        is_plain: bool,
+    ) -> Result<(), Refused> {
+        let (Some(attempt), Some(mailbox)) = (self.attempts.get(&id), self.mailboxes.get_mut(&id))
+        else {
+            return Ok(());
+        };
+        // Input for a request that is then refused would be lost. A plain worker may never send a status.
+        let Phase::Attached {
+            request,
+            is_accepted,
+            ..
+        } = &attempt.phase
+        else {
+            return Ok(());
+        };
+        while (*is_accepted || is_plain)
+            && let Some(signal) = mailbox.front()
+        {
+            let sent = io.send(Purpose::Hub(HubPurpose::Signal(id)), |node, now, token| {
+                node.signal(now, &attempt.worker, &request.0, signal, Some(token))
+            });
+            match sent {
+                Ok(_) => {}
+                Err(Refused::Undelivered(reason)) if !is_transient(reason) => {
+                    tracing::warn!(worker = %attempt.worker, %reason, "dropping input that the worker cannot receive")
+                }
+                Err(refused) => return Err(refused),
+            }
+            mailbox.pop();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn find_unfinished(&self, io: &Io, app: &AppId, job: &MessageId) -> Option<JobId> {
+        // A caller that has joined knows the job by the id of its own request.
+        let joined = self
+            .readers
+            .iter()
+            .filter(|(_, reader)| reader.request == *job)
+            .map(|(_, reader)| reader.job);
+        let mut found = self
+            .table
+            .find_id(job)
+            .map(|(id, _)| id)
+            .into_iter()
+            .chain(joined);
+        found.find(|id| {
+            self.table
+                .get(*id)
+                .is_some_and(|job| !job.stage().is_finished())
+                && self.allows(io, app, JobAction::Watch, *id)
+        })
+    }
+
+    pub(crate) fn control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        id: JobId,
+        signal: Signal,
+        operator: Operator,
+    ) {
+        if !self.allows(io, app, JobAction::Control, id) {
+            return operator.respond(io, failure::forbidden());
+        }
+        if let Err(refusal) = self.check_store() {
+            return operator.respond(io, refusal);
+        }
+        let commit = match signal {
+            Signal::Pause | Signal::Abort => Commit::Control(id, operator, signal == Signal::Abort),
+            Signal::Resume | Signal::Normal(_) => {
+                Commit::Respond(operator, Answer::ok(Payload::null()))
+            }
+        };
+        self.signal(io, id, app, signal);
+        self.store.after_commit(commit);
+    }
+
+    pub(super) fn await_control(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        operator: Operator,
+        is_abort: bool,
+    ) {
+        self.controls.push(
+            io,
+            id,
+            operator,
+            is_abort,
+            Timer::Hub(HubTimer::Control(id)),
+        );
+        self.complete_controls(io, id);
+    }
+
+    pub(super) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
+        let state = || {
+            self.table
+                .get(id)
+                .filter(|job| !job.stage().is_finished())
+                .map(|job| job.status().state())
+        };
+        self.controls.complete(io, id, state, self.is_closed);
+    }
+}

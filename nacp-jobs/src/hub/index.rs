@@ -1,0 +1,94 @@
+//! Loads a hub's records page by page.
+
+use std::ops::Range;
+
+use nacp_proto::Payload;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+use super::record::{FORMAT, META, Meta, RECORDS, VALUES};
+use super::table::Job;
+use crate::ids::JobId;
+
+/// Why a hub cannot use a store.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum HubStoreError {
+    /// The store has entries that no hub wrote.
+    #[error("the store holds a worker's jobs or other data: give the hub a store of its own")]
+    Foreign,
+    /// A later release wrote the store, in this format.
+    #[error(
+        "the store has hub format {0} and this release reads up to format {FORMAT}: upgrade the hub"
+    )]
+    NewerFormat(u32),
+    /// The entry that describes the store cannot be read.
+    #[error("the hub's metadata is missing or damaged: restore the store from a backup")]
+    Damaged,
+}
+
+/// The part of a store that a hub keeps in memory. Arguments, checkpoints, results and logs are not in it.
+#[derive(Debug, Default)]
+pub struct HubIndex {
+    pub(super) meta: Option<Meta>,
+    pub(super) jobs: Vec<(JobId, Box<Job>)>,
+    next_key: Vec<u8>,
+}
+
+impl HubIndex {
+    /// Returns the range of keys that is still to be loaded. The index is complete when the store has no entry in it.
+    pub fn remaining(&self) -> Range<Vec<u8>> {
+        self.next_key.clone()..VALUES.to_vec()
+    }
+
+    /// Adds the first entries of the [`remaining`](Self::remaining) range, in ascending order. A damaged job is logged and
+    /// skipped, and stays in the store.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the store is not a hub's, or not one that this release can read.
+    pub fn extend(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), HubStoreError> {
+        if let Some((last, _)) = entries.last() {
+            self.next_key = [last, &[0][..]].concat();
+        }
+        for (key, value) in entries {
+            if key == META {
+                self.meta = Some(read_meta(value)?);
+                continue;
+            }
+            let number = key
+                .strip_prefix(RECORDS)
+                .and_then(|number| number.try_into().ok());
+            let number = u64::from_be_bytes(number.ok_or(HubStoreError::Foreign)?);
+            if self.meta.as_ref().is_none_or(|meta| meta.last_job < number) {
+                return Err(HubStoreError::Damaged);
+            }
+            match decode(value) {
+                Some(record) => self.jobs.push((JobId(number), Job::new(record))),
+                None => tracing::error!(
+                    number,
+                    "skipping a damaged job record; it stays in the store"
+                ),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn decode<T: DeserializeOwned>(value: Vec<u8>) -> Option<T> {
+    Payload::from_received(value).ok()?.decode().ok()
+}
+
+fn read_meta(value: Vec<u8>) -> Result<Meta, HubStoreError> {
+    #[derive(Deserialize)]
+    struct Version {
+        format: u32,
+    }
+    match decode(value.clone()) {
+        Some(Version { format }) if format > FORMAT => Err(HubStoreError::NewerFormat(format)),
+        Some(_) | None => decode(value)
+            .filter(|meta: &Meta| meta.last_job < 1 << 53)
+            .ok_or(HubStoreError::Damaged),
+    }
+}

@@ -1,0 +1,253 @@
+//! Finds workers, checks that they are alive, and releases the attempts that are over (specification, 16.2).
+
+use std::collections::BTreeSet;
+
+use nacp_link::{Cause, LinkChange, LinkState, Refused, Settlement};
+use nacp_proto::{AppId, Signal, Text};
+
+use super::attempts::join_request;
+use super::config::TICKS;
+use super::workers::Kind;
+use super::{Commit, Hub};
+use crate::directory::Directory;
+use crate::failure::Failure;
+use crate::history::AttemptEnd;
+use crate::ids::JobId;
+use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, result_of};
+use crate::submission::is_key;
+use crate::wire::{self, Held, Lease, Leased};
+
+/// The slots of a worker that declares no limit, and the most of any worker.
+const DEFAULT_SLOTS: u64 = 256;
+const MAX_SLOTS: u64 = 4096;
+/// The most keys released in one request, and taken from one list.
+const MAX_RELEASED: usize = 2048;
+
+impl Hub {
+    fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
+        self.workers
+            .get(app)
+            .map(|worker| worker.attempts.clone())
+            .unwrap_or_default()
+    }
+
+    pub(super) fn handle_member(&mut self, io: &mut Io, directory: &Directory, app: &AppId) {
+        let member = directory.get(app);
+        let declared = member.iter().flat_map(|(_, decl)| &decl.events);
+        let offers: Vec<_> = declared
+            .filter(|entry| self.owns(&entry.name) && io.may_offer(app, &entry.name, false))
+            .collect();
+        if offers.is_empty() && self.workers.get(app).is_none() {
+            return;
+        }
+        let worker = self.workers.change_or_insert(app);
+        worker.resync(io, app);
+        (worker.is_reachable, worker.has_refused) = (member.is_some(), false);
+        worker.via_gateway = member.map_or(worker.via_gateway, |(gateway, _)| gateway.is_some());
+        worker.slots.values_mut().for_each(|slots| slots.limit = 0);
+        for entry in offers {
+            worker.slots.entry(entry.name.clone()).or_default().limit =
+                entry.at_most.unwrap_or(DEFAULT_SLOTS).min(MAX_SLOTS);
+        }
+        for id in self.attempts_of(app) {
+            if self
+                .table
+                .get(id)
+                .is_some_and(|job| !io.may_offer(app, &job.record.name, false))
+            {
+                self.supersede(
+                    io,
+                    id,
+                    AttemptEnd::HandedOver,
+                    "the worker may no longer run this job",
+                );
+            } else if member.is_none() && self.is_unsent(id) {
+                self.supersede(
+                    io,
+                    id,
+                    AttemptEnd::HandedOver,
+                    "the worker disconnected before the start",
+                );
+            }
+        }
+    }
+
+    pub(super) fn handle_link(&mut self, io: &mut Io, change: &LinkChange) {
+        let app = &change.app;
+        if change.state == LinkState::Online {
+            self.readers.unblock(io, app);
+        } else {
+            self.relay_all_parts(io);
+        }
+        match self.workers.change(app) {
+            Some(worker) if change.state == LinkState::Online => worker.resync(io, app),
+            Some(worker) => worker.back_off(io, app),
+            None => {}
+        }
+        if change.cause == Cause::Unregistered {
+            for id in self.attempts_of(app) {
+                self.supersede(io, id, AttemptEnd::HandedOver, "the worker shut down");
+            }
+        }
+    }
+
+    /// Leases count ticks, not time, so a hub that was suspended does not blame its workers.
+    pub(super) fn handle_tick(&mut self, io: &mut Io, directory: &Directory) {
+        io.set(&mut self.tick, Timer::Hub(HubTimer::Tick), None);
+        for app in self.workers.apps() {
+            let Some(worker) = self.workers.change(&app) else {
+                continue;
+            };
+            (worker.wants_list, worker.has_refused) = (true, false);
+            let is_excused = worker.via_gateway && directory.is_cut_off(true);
+            worker.silent_ticks = if is_excused {
+                0
+            } else {
+                worker.silent_ticks.saturating_add(1)
+            };
+            if worker.silent_ticks % (TICKS + 1) == 0 && !is_excused {
+                worker.resync(io, &app);
+                for id in self.attempts_of(&app) {
+                    self.supersede(
+                        io,
+                        id,
+                        AttemptEnd::Lost,
+                        "the worker was unreachable for longer than the lease",
+                    );
+                }
+            }
+        }
+        self.save_progress();
+    }
+
+    /// Sends a worker what waits for it.
+    pub(super) fn serve_worker(&mut self, io: &mut Io, app: &AppId) {
+        while let Some(worker) = self.workers.change(app).filter(|worker| worker.is_synced)
+            && let Some(id) = worker.ready.pop_first()
+        {
+            let is_plain = worker.kind == Some(Kind::Plain);
+            if let Err(refused) = self.send_attempt(io, id, is_plain) {
+                let worker = self.workers.change_or_insert(app);
+                worker.ready.insert(id);
+                if refused != Refused::Full {
+                    worker.back_off(io, app);
+                }
+                break;
+            }
+        }
+        self.send_lease(io, app);
+        self.workers.update(app, &mut self.table.changed);
+    }
+
+    fn send_lease(&mut self, io: &mut Io, app: &AppId) {
+        let Some(worker) = self
+            .workers
+            .change(app)
+            .filter(|worker| worker.is_reachable && worker.lease.is_none())
+        else {
+            return;
+        };
+        let list = std::mem::take(&mut worker.wants_list);
+        if !list && (worker.release.is_empty() || !worker.is_synced) {
+            return;
+        }
+        let release = worker
+            .release
+            .split_off(worker.release.len().saturating_sub(MAX_RELEASED));
+        let purpose = Purpose::Hub(HubPurpose::Lease(app.clone(), list));
+        let sent = if worker.is_synced && worker.kind == Some(Kind::Plain) {
+            io.heartbeat(purpose, app)
+        } else {
+            // Within the integers that JavaScript represents exactly.
+            let lease_ms =
+                (self.config.tick().as_millis() * u128::from(TICKS)).min(u32::MAX.into()) as u64;
+            io.call(
+                purpose,
+                app,
+                wire::LEASE,
+                wire::encode(&Lease {
+                    lease_ms,
+                    release,
+                    list,
+                }),
+            )
+        };
+        match sent {
+            Ok(request) => worker.lease = Some(request),
+            Err(_) => worker.back_off(io, app),
+        }
+    }
+
+    pub(super) fn handle_lease_settled(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        is_listed: bool,
+        settlement: &Settlement,
+    ) {
+        let Some(worker) = self.workers.change(app) else {
+            return;
+        };
+        worker.lease = None;
+        let Settlement::Answered(answered) = settlement else {
+            return worker.back_off(io, app);
+        };
+        worker.silent_ticks = 0;
+        if let Some(leased) =
+            result_of(settlement).and_then(|payload| payload.decode::<Leased>().ok())
+        {
+            (worker.kind, worker.is_accepting) = (Some(Kind::Leasing), leased.is_accepting);
+            if is_listed {
+                self.reconcile(io, app, leased.attempts);
+            }
+        } else if Failure::read(&answered.response.payload).is_temporary() {
+            worker.back_off(io, app);
+        } else {
+            if worker.kind.replace(Kind::Plain) != Some(Kind::Plain) {
+                tracing::warn!(worker = %app, "this worker sends no checkpoints or logs: upgrade it, or let the hub run `NApp.attempt` there");
+            }
+            worker.is_accepting = true;
+            self.reconcile(io, app, Vec::new());
+            self.workers.stop_orphans(app, |name, key| {
+                io.wire(app) == 0 || abort(io, app, name, key).is_ok()
+            });
+        }
+    }
+
+    /// Releases the listed attempts that are not current.
+    fn reconcile(&mut self, io: &mut Io, app: &AppId, mut held: Vec<Held>) {
+        held.retain(|held| is_key(&held.key) && self.current_attempt(app, &held.key).is_none());
+        held.truncate(MAX_RELEASED);
+        let is_store_working = self.store.error().is_none();
+        let worker = self.workers.change_or_insert(app);
+        worker.is_synced = true;
+        worker.slots.values_mut().for_each(|slots| slots.stale = 0);
+        let released = std::mem::take(&mut worker.stale);
+        for Held {
+            name,
+            key,
+            is_running,
+        } in held
+        {
+            if is_running && let Some(slots) = worker.slots.get_mut(&name) {
+                slots.stale += 1;
+                worker.list_later(io, app);
+            }
+            if is_store_working && worker.stale.insert(key.clone()) && !released.contains(&key) {
+                self.store
+                    .after_commit(Commit::Release(app.clone(), key, None));
+            }
+        }
+    }
+}
+
+/// Aborts a keyed job at a plain worker.
+fn abort(io: &mut Io, worker: &AppId, name: &Text, key: &Text) -> Result<(), Refused> {
+    let request = join_request(worker, name, key);
+    let (id, _) = io.send(Purpose::Probe, |node, now, token| {
+        node.request(now, &request, token)
+    })?;
+    io.node
+        .signal(io.now, worker, &id, &Signal::Abort, None)
+        .map(drop)
+}

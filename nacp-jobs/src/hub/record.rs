@@ -1,0 +1,216 @@
+//! The stored form of a hub, format 1. Values are CBOR, and job numbers are eight big-endian bytes.
+//!
+//! | key | value |
+//! | --- | --- |
+//! | `HM` | [`Meta`] |
+//! | `HR`, job number | [`Record`] |
+//! | `HV`, job number, [`Field`] | that value |
+//!
+//! A start reads only the first two kinds. Job numbers are never reused.
+
+use nacp_link::Answer;
+use nacp_proto::{AppId, Instance, MessageId, Payload, Text};
+use serde::{Deserialize, Serialize};
+
+use crate::digest::Digest;
+use crate::history::{AttemptInfo, JobStage};
+use crate::ids::{JobId, JobKey};
+use crate::log::Log;
+use crate::record::SubmissionId;
+
+pub(super) const FORMAT: u32 = 1;
+pub(super) const META: &[u8] = b"HM";
+pub(super) const RECORDS: &[u8] = b"HR";
+pub(super) const VALUES: &[u8] = b"HV";
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Meta {
+    pub(super) format: u32,
+    /// Distinguishes the attempt keys of different stores.
+    id: Text,
+    pub(super) last_job: u64,
+}
+
+impl Meta {
+    pub(super) fn new(instance: Instance) -> Self {
+        let id = u128::from_be_bytes(instance.0) >> 80;
+        Self {
+            format: FORMAT,
+            id: format!("{id:012x}").into(),
+            last_job: 0,
+        }
+    }
+
+    pub(super) fn attempt_key(&self, job: JobId, number: u32) -> Text {
+        format!("{}-{}-{number}", self.id, job.0).into()
+    }
+
+    pub(super) fn parse_attempt_key(&self, key: &str) -> Option<(JobId, u32)> {
+        let (job, number) = key
+            .strip_prefix(self.id.as_str())?
+            .strip_prefix('-')?
+            .split_once('-')?;
+        Some((JobId(job.parse().ok()?), number.parse().ok()?))
+    }
+}
+
+/// The values of a job, which stay in the store until they are needed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Field {
+    Argument = 0,
+    Headers = 1,
+    Checkpoint = 2,
+    Result = 3,
+    Log = 4,
+}
+
+impl Field {
+    /// What an attempt starts with.
+    pub(super) const INPUTS: [Self; 3] = [Self::Argument, Self::Headers, Self::Checkpoint];
+    pub(super) const OUTPUTS: [Self; 2] = [Self::Result, Self::Log];
+
+    pub(super) fn key(self, job: JobId) -> Vec<u8> {
+        [VALUES, &job.0.to_be_bytes(), &[self as u8]].concat()
+    }
+}
+
+pub(super) fn record_key(job: JobId) -> Vec<u8> {
+    [RECORDS, &job.0.to_be_bytes()].concat()
+}
+
+/// A job without its values. Times are milliseconds since 1970.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Record {
+    pub(super) id: MessageId,
+    pub(super) name: Text,
+    pub(super) key: Text,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) scope: Option<Text>,
+    pub(super) from: AppId,
+    pub(super) digest: Digest,
+    /// Set unless the submission is the unmarked request `id`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) submission: Option<Box<SubmissionId>>,
+    pub(super) since: u64,
+    pub(super) stage: JobStage,
+    /// The end of the retry delay, the timeout of the attempt, or when the job finished.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) at: Option<u64>,
+    /// The bytes of each [`Field`]; 0 if it is absent.
+    pub(super) sizes: [u32; 5],
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) attempts: Vec<AttemptInfo>,
+    /// Failed attempts, and workers lost since the last checkpoint.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) failures: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) losses: u32,
+    /// The sequence number of the current attempt's last report.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) reports: u64,
+    /// The number of the first part after the checkpoint.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) parts: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) progress: Option<Box<[Payload; 1]>>,
+    /// Whether the last pause or resume was a pause.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) pause: Option<bool>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) is_aborted: bool,
+    /// The number of parts when the last attempt ended.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) total_parts: u64,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) error: Option<Box<Error>>,
+}
+
+/// Why a job failed or was aborted.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Error {
+    pub(super) why: Text,
+    pub(super) text: String,
+    /// Whether an unmarked request may replace the outcome.
+    pub(super) is_reported: bool,
+}
+
+impl Record {
+    pub(super) fn new(id: MessageId, key: JobKey, from: AppId, digest: Digest, since: u64) -> Self {
+        Self {
+            id,
+            name: key.name,
+            key: key.key,
+            scope: key.scope,
+            from,
+            digest,
+            submission: None,
+            since,
+            stage: JobStage::Queued,
+            at: None,
+            sizes: [0; 5],
+            attempts: Vec::new(),
+            failures: 0,
+            losses: 0,
+            reports: 0,
+            parts: 0,
+            progress: None,
+            pause: None,
+            is_aborted: false,
+            total_parts: 0,
+            error: None,
+        }
+    }
+
+    pub(super) fn job_key(&self) -> JobKey {
+        JobKey {
+            name: self.name.clone(),
+            key: self.key.clone(),
+            scope: self.scope.clone(),
+        }
+    }
+
+    pub(super) const fn size(&self, field: Field) -> u64 {
+        self.sizes[field as usize] as u64
+    }
+
+    /// The update is stored in an array, so that `null` differs from none.
+    pub(super) fn progress(&self) -> Option<&Payload> {
+        self.progress.as_ref()?.first()
+    }
+
+    pub(super) fn submission(&self) -> SubmissionId {
+        self.submission
+            .as_deref()
+            .cloned()
+            .unwrap_or_else(|| (self.id.clone(), 0))
+    }
+
+    pub(super) fn set_submission(&mut self, submission: SubmissionId) {
+        self.submission = (submission != (self.id.clone(), 0)).then(|| Box::new(submission));
+    }
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+pub(super) fn answer(why: Option<Text>, result: Option<Payload>) -> Answer {
+    match (why, result) {
+        (None, Some(result)) => Answer::ok(result),
+        (Some(why), Some(result)) => Answer::not_ok(why, result),
+        (_, None) => damaged(Field::Result),
+    }
+}
+
+pub(super) fn damaged(field: Field) -> Answer {
+    Answer::failed(&format!(
+        "the hub's stored {field:?} entry is missing or damaged"
+    ))
+}
+
+pub(super) fn log(stored: Option<Payload>) -> Log {
+    stored.and_then(|log| log.decode().ok()).unwrap_or_default()
+}

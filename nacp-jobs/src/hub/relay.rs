@@ -1,0 +1,242 @@
+//! What a running attempt sends: status, progress, parts, checkpoints and log text (specification, 16.1.5 and 16.3.5).
+
+use nacp_link::{Answer, Requested, RunningId, Tell, Token};
+use nacp_proto::Payload;
+
+use super::attempts::{PendingPart, Phase};
+use super::record::Field;
+use super::{Commit, Hub, Read};
+use crate::argument;
+use crate::controls::Operator;
+use crate::failure::Failure;
+use crate::history::JobStage;
+use crate::ids::{JobId, ReaderId};
+use crate::io::Io;
+use crate::readers::{Item, Receipt};
+use crate::status::is_listable;
+use crate::wire::{self, Report, Status, detached};
+
+/// A worker sends one part at a time. This only bounds one that does not.
+const MAX_PARTS: usize = 1024;
+
+fn ok() -> Answer {
+    Answer::ok(Payload::empty())
+}
+
+impl Hub {
+    /// Gives a caller that has joined the latest progress update and the part that waits.
+    pub(super) fn catch_up(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        reader: ReaderId,
+        request: &RunningId,
+    ) {
+        let attempt = self.attempts.get(&id);
+        let progress = attempt.and_then(|attempt| attempt.progress.as_ref());
+        if let Some(update) = progress.or_else(|| self.table.get(id)?.record.progress()) {
+            // This fails only if the request has been cancelled.
+            let _ = io.node.progress(io.now, request, update);
+        }
+        if let Some(part) = attempt.and_then(|attempt| attempt.parts.front()) {
+            self.readers.offer(io, reader, &part.item);
+        }
+    }
+
+    pub(super) fn handle_progress(&mut self, io: &mut Io, id: JobId, update: &Payload) {
+        let (Some(attempt), Some(record)) = (self.attempts.get_mut(&id), self.table.record_mut(id))
+        else {
+            return;
+        };
+        self.readers.progress(io, id, update);
+        attempt.progress = Some(update.clone());
+        if is_listable(update) {
+            (record.progress, attempt.is_progress_unsaved) =
+                (Some(Box::new([detached(update)])), true);
+        }
+    }
+
+    pub(super) fn save_progress(&mut self) {
+        for (id, attempt) in &mut self.attempts {
+            if std::mem::take(&mut attempt.is_progress_unsaved)
+                && let Some(job) = self.table.get(*id)
+            {
+                self.store.save(*id, &job.record);
+            }
+        }
+    }
+
+    pub(super) fn handle_told(
+        &mut self,
+        io: &mut Io,
+        id: JobId,
+        what: Tell,
+        payload: &Payload,
+        receipt: &RunningId,
+    ) {
+        match what {
+            Tell::State => {
+                self.handle_status(io, id, payload.decode().unwrap_or_default());
+                io.respond(receipt, ok());
+            }
+            Tell::Part => self.handle_part(io, id, payload, receipt),
+        }
+    }
+
+    fn handle_status(&mut self, io: &mut Io, id: JobId, status: Status) {
+        let Some(attempt) = self.attempts.get_mut(&id) else {
+            return;
+        };
+        attempt.next_part = status.next_part.unwrap_or(attempt.next_part);
+        if let Phase::Attached { is_accepted, .. } = &mut attempt.phase
+            && !std::mem::replace(is_accepted, true)
+            && self.mailboxes.contains_key(&id)
+        {
+            self.schedule(id);
+        }
+        match (self.table.get(id).map(|job| job.stage()), status.is_paused) {
+            (Some(JobStage::Running), true) => self.set_stage(io, id, JobStage::Paused, None),
+            (Some(JobStage::Paused), false) => self.set_running(io, id),
+            _ => {}
+        }
+    }
+
+    fn handle_part(&mut self, io: &mut Io, id: JobId, payload: &Payload, receipt: &RunningId) {
+        let Some(attempt) = self
+            .attempts
+            .get_mut(&id)
+            .filter(|attempt| attempt.parts.len() < MAX_PARTS)
+        else {
+            return io.respond(receipt, Answer::rejected("too many parts are waiting"));
+        };
+        let number = attempt.next_part;
+        attempt.next_part = number.saturating_add(1);
+        if number < attempt.received_parts {
+            // The worker repeats its current part for a request that has re-attached.
+            let waiting = attempt
+                .parts
+                .iter_mut()
+                .find(|part| part.item.number == Some(number));
+            return match waiting {
+                Some(part) => io.respond(
+                    &std::mem::replace(&mut part.receipt, receipt.clone()),
+                    Answer::not_ok(wire::SUPERSEDED, Payload::empty()),
+                ),
+                None => io.respond(receipt, ok()),
+            };
+        }
+        attempt.received_parts = attempt.next_part;
+        let item = Item {
+            token: Token(io.next_id()),
+            payload: payload.clone(),
+            number: Some(number),
+        };
+        if attempt.parts.is_empty() {
+            self.readers.offer_all(io, id, &item);
+        }
+        attempt.parts.push_back(PendingPart {
+            item,
+            receipt: receipt.clone(),
+            is_consumed: false,
+        });
+        self.relay_parts(io, id);
+    }
+
+    pub(super) fn handle_receipt(&mut self, io: &mut Io, (id, token, result): Receipt) {
+        if let Some(part) = self
+            .attempts
+            .get_mut(&id)
+            .and_then(|attempt| attempt.parts.front_mut())
+            && part.item.token == token
+        {
+            part.is_consumed |= result.is_ok();
+            self.relay_parts(io, id);
+        }
+    }
+
+    /// Lets the worker continue once a part has been consumed, and offers the next.
+    pub(super) fn relay_parts(&mut self, io: &mut Io, id: JobId) {
+        let (Some(attempt), Some(job)) = (self.attempts.get_mut(&id), self.table.get(id)) else {
+            return;
+        };
+        while let Some(part) = attempt.parts.front()
+            && (job.record.is_aborted
+                || (part.is_consumed && !self.readers.is_awaited(io, id, part.item.token)))
+        {
+            io.respond(&part.receipt, ok());
+            attempt.parts.pop_front();
+            if let Some(next) = attempt.parts.front() {
+                self.readers.offer_all(io, id, &next.item);
+            }
+        }
+    }
+
+    /// A caller has gone offline, and no part waits for it any more.
+    pub(super) fn relay_all_parts(&mut self, io: &mut Io) {
+        let streaming = self
+            .attempts
+            .iter()
+            .filter(|(_, attempt)| !attempt.parts.is_empty());
+        for id in streaming.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.relay_parts(io, id);
+        }
+    }
+
+    pub(crate) fn handle_report(&mut self, request: &Requested) -> Result<(), Answer> {
+        self.check_store()?;
+        // Behind a gateway a report can arrive before its worker is listed.
+        let worker = self.workers.change(&request.from).ok_or_else(|| {
+            Failure::new("this app is not one of the hub's workers")
+                .unavailable()
+                .rejected()
+        })?;
+        worker.silent_ticks = 0;
+        let mut items = request.payload.items();
+        let (report, checkpoint): (Report, _) = (
+            argument::decode(&items.next().unwrap_or_default())?,
+            items.next(),
+        );
+        let mut answer = Answer::not_ok(wire::SUPERSEDED, Payload::empty());
+        if let Some(id) = self.current_attempt(&request.from, &report.key)
+            && let Some(attempt) = self.attempts.get_mut(&id)
+            && let Some(record) = self.table.record_mut(id)
+        {
+            if !report.log.is_empty() && attempt.log.is_none() {
+                self.store.read(
+                    id,
+                    record,
+                    &[Field::Log],
+                    Read::Report(id, attempt.number, Box::new(request.clone())),
+                );
+                return Ok(());
+            }
+            let fits = self
+                .config
+                .check_size("checkpoint", checkpoint.as_ref().map_or(0, Payload::len));
+            if report.sequence > record.reports {
+                record.reports = report.sequence;
+                if let Some(log) = attempt.log.as_mut().filter(|_| !report.log.is_empty()) {
+                    log.append(report.skipped, &report.log);
+                    log.trim();
+                    self.store
+                        .set(id, record, Field::Log, Some(wire::encode(log)));
+                }
+                if checkpoint.is_some() && fits.is_ok() {
+                    (record.parts, record.losses) = (report.parts, 0);
+                    self.store.set(id, record, Field::Checkpoint, checkpoint);
+                }
+                attempt.is_progress_unsaved = false;
+                self.store.save(id, record);
+            }
+            answer = fits.map_or_else(
+                |error| Failure::new(error).answer("limit-reached"),
+                |()| ok(),
+            );
+        }
+        self.store.after_commit(Commit::Respond(
+            Operator::Remote(request.running.clone()),
+            answer,
+        ));
+        Ok(())
+    }
+}

@@ -1,0 +1,241 @@
+//! A hub's view of its store: batched writes, and batched reads that see the values as they were when requested.
+
+use std::collections::VecDeque;
+
+use hashbrown::HashMap;
+use nacp_proto::Payload;
+
+use super::record::{Field, META, Meta, Record, record_key};
+use crate::effect::Effect;
+use crate::ids::JobId;
+use crate::io::{HubTimer, Io, Timer, backoff};
+use crate::journal::{Journal, RETRY};
+use crate::wire::encode;
+
+/// A batch of reads ends once it has so many keys or bytes.
+const BATCH_KEYS: usize = 256;
+const BATCH_BYTES: u64 = 16 << 20;
+
+#[derive(Debug)]
+enum Value {
+    Known(Option<Payload>),
+    /// With its key and size.
+    Stored(Vec<u8>, u64),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    Idle,
+    Keys(usize),
+    Backoff,
+}
+
+/// `C` waits for a commit and `R` for a read. Each kind completes in order.
+#[derive(Debug)]
+pub(super) struct Store<C, R> {
+    pub(super) meta: Meta,
+    journal: Journal<C>,
+    reads: VecDeque<(R, Vec<Value>)>,
+    /// How many reads wait for each key.
+    pinned: HashMap<Vec<u8>, usize>,
+    /// How many reads must complete before the next write, which changes one of their keys.
+    barrier: usize,
+    reading: Reading,
+    read_failures: u32,
+    read_error: Option<String>,
+}
+
+impl<C, R> Store<C, R> {
+    pub(super) fn new(meta: Meta) -> Self {
+        Self {
+            meta,
+            journal: Journal::default(),
+            reads: VecDeque::new(),
+            pinned: HashMap::new(),
+            barrier: 0,
+            reading: Reading::Idle,
+            read_failures: 0,
+            read_error: None,
+        }
+    }
+
+    pub(super) fn error(&self) -> Option<&str> {
+        self.journal.error().or(self.read_error.as_deref())
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        self.error().is_none() && !(self.journal.is_idle() && self.reads.is_empty())
+    }
+
+    pub(super) fn next_job(&mut self) -> JobId {
+        self.meta.last_job += 1;
+        self.save_meta();
+        JobId(self.meta.last_job)
+    }
+
+    fn save_meta(&mut self) {
+        self.journal.put(META.to_vec(), Some(encode(&self.meta)));
+    }
+
+    pub(super) fn save(&mut self, id: JobId, record: &Record) {
+        self.journal.put(record_key(id), Some(encode(record)));
+    }
+
+    /// Changes a value. The record must be [saved](Self::save) too.
+    pub(super) fn set(
+        &mut self,
+        id: JobId,
+        record: &mut Record,
+        field: Field,
+        value: Option<Payload>,
+    ) {
+        if value.is_none() && record.size(field) == 0 {
+            return;
+        }
+        record.sizes[field as usize] = value
+            .as_ref()
+            .map_or(0, |value| u32::try_from(value.len()).unwrap_or(u32::MAX));
+        let key = field.key(id);
+        if self.pinned.contains_key(&key) {
+            self.barrier = self.reads.len();
+        }
+        self.journal.put(key, value);
+    }
+
+    pub(super) fn delete(&mut self, id: JobId, record: &mut Record) {
+        for field in Field::INPUTS.into_iter().chain(Field::OUTPUTS) {
+            self.set(id, record, field, None);
+        }
+        self.journal.put(record_key(id), None);
+    }
+
+    /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.
+    pub(super) fn after_commit(&mut self, commit: C) {
+        if !self.journal.has_changes() {
+            self.save_meta();
+        }
+        self.journal.after_commit(commit);
+    }
+
+    pub(super) fn read(&mut self, id: JobId, record: &Record, fields: &[Field], read: R) {
+        let values = fields.iter().map(|field| {
+            if record.size(*field) == 0 {
+                return Value::Known(None);
+            }
+            let key = field.key(id);
+            if let Some(value) = self.journal.uncommitted(&key) {
+                return Value::Known(value.clone());
+            }
+            *self.pinned.entry(key.clone()).or_default() += 1;
+            Value::Stored(key, record.size(*field))
+        });
+        self.reads.push_back((read, values.collect()));
+    }
+
+    /// Returns the next completed read. A value is `None` if it is absent or damaged.
+    pub(super) fn poll_read(&mut self) -> Option<(R, Vec<Option<Payload>>)> {
+        let values = self.reads.front()?.1.iter().map(|value| match value {
+            Value::Known(value) => Some(value.clone()),
+            Value::Stored(..) => None,
+        });
+        let values = values.collect::<Option<_>>()?;
+        self.barrier = self.barrier.saturating_sub(1);
+        Some((self.reads.pop_front()?.0, values))
+    }
+
+    pub(super) fn flush(&mut self, io: &mut Io) {
+        if self.reading == Reading::Idle {
+            let (mut keys, mut bytes) = (Vec::new(), 0);
+            for value in self.reads.iter().flat_map(|(_, values)| values) {
+                if let Value::Stored(key, size) = value {
+                    keys.push(key.clone());
+                    bytes += size;
+                }
+                if keys.len() >= BATCH_KEYS || bytes >= BATCH_BYTES {
+                    break;
+                }
+            }
+            if !keys.is_empty() {
+                self.reading = Reading::Keys(keys.len());
+                io.emit(Effect::HubRead(keys));
+            }
+        }
+        if self.barrier == 0
+            && let Some(changes) = self.journal.flush()
+        {
+            io.emit(Effect::HubWrite(changes));
+        }
+    }
+
+    pub(super) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) -> Vec<C> {
+        let Err(error) = result else {
+            return self.journal.committed();
+        };
+        for commit in self
+            .journal
+            .failed(io, error, Timer::Hub(HubTimer::WriteRetry))
+        {
+            self.journal.after_commit(commit);
+        }
+        Vec::new()
+    }
+
+    pub(super) fn handle_read(
+        &mut self,
+        io: &mut Io,
+        result: Result<Vec<Option<Vec<u8>>>, String>,
+    ) {
+        let Reading::Keys(count) = self.reading else {
+            return;
+        };
+        let error = match result {
+            Ok(found) if found.len() == count => return self.fill(found),
+            Ok(found) => format!(
+                "the storage returned {} values for {count} keys",
+                found.len()
+            ),
+            Err(error) => error,
+        };
+        let retry_in = backoff(&mut self.read_failures, RETRY);
+        tracing::error!(
+            error,
+            ?retry_in,
+            "cannot read from the job store; refusing new jobs"
+        );
+        io.wake_after(retry_in, Timer::Hub(HubTimer::ReadRetry));
+        (self.reading, self.read_error) = (Reading::Backoff, Some(error));
+    }
+
+    fn fill(&mut self, found: Vec<Option<Vec<u8>>>) {
+        (self.reading, self.read_failures, self.read_error) = (Reading::Idle, 0, None);
+        let waiting = self
+            .reads
+            .iter_mut()
+            .flat_map(|(_, values)| values)
+            .filter(|value| matches!(value, Value::Stored(..)));
+        for (bytes, value) in found.into_iter().zip(waiting) {
+            let known = Value::Known(bytes.and_then(|bytes| Payload::from_received(bytes).ok()));
+            if let Value::Stored(key, _) = std::mem::replace(value, known) {
+                self.pinned
+                    .entry(key)
+                    .and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));
+            }
+        }
+    }
+
+    pub(super) fn retry_write(&mut self) {
+        self.journal.end_backoff();
+    }
+
+    pub(super) const fn retry_read(&mut self) {
+        self.reading = Reading::Idle;
+    }
+
+    /// Returns what waits for an operation that has not begun, or may not end.
+    pub(super) fn abandon(&mut self) -> (Vec<C>, Vec<R>) {
+        (
+            self.journal.take_waiters(),
+            self.reads.drain(..).map(|(read, _)| read).collect(),
+        )
+    }
+}

@@ -1,0 +1,123 @@
+//! Requests for keyed jobs, and when one replaces a retained outcome (specification, 15.3.7).
+
+use nacp_link::{Answer, Requested};
+use nacp_proto::{Payload, Text};
+
+use crate::digest::Digest;
+use crate::failure;
+use crate::ids::JobKey;
+use crate::io::Io;
+use crate::record::{SubmissionId, Verdict};
+use crate::submission::is_key;
+use crate::wire::{self, Mode, Resubmit};
+use crate::{access, argument};
+
+/// The retained outcome that a request finds under its key.
+pub(crate) struct Previous {
+    pub(crate) verdict: Verdict,
+    pub(crate) digest: Option<Digest>,
+    pub(crate) is_reported: bool,
+    /// Whether it no longer answers unmarked requests.
+    pub(crate) is_stale: bool,
+    /// Whether the request's submission has already started a job.
+    pub(crate) has_run: bool,
+}
+
+pub(crate) fn check_key(key: &str) -> Result<(), Answer> {
+    if is_key(key) {
+        Ok(())
+    } else {
+        Err(Answer::rejected("a key has 1 to 256 bytes"))
+    }
+}
+
+/// A request for a keyed job.
+pub(crate) struct Keyed {
+    pub(crate) key: JobKey,
+    /// `None` for an unmarked request.
+    pub(crate) mode: Option<Mode>,
+    pub(crate) submission: SubmissionId,
+    pub(crate) argument: Payload,
+    /// `None` for `NApp.join`, which has no argument.
+    pub(crate) digest: Option<Digest>,
+}
+
+impl Keyed {
+    /// Returns the name of the job that a request is for.
+    pub(crate) fn name_of(request: &Requested) -> Option<Text> {
+        match request.target.as_deref()? {
+            wire::JOIN => request.payload.decode().ok(),
+            wire::RESUBMIT => Some(
+                argument::decode::<Resubmit>(&request.payload.items().next()?)
+                    .ok()?
+                    .name,
+            ),
+            _ => request.target.clone(),
+        }
+    }
+
+    pub(crate) fn parse(io: &Io, request: &Requested, key: Text) -> Result<Self, Answer> {
+        check_key(&key)?;
+        let target = request.target.clone().unwrap_or_default();
+        let unmarked = (request.id.clone(), 0);
+        let (name, mode, submission, argument) = match target.as_str() {
+            wire::JOIN => (
+                request.payload.decode().unwrap_or_default(),
+                Some(Mode::Join),
+                unmarked,
+                None,
+            ),
+            wire::RESUBMIT => {
+                let (mark, argument, _): (Resubmit, _, _) = argument::split(&request.payload)?;
+                (
+                    mark.name,
+                    Some(mark.mode),
+                    (mark.id, mark.retry),
+                    Some(argument),
+                )
+            }
+            _ => (target, None, unmarked, Some(request.payload.clone())),
+        };
+        Ok(Self {
+            key: access::scoped(io, &request.from, name, key),
+            mode,
+            submission,
+            digest: argument.as_ref().map(Digest::of),
+            argument: argument.unwrap_or_default(),
+        })
+    }
+
+    pub(crate) fn not_found(&self) -> Answer {
+        let JobKey { name, key, .. } = &self.key;
+        failure::not_found(format!(
+            "no job `{name}` with the key `{key}` is known here"
+        ))
+    }
+
+    pub(crate) fn differs_from(&self, digest: Option<Digest>) -> bool {
+        self.digest
+            .zip(digest)
+            .is_some_and(|(ours, theirs)| ours != theirs)
+    }
+
+    pub(crate) fn check_argument(&self, digest: Option<Digest>) -> Result<(), Answer> {
+        if self.differs_from(digest) {
+            return Err(Answer::not_ok("key-in-use", Payload::empty()));
+        }
+        Ok(())
+    }
+
+    /// Returns whether this request starts a job in place of a retained outcome.
+    pub(crate) fn replaces(&self, previous: &Previous) -> bool {
+        let differs = self.differs_from(previous.digest);
+        match (self.mode, previous.verdict) {
+            (Some(Mode::Abort), Verdict::Failed) => !differs,
+            _ if previous.has_run => false,
+            (None, _) if previous.is_stale => true,
+            (None, Verdict::Failed | Verdict::Aborted) => previous.is_reported || differs,
+            (Some(Mode::Reattach), Verdict::Failed) => differs,
+            (Some(Mode::Retry | Mode::Resume), Verdict::Failed) => true,
+            _ => false,
+        }
+    }
+}

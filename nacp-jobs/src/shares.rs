@@ -1,0 +1,75 @@
+//! Chooses the outcome to evict, so that no caller can use the limits against another (specification, 15.3.12).
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use hashbrown::HashMap;
+use nacp_proto::AppId;
+
+/// Each caller's retained outcomes. `K` identifies one, and sorts the oldest first.
+#[derive(Debug)]
+pub(crate) struct Shares<K> {
+    count: usize,
+    bytes: u64,
+    /// The outcomes and bytes of each owner, which is `None` in a format 1 record.
+    owners: HashMap<Option<AppId>, (BTreeSet<K>, u64)>,
+    /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
+    by_count: BTreeSet<(Reverse<usize>, K)>,
+    by_bytes: BTreeSet<(Reverse<u64>, K)>,
+}
+
+impl<K> Default for Shares<K> {
+    fn default() -> Self {
+        Self {
+            count: 0,
+            bytes: 0,
+            owners: HashMap::new(),
+            by_count: BTreeSet::new(),
+            by_bytes: BTreeSet::new(),
+        }
+    }
+}
+
+impl<K: Ord + Copy> Shares<K> {
+    pub(crate) fn insert(&mut self, owner: Option<&AppId>, id: K, len: u64) {
+        (self.count, self.bytes) = (self.count + 1, self.bytes + len);
+        self.change(owner.cloned(), |ids, bytes| {
+            ids.insert(id);
+            *bytes += len;
+        });
+    }
+
+    pub(crate) fn remove(&mut self, owner: Option<&AppId>, id: K, len: u64) {
+        (self.count, self.bytes) = (self.count - 1, self.bytes - len);
+        self.change(owner.cloned(), |ids, bytes| {
+            ids.remove(&id);
+            *bytes -= len;
+        });
+    }
+
+    /// Returns the outcome to evict next, and the limit that requires it.
+    pub(crate) fn excess(&self, max_count: usize, max_bytes: u64) -> Option<(K, &'static str)> {
+        if self.count > max_count {
+            Some((self.by_count.first()?.1, "max_results"))
+        } else if self.bytes > max_bytes && self.count > 1 {
+            Some((self.by_bytes.first()?.1, "max_result_bytes"))
+        } else {
+            None
+        }
+    }
+
+    fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut BTreeSet<K>, &mut u64)) {
+        let (ids, bytes) = self.owners.entry(owner.clone()).or_default();
+        if let Some(oldest) = ids.first() {
+            self.by_count.remove(&(Reverse(ids.len()), *oldest));
+            self.by_bytes.remove(&(Reverse(*bytes), *oldest));
+        }
+        change(ids, bytes);
+        if let Some(oldest) = ids.first() {
+            self.by_count.insert((Reverse(ids.len()), *oldest));
+            self.by_bytes.insert((Reverse(*bytes), *oldest));
+        } else {
+            self.owners.remove(&owner);
+        }
+    }
+}
