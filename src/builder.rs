@@ -9,7 +9,7 @@ use std::time::Duration;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
 use nacp_proto::{AppId, AppIdError, Payload, PayloadError, ReassemblyLimits};
-use nacp_runtime::{Driver, now, wall_clock};
+use nacp_runtime::{Driver, Hub, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
 use thiserror::Error;
@@ -68,6 +68,15 @@ pub enum StartError {
     /// The job store could not be read.
     #[error("cannot load the stored jobs: {0}")]
     Jobs(StorageError),
+    /// A hub would listen beyond loopback, and any admitted app could work on its jobs.
+    #[error(
+        "refusing to run a hub on `{address}` while any app may work on its jobs: grant `Allowed::offer` to the workers, or bind to loopback"
+    )]
+    #[non_exhaustive]
+    OpenHub {
+        /// The listen address.
+        address: String,
+    },
     /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
@@ -124,6 +133,7 @@ pub struct Builder {
     stream_capacity: usize,
     jobs: nacp_jobs::Config,
     storage: Option<Arc<dyn JobStorage>>,
+    hub: Option<Hub>,
     names: Option<PathBuf>,
     pub(crate) seed: Option<[u8; 32]>,
     /// Runs once the app exists, before it accepts connections.
@@ -201,6 +211,7 @@ impl Builder {
             stream_capacity: 1024,
             jobs: nacp_jobs::Config::default(),
             storage: None,
+            hub: None,
             names: None,
             seed: None,
             on_start: None,
@@ -381,7 +392,9 @@ impl Builder {
     ///
     /// Dropping the future has no side effects.
     pub async fn start(self) -> Result<NApp, StartError> {
-        let (decl, handlers) = (self.handlers.decl(), self.handlers.checked()?);
+        let hub_jobs: Vec<_> = self.hub.iter().flat_map(Hub::entries).collect();
+        let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
+        decl.events.extend_from_slice(&hub_jobs);
         let config = self.config?;
         let (config, name) = match config.app_id() {
             kind if kind.is_kind() => {
@@ -410,14 +423,29 @@ impl Builder {
             Some(storage) => Some(storage.load().await.map_err(StartError::Jobs)?),
             None => None,
         };
+        let index = match &self.hub {
+            Some(hub) => Some(hub.take_over().await.map_err(StartError::Jobs)?),
+            None => None,
+        };
         let listeners = bind(&*transport, self.listens).await?;
-        if self.policy.is_none() && !self.admits_everybody {
-            refuse_open(&listeners)?;
+        if let Some(address) = beyond_loopback(&listeners) {
+            if self.policy.is_none() && !self.admits_everybody {
+                return Err(StartError::Open { address });
+            }
+            let ruling = |name| {
+                node.config()
+                    .permissions()?
+                    .allow_offer(node.app_id(), name)
+            };
+            if hub_jobs.iter().any(|job| ruling(&job.name).is_none()) {
+                return Err(StartError::OpenHub { address });
+            }
         }
         let mut options = nacp_runtime::Options::new(transport, &listeners);
         options.policy = self.policy;
         options.fabric = self.fabric;
         options.storage = self.storage;
+        options.hub = self.hub;
         options.reconnect = self.reconnect;
         options.auth = self.auth;
         options.exposes_auth = self.exposes_auth;
@@ -434,6 +462,9 @@ impl Builder {
         }
         if let Some(entries) = stored {
             driver.restore(entries);
+        }
+        if let Some(index) = index {
+            driver.start_hub(index);
         }
         for listener in listeners {
             driver.accept_from(listener);
@@ -456,16 +487,14 @@ async fn bind(
     Ok(listeners)
 }
 
-/// Rejects non-loopback listeners, for an app without authentication.
-fn refuse_open(listeners: &[Box<dyn Listener>]) -> Result<(), StartError> {
-    for listener in listeners {
-        let addr = listener.local_addr();
-        if addr.is_some_and(|addr| !addr.ip().to_canonical().is_loopback()) {
-            let address = listener.local_address();
-            return Err(StartError::Open { address });
-        }
-    }
-    Ok(())
+/// Returns the address of a listener that other machines can reach.
+fn beyond_loopback(listeners: &[Box<dyn Listener>]) -> Option<String> {
+    let exposed = listeners.iter().find(|listener| {
+        listener
+            .local_addr()
+            .is_some_and(|addr| !addr.ip().to_canonical().is_loopback())
+    });
+    Some(exposed?.local_address())
 }
 
 fn started_with(app: AppId) -> Config {

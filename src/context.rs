@@ -166,6 +166,20 @@ impl JobContext {
         self.invocation.key()
     }
 
+    /// Returns the number of this attempt, from 1, if a [hub](crate::Builder::hub) owns the job; otherwise 1.
+    ///
+    /// A superseded attempt can run beside its successor until its worker is reachable again. Use the number as a fencing
+    /// token, or in the names of temporary files.
+    pub fn attempt(&self) -> u32 {
+        self.invocation.attempt()
+    }
+
+    /// Appends text to the job's [log](NApp::job_log) as it is, without waiting. A hub keeps the last 64 KiB; text that has not
+    /// reached it is lost with this process. Without a hub the text goes to `tracing`.
+    pub fn log(&self, text: &str) {
+        self.invocation.log(text);
+    }
+
     /// Sends a progress update without waiting. While the caller is offline, updates are queued and then replayed. If the
     /// backlog is full they are dropped, and the next one says how many were; the newest is retained and sent later, except
     /// under [`OverflowPolicy::Strict`](crate::OverflowPolicy::Strict). Updates in transit can be lost with their connection.
@@ -223,12 +237,13 @@ impl JobContext {
         Ok(self.invocation.send_part(self.form().encode(part)?).await?)
     }
 
-    /// Records the state from which a keyed job resumes, replacing the previous one. With a job store, it completes when
+    /// Records the state from which a keyed job resumes, replacing the previous one. With a job store or a hub, it completes when
     /// the checkpoint is durable; failed writes are retried meanwhile. Work after the last checkpoint runs at least once.
     ///
     /// # Errors
     ///
-    /// [`CheckpointError`] if the value cannot be encoded, or a write fails while the job is stopping.
+    /// [`CheckpointError`] if the value cannot be encoded, a write fails while the job is stopping, or the hub
+    /// refuses the checkpoint because it is too large or the attempt has been superseded.
     ///
     /// # Cancel safety
     ///

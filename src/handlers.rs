@@ -168,8 +168,14 @@ impl Handlers {
     }
 
     /// Returns the handlers if their names are distinct and not reserved.
-    pub(crate) fn checked(self) -> Result<Vec<Registration>, DuplicateHandler> {
+    pub(crate) fn checked(self, hub_jobs: &[Entry]) -> Result<Vec<Registration>, DuplicateHandler> {
         let mut names = HashSet::from(RESERVED.map(|name| (RequestKind::Ability, name)));
+        if let Some(job) = hub_jobs
+            .iter()
+            .find(|job| !names.insert((RequestKind::Event, &job.name)))
+        {
+            return Err(duplicate(RequestKind::Event, &job.name));
+        }
         match self
             .registrations
             .iter()
@@ -201,7 +207,7 @@ impl NApp {
     /// [`DuplicateHandler`] if a name is taken. No handler is added in that case.
     pub fn add_handlers(&self, handlers: Handlers) -> Result<(), DuplicateHandler> {
         self.driver()
-            .add_handlers(handlers.checked()?)
+            .add_handlers(handlers.checked(&[])?)
             .map_err(|(kind, name)| duplicate(kind, &name))
     }
 

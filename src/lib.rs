@@ -36,6 +36,7 @@ mod grants;
 mod group;
 mod handler;
 mod handlers;
+mod hub;
 mod job;
 mod machine;
 mod members;
@@ -60,7 +61,10 @@ pub use nacp_transport_tcp as transport;
 pub use nacp_transport_ws as websocket;
 
 pub use nacp_bus::ListenerId;
-pub use nacp_jobs::{Health, Interrupted, JobInfo, JobState, Member, MemberChange};
+pub use nacp_jobs::{
+    AttemptEnd, AttemptInfo, Health, HubConfig, HubJob, Interrupted, JobInfo, JobLog, JobPage,
+    JobQuery, JobRecord, JobStage, JobState, Member, MemberChange, QueueInfo, WorkerInfo,
+};
 pub use nacp_link::{
     Cause, Config, ConfigError, DialError, JobAccess, JobAction, LinkChange, LinkInfo, LinkState,
     NodeInfo, OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered, Verdict as Decision,

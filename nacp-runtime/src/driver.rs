@@ -17,6 +17,7 @@ mod effects;
 mod emit;
 mod fabric;
 mod handlers;
+mod hub;
 mod inspect;
 mod invocation;
 #[cfg(feature = "metrics")]
@@ -72,6 +73,7 @@ use dial::Reconnector;
 pub use fabric::{Arrivals, Fabric};
 use handlers::Handlers;
 pub use handlers::{Handler, Registration};
+pub use hub::Hub;
 pub use invocation::Invocation;
 pub use subscribe::EventStream;
 use subscribe::Subscribed;
@@ -90,6 +92,8 @@ pub struct Options {
     pub fabric: Option<Arc<dyn Fabric>>,
     /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`].
     pub storage: Option<Arc<dyn JobStorage>>,
+    /// Makes the app a hub, once [`Driver::start_hub`] has been called.
+    pub hub: Option<Hub>,
     /// The default reconnect policy.
     pub reconnect: Reconnect,
     /// The default credential.
@@ -111,6 +115,7 @@ impl Options {
             policy: None,
             fabric: None,
             storage: None,
+            hub: None,
             reconnect: Reconnect::default(),
             auth: None,
             exposes_auth: false,

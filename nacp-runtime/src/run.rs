@@ -33,6 +33,7 @@ pub(crate) enum Owner {
 pub(crate) struct Job {
     pub(crate) run: RunId,
     pub(crate) key: Option<Text>,
+    pub(crate) attempt: u32,
     pub(crate) checkpoint: Option<Payload>,
 }
 
@@ -82,6 +83,7 @@ impl Run {
             owner: Owner::Worker(Box::new(Job {
                 run: start.run,
                 key: start.key,
+                attempt: start.attempt,
                 checkpoint: start.checkpoint,
             })),
             has_responded: AtomicBool::new(false),

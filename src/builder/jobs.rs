@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Builder;
-use crate::JobStorage;
+use crate::{HubConfig, HubStorage, JobStorage};
 
 impl Builder {
     /// Makes keyed jobs durable, for example in a `JobStore` (feature `store`).
@@ -14,6 +14,20 @@ impl Builder {
     /// process five times without a new checkpoint. Failed writes are retried; see [`NApp::health`](crate::NApp::health).
     pub fn jobs(mut self, storage: impl JobStorage) -> Self {
         self.storage = Some(Arc::new(storage));
+        self
+    }
+
+    /// Makes the app a hub: a durable job queue whose workers need no store.
+    ///
+    /// Callers [`run`](crate::NApp::run) jobs on it as on any app. It assigns them to the apps that declare the job and connect to
+    /// it or to its gateway. When a worker is lost, another resumes from the last [checkpoint](crate::JobContext::checkpoint).
+    /// Beyond loopback, [`Allowed::offer`](crate::Allowed::offer) must name the workers.
+    ///
+    /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. All hubs of a
+    /// storage must have the same app id. See also [`NApp::fenced`](crate::NApp::fenced).
+    #[doc(alias("queue", "broker"))]
+    pub fn hub(mut self, storage: impl HubStorage, config: HubConfig) -> Self {
+        self.hub = Some(nacp_runtime::Hub::new(storage, config));
         self
     }
 

@@ -134,8 +134,6 @@ impl Hub {
     pub(super) fn restore_attempt(&mut self, id: JobId, record: &Record) {
         if let Some(last) = record.attempts.last().filter(|last| last.end.is_none()) {
             self.insert_attempt(id, &record.name, &last.worker, last.number, Phase::Detached);
-            // Until the worker appears, the hub may be the one that has no connection.
-            self.workers.change_or_insert(&last.worker).via_gateway = true;
             self.schedule(id);
         }
     }

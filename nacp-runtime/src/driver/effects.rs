@@ -132,6 +132,8 @@ impl State {
     ) {
         match effect {
             Effect::Write(changes) => driver.spawn_write(changes),
+            Effect::HubWrite(changes) => driver.spawn_hub_write(changes),
+            Effect::HubRead(keys) => driver.spawn_hub_read(keys),
             Effect::Starting(caller) => {
                 let ticket = driver.sequencer.ticket(&caller);
                 self.reservations.push(now, caller, ticket);

@@ -16,8 +16,8 @@ use nacp_jobs::{Endpoint, Failure, HandlerId};
 use nacp_link::Answer;
 use nacp_proto::{Decl, Entry, Payload, RequestKind, Text};
 
-use super::Driver;
 use super::invocation::Invocation;
+use super::{Driver, Hub};
 use crate::clock::now;
 
 /// A longer first poll delays the requests behind it.
@@ -184,6 +184,11 @@ impl Handlers {
         }
     }
 
+    /// Declares a hub's jobs, so that no handler can take their names.
+    pub(super) fn reserve(&mut self, jobs: impl Iterator<Item = Entry>) {
+        self.decl.events.extend(jobs);
+    }
+
     pub(super) fn ability(&self, name: &str) -> Option<SharedHandler> {
         self.abilities.get(name).cloned()
     }
@@ -254,6 +259,10 @@ impl Driver {
 
     /// Removes a handler; accepted requests still use it. Returns `false` if it was not registered.
     pub fn remove_handler(self: &Arc<Self>, kind: RequestKind, name: &str) -> bool {
+        let mut of_hub = self.options.hub.iter().flat_map(Hub::entries);
+        if kind == RequestKind::Event && of_hub.any(|entry| entry.name == name) {
+            return false;
+        }
         let mut removed = None;
         self.drive(|state, now| {
             if !state.handlers.contains(kind, name) {

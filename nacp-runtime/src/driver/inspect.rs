@@ -2,9 +2,10 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
-use nacp_jobs::{Directory, Health, JobInfo, Member, MemberChange, MemberCursor};
-use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Totals, Undelivered};
+use nacp_jobs::{Directory, Endpoint, Health, JobInfo, Member, MemberChange, MemberCursor};
+use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Token, Totals, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal};
 
 use super::{Driver, State};
@@ -141,10 +142,19 @@ impl Driver {
         job: &MessageId,
         signal: Signal,
     ) -> Result<Answer, Undelivered> {
+        self.operate(|endpoint, now, token| endpoint.control(now, job, signal, token))
+            .await
+    }
+
+    /// Gives a command as the local operator, and waits for its response.
+    pub(super) async fn operate(
+        self: &Arc<Self>,
+        command: impl FnOnce(&mut Endpoint, Instant, Token),
+    ) -> Result<Answer, Undelivered> {
         let answer = Arc::new(OnceLock::new());
         let controlling = self.command(|state, now, token| {
             state.controlled.insert(token, Arc::clone(&answer));
-            state.endpoint.control(now, job, signal, token);
+            command(&mut state.endpoint, now, token);
         });
         controlling.await?;
         answer.get().cloned().ok_or(Undelivered::Terminated)

@@ -73,6 +73,22 @@ impl Invocation {
         self.run.job()?.key.as_deref()
     }
 
+    /// Returns the number of the attempt if a hub owns the job, otherwise 1.
+    pub fn attempt(&self) -> u32 {
+        self.run.job().map_or(1, |job| job.attempt)
+    }
+
+    /// Appends to the job's log at its hub without waiting. Without a hub the text goes to `tracing`.
+    pub fn log(&self, text: &str) {
+        let is_kept = self.job().is_ok_and(|run| {
+            self.driver
+                .drive_later(|state, now| state.endpoint.log(now, run, text))
+        });
+        if !is_kept {
+            tracing::info!(job = %self.run.name, key = self.key(), text, "job log");
+        }
+    }
+
     /// Returns why the handler should stop, if it should.
     pub fn interruption(&self) -> Option<Interrupted> {
         self.run.interrupted()
@@ -193,7 +209,15 @@ impl Invocation {
         let storing = self
             .driver
             .command(|state, now, token| state.endpoint.checkpoint(now, run, checkpoint, token));
-        storing.await.map_err(|_| {
+        storing.await.map_err(|reason| {
+            if reason == Undelivered::Discarded {
+                return "this attempt has been superseded, or its app has terminated".to_owned();
+            }
+            if matches!(reason, Undelivered::Refused | Undelivered::TooLarge) {
+                return "the hub refused the checkpoint; it may exceed `max_value_bytes`"
+                    .to_owned();
+            }
+
             self.driver
                 .health()
                 .store_error

@@ -25,6 +25,7 @@ pub(crate) struct Published(Mutex<Times>);
 impl Driver {
     /// Publishes the metrics now. They are also published every 5 s.
     pub fn publish_metrics(&self) {
+        self.publish_queues();
         let app = self.app.to_string();
         let (info, totals, links) = {
             let mut state = self.lock();
@@ -89,6 +90,36 @@ impl Driver {
         counter!("nacp_reports_total", "app" => app, "reason" => "handshake-failed").increment(1);
     }
 
+    fn publish_queues(&self) {
+        let queues = self.lock().endpoint.queues(now());
+        for queue in queues {
+            let labels = [("app", self.app.to_string()), ("name", queue.name)];
+            let stages = [
+                ("queued", queue.queued),
+                ("delayed", queue.delayed),
+                ("paused", queue.paused),
+                ("running", queue.running),
+                ("succeeded", queue.succeeded),
+                ("failed", queue.failed),
+                ("aborted", queue.aborted),
+            ];
+            for (stage, count) in stages {
+                let [app, name] = labels.clone();
+                gauge!("nacp_hub_jobs", &[app, name, ("stage", stage.to_owned())])
+                    .set(count as f64);
+            }
+            let slots = queue
+                .workers
+                .iter()
+                .map(|worker| worker.slots)
+                .filter(|slots| *slots > 0);
+            gauge!("nacp_hub_oldest_queued_seconds", &labels)
+                .set(queue.oldest_age_ms as f64 / 1000.0);
+            gauge!("nacp_hub_workers", &labels).set(slots.clone().count() as f64);
+            gauge!("nacp_hub_slots", &labels).set(slots.sum::<u64>() as f64);
+        }
+    }
+
     pub(super) fn record_handler(&self, run: &Run, began: Instant, answer: &Answer) {
         let labels = [
             ("app", self.app.to_string()),
@@ -132,6 +163,14 @@ pub(crate) async fn publish(driver: Arc<Driver>) {
 }
 
 fn describe() {
+    describe_gauge!("nacp_hub_jobs", "A hub's jobs in each stage.");
+    describe_gauge!(
+        "nacp_hub_oldest_queued_seconds",
+        Unit::Seconds,
+        "Age of the oldest queued job."
+    );
+    describe_gauge!("nacp_hub_workers", "Workers that accept the job.");
+    describe_gauge!("nacp_hub_slots", "Slots of those workers, free or in use.");
     describe_gauge!(
         "nacp_connections",
         "Open connections, including unregistered ones."

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt as _;
 use nacp_jobs::Change;
-use nacp_store::Entries;
+use nacp_store::{Entries, StorageError};
 
 use super::Driver;
 
@@ -19,10 +19,10 @@ impl Driver {
     pub(super) fn spawn_write(self: &Arc<Self>, changes: Vec<Change>) {
         let driver = Arc::clone(self);
         self.runtime.spawn(async move {
-            let written = AssertUnwindSafe(driver.store(changes)).catch_unwind().await;
-            let error = written
-                .unwrap_or_else(|_| Err("the storage panicked".to_owned()))
-                .err();
+            let error = guarded(driver.store(changes))
+                .await
+                .err()
+                .map(|error| error.to_string());
             driver.drive(|state, now| {
                 state
                     .endpoint
@@ -31,18 +31,29 @@ impl Driver {
         });
     }
 
-    async fn store(&self, changes: Vec<Change>) -> Result<(), String> {
+    async fn store(&self, changes: Vec<Change>) -> Result<(), StorageError> {
         let storage = self
             .options
             .storage
             .as_ref()
             .ok_or("no storage is configured")?;
-        let changes = changes
-            .into_iter()
-            .map(|(key, value)| (key, value.map(|value| value.as_cbor().to_vec())));
-        storage
-            .write(changes.collect())
-            .await
-            .map_err(|error| error.to_string())
+        storage.write(to_bytes(changes)).await
     }
+}
+
+/// Turns a panic of a user's storage into an error.
+pub(super) async fn guarded<T>(
+    operation: impl Future<Output = Result<T, StorageError>>,
+) -> Result<T, StorageError> {
+    AssertUnwindSafe(operation)
+        .catch_unwind()
+        .await
+        .unwrap_or_else(|_| Err("the storage panicked".into()))
+}
+
+pub(super) fn to_bytes(changes: Vec<Change>) -> Vec<nacp_store::Change> {
+    changes
+        .into_iter()
+        .map(|(key, value)| (key, value.map(|value| value.as_cbor().to_vec())))
+        .collect()
 }

@@ -1,0 +1,158 @@
+//! A hub's store: taking it over, loading it, reading and writing, and stopping when it is fenced.
+
+use std::fmt;
+use std::sync::Arc;
+
+use nacp_jobs::{Change, HubConfig, HubIndex};
+use nacp_link::{Answer, Undelivered};
+use nacp_proto::{Entry, Payload};
+use nacp_store::{HubStorage, StorageError, WriteError};
+use tokio_util::sync::CancellationToken;
+
+use super::Driver;
+use super::store::{guarded, to_bytes};
+use crate::clock::wall_clock;
+
+/// The records loaded with one scan.
+const PAGE: usize = 16_384;
+
+/// A hub's storage and options, for [`Options::hub`](crate::Options::hub).
+pub struct Hub {
+    storage: Box<dyn HubStorage>,
+    config: HubConfig,
+    fenced: CancellationToken,
+}
+
+impl Hub {
+    /// Pairs a storage with the options.
+    pub fn new(storage: impl HubStorage, config: HubConfig) -> Self {
+        Self {
+            storage: Box::new(storage),
+            config,
+            fenced: CancellationToken::new(),
+        }
+    }
+
+    /// Returns the hub's jobs as entries of a declaration.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        self.config.jobs.iter().map(|job| Entry {
+            name: job.name.as_str().into(),
+            description: job.description.as_str().into(),
+            ..Entry::default()
+        })
+    }
+
+    /// Waits as a standby until this hub is the store's only writer, and loads the index. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the store cannot be read, or is not a hub's.
+    pub async fn take_over(&self) -> Result<HubIndex, StorageError> {
+        self.storage.acquire().await?;
+        let mut index = HubIndex::default();
+        loop {
+            let page = self.storage.scan(index.remaining(), PAGE).await?;
+            if page.is_empty() {
+                return Ok(index);
+            }
+            index.extend(page)?;
+        }
+    }
+}
+
+impl fmt::Debug for Hub {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Hub")
+            .field("config", &self.config)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Driver {
+    fn hub(&self) -> Result<&Hub, StorageError> {
+        Ok(self.options.hub.as_ref().ok_or("no hub is configured")?)
+    }
+
+    /// Starts [`Options::hub`](crate::Options::hub) with the result of [`Hub::take_over`]. Call it once, before any connection.
+    pub fn start_hub(self: &Arc<Self>, index: HubIndex) {
+        let Ok(hub) = self.hub() else {
+            return;
+        };
+        self.drive(|state, now| {
+            state.handlers.reserve(hub.entries());
+            state
+                .endpoint
+                .start_hub(now, wall_clock(), hub.config.clone(), index);
+        });
+        let driver = Arc::clone(self);
+        self.spawn(async move {
+            if let Ok(hub) = driver.hub() {
+                hub.storage.fenced().await;
+                driver.fence();
+            }
+        });
+    }
+
+    /// Waits until another hub has taken over the store, and this node has ended. Cancel safe.
+    pub async fn fenced(&self) {
+        let Ok(hub) = self.hub() else {
+            return std::future::pending().await;
+        };
+        hub.fenced.cancelled().await;
+        self.tasks.wait().await;
+    }
+
+    /// Calls an ability of this app's own hub. Once polled, the call takes effect.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node ends first.
+    pub async fn call_hub(
+        self: &Arc<Self>,
+        ability: &str,
+        argument: &Payload,
+    ) -> Result<Answer, Undelivered> {
+        self.operate(|endpoint, now, token| endpoint.call_hub(now, ability, argument, token))
+            .await
+    }
+
+    fn fence(self: &Arc<Self>) {
+        if let Ok(hub) = self.hub()
+            && !hub.fenced.is_cancelled()
+        {
+            tracing::error!("another hub has taken over the store; closing all connections");
+            hub.fenced.cancel();
+        }
+        self.terminate_now();
+    }
+
+    pub(super) fn spawn_hub_write(self: &Arc<Self>, changes: Vec<Change>) {
+        let driver = Arc::clone(self);
+        self.runtime.spawn(async move {
+            let written =
+                guarded(async { driver.hub()?.storage.write(to_bytes(changes)).await }).await;
+            let error = written.err().map(|error| driver.handle_store_error(&error));
+            driver.drive(|state, now| {
+                state
+                    .endpoint
+                    .handle_hub_written(now, error.as_deref().map_or(Ok(()), Err))
+            });
+        });
+    }
+
+    pub(super) fn spawn_hub_read(self: &Arc<Self>, keys: Vec<Vec<u8>>) {
+        let driver = Arc::clone(self);
+        self.runtime.spawn(async move {
+            let read = guarded(async { driver.hub()?.storage.get(keys).await }).await;
+            let read = read.map_err(|error| driver.handle_store_error(&error));
+            driver.drive(|state, now| state.endpoint.handle_hub_read(now, read));
+        });
+    }
+
+    fn handle_store_error(self: &Arc<Self>, error: &StorageError) -> String {
+        if matches!(error.downcast_ref(), Some(WriteError::Fenced)) {
+            self.fence();
+        }
+        error.to_string()
+    }
+}
