@@ -84,6 +84,8 @@ pub use nacp_runtime::{
     RegisterPolicy, Value,
 };
 pub use nacp_store::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
+#[cfg(feature = "postgres")]
+pub use nacp_store::{ConnectStoreError, ConnectStoreErrorKind, PostgresStore};
 #[cfg(feature = "store")]
 pub use nacp_store::{JobStore, OpenError, OpenErrorKind};
 
