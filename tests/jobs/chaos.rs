@@ -6,6 +6,7 @@
 mod history;
 mod oracle;
 mod process;
+mod recorder;
 mod roles;
 mod supervisor;
 
@@ -17,8 +18,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep};
 
-use self::history::{CALLERS, History, WORKERS};
+use self::history::{CALLERS, WORKERS};
 use self::oracle::Oracle;
+use self::recorder::History;
 use self::roles::FAILOVER_DELAY;
 use self::supervisor::{Fault, Supervisor};
 use crate::cluster::{Outcome, secs};

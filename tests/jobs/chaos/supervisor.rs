@@ -10,8 +10,9 @@ use nacp::NApp;
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::history::{CALLERS, Event, History, Id, Kind, Step, Verdict, WORKERS};
+use super::history::{CALLERS, Event, Id, Kind, Step, Verdict, WORKERS};
 use super::process::Process;
+use super::recorder::History;
 use super::roles::{self, FAILOVER_DELAY, Order};
 use crate::cluster::secs;
 

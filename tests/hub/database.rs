@@ -1,0 +1,144 @@
+//! A hub storage in memory that outlives its hubs, and fails on demand.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use async_trait::async_trait;
+use nacp::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
+use tokio::sync::watch;
+
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) enum Mode {
+    #[default]
+    Healthy,
+    /// Writes wait.
+    Stalled,
+    /// Reads and writes fail.
+    Down,
+    /// Writes are committed, and then fail.
+    LosesReplies,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Database {
+    entries: Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>,
+    mode: watch::Sender<Mode>,
+    epoch: watch::Sender<u32>,
+}
+
+impl Database {
+    pub(crate) fn set(&self, mode: Mode) {
+        self.mode.send_replace(mode);
+    }
+
+    /// Returns a handle that becomes active at the next [`take_over`](Self::take_over).
+    pub(crate) fn standby(&self) -> Handle {
+        Handle {
+            database: self.clone(),
+            epoch: *self.epoch.borrow() + 1,
+        }
+    }
+
+    pub(crate) fn take_over(&self) {
+        self.epoch.send_modify(|epoch| *epoch += 1);
+    }
+
+    pub(crate) fn open(&self) -> Handle {
+        let handle = self.standby();
+        self.take_over();
+        handle
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.entries
+            .lock()
+            .unwrap()
+            .iter()
+            .map(|(key, value)| key.len() + value.len())
+            .sum()
+    }
+}
+
+pub(crate) struct Handle {
+    database: Database,
+    epoch: u32,
+}
+
+type Guard<'a> = MutexGuard<'a, BTreeMap<Vec<u8>, Vec<u8>>>;
+
+impl Handle {
+    fn entries(&self) -> Result<Guard<'_>, StorageError> {
+        if *self.database.epoch.borrow() != self.epoch {
+            return Err(WriteError::Fenced.into());
+        }
+        if *self.database.mode.borrow() == Mode::Down {
+            return Err("the database is down".into());
+        }
+        Ok(self.database.entries.lock().unwrap())
+    }
+}
+
+#[async_trait]
+impl JobStorage for Handle {
+    async fn load(&self) -> Result<Entries, StorageError> {
+        Err("a hub must not load everything".into())
+    }
+
+    async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError> {
+        let mode = *self
+            .database
+            .mode
+            .subscribe()
+            .wait_for(|mode| *mode != Mode::Stalled)
+            .await?;
+        let mut entries = self.entries()?;
+        for (key, value) in changes {
+            match value {
+                Some(value) => entries.insert(key, value),
+                None => entries.remove(&key),
+            };
+        }
+        if mode == Mode::LosesReplies {
+            return Err(WriteError::OutcomeUnknown.into());
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl HubStorage for Handle {
+    async fn acquire(&self) -> Result<(), StorageError> {
+        self.database
+            .epoch
+            .subscribe()
+            .wait_for(|epoch| *epoch == self.epoch)
+            .await?;
+        Ok(())
+    }
+
+    async fn fenced(&self) {
+        self.database
+            .epoch
+            .subscribe()
+            .wait_for(|epoch| *epoch > self.epoch)
+            .await
+            .unwrap();
+    }
+
+    async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let entries = self.entries()?;
+        Ok(keys.iter().map(|key| entries.get(key).cloned()).collect())
+    }
+
+    async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {
+        let entries = self.entries()?;
+        let found = entries
+            .iter()
+            .filter(|(key, _)| range.contains(*key))
+            .take(limit);
+        Ok(found
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect())
+    }
+}

@@ -1,0 +1,23 @@
+//! The hub (`docs/protocol.md`, section 16), checked through the public API.
+#![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
+
+#[macro_use]
+mod cluster;
+mod database;
+#[path = "../facade/faults.rs"]
+#[expect(dead_code, reason = "shared with the facade tests")]
+mod faults;
+#[path = "../jobs/network.rs"]
+mod network;
+#[path = "../facade/wire.rs"]
+#[expect(dead_code, reason = "shared with the facade tests")]
+mod wire;
+
+mod callers;
+#[cfg(target_os = "linux")]
+mod chaos;
+mod history;
+mod leases;
+mod limits;
+mod outages;
+mod retries;

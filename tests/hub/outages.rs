@@ -1,0 +1,207 @@
+//! The hub, its store or its gateway is unavailable.
+
+use nacp::AttemptEnd;
+
+use crate::cluster::{Cluster, Outcome, join, pass, result, secs, send, waits, within};
+use crate::database::Mode;
+
+in_each_topology! {
+    nothing_is_confirmed_before_it_is_committed,
+    a_failing_store_refuses_new_jobs_and_loses_nothing,
+    writes_whose_replies_were_lost_take_effect_once_across_a_restart,
+    workers_continue_without_the_hub_and_checkpoints_wait,
+    a_result_waits_at_the_worker_through_a_long_outage,
+    a_lease_starts_afresh_after_a_restart,
+}
+
+async fn nothing_is_confirmed_before_it_is_committed(cluster: &mut Cluster) -> Outcome {
+    let (caller, mut job, attempt) = cluster.running().await;
+    cluster.worker("b").await;
+    cluster.database.set(Mode::Stalled);
+    let second = send(&caller, "second").await;
+    let mut checkpoint = Box::pin(attempt.checkpoint(&2));
+    tokio::join!(
+        waits(60, second.accepted()),
+        waits(60, &mut checkpoint),
+        cluster.no_attempt(60)
+    );
+    cluster.database.set(Mode::Healthy);
+    within(1, checkpoint).await?;
+    within(1, second.accepted()).await?;
+
+    cluster.database.set(Mode::Stalled);
+    attempt.succeed("done");
+    tokio::join!(waits(60, job.next()), waits(60, second.abort()));
+    cluster.crash("hub").await;
+    cluster.database.set(Mode::Healthy);
+    cluster.hub().await;
+    assert_eq!(result(job).await?, "done");
+    assert_eq!(cluster.ends("k").await, [AttemptEnd::Succeeded]);
+    Ok(())
+}
+
+async fn a_failing_store_refuses_new_jobs_and_loses_nothing(cluster: &mut Cluster) -> Outcome {
+    let (caller, _job, attempt) = cluster.running().await;
+    for mode in [Mode::Down, Mode::LosesReplies] {
+        cluster.database.set(mode);
+        attempt.log("line\n");
+        let mut checkpoint = Box::pin(attempt.checkpoint(&2));
+        waits(60, &mut checkpoint).await;
+        assert!(caller.health("hub").await?.store_error.is_some());
+        assert_fails!(result(send(&caller, "refused").await).await, Refused);
+        cluster.database.set(Mode::Healthy);
+        within(6, checkpoint).await?;
+        assert_eq!(caller.health("hub").await?.store_error, None);
+    }
+    cluster.crash("a").await;
+    cluster.restart_hub().await;
+    cluster.worker("a").await;
+    assert_eq!(cluster.attempt(5).await.origin(), (2, Some(2)));
+    assert_eq!(
+        caller
+            .job_log("hub", &cluster.record("k").await, 0)
+            .await?
+            .text,
+        "line\nline\n"
+    );
+    assert_fails!(join(&caller, "refused").await, NotFound);
+    Ok(())
+}
+
+async fn writes_whose_replies_were_lost_take_effect_once_across_a_restart(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let (caller, _job, attempt) = cluster.running().await;
+    cluster.database.set(Mode::LosesReplies);
+    let second = send(&caller, "second").await;
+    attempt.log("line\n");
+    waits(10, second.accepted()).await;
+    cluster.crash("hub").await;
+    cluster.database.set(Mode::Healthy);
+    cluster.hub().await;
+    attempt.succeed("done");
+    cluster.attempt(5).await.succeed("second");
+    assert_eq!(result(second).await?, "second");
+    assert_eq!(
+        caller
+            .job_log("hub", &cluster.record("k").await, 0)
+            .await?
+            .text,
+        "line\n"
+    );
+    cluster.no_attempt(60).await;
+    Ok(())
+}
+
+async fn workers_continue_without_the_hub_and_checkpoints_wait(cluster: &mut Cluster) -> Outcome {
+    let (_caller, job, attempt) = cluster.running().await;
+    cluster.worker("b").await;
+    for is_graceful in [false, true] {
+        if is_graceful {
+            within(5, cluster.app("hub").drain(secs(60))).await;
+        }
+        cluster.crash("hub").await;
+        let mut checkpoint = Box::pin(attempt.checkpoint(&2));
+        waits(300, &mut checkpoint).await;
+        attempt.check()?;
+        cluster.hub().await;
+        within(5, checkpoint).await?;
+        cluster.no_attempt(60).await;
+    }
+    attempt.succeed("done");
+    assert_eq!(result(job).await?, "done");
+    Ok(())
+}
+
+async fn a_result_waits_at_the_worker_through_a_long_outage(cluster: &mut Cluster) -> Outcome {
+    let (caller, _job, attempt) = cluster.running().await;
+    cluster.crash("hub").await;
+    attempt.succeed("done");
+    pass(3600).await;
+    cluster.hub().await;
+    cluster.no_attempt(60).await;
+    assert_eq!(join(&caller, "k").await?, "done");
+    Ok(())
+}
+
+async fn a_lease_starts_afresh_after_a_restart(cluster: &mut Cluster) -> Outcome {
+    let (_caller, _job, _lost) = cluster.running().await;
+    cluster.worker("b").await;
+    cluster.crash("a").await;
+    cluster.no_attempt(25).await;
+    cluster.restart_hub().await;
+    cluster.no_attempt(29).await;
+    assert_eq!(cluster.attempt(10).await.origin(), (2, Some(1)));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn leases_do_not_expire_while_the_gateway_is_down() -> Outcome {
+    Cluster::test(true, async |cluster| {
+        let (_caller, job, attempt) = cluster.running().await;
+        cluster.worker("b").await;
+        for restarts_hub in [false, true] {
+            cluster.crash("gateway").await;
+            if restarts_hub {
+                cluster.restart_hub().await;
+            }
+            pass(300).await;
+            cluster.gateway().await;
+            cluster.no_attempt(60).await;
+        }
+        attempt.succeed("done");
+        assert_eq!(result(job).await?, "done");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_workers_and_callers_move_from_a_silent_hub_to_its_standby() -> Outcome {
+    Cluster::test(false, async |cluster| {
+        cluster.target = "hub@hub,standby";
+        let (_caller, mut job, attempt) = cluster.running().await;
+        let standby = cluster
+            .builder("hub", "standby")
+            .rights(cluster.grants.clone());
+        let mut standby = Box::pin(
+            standby
+                .hub(cluster.database.standby(), cluster.config.clone())
+                .start(),
+        );
+        waits(60, &mut standby).await;
+        cluster.network.mute("hub");
+        cluster.database.take_over();
+        let _standby = within(1, standby).await?;
+        within(10, cluster.app("hub").fenced()).await;
+        cluster.worker("b").await;
+        cluster.no_attempt(60).await;
+        attempt.succeed("done");
+        assert_eq!(within(30, job.response::<String>()).await?, "done");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_replaces_a_silent_hub_at_the_gateway() -> Outcome {
+    Cluster::test(true, async |cluster| {
+        let (_caller, job, attempt) = cluster.running().await;
+        cluster.worker("b").await;
+        cluster.network.mute("hub");
+        let standby = cluster
+            .builder("hub", "standby")
+            .rights(cluster.grants.clone());
+        let standby = standby
+            .hub(cluster.database.open(), cluster.config.clone())
+            .start()
+            .await?;
+        within(5, standby.connect(cluster.target).keep_trying()).await?;
+        within(1, attempt.checkpoint(&2)).await?;
+        cluster.no_attempt(60).await;
+        attempt.succeed("done");
+        assert_eq!(result(job).await?, "done");
+        Ok(())
+    })
+    .await
+}

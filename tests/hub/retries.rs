@@ -1,0 +1,130 @@
+//! Retries and timeouts, which need no caller.
+
+use nacp::{AttemptEnd, JobStage};
+
+use crate::cluster::{Cluster, Outcome, join, kind, pass, result, secs, waits, within};
+
+in_each_topology! {
+    retries_back_off_across_a_restart_until_they_are_used_up,
+    an_attempt_that_times_out_is_stopped_and_retried,
+    a_pause_stops_the_timeout,
+    a_bad_argument_is_not_retried,
+    an_operator_retries_from_the_checkpoint_or_from_the_start,
+    a_reported_failure_runs_again_on_a_new_request,
+}
+
+async fn retries_back_off_across_a_restart_until_they_are_used_up(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.config.jobs[0].retries = 2;
+    cluster.config.jobs[0].retry_delay = secs(100);
+    let (_caller, _job, attempt) = cluster.running().await;
+    cluster.crash("caller").await;
+    attempt.fail("first");
+    cluster.no_attempt(99).await;
+    assert_eq!(cluster.record("k").await.stage, JobStage::Delayed);
+    cluster.attempt(2).await.fail("second");
+    pass(1).await;
+    cluster.restart_hub().await;
+    cluster.no_attempt(195).await;
+    // The wall clock, which a restart relies on, does not follow virtual time.
+    let attempt = cluster.attempt(110).await;
+    assert_eq!(attempt.origin(), (3, Some(1)));
+    attempt.fail("third");
+    cluster.no_attempt(600).await;
+    let error = assert_fails!(join(&cluster.caller("second").await, "k").await, Failed);
+    assert_eq!(error.remote_error().unwrap(), "third");
+    let errors: Vec<_> = cluster
+        .record("k")
+        .await
+        .attempts
+        .into_iter()
+        .filter_map(|attempt| attempt.error)
+        .collect();
+    assert_eq!(errors, ["first", "second", "third"]);
+    Ok(())
+}
+
+async fn an_attempt_that_times_out_is_stopped_and_retried(cluster: &mut Cluster) -> Outcome {
+    cluster.config.jobs[0].retries = 1;
+    cluster.config.jobs[0].attempt_timeout = Some(secs(20));
+    let (_caller, job, first) = cluster.running().await;
+    waits(19, first.interrupted()).await;
+    pass(1).await;
+    first.stop().await;
+    let second = cluster.attempt(5).await;
+    cluster.restart_hub().await;
+    within(50, second.interrupted()).await;
+    assert_eq!(kind(&assert_fails!(result(job).await, Failed)), "timed-out");
+    assert_eq!(cluster.ends("k").await, [AttemptEnd::TimedOut; 2]);
+    Ok(())
+}
+
+async fn a_pause_stops_the_timeout(cluster: &mut Cluster) -> Outcome {
+    cluster.config.jobs[0].attempt_timeout = Some(secs(20));
+    let (_caller, job, attempt) = cluster.running().await;
+    within(1, job.pause()).await?;
+    pass(1).await;
+    waits(60, attempt.pause_point()).await;
+    within(1, job.resume()).await?;
+    waits(19, attempt.interrupted()).await;
+    within(2, attempt.interrupted()).await;
+    Ok(())
+}
+
+async fn a_bad_argument_is_not_retried(cluster: &mut Cluster) -> Outcome {
+    cluster.config.jobs[0].retries = 3;
+    let caller = cluster.start().await;
+    cluster.worker("a").await;
+    let job = caller.run("hub", "work", &7).key("k").await?;
+    assert_eq!(kind(&result(job).await.unwrap_err()), "bad-argument");
+    assert_eq!(cluster.ends("k").await, [AttemptEnd::Failed]);
+    Ok(())
+}
+
+async fn an_operator_retries_from_the_checkpoint_or_from_the_start(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let (caller, _job, mut attempt) = cluster.running().await;
+    let operator = cluster.caller("operator").await;
+    for (from_start, origin) in [(false, (2, Some(1))), (true, (3, None))] {
+        attempt.fail("broken");
+        assert_fails!(join(&caller, "k").await, Failed);
+        cluster.restart_hub().await;
+        operator
+            .retry_job("hub", &cluster.record("k").await, from_start)
+            .await?;
+        attempt = cluster.attempt(1).await;
+        assert_eq!((&*attempt.argument, attempt.origin()), ("k", origin));
+    }
+    attempt.succeed("done");
+    assert_eq!(join(&caller, "k").await?, "done");
+    operator
+        .retry_job("hub", &cluster.record("k").await, true)
+        .await
+        .unwrap_err();
+    cluster.no_attempt(60).await;
+    Ok(())
+}
+
+async fn a_reported_failure_runs_again_on_a_new_request(cluster: &mut Cluster) -> Outcome {
+    let (caller, job, attempt) = cluster.running().await;
+    attempt.fail("broken");
+    assert_fails!(result(job).await, Failed);
+    pass(1).await;
+    let job = caller
+        .run("hub", "work", "k")
+        .key("k")
+        .retry(1, secs(1))
+        .retry_from_checkpoint()
+        .await?;
+    let attempt = cluster.attempt(1).await;
+    assert_eq!(attempt.origin().1, None);
+    attempt.checkpoint(&5).await?;
+    attempt.fail("broken");
+    let attempt = cluster.attempt(3).await;
+    assert_eq!(attempt.origin().1, Some(5));
+    attempt.succeed("done");
+    assert_eq!(result(job).await?, "done");
+    Ok(())
+}
