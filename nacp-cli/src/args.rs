@@ -12,6 +12,7 @@ mod emit;
 mod explain;
 mod gateway;
 mod generate;
+mod hub;
 mod jobs;
 mod keys;
 mod ls;
@@ -20,6 +21,7 @@ mod ping;
 mod probe;
 mod proxy;
 mod serve;
+mod size;
 mod steer;
 mod sub;
 mod tls;
@@ -42,6 +44,7 @@ pub(crate) use emit::EmitArgs;
 pub(crate) use explain::ExplainArgs;
 pub(crate) use gateway::GatewayArgs;
 pub(crate) use generate::{CompletionsArgs, ManArgs};
+pub(crate) use hub::HubArgs;
 pub(crate) use jobs::JobsArgs;
 pub(crate) use keys::KeysArgs;
 pub(crate) use ls::LsArgs;
@@ -50,6 +53,7 @@ pub(crate) use ping::PingArgs;
 pub(crate) use probe::ProbeArgs;
 pub(crate) use proxy::ProxyArgs;
 pub(crate) use serve::{ServeArgs, share};
+pub(crate) use size::size;
 pub(crate) use steer::{SignalArgs, SteerArgs};
 pub(crate) use sub::SubArgs;
 pub(crate) use tls::TlsArgs;
@@ -74,7 +78,7 @@ const PAGE: &str = "\
 \x1b[1mCommands\x1b[0m, each with examples in nacp-cli COMMAND --help
   look   probe ls jobs console
   talk   call sub emit pause resume abort signal
-  run    serve gateway mcp keys
+  run    serve gateway hub mcp keys
   test   demo bench proxy
   read   explain completions man
 
@@ -196,6 +200,7 @@ pub(crate) enum Command {
     Emit(EmitArgs),
     Serve(ServeArgs),
     Gateway(GatewayArgs),
+    Hub(HubArgs),
     Ls(LsArgs),
     Bench(BenchArgs),
     Proxy(ProxyArgs),
@@ -228,6 +233,7 @@ impl Command {
             Self::Emit(_) => "emit",
             Self::Serve(_) => "serve",
             Self::Gateway(_) => "gateway",
+            Self::Hub(_) => "hub",
             Self::Ls(_) => "ls",
             Self::Bench(_) => "bench",
             Self::Proxy(_) => "proxy",
@@ -257,6 +263,7 @@ impl Command {
             | Self::Watch(_) => true,
             Self::Top(args) => !args.once,
             Self::Gateway(args) => !args.check,
+            Self::Hub(args) => !args.check,
             Self::Probe(args) => args.watch.is_some(),
             Self::Call(_)
             | Self::Jobs(_)

@@ -10,6 +10,7 @@ pub(crate) mod emit;
 pub(crate) mod explain;
 pub(crate) mod gateway;
 pub(crate) mod generate;
+pub(crate) mod hub;
 pub(crate) mod jobs;
 pub(crate) mod keys;
 pub(crate) mod ls;

@@ -22,7 +22,10 @@ const WINDOW: Duration = Duration::from_secs(10);
 
 /// Starts logging. Servers log warnings by default; `-v` adds link events, and `-vv` everything.
 pub(crate) fn init(global: &GlobalArgs, command: &Command) {
-    let is_server = matches!(command, Command::Gateway(_) | Command::Serve(_));
+    let is_server = matches!(
+        command,
+        Command::Gateway(_) | Command::Hub(_) | Command::Serve(_)
+    );
     let filter = match global.verbose {
         0 if is_server && !global.quiet => "nacp=warn",
         0 => return,

@@ -72,6 +72,7 @@ fn carry_out(command: Command, output: &mut Output) -> Result<(), Stop> {
         Command::Bench(args) => online(output, async |o, i| cmd::bench::run(args, o, i).await),
         Command::Serve(args) => online(output, async |o, i| cmd::serve::run(args, o, i).await),
         Command::Gateway(args) => online(output, async |o, i| cmd::gateway::run(args, o, i).await),
+        Command::Hub(args) => online(output, async |o, i| cmd::hub::run(args, o, i).await),
         Command::Ls(args) => online(output, async |o, i| cmd::ls::run(args, o, i).await),
         Command::Proxy(args) => online(output, async |o, i| cmd::proxy::run(args, o, i).await),
         Command::Console(args) => online(output, async |o, i| cmd::console::run(args, o, i).await),

@@ -12,6 +12,7 @@ use ciborium::Value;
 use crate::cmd::decode::diag::diag;
 use crate::cmd::sub::template::Template;
 use crate::output::{hung, table};
+use crate::service::{Config, Role};
 use crate::target::Target;
 use crate::{args, escape, value};
 
@@ -60,6 +61,30 @@ fn arguments_are_parsed_in_linear_time() {
     });
     scales(&["9"], |text| {
         assert!(value::payload(&format!(r#"{{"$bigint":"{text}"}}"#)).is_err())
+    });
+}
+
+#[test]
+fn configuration_and_pem_files_are_parsed_in_linear_time() {
+    fn saved(text: &str) -> tempfile::NamedTempFile {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        file
+    }
+    scales(&["'h:1',", "[", "{a.b=", "#\n"], |text| {
+        let file = saved(&format!("listen = [{text}]"));
+        drop(black_box(Config::load(Role::Gateway, Some(file.path()))));
+    });
+    scales(
+        &["-----BEGIN CERTIFICATE-----\n", "AAAA\r", "\u{feff} "],
+        |text| {
+            let file = saved(text);
+            let tls = nacp::Tls::new().authorities(file.path());
+            assert!(tls.check_issuer().is_err());
+        },
+    );
+    scales(&["9", ".", " KiB"], |text| {
+        assert!(args::size(text).is_err())
     });
 }
 

@@ -4,8 +4,10 @@ mod access;
 mod addresses;
 mod apps;
 mod config;
+mod hub;
 mod monitor;
 mod nats;
+mod store;
 mod system;
 mod values;
 
@@ -36,6 +38,9 @@ enum Event<'a> {
     Listening {
         app: &'a str,
         addresses: Vec<String>,
+        metrics: Option<&'a str>,
+    },
+    Standby {
         metrics: Option<&'a str>,
     },
     Reloaded(Reloaded),
@@ -74,14 +79,15 @@ impl Service {
             Hangup::listen().map_err(|error| Failure::local("signals", error.to_string()))?;
         let config = load()?;
         config.validate()?;
-        addresses::check(&config).await?;
+        addresses::check(&config.listen, config.metrics.as_ref()).await?;
         let rules = Rules::load(&config)?;
         config.warn(notes);
         let sockets = Sockets::default()
             .tls(config.tls())
             .origins(&config.origins)
             .trusted_proxies(config.trusted_proxies.iter().copied())
-            .unix_world_accessible(config.has_file);
+            // A hub that authenticates no app must not be open to other users.
+            .unix_world_accessible(config.role == Role::Gateway || !config.everybody);
         Ok(Self {
             load: Box::new(load),
             access: Access::new(rules),
@@ -131,6 +137,21 @@ impl Service {
         builder
     }
 
+    /// Announces a standby, and handles reloads until `activation` completes, or until an interrupt, which returns `None`.
+    pub(crate) async fn stand_by<T>(
+        &mut self,
+        activation: impl Future<Output = T>,
+        output: &mut Output,
+        interrupt: &Interrupt,
+    ) -> io::Result<Option<T>> {
+        let metrics = self.monitor.as_ref().map(Monitor::url);
+        output
+            .notes()
+            .note("on standby until no other hub is active");
+        self.report(Event::Standby { metrics }, output)?;
+        self.reload_until(None, activation, output, interrupt).await
+    }
+
     /// Announces the node and runs it until `end` completes, or until an interrupt, which returns `None`.
     pub(crate) async fn serve(
         &mut self,
@@ -157,6 +178,10 @@ impl Service {
         )?;
         let ended = self.reload_until(Some(node), end, output, interrupt).await;
         system::notify(&State::Stopping);
+        if self.config.role == Role::Hub {
+            // Without an unregister, callers' requests wait for the next hub. All that it confirmed is committed.
+            node.terminate_now();
+        }
         tokio::select! {
             _ = timeout(SHUTDOWN_TIMEOUT, node.terminate()) => {}
             () = interrupt.times(2) => {}

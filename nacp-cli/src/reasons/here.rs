@@ -32,6 +32,13 @@ pub(super) const HERE: &[Known] = &[
         advice: "check the address and this machine's network",
     },
     Known {
+        word: "fenced",
+        met: Met::Here,
+        meaning: "A standby hub has taken over the store, or may have during a database outage.",
+        heals: "Clients move to the active hub if they have its address.",
+        advice: "start this hub again to make it a standby",
+    },
+    Known {
         word: "not-nacp",
         met: Met::Here,
         meaning: "A different protocol is served on this port; its first bytes identify it.",

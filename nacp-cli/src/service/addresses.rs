@@ -1,20 +1,20 @@
 //! Finds addresses that cannot be bound, without binding them: a running instance may hold them.
 
 use std::collections::HashSet;
+use std::net::SocketAddr;
 use std::path::Path;
 
 use nacp::net::SocketUrl;
 use nacp::transport::Address;
 use tokio::net::lookup_host;
 
-use super::config::Config;
 use crate::failure::Failure;
 use crate::target::Place;
 
-pub(super) async fn check(config: &Config) -> Result<(), Failure> {
+pub(super) async fn check(listen: &[Place], metrics: Option<&Address>) -> Result<(), Failure> {
     let mut used = HashSet::new();
-    let metrics = config.metrics.clone().map(Place::Tcp);
-    for place in config.listen.iter().chain(&metrics) {
+    let metrics = metrics.cloned().map(Place::Tcp);
+    for place in listen.iter().chain(&metrics) {
         let unusable =
             |why: &str| Failure::local("listen", format!("cannot listen on `{place}`: {why}"));
         let endpoint = if let Place::Unix(path) = place {
@@ -36,6 +36,17 @@ pub(super) async fn check(config: &Config) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Returns whether only this machine can connect. Any host name but `localhost` counts as public.
+pub(super) fn is_local(place: &Place) -> bool {
+    let is_loopback = |host: String| {
+        host.to_ascii_lowercase().starts_with("localhost:")
+            || host
+                .parse()
+                .is_ok_and(|addr: SocketAddr| addr.ip().to_canonical().is_loopback())
+    };
+    matches!(place, Place::Unix(_)) || host(place).is_some_and(|host| is_loopback(host.to_string()))
 }
 
 fn host(place: &Place) -> Option<Address> {

@@ -30,9 +30,10 @@ impl Entry {
         self.secret_file.is_some() || self.user.is_some()
     }
 
-    pub(super) fn grants_anything(&self) -> bool {
+    /// Returns the names in all of its permissions.
+    pub(super) fn granted(&self) -> impl Iterator<Item = &String> {
         let lists = [&self.offer, &self.run, &self.watch, &self.control];
-        lists.into_iter().flatten().any(|names| !names.is_empty())
+        lists.into_iter().flatten().flatten()
     }
 }
 
@@ -89,7 +90,10 @@ impl TryFrom<BTreeMap<String, Entry>> for Apps {
             apps.restricts_offers |= entry.offer.is_some();
             apps.restricts_jobs |=
                 entry.run.is_some() || entry.watch.is_some() || entry.control.is_some();
-            apps.scopes_keys |= entry.private_keys.is_some();
+            apps.scopes_keys |= entry.private_keys == Some(true);
+            if entry.secret_file == Some(PathBuf::new()) {
+                return Err(format!("`secret-file` of `{name}` must name a file"));
+            }
             if name != "*" {
                 let app = name
                     .parse()

@@ -9,7 +9,9 @@ use nacp::transport::Address;
 use nacp::{AppId, Tls};
 use serde::Deserialize;
 
+use super::addresses::is_local;
 use super::apps::{Apps, Entry};
+use super::hub::HubSection;
 use super::nats::NatsSection;
 use super::values;
 use crate::args::TlsArgs;
@@ -27,12 +29,14 @@ const MIN_MEMORY: u64 = 1 << 20;
 pub(crate) enum Role {
     #[default]
     Gateway,
+    Hub,
 }
 
 impl Role {
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Gateway => "gateway",
+            Self::Hub => "hub",
         }
     }
 }
@@ -55,14 +59,13 @@ pub(crate) struct Config {
     #[serde(deserialize_with = "values::ranges")]
     pub(super) trusted_proxies: Vec<IpRange>,
     pub(crate) nats: Option<NatsSection>,
+    pub(crate) hub: HubSection,
     pub(super) everybody: bool,
     #[serde(deserialize_with = "values::tls")]
     tls: TlsArgs,
     pub(super) apps: Apps,
     #[serde(skip)]
     pub(super) role: Role,
-    #[serde(skip)]
-    pub(super) has_file: bool,
     /// The base of relative file names.
     #[serde(skip)]
     pub(crate) folder: PathBuf,
@@ -77,6 +80,9 @@ impl Config {
                 ..values::from_toml(DEFAULT).map_err(Failure::usage)?
             });
         };
+        if path.to_string_lossy().contains("://") {
+            return Err(Failure::usage("expected a configuration file, not a URL"));
+        }
         let shown = path.display();
         let text = text::read(path)
             .map_err(|error| Failure::local("config", format!("{shown}: {error}")))?;
@@ -85,7 +91,6 @@ impl Config {
         let folder = path.parent().map(Path::to_owned).unwrap_or_default();
         Ok(Self {
             role,
-            has_file: true,
             tls: TlsArgs::default().or(config.tls, &folder),
             folder,
             ..config
@@ -132,7 +137,20 @@ impl Config {
             .iter()
             .any(|place| matches!(place, Place::Web(_)));
         let is_gateway = self.role == Role::Gateway;
+        let is_public = self.serves_sites() || !self.listen.iter().all(is_local);
         let rules = [
+            (
+                is_gateway && self.hub != HubSection::default(),
+                "[hub] belongs to `nacp-cli hub`, not to a gateway",
+            ),
+            (
+                !is_gateway && self.nats.is_some(),
+                "[nats] belongs to a gateway; hubs fail over through PostgreSQL",
+            ),
+            (
+                !is_gateway && is_public && !self.apps.restricts_offers,
+                "a hub that is reachable beyond loopback must say which apps may work on which jobs: set `offer` under [apps.NAME] in its configuration file",
+            ),
             (
                 self.listen.is_empty(),
                 "`listen` must have at least one address",
@@ -160,6 +178,10 @@ impl Config {
             (
                 is_gateway && (self.apps.restricts_jobs || self.apps.scopes_keys),
                 "a gateway cannot enforce `run`, `watch`, `control` or `private-keys`: set them at the hub or worker that owns the jobs",
+            ),
+            (
+                self.apps.scopes_keys && !self.apps.restricts_jobs,
+                "`private-keys` needs `run`: without job permissions, every app may list and control all jobs",
             ),
         ];
         rules
@@ -190,7 +212,15 @@ impl Config {
             notes.warning("no app can authenticate: set `secret-file` or `user` under [apps]");
         }
         for (app, entry) in &apps.named {
-            if self.everybody && entry.grants_anything() && !apps.requires_credential(app) {
+            for name in entry.granted().filter(|name| {
+                self.role == Role::Hub && *name != "*" && !self.hub.jobs.contains_key(*name)
+            }) {
+                notes.warning(format_args!(
+                    "`{app}` has a permission for `{name}`, which is not a job of this hub"
+                ));
+            }
+            if self.everybody && entry.granted().next().is_some() && !apps.requires_credential(app)
+            {
                 notes.warning(format_args!("with `everybody = true`, any client can claim the name `{app}` and its permissions"));
             }
         }
@@ -220,6 +250,7 @@ impl Config {
                 "trusted-proxies",
                 keep(&mut self.trusted_proxies, &running.trusted_proxies),
             ),
+            ("hub", keep(&mut self.hub, &running.hub)),
             ("nats", keep(&mut self.nats, &running.nats)),
         ];
         let keys: Vec<_> = keys

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use bytesize::ByteSize;
 use hyper::Uri;
 use nacp::AppId;
 use nacp::net::IpRange;
@@ -28,20 +27,18 @@ pub(super) fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
         };
         let number = before.split('\n').count();
         let line = before.rsplit('\n').next().unwrap_or_default();
+        if text
+            .lines()
+            .nth(number - 1)
+            .is_some_and(|line| line.contains(['\u{a0}', '“', '”']))
+        {
+            message.push_str("; the line contains a no-break space or a curly quote");
+        }
         match line.split_once('=').filter(|(key, _)| !key.contains(':')) {
             Some((key, _)) => format!("line {number}: `{}`: {message}", key.trim()),
             None => format!("line {number}: {message}"),
         }
     })
-}
-
-/// Parses a number of bytes, or a size such as `2GiB` or `500 MB`.
-pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
-    match text.trim().parse() {
-        // The parser saturates.
-        Ok(ByteSize(bytes)) if bytes > 0 && bytes < u64::MAX => Ok(bytes),
-        Ok(_) | Err(_) => Err("expected a size above zero, such as 512MiB or 2GB".to_owned()),
-    }
 }
 
 #[derive(Deserialize)]
@@ -91,7 +88,7 @@ pub(super) fn name<'de, D: Deserializer<'de>>(source: D) -> Result<Option<AppId>
 }
 
 pub(super) fn size<'de, D: Deserializer<'de>>(source: D) -> Result<Option<u64>, D::Error> {
-    scalar(source, parse_size)
+    scalar(source, args::size)
 }
 
 pub(super) fn duration<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Duration>, D::Error> {

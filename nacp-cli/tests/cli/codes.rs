@@ -24,8 +24,9 @@ const DIALLING: &[&[&str]] = &[
     &["bench", "rtt", "TARGET"],
 ];
 
-const NO_DIAL: [&str; 10] = [
+const NO_DIAL: [&str; 11] = [
     "demo",
+    "hub",
     "console",
     "gateway",
     "mcp",

@@ -137,6 +137,12 @@ const CASES: &[Case] = &[
     )
     .fails(8),
     Case::new("gateway", &["gateway", "CONFIG"]).goes_on(|_| (), 1),
+    Case::new(
+        "hub",
+        &["hub", "CONFIG", "--store", "NEW_STORE", "--job", "train"],
+    )
+    .goes_on(|_| (), 1),
+    Case::new("hub, failed", &["hub", "CONFIG"]).fails(2),
     Case::new("gateway, a look", &["gateway", "CONFIG", "--check"]),
     Case::new("gateway, failed", &["gateway", "/dev/null"]).fails(2),
     Case::new("ls", &["ls", "GATEWAY"]).table(),
@@ -231,6 +237,7 @@ impl World {
             "CLOSED" => self.closed.clone(),
             "GATEWAY" => self.gateway.target.clone(),
             "FOLDER" => folder(),
+            "NEW_STORE" => folder() + "/jobs.redb",
             "CONFIG" => config(),
             other => other.to_owned(),
         };
@@ -320,7 +327,7 @@ fn pass(address: &str) {
 }
 
 fn expected(case: &Case) -> i32 {
-    if case.command() == "gateway" {
+    if matches!(case.command(), "gateway" | "hub") {
         // A service that was told to end has ended well.
         case.code
     } else if case.goes_on.is_some() {
@@ -442,7 +449,9 @@ fn documents_of(case: &Case, form: &[&str], run: &Run) -> Vec<Value> {
 
 /// Whether it prints a document for each thing that happens.
 fn is_stream(case: &Case) -> bool {
-    let streams = ["console", "sub", "serve", "proxy", "gateway", "watch"];
+    let streams = [
+        "console", "sub", "serve", "proxy", "gateway", "hub", "watch",
+    ];
     streams.contains(&case.command()) && !case.args.contains(&"--check")
 }
 

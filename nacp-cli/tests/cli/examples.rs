@@ -27,6 +27,10 @@ impl World {
             "gateway.toml",
             b"listen = [\"127.0.0.1:0\"]\neverybody = true\n",
         );
+        write(
+            "hub.toml",
+            b"everybody = true\n[hub]\nstore = 'hub.redb'\n[hub.jobs.train]\n",
+        );
         let weather = busy("weather");
         weather.runtime.spawn(want_a_job(weather.address()));
         Self {
@@ -173,6 +177,7 @@ fn carry_out(line: &str, world: &World) -> Run {
         .env("NO_COLOR", "1")
         .env("NACP_CONFIG", "/nonexistent/nacp-cli.toml")
         .env("NACP_TARGET", world.weather.address())
+        .env("NACP_LISTEN", "127.0.0.1:0")
         .env("NACP_TIMEOUT", "2s")
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -191,6 +196,7 @@ fn carry_out(line: &str, world: &World) -> Run {
         "sub",
         "console",
         "gateway",
+        "hub",
         "probe --watch",
     ];
     if goes_on.iter().any(|command| own.starts_with(command)) {

@@ -51,6 +51,8 @@ fn invalid_and_ineffective_settings_are_rejected() {
         ("memory-max = 2048", 2, "at least 1 MiB"),
         ("memory-max = '1,5GB'", 2, "line 4: `memory-max`: expected"),
         ("memory-max = -1", 2, "above zero"),
+        ("grace =\u{a0}'2m'", 2, "no-break space"),
+        ("apps.a.secret-file = ''", 2, "must name a file"),
         ("grace = '2M'", 2, "ambiguous"),
         ("listen-on = 1", 2, "line 4: unknown field `listen-on`"),
         ("tls.key-s = '.'", 2, "key-s"),

@@ -5,7 +5,9 @@
 mod access;
 mod certificates;
 mod check;
+mod hub;
 mod nats;
 mod prometheus;
 mod settings;
+mod standby;
 mod support;

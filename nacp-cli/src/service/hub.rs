@@ -1,0 +1,155 @@
+//! The `[hub]` table.
+
+use std::collections::BTreeMap;
+use std::num::{NonZeroU32, NonZeroUsize};
+use std::path::Path;
+use std::time::Duration;
+
+use nacp::{HubConfig, HubJob};
+use serde::Deserialize;
+
+use super::store::Location;
+use super::values;
+use crate::args::HubArgs;
+use crate::failure::Failure;
+
+/// The hub renews leases eight times per period, and at most every 10 ms.
+const MIN_LEASE: Duration = Duration::from_millis(80);
+
+/// The protocol's limit on names.
+const MAX_NAME_BYTES: usize = 255;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(crate) struct HubSection {
+    store: Option<Location>,
+    pub(super) jobs: BTreeMap<String, JobSection>,
+    #[serde(deserialize_with = "values::duration")]
+    lease: Option<Duration>,
+    retries: Option<u32>,
+    #[serde(deserialize_with = "values::duration")]
+    retry_delay: Option<Duration>,
+    #[serde(deserialize_with = "values::duration")]
+    attempt_timeout: Option<Duration>,
+    #[serde(deserialize_with = "values::duration")]
+    keep_results: Option<Duration>,
+    max_losses: Option<NonZeroU32>,
+    max_jobs: Option<NonZeroUsize>,
+    max_jobs_per_caller: Option<NonZeroUsize>,
+    #[serde(deserialize_with = "values::size")]
+    max_job_bytes: Option<u64>,
+    max_results: Option<NonZeroUsize>,
+    #[serde(deserialize_with = "values::size")]
+    max_result_bytes: Option<u64>,
+    #[serde(deserialize_with = "values::size")]
+    max_value_bytes: Option<u64>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
+pub(super) struct JobSection {
+    description: String,
+    retries: Option<u32>,
+    #[serde(deserialize_with = "values::duration")]
+    retry_delay: Option<Duration>,
+    #[serde(deserialize_with = "values::duration")]
+    attempt_timeout: Option<Duration>,
+}
+
+impl HubSection {
+    /// Applies the command line on top of a file in `folder`, and validates the result.
+    pub(crate) fn with_args(mut self, args: &HubArgs, folder: &Path) -> Result<Self, Failure> {
+        for name in &args.jobs {
+            self.jobs.entry(name.clone()).or_default();
+        }
+        let store = args
+            .store
+            .clone()
+            .map(Location::try_from)
+            .transpose()
+            .map_err(Failure::usage)?;
+        let merged = Self {
+            store: store.or_else(|| Some(self.store?.relative_to(folder))),
+            jobs: self.jobs,
+            lease: args.lease.or(self.lease),
+            retries: args.retries.or(self.retries),
+            retry_delay: args.retry_delay.or(self.retry_delay),
+            attempt_timeout: args.attempt_timeout.or(self.attempt_timeout),
+            keep_results: args.keep_results.or(self.keep_results),
+            max_losses: args.max_losses.or(self.max_losses),
+            max_jobs: args.max_jobs.or(self.max_jobs),
+            max_jobs_per_caller: args.max_jobs_per_caller.or(self.max_jobs_per_caller),
+            max_job_bytes: args.max_job_bytes.or(self.max_job_bytes),
+            max_results: args.max_results.or(self.max_results),
+            max_result_bytes: args.max_result_bytes.or(self.max_result_bytes),
+            max_value_bytes: args.max_value_bytes.or(self.max_value_bytes),
+        };
+        merged.validate()?;
+        Ok(merged)
+    }
+
+    fn validate(&self) -> Result<(), Failure> {
+        self.store()?;
+        if self.jobs.is_empty() {
+            return Err(Failure::usage("a hub needs at least one job name")
+                .hint("pass --job NAME, or add a table [hub.jobs.NAME]"));
+        }
+        let is_invalid = |name: &&String| {
+            !(1..=MAX_NAME_BYTES).contains(&name.len())
+                || name.trim() != *name
+                || name.contains('*')
+                || name.starts_with("NApp.")
+        };
+        if let Some(name) = self.jobs.keys().find(is_invalid) {
+            return Err(Failure::usage(format!("{name:?} is not a valid job name"))
+                .hint("use 1 to 255 bytes, without `*`, outer spaces or the prefix `NApp.`"));
+        }
+        if self.lease.is_some_and(|lease| lease < MIN_LEASE) {
+            return Err(Failure::usage(format!(
+                "the lease must be at least {MIN_LEASE:?}"
+            )));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn store(&self) -> Result<&Location, Failure> {
+        self.store.as_ref().ok_or_else(|| {
+            Failure::usage("a hub needs a store")
+                .hint("pass --store jobs.redb, or set `store` under [hub]")
+        })
+    }
+
+    pub(crate) fn to_config(&self) -> HubConfig {
+        let mut config = HubConfig::default();
+        for (name, section) in &self.jobs {
+            let mut job = HubJob::new(name.as_str());
+            job.description.clone_from(&section.description);
+            set(&mut job.retries, section.retries.or(self.retries));
+            set(
+                &mut job.retry_delay,
+                section.retry_delay.or(self.retry_delay),
+            );
+            job.attempt_timeout = section.attempt_timeout.or(self.attempt_timeout);
+            config.jobs.push(job);
+        }
+        set(&mut config.lease, self.lease);
+        set(&mut config.keep_results, self.keep_results);
+        set(&mut config.max_losses, self.max_losses);
+        set(&mut config.max_jobs, self.max_jobs);
+        set(&mut config.max_jobs_per_caller, self.max_jobs_per_caller);
+        set(&mut config.max_job_bytes, self.max_job_bytes);
+        set(&mut config.max_results, self.max_results);
+        set(&mut config.max_result_bytes, self.max_result_bytes);
+        let value_bytes = self
+            .max_value_bytes
+            .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        set(&mut config.max_value_bytes, value_bytes);
+        config
+    }
+}
+
+fn set<T>(default: &mut T, value: Option<impl Into<T>>) {
+    if let Some(value) = value {
+        *default = value.into();
+    }
+}

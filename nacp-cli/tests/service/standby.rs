@@ -1,0 +1,67 @@
+//! Two hubs on a real PostgreSQL server.
+
+#[expect(dead_code, reason = "the store's own tests use the rest")]
+#[path = "../../../nacp-store/tests/postgres/server.rs"]
+mod server;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use self::server::Server;
+use crate::hub::{result, submit, worker};
+use crate::support::{Folder, OPEN, app};
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_standby_listens_only_after_a_takeover_and_the_fenced_hub_exits() {
+    let (folder, mut server) = (Folder::new(), Server::new().await);
+    folder.write("service.toml", OPEN);
+    let url = server.url();
+    let start = |socket| {
+        let args = format!(
+            "hub service.toml -v --job train --listen unix:{}",
+            folder.path(socket).display()
+        );
+        folder.spawn(folder.command(&args).env("NACP_HUB_STORE", &url))
+    };
+    server.stop();
+    let mut first = start("first");
+    first.wait_for_log("waiting for PostgreSQL").await;
+    server.start().await;
+    first.started = first.event();
+    submit(&first.admit(app("caller")).await.unwrap(), "k", "done")
+        .await
+        .unwrap();
+
+    let mut second = start("second");
+    assert_eq!(second.started["event"], "standby");
+    assert_eq!(
+        second.reload(&format!("{OPEN}apps.listed.user = 4000000"))["failure"],
+        json!(null)
+    );
+    folder.assert_run(
+        &format!("hub service.toml --job train --store {url} --check"),
+        0,
+        "",
+    );
+    assert_eq!(second.get("/ready"), (503, "standby\n".to_owned()));
+    second.wait_for_metric("nacp_active{app=\"hub\"} 0").await;
+    assert!(!folder.path("second").exists());
+
+    first.signal(Signal::STOP);
+    second.started = second.event();
+    assert_eq!(second.get("/ready").0, 200);
+    assert!(second.admit(app("listed")).await.is_none());
+    let _worker = second.admit(worker("worker")).await.unwrap();
+    assert_eq!(
+        result(&second.admit(app("caller")).await.unwrap(), "k")
+            .await
+            .unwrap(),
+        "done"
+    );
+
+    first.signal(Signal::CONT);
+    assert_eq!(first.event()["error"]["reason"], "fenced");
+    assert_eq!(first.process.0.wait().unwrap().code(), Some(6));
+    assert!(!(first.log() + &second.log()).contains("secret"));
+}
