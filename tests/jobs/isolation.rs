@@ -1,10 +1,10 @@
 //! Invariant 12: one job or caller does not harm another.
 
-use nacp::{Builder, HandlerError, JobContext, NApp, Payload};
+use nacp::{Allowed, Builder, Grants, HandlerError, JobContext, NApp, Payload};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Outcome, join, pass, result, results, secs, submit};
-use crate::logs::assert_logged;
+use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, results, secs, submit};
+use crate::logs::{assert_logged, count_logged};
 use crate::work::{key, work};
 
 in_each_topology! {
@@ -12,6 +12,8 @@ in_each_topology! {
     results_do_not_keep_their_arguments,
     one_caller_cannot_take_all_slots_and_a_refusal_names_the_limit,
     one_caller_cannot_evict_the_results_of_another,
+    retained_results_are_limited_by_size,
+    unrestricted_offering_under_permissions_warns_once,
 }
 
 async fn assert_refused(caller: &NApp, id: u32, limit: &str) {
@@ -136,5 +138,43 @@ async fn one_caller_cannot_evict_the_results_of_another(cluster: &mut Cluster) -
     }
     assert_eq!(retained, [0, 7, 8, 9]);
     assert_logged(&["key-1", "max_results"]);
+    Ok(())
+}
+
+async fn retained_results_are_limited_by_size(cluster: &mut Cluster) -> Outcome {
+    let large = async |_: JobContext, (): ()| Ok::<_, HandlerError>("x".repeat(10_000));
+    cluster
+        .worker_with("a", |builder| {
+            builder.max_result_bytes(25_000).job("large", large)
+        })
+        .await;
+    let caller = cluster.caller("caller").await;
+    for id in 0..3 {
+        caller
+            .run("a", "large", &())
+            .key(key(id))
+            .await?
+            .response::<String>()
+            .await?;
+    }
+    for (id, is_retained) in [(0, false), (1, true), (2, true)] {
+        let mut joined = caller.join("a", "large", key(id)).await?;
+        assert_eq!(joined.response::<String>().await.is_ok(), is_retained);
+    }
+    assert_logged(&["key-0", "max_result_bytes"]);
+    Ok(())
+}
+
+async fn unrestricted_offering_under_permissions_warns_once(cluster: &mut Cluster) -> Outcome {
+    cluster.worker("a").await;
+    let caller = cluster
+        .caller_with("caller", |builder| {
+            builder.rights(Grants::new(Allowed::everything()))
+        })
+        .await;
+    for id in 0..2 {
+        assert_eq!(result(dispatch(&caller, work(id, 1))).await, Ok(id));
+    }
+    assert_eq!(count_logged("any app may offer"), 1);
     Ok(())
 }

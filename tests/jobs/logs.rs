@@ -44,3 +44,7 @@ pub(crate) fn assert_logged(words: &[&str]) {
         "no line has {words:?}: {lines:#?}"
     );
 }
+
+pub(crate) fn count_logged(text: &str) -> usize {
+    LINES.with_borrow(|lines| lines.iter().filter(|line| line.contains(text)).count())
+}
