@@ -22,6 +22,9 @@ const FOREVER: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 /// Resending an evicted message at once would evict another.
 pub(crate) const EVICTION_DELAY: Duration = Duration::from_millis(100);
 
+/// A heartbeat's response is not replayed after a disconnect, so the call would otherwise stay open as long as its link.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(60);
+
 /// Returns the instant `delay` after `start`.
 pub(crate) fn after(start: Instant, delay: Duration) -> Instant {
     start + delay.min(FOREVER)
@@ -216,12 +219,23 @@ impl Io {
         name: &'static str,
         payload: Payload,
     ) -> Result<Outstanding, Refused> {
+        self.call_within(purpose, to, name, payload, None)
+    }
+
+    fn call_within(
+        &mut self,
+        purpose: Purpose,
+        to: &AppId,
+        name: &'static str,
+        payload: Payload,
+        limit: Option<Duration>,
+    ) -> Result<Outstanding, Refused> {
         let request = Request {
             to: to.clone(),
             kind: RequestKind::Ability,
             target: Text::from_static(name),
             payload,
-            limit: None,
+            limit,
             key: None,
             headers: Headers::default(),
         };
@@ -241,7 +255,13 @@ impl Io {
         app: &AppId,
     ) -> Result<Outstanding, Refused> {
         let payload = wire::encode(&BTreeMap::from([("from", self.node.app_id())]));
-        self.call(purpose, app, wire::HEARTBEAT, payload)
+        self.call_within(
+            purpose,
+            app,
+            wire::HEARTBEAT,
+            payload,
+            Some(HEARTBEAT_TIMEOUT),
+        )
     }
 
     /// Stops waiting for a message, and withdraws it if it has not been transmitted.

@@ -25,6 +25,9 @@ impl Builder {
     ///
     /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. All hubs of a
     /// storage must have the same app id. See also [`NApp::fenced`](crate::NApp::fenced).
+    ///
+    /// For a deploy, stop a hub with [`terminate_now`](crate::NApp::terminate_now): it loses nothing that was confirmed, and
+    /// callers' new requests wait for the next hub. After an unregister they fail until the caller has reconnected.
     #[doc(alias("queue", "broker"))]
     pub fn hub(mut self, storage: impl HubStorage, config: HubConfig) -> Self {
         self.hub = Some(nacp_runtime::Hub::new(storage, config));

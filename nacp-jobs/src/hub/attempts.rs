@@ -134,6 +134,7 @@ impl Hub {
     pub(super) fn restore_attempt(&mut self, id: JobId, record: &Record) {
         if let Some(last) = record.attempts.last().filter(|last| last.end.is_none()) {
             self.insert_attempt(id, &record.name, &last.worker, last.number, Phase::Detached);
+            self.workers.change_or_insert(&last.worker).via_gateway = record.via_gateway;
             self.schedule(id);
         }
     }
@@ -166,6 +167,10 @@ impl Hub {
                 error: None,
             });
             (record.reports, record.pause) = (0, None);
+            record.via_gateway = self
+                .workers
+                .get(&worker)
+                .is_some_and(|worker| worker.via_gateway);
             self.store
                 .read(id, record, &Field::INPUTS, Read::Inputs(id, number));
             self.insert_attempt(

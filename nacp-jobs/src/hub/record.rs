@@ -110,6 +110,9 @@ pub(super) struct Record {
     /// The sequence number of the current attempt's last report.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) reports: u64,
+    /// Whether that attempt's worker is behind a gateway.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) via_gateway: bool,
     /// The number of the first part after the checkpoint.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) parts: u64,
@@ -155,6 +158,7 @@ impl Record {
             failures: 0,
             losses: 0,
             reports: 0,
+            via_gateway: false,
             parts: 0,
             progress: None,
             pause: None,

@@ -7,7 +7,7 @@ use crate::history::{End, Fact, Reply};
 use crate::scenario::{Action, Boundary};
 use crate::stored::Record;
 
-type Situation = (&'static str, fn(&Fact) -> bool);
+pub(crate) type Situation = (&'static str, fn(&Fact) -> bool);
 
 macro_rules! situations {
     ($($name:literal: $pattern:pat $(if $guard:expr)?,)+) => {

@@ -23,6 +23,7 @@ fn cluster(workers: usize) -> Scenario {
     let mut config = Config::default();
     config.keep_results = Duration::from_secs(20);
     let cluster = Cluster {
+        hub: None,
         callers: &CALLERS[..2],
         workers: &WORKERS[..workers],
         stored: &WORKERS,

@@ -64,6 +64,7 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
     }];
     let gateways = &GATEWAYS[..rng.pick(&[0, 0, 0, 1, 1, 2])];
     Cluster {
+        hub: None,
         callers: &CALLERS[..rng.pick(&[1, 2, 2, 3])],
         workers,
         stored: if faults != Faults::Poison && rng.one_in(4) {
@@ -141,7 +142,7 @@ fn add_work(rng: &mut Rng, scenario: &mut Scenario, index: usize, at: u64) {
 }
 
 /// Returns a delay on the scale of a message, a step or a timeout.
-fn delay(rng: &mut Rng) -> u64 {
+pub(crate) fn delay(rng: &mut Rng) -> u64 {
     let scale = rng.pick(&[10, 100, 1000, 5000]);
     rng.range(0..=scale)
 }
@@ -246,7 +247,7 @@ fn add_severe_faults(rng: &mut Rng, scenario: &mut Scenario) {
     }
 }
 
-fn severe_fault(rng: &mut Rng, host: Host, hosts: &[Host]) -> Action {
+pub(crate) fn severe_fault(rng: &mut Rng, host: Host, hosts: &[Host]) -> Action {
     let time = 1 + 2 * delay(rng) + rng.pick(&[0, 0, 3000]);
     match rng.index(if WORKERS.contains(&host) { 16 } else { 6 }) {
         0 => Action::Crash { time },

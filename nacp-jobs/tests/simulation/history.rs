@@ -102,6 +102,16 @@ pub(crate) enum Fact {
         end: End,
     },
     Stored(Key, Record),
+    /// A commit has changed or deleted the hub's job with this number.
+    HubStored(u64, Option<Box<crate::hub::Stored>>),
+    Attempt {
+        run: usize,
+        job: u64,
+        number: u32,
+        is_plain: bool,
+    },
+    /// The store has rejected the write of a hub that is no longer active.
+    Fenced,
     Written {
         is_ok: bool,
         is_healthy: bool,

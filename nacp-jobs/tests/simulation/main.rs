@@ -3,7 +3,7 @@
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
 //! checks the resulting [`history`].
 //!
-//! - `NACP_SIM_SEEDS`: how many seeds to run (default 2000), starting at `NACP_SIM_FIRST` (default 0).
+//! - `NACP_SIM_SEEDS`: how many seeds to run (default 2000, and 1000 with a hub), starting at `NACP_SIM_FIRST` (default 0).
 //! - `NACP_SIM_SEED`: runs one seed, shrinks it if it fails, and prints its history.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 #![expect(clippy::print_stdout, reason = "a replay prints its history")]
@@ -16,6 +16,7 @@ mod coverage;
 mod directed;
 mod generate;
 mod history;
+mod hub;
 mod oracle;
 mod rng;
 mod scenario;
@@ -33,17 +34,25 @@ const DEFAULT_SEEDS: u64 = 2000;
 
 #[test]
 fn every_seed_keeps_the_invariants() {
+    run_seeds(generate::scenario, DEFAULT_SEEDS, coverage::SITUATIONS);
+}
+
+fn run_seeds(
+    scenario: fn(u64) -> Scenario,
+    default_seeds: u64,
+    situations: &[coverage::Situation],
+) {
     if let Some(seed) = variable("NACP_SIM_SEED") {
-        return replay(seed);
+        return replay(scenario(seed));
     }
     let (first, count) = (
         variable("NACP_SIM_FIRST").unwrap_or(0),
-        variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
+        variable("NACP_SIM_SEEDS").unwrap_or(default_seeds),
     );
-    let mut unreached = coverage::SITUATIONS.to_vec();
+    let mut unreached = situations.to_vec();
     let mut failures = BTreeMap::<_, Vec<_>>::new();
     for seed in first..first + count {
-        let (world, violation) = simulate(generate::scenario(seed));
+        let (world, violation) = simulate(scenario(seed));
         unreached.retain(|(_, matches)| !world.history().iter().any(|entry| matches(&entry.fact)));
         if let Some(violation) = violation {
             failures
@@ -67,7 +76,7 @@ fn every_seed_keeps_the_invariants() {
     assert!(failures.is_empty(), "{} rules are violated", failures.len());
     let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
     assert!(
-        count < DEFAULT_SEEDS || unreached.is_empty(),
+        count < default_seeds || unreached.is_empty(),
         "no seed reaches {unreached:?}"
     );
 }
@@ -75,8 +84,10 @@ fn every_seed_keeps_the_invariants() {
 #[test]
 fn a_seed_determines_its_history() {
     for seed in 0..100 {
-        let [first, second] = [seed; 2].map(|seed| simulate(generate::scenario(seed)).0);
-        assert!(first.history() == second.history(), "seed {seed}");
+        for scenario in [generate::scenario, hub::scenario] {
+            let [first, second] = [seed; 2].map(|seed| simulate(scenario(seed)).0);
+            assert!(first.history() == second.history(), "seed {seed}");
+        }
     }
 }
 
@@ -91,7 +102,12 @@ fn simulate(scenario: Scenario) -> (World, Option<String>) {
     let mut world = World::new(scenario);
     let result = catch_unwind(AssertUnwindSafe(|| {
         world.finish();
-        oracle::check(world.scenario(), world.history());
+        let check = if world.scenario().cluster.hub.is_some() {
+            hub::check
+        } else {
+            oracle::check
+        };
+        check(world.scenario(), world.history());
     }));
     let violation = result.err().map(|panic| match panic.downcast::<String>() {
         Ok(message) => *message,
@@ -104,8 +120,8 @@ fn rule(violation: &str) -> &str {
     violation.split(':').next().unwrap()
 }
 
-fn replay(seed: u64) {
-    let (world, violation) = simulate(shrink(generate::scenario(seed)));
+fn replay(scenario: Scenario) {
+    let (world, violation) = simulate(shrink(scenario));
     print(&world);
     assert_eq!(violation, None);
 }

@@ -33,7 +33,7 @@ pub(crate) fn check(scenario: &Scenario, history: &[Entry]) {
 }
 
 #[track_caller]
-fn require(holds: bool, rule: &str, entry: &Entry) {
+pub(crate) fn require(holds: bool, rule: &str, entry: &Entry) {
     assert!(holds, "{rule}: {entry}");
 }
 

@@ -1,6 +1,6 @@
 //! The input of a simulation: a cluster, its workload and its faults. Times are milliseconds.
 
-use nacp_jobs::{Config, Placement};
+use nacp_jobs::{Config, HubConfig, Placement};
 
 /// An app id. Its prefix gives the role.
 pub(crate) type Host = &'static str;
@@ -10,6 +10,8 @@ pub(crate) type Key = &'static str;
 pub(crate) const CALLERS: [Host; 3] = ["caller/a", "caller/b", "caller/c"];
 pub(crate) const WORKERS: [Host; 3] = ["worker/a", "worker/b", "worker/c"];
 pub(crate) const GATEWAYS: [Host; 2] = ["gateway/a", "gateway/b"];
+/// Both have the app id and the store of the first.
+pub(crate) const HUBS: [Host; 2] = ["hub", "standby"];
 pub(crate) const JOBS: [&str; 2] = ["render", "encode"];
 pub(crate) const ABILITY: &str = "add";
 pub(crate) const KEYS: [Key; 8] = ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7"];
@@ -53,15 +55,33 @@ pub(crate) struct Cluster {
     pub(crate) grace: u64,
     pub(crate) heartbeat: Option<u64>,
     pub(crate) backlog: usize,
+    pub(crate) hub: Option<HubSetup>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct HubSetup {
+    pub(crate) hosts: &'static [Host],
+    pub(crate) config: HubConfig,
+    /// A worker that refuses `NApp.attempt`.
+    pub(crate) plain: Option<Host>,
+}
+
+pub(crate) fn app_of(host: Host) -> Host {
+    if HUBS.contains(&host) { HUBS[0] } else { host }
 }
 
 impl Cluster {
     pub(crate) fn hosts(&self) -> Vec<Host> {
-        [self.gateways, self.workers, self.callers].concat()
+        [self.gateways, self.hubs(), self.workers, self.callers].concat()
+    }
+
+    pub(crate) fn hubs(&self) -> &'static [Host] {
+        self.hub.as_ref().map_or(&[], |hub| hub.hosts)
     }
 
     pub(crate) fn dial_targets(&self, host: Host) -> &'static [Host] {
         match self.gateways {
+            [] if self.hub.is_some() && !HUBS.contains(&host) => self.hubs(),
             [] if self.callers.contains(&host) => self.workers,
             gateways if !gateways.contains(&host) => gateways,
             _ => &[],

@@ -4,6 +4,7 @@ mod calls;
 mod disk;
 mod faults;
 mod handler;
+mod hub;
 mod network;
 mod process;
 mod settle;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use crate::history::{Entry, Fact};
 use crate::rng::Rng;
-use crate::scenario::{Action, DAMAGED, Host, KEYS, Key, Scenario};
+use crate::scenario::{Action, DAMAGED, HUBS, Host, KEYS, Key, Scenario};
 use crate::stored::Entries;
 use disk::Disk;
 use network::Network;
@@ -37,6 +38,7 @@ struct Env {
     /// By time, and then in the order of scheduling.
     events: BTreeMap<(u64, u32), (Host, Event)>,
     machines: BTreeMap<Host, Machine>,
+    active_hub: Host,
     network: Network,
     history: Vec<Entry>,
 }
@@ -73,6 +75,7 @@ impl World {
                 .iter()
                 .map(|host| (*host, Machine::default()))
                 .collect(),
+            active_hub: HUBS[0],
             network: Network::default(),
             history: Vec::new(),
             scenario,
@@ -139,6 +142,7 @@ impl World {
         }
         match event {
             Event::Action(action) => self.act(host, action),
+            Event::Boot if !self.take_over(host) => {}
             Event::Boot => {
                 self.processes
                     .insert(host, Box::new(Process::new(&mut self.env, host)));

@@ -1,7 +1,7 @@
 //! A hub's store: taking it over, loading it, reading and writing, and stopping when it is fenced.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use nacp_jobs::{Change, HubConfig, HubIndex};
 use nacp_link::{Answer, Undelivered};
@@ -18,7 +18,8 @@ const PAGE: usize = 16_384;
 
 /// A hub's storage and options, for [`Options::hub`](crate::Options::hub).
 pub struct Hub {
-    storage: Box<dyn HubStorage>,
+    /// Dropped when the node ends, so that a remaining handle does not keep a standby waiting.
+    storage: Mutex<Option<Arc<dyn HubStorage>>>,
     config: HubConfig,
     fenced: CancellationToken,
 }
@@ -27,10 +28,22 @@ impl Hub {
     /// Pairs a storage with the options.
     pub fn new(storage: impl HubStorage, config: HubConfig) -> Self {
         Self {
-            storage: Box::new(storage),
+            storage: Mutex::new(Some(Arc::new(storage))),
             config,
             fenced: CancellationToken::new(),
         }
+    }
+
+    fn storage(&self) -> Result<Arc<dyn HubStorage>, StorageError> {
+        let storage = self.storage.lock().unwrap_or_else(PoisonError::into_inner);
+        Ok(storage.clone().ok_or("the hub has terminated")?)
+    }
+
+    pub(super) fn release_storage(&self) {
+        self.storage
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take();
     }
 
     /// Returns the hub's jobs as entries of a declaration.
@@ -48,10 +61,10 @@ impl Hub {
     ///
     /// Fails if the store cannot be read, or is not a hub's.
     pub async fn take_over(&self) -> Result<HubIndex, StorageError> {
-        self.storage.acquire().await?;
+        self.storage()?.acquire().await?;
         let mut index = HubIndex::default();
         loop {
-            let page = self.storage.scan(index.remaining(), PAGE).await?;
+            let page = self.storage()?.scan(index.remaining(), PAGE).await?;
             if page.is_empty() {
                 return Ok(index);
             }
@@ -86,11 +99,14 @@ impl Driver {
         });
         let driver = Arc::clone(self);
         self.spawn(async move {
-            if let Ok(hub) = driver.hub() {
-                hub.storage.fenced().await;
+            if let Ok(storage) = driver.hub().and_then(Hub::storage) {
+                storage.fenced().await;
                 driver.fence();
             }
         });
+        let driver = Arc::clone(self);
+        self.runtime
+            .spawn(async move { driver.complete_shutdown().await });
     }
 
     /// Waits until another hub has taken over the store, and this node has ended. Cancel safe.
@@ -130,7 +146,7 @@ impl Driver {
         let driver = Arc::clone(self);
         self.runtime.spawn(async move {
             let written =
-                guarded(async { driver.hub()?.storage.write(to_bytes(changes)).await }).await;
+                guarded(async { driver.hub()?.storage()?.write(to_bytes(changes)).await }).await;
             let error = written.err().map(|error| driver.handle_store_error(&error));
             driver.drive(|state, now| {
                 state
@@ -143,7 +159,7 @@ impl Driver {
     pub(super) fn spawn_hub_read(self: &Arc<Self>, keys: Vec<Vec<u8>>) {
         let driver = Arc::clone(self);
         self.runtime.spawn(async move {
-            let read = guarded(async { driver.hub()?.storage.get(keys).await }).await;
+            let read = guarded(async { driver.hub()?.storage()?.get(keys).await }).await;
             let read = read.map_err(|error| driver.handle_store_error(&error));
             driver.drive(|state, now| state.endpoint.handle_hub_read(now, read));
         });

@@ -41,8 +41,16 @@ impl Driver {
             state.endpoint.terminate(now, Some(token));
         });
         ending.settled().await;
+        self.complete_shutdown().await;
+    }
+
+    /// Waits until the node, its tasks and its writes have ended.
+    pub(super) async fn complete_shutdown(self: &Arc<Self>) {
         self.tasks.wait().await;
         self.wait_idle(HANDLER_TIMEOUT).await;
+        if let Some(hub) = &self.options.hub {
+            hub.release_storage();
+        }
     }
 
     /// Closes all connections at once, and fails everything that waits.

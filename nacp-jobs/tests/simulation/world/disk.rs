@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use nacp_jobs::Change;
+use nacp_jobs::{Change, Endpoint};
 
 use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::history::Fact;
-use crate::scenario::{Boundary, DAMAGED, Host};
+use crate::scenario::{Boundary, DAMAGED, HUBS, Host, app_of};
 use crate::stored::{self, ARGUMENT, Entries, RESULT};
 
 #[derive(Default)]
@@ -31,6 +31,11 @@ impl Process {
     }
 
     pub(super) fn complete_write(&mut self, env: &mut Env, changes: &[Change]) {
+        let is_hub = HUBS.contains(&self.host);
+        if is_hub && env.active_hub != self.host {
+            env.record(self.host, Fact::Fenced);
+            return self.fence();
+        }
         let (at, disk) = (env.at, &mut env.machine(self.host).disk);
         let crash = disk
             .crash
@@ -41,11 +46,19 @@ impl Process {
             disk.failing_until <= at,
         );
         if (is_ok || disk.is_ambiguous) && boundary != Some(Boundary::BeforeCommit) {
-            env.commit(self.host, changes);
+            env.commit(app_of(self.host), changes);
         }
         if matches!(boundary, None | Some(Boundary::AfterReport)) {
-            self.endpoint
-                .handle_written(env.now(), is_ok.then_some(()).ok_or("disk full"));
+            let report = if is_hub {
+                Endpoint::handle_hub_written
+            } else {
+                Endpoint::handle_written
+            };
+            report(
+                &mut self.endpoint,
+                env.now(),
+                is_ok.then_some(()).ok_or("disk full"),
+            );
             env.record(
                 self.host,
                 Fact::Written {
@@ -65,6 +78,9 @@ impl Env {
                 Some(value) => entries.insert(key.clone(), value.as_cbor().to_vec()),
                 None => entries.remove(key),
             };
+        }
+        if host == HUBS[0] {
+            return self.record_hub_commit(changes);
         }
         let jobs: BTreeSet<_> = changes
             .iter()

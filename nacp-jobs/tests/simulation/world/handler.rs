@@ -119,14 +119,24 @@ impl Process {
     }
 
     pub(super) fn start_run(&mut self, env: &mut Env, mut start: Start) {
+        let attempt = self.attempt(env, env.history.len(), &start);
         let (name, call, calls) = (
             env.history.len(),
             call_of(&start.headers),
             &env.scenario.calls,
         );
         let (index, work) = (calls[call].work, env.scenario.works[calls[call].work]);
+        // A hub generates missing keys, and a plain worker sees the attempt key.
+        let has_other_key = matches!(attempt, Some(Fact::Attempt { is_plain, .. }) if is_plain || work.key.is_none());
         assert_eq!(
-            (start.key.as_deref(), &start.argument),
+            (
+                if has_other_key {
+                    work.key
+                } else {
+                    start.key.as_deref()
+                },
+                &start.argument
+            ),
             (work.key, &argument(index, call)),
             "15.7.10 a job starts with wrong data"
         );
@@ -140,9 +150,14 @@ impl Process {
             "15.7.4 a job starts without a free slot"
         );
 
-        let step = start
-            .checkpoint
-            .map_or(0, |checkpoint| checkpoint.decode().unwrap());
+        let step = start.checkpoint.map_or(0, |checkpoint| {
+            checkpoint
+                .items()
+                .next()
+                .unwrap_or_else(|| checkpoint.clone())
+                .decode()
+                .unwrap()
+        });
         let earlier = env.history.iter().filter(
             |entry| matches!(entry.fact, Fact::Started { call, .. } if calls[call].work == index),
         );
@@ -163,6 +178,9 @@ impl Process {
                 step,
             },
         );
+        if let Some(attempt) = attempt {
+            env.record(self.host, attempt);
+        }
         self.runs.insert(
             start.run,
             Run {
@@ -188,6 +206,13 @@ impl Process {
             run.name,
             *run.current.insert(run.program.pop_front().unwrap()),
         );
+        if env.scenario.cluster.hub.is_some() && operation != Operation::PausePoint {
+            self.endpoint.log(
+                now,
+                id,
+                &format!("{name} {} {operation:?}\n", run.program.len()),
+            );
+        }
         match operation {
             Operation::Compute => env.wake(run.work.step_time, self.host, Input::Continue(id)),
             Operation::PausePoint if run.wants_pause && !run.is_interrupted => {
@@ -210,7 +235,12 @@ impl Process {
             }
             Operation::Checkpoint(step) => {
                 let token = self.token(Waiter::Run(id));
-                self.endpoint.checkpoint(now, id, number(step), token);
+                // The hub's oracle needs to know which run wrote a checkpoint.
+                let state = match env.scenario.cluster.hub {
+                    Some(_) => Payload::new(&(step, name)).unwrap(),
+                    None => number(step),
+                };
+                self.endpoint.checkpoint(now, id, state, token);
             }
             Operation::Respond => {
                 env.record(

@@ -10,7 +10,7 @@ use super::calls::call_of;
 use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::history::Fact;
-use crate::scenario::Host;
+use crate::scenario::{Host, app_of};
 
 #[derive(Default)]
 pub(super) struct Network {
@@ -119,10 +119,12 @@ impl Process {
             return;
         }
         if env.is_reachable(self.host, target)
-            && let Some(dial) =
-                self.endpoint
-                    .node_mut()
-                    .connect(env.now(), AppId::new(target).ok(), None, None)
+            && let Some(dial) = self.endpoint.node_mut().connect(
+                env.now(),
+                AppId::new(app_of(target)).ok(),
+                None,
+                None,
+            )
         {
             self.dials.insert(dial, target);
         }
@@ -200,7 +202,9 @@ impl Process {
             };
             let bytes = encoded.to_bytes();
             let decoded = Message::decode(&bytes).unwrap();
-            if let Some(fact) = observe(self.host, &decoded) {
+            if env.scenario.cluster.hub.is_none()
+                && let Some(fact) = observe(self.host, &decoded)
+            {
                 env.record(self.host, fact);
             }
             node.handle_message(now, peer, Inbound { bytes, decoded });

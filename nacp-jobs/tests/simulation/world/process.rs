@@ -1,16 +1,17 @@
 //! The driver of one endpoint.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_jobs::{CallId, Change, Effect, Endpoint, RunId};
-use nacp_link::{Config, DialId, Event, Node, PeerId, RunningId, Settlement, Token};
+use nacp_link::{Config, DialId, Event, Node, PeerId, Rights, RunningId, Settlement, Token, Wish};
 use nacp_proto::{AppId, Decl, Entry};
 
 use super::handler::Run;
 use super::{Env, known_key};
 use crate::history::Fact;
-use crate::scenario::{ABILITY, Boundary, GATEWAYS, Host, JOBS, WORKERS};
+use crate::scenario::{ABILITY, Boundary, GATEWAYS, Host, JOBS, WORKERS, app_of};
 
 /// How long each phase of a graceful shutdown may take.
 const SHUTDOWN_TIMEOUT: u64 = 500;
@@ -39,6 +40,8 @@ pub(super) enum Input {
     Dial(Host),
     Read(usize),
     Written(Vec<Change>),
+    Loaded(Vec<Vec<u8>>),
+    Fenced,
     Continue(RunId),
     Consume(RunningId),
     Shutdown(Shutdown),
@@ -65,7 +68,8 @@ impl Process {
     pub(super) fn new(env: &mut Env, host: Host) -> Self {
         env.machine(host).boot += 1;
         let (cluster, now, unix) = (&env.scenario.cluster, env.now(), env.wall_clock(host));
-        let config = Config::new(AppId::new(host).unwrap())
+        let config = Config::new(AppId::new(app_of(host)).unwrap())
+            .rights(rights(env, host))
             .is_gateway(GATEWAYS.contains(&host))
             .decl(declaration(env, host))
             .ack_timeout(Duration::from_secs(1))
@@ -108,6 +112,7 @@ impl Process {
                     .collect(),
             ),
         );
+        self.start_hub(env);
         env.network.listening.insert(self.host);
         for target in env.scenario.cluster.dial_targets(self.host) {
             env.wake(1, self.host, Input::Dial(target));
@@ -143,6 +148,8 @@ impl Process {
             Input::Dial(target) => self.dial(env, target),
             Input::Read(socket) => self.read(env, socket),
             Input::Written(changes) => self.complete_write(env, &changes),
+            Input::Loaded(keys) => self.complete_read(env, &keys),
+            Input::Fenced => self.fence(),
             Input::Continue(run) => self.continue_run(env, run),
             Input::Consume(receipt) => self.endpoint.consume_part(env.now(), &receipt),
             Input::Shutdown(phase) => self.shut_down(env, phase, 0),
@@ -206,7 +213,11 @@ impl Process {
                 Fact::Link(env.host(change.app.as_str()), change.state),
             ),
             Effect::Controlled { token, .. } => self.settle(env, token, true),
-            Effect::Write(changes) => self.begin_write(env, changes),
+            Effect::HubRead(keys) => {
+                let time = env.rng.range(0..=env.scenario.cluster.max_write_time);
+                env.wake(time, self.host, Input::Loaded(keys));
+            }
+            Effect::Write(changes) | Effect::HubWrite(changes) => self.begin_write(env, changes),
             Effect::Start(start) => self.start_run(env, *start),
             Effect::Signal {
                 request,
@@ -231,6 +242,17 @@ impl Process {
             Waiter::Shutdown(phase) => env.wake(0, self.host, Input::Shutdown(phase)),
         }
     }
+}
+
+fn rights(env: &Env, host: Host) -> Option<Arc<dyn Rights>> {
+    env.scenario
+        .cluster
+        .hub
+        .as_ref()
+        .filter(|hub| hub.plain == Some(host))?;
+    Some(Arc::new(|_: &AppId, wish: Wish<'_>| {
+        wish != Wish::Run("NApp.attempt")
+    }))
 }
 
 fn offered(env: &Env, host: Host) -> Vec<&'static str> {

@@ -6,7 +6,7 @@ use nacp_proto::Signal;
 use super::process::{Process, Waiter};
 use super::{Event, World};
 use crate::history::Fact;
-use crate::scenario::{Action, CALLERS, Call, Command, DAMAGED, Host};
+use crate::scenario::{Action, CALLERS, Call, Command, DAMAGED, HUBS, Host};
 
 /// The interval at which the operator looks at the cluster, and how often at most.
 const INTERVAL: u64 = 2000;
@@ -15,12 +15,11 @@ const ROUNDS: usize = 120;
 impl World {
     /// Runs the scenario to its end.
     pub(crate) fn finish(&mut self) {
-        while self
-            .env
-            .events
-            .values()
-            .any(|(_, event)| !matches!(event, Event::Input(..)))
-        {
+        while self.env.events.values().any(|(host, event)| match event {
+            Event::Input(..) => false,
+            Event::Boot => !HUBS.contains(host),
+            _ => true,
+        }) {
             self.run_until(self.env.at + INTERVAL);
         }
         for machine in self.env.machines.values_mut() {
@@ -52,9 +51,13 @@ impl World {
 
     /// Does what the specification leaves to people, and nothing that could hide a stall.
     fn operate(&mut self) {
-        for worker in self.env.scenario.cluster.workers {
-            for job in self.jobs(worker) {
-                self.attend(worker, &job);
+        if self.env.scenario.cluster.hub.is_some() {
+            self.attend_hub();
+        } else {
+            for worker in self.env.scenario.cluster.workers {
+                for job in self.jobs(worker) {
+                    self.attend(worker, &job);
+                }
             }
         }
         for process in self.processes.values() {
@@ -133,7 +136,14 @@ impl World {
     }
 
     fn unfinished(&self) -> Option<String> {
-        if self.processes.len() < self.env.machines.len() {
+        let is_needed = |host: &&Host| !HUBS.contains(host) || **host == self.env.active_hub;
+        if self
+            .env
+            .machines
+            .keys()
+            .filter(is_needed)
+            .any(|host| !self.processes.contains_key(host))
+        {
             return Some("a process keeps crashing".to_owned());
         }
         self.processes.values().find_map(|process| {
@@ -154,7 +164,7 @@ impl World {
             .env
             .machines
             .iter()
-            .find(|(_, machine)| !machine.disk.entries.is_empty())
+            .find(|(_, machine)| machine.disk.entries.keys().any(|key| key != b"HM"))
         {
             return Some(format!("a record is never deleted: {host}"));
         }
@@ -173,6 +183,7 @@ impl World {
             .workers
             .iter()
             .chain(cluster.callers)
+            .chain(cluster.hub.is_some().then_some(&self.env.active_hub))
             .find_map(|host| {
                 let endpoint = &self.processes[host].endpoint;
                 // The derived `Debug` output covers every table, including those added later.
@@ -183,7 +194,14 @@ impl World {
                         .find(|id| text.ends_with(id))
                 });
                 // A dispatcher keeps one `NApp.members` request open at each gateway.
-                (id.is_some() || info.running > 0 || info.calls > cluster.gateways.len())
+                // A hub may also be renewing each lease.
+                let open = cluster.gateways.len()
+                    + if HUBS.contains(host) {
+                        cluster.workers.len()
+                    } else {
+                        0
+                    };
+                (id.is_some() || info.running > 0 || info.calls > open)
                     .then(|| format!("state is leaked: {host} {id:?} {info:?}"))
             })
     }

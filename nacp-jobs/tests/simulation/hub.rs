@@ -1,0 +1,99 @@
+//! The simulation with a hub between the callers and the workers (specification, section 16).
+
+mod format;
+mod generate;
+mod oracle;
+
+use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage};
+use nacp_proto::{Headers, Payload};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::history::Fact;
+use crate::stored::Entries;
+pub(crate) use generate::scenario;
+pub(crate) use oracle::check;
+
+/// A job as it is in the hub's store.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Stored {
+    pub(crate) name: String,
+    pub(crate) key: String,
+    pub(crate) stage: JobStage,
+    #[serde(default)]
+    attempts: Vec<AttemptInfo>,
+    #[serde(default)]
+    is_aborted: bool,
+    /// The call that created it, until it has succeeded.
+    #[serde(skip)]
+    pub(crate) call: Option<usize>,
+    /// The step, and the run that wrote it.
+    #[serde(skip)]
+    checkpoint: Option<(u64, usize)>,
+    #[serde(skip)]
+    result: Option<usize>,
+    #[serde(skip)]
+    log: String,
+}
+
+impl Stored {
+    pub(crate) fn read(entries: &Entries, job: u64) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Log {
+            text: String,
+        }
+        let value = |field| entries.get(&[b"HV", &job.to_be_bytes()[..], &[field]].concat());
+        Some(Self {
+            call: decode::<Headers>(value(1)).map(|headers| headers["call"].parse().unwrap()),
+            checkpoint: decode(value(2)),
+            result: decode(value(3)),
+            log: decode::<Log>(value(4))
+                .map(|log| log.text)
+                .unwrap_or_default(),
+            ..decode(entries.get(&[b"HR", &job.to_be_bytes()[..]].concat()))?
+        })
+    }
+
+    fn current(&self) -> Option<&AttemptInfo> {
+        self.attempts.last().filter(|attempt| attempt.end.is_none())
+    }
+}
+
+fn decode<T: DeserializeOwned>(value: Option<&Vec<u8>>) -> Option<T> {
+    Payload::from_received(value?.clone())
+        .unwrap()
+        .decode()
+        .ok()
+}
+
+pub(crate) fn job_of(key: &[u8]) -> Option<u64> {
+    Some(u64::from_be_bytes(key.get(2..10)?.try_into().unwrap()))
+}
+
+fn ends(fact: &Fact, end: AttemptEnd) -> bool {
+    matches!(fact, Fact::HubStored(_, Some(job)) if job.attempts.iter().any(|attempt| attempt.end == Some(end)))
+}
+
+#[test]
+fn every_seed_keeps_the_invariants_of_a_hub() {
+    crate::run_seeds(
+        scenario,
+        1000,
+        &[
+            ("a lost attempt", |fact| ends(fact, AttemptEnd::Lost)),
+            ("a handover", |fact| ends(fact, AttemptEnd::HandedOver)),
+            ("a timeout", |fact| ends(fact, AttemptEnd::TimedOut)),
+            ("an aborted attempt", |fact| ends(fact, AttemptEnd::Aborted)),
+            (
+                "a retry delay",
+                |fact| matches!(fact, Fact::HubStored(_, Some(job)) if job.stage == JobStage::Delayed),
+            ),
+            ("a resumed attempt", |fact| {
+                matches!(fact, Fact::Started { step: 1.., .. })
+            }),
+            ("input", |fact| matches!(fact, Fact::Input { .. })),
+            ("a fenced write", |fact| *fact == Fact::Fenced),
+        ],
+    );
+}

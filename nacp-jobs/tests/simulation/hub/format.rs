@@ -1,0 +1,24 @@
+//! Which stores a hub opens.
+
+use nacp_jobs::{HubIndex, HubStoreError};
+
+fn open(key: &[u8], value: &str) -> Result<(), HubStoreError> {
+    HubIndex::default().extend(vec![(key.to_vec(), hex::decode(value).unwrap())])
+}
+
+#[test]
+fn a_hub_refuses_a_store_that_it_would_misread() {
+    assert_eq!(
+        open(&crate::stored::entry_key(0, "render", "k0"), "a0"),
+        Err(HubStoreError::Foreign)
+    );
+    assert_eq!(
+        open(b"HM", "a166666f726d617402"),
+        Err(HubStoreError::NewerFormat(2))
+    );
+    assert_eq!(open(b"HM", "a166"), Err(HubStoreError::Damaged));
+    assert_eq!(
+        open(b"HR\0\0\0\0\0\0\0\x01", "a0"),
+        Err(HubStoreError::Damaged)
+    );
+}

@@ -1,0 +1,161 @@
+//! The hub's process: its store, takeovers, and the end of a simulation with a hub.
+
+use std::collections::BTreeSet;
+
+use nacp_jobs::{Change, HubIndex, JobStage, Start};
+use nacp_proto::Signal;
+
+use super::process::{Input, Process};
+use super::{Env, Event, World};
+use crate::history::Fact;
+use crate::hub::{Stored, job_of};
+use crate::scenario::{Action, Command, HUBS, Host};
+
+/// How often a standby checks whether the active hub is running.
+const STANDBY_INTERVAL: u64 = 1500;
+
+impl World {
+    /// Returns whether a host may boot now. A standby waits until the active hub is down or frozen.
+    pub(super) fn take_over(&mut self, host: Host) -> bool {
+        if !HUBS.contains(&host) {
+            return true;
+        }
+        match self.processes.get(self.env.active_hub) {
+            Some(active) if active.suspended_until <= self.env.at => {
+                self.env.schedule(STANDBY_INTERVAL, host, Event::Boot);
+                return false;
+            }
+            Some(frozen) => {
+                // Until it notices, it still acts as the hub.
+                let delay = frozen.suspended_until - self.env.at + self.env.rng.range(0..=1000);
+                self.env.wake(delay, frozen.host, Input::Fenced);
+            }
+            None => {}
+        }
+        self.env.active_hub = host;
+        true
+    }
+
+    /// Resumes paused jobs, and aborts those whose parts have no reader left.
+    pub(super) fn attend_hub(&mut self) {
+        let (hub, entries) = (
+            self.env.active_hub,
+            &self.env.machines[HUBS[0]].disk.entries,
+        );
+        let stored: Vec<_> = entries
+            .keys()
+            .filter_map(|key| Stored::read(entries, job_of(key)?))
+            .collect();
+        for job in self.jobs(hub) {
+            let scenario = &self.env.scenario;
+            let Some((stage, Some(creator))) = stored
+                .iter()
+                .find(|stored| Some(&stored.key) == job.key.as_ref())
+                .map(|stored| (stored.stage, stored.call))
+            else {
+                continue;
+            };
+            let work = |call: usize| scenario.works[scenario.calls[call].work];
+            let is_for_job = |call: usize| {
+                call == creator
+                    || work(call)
+                        .key
+                        .is_some_and(|key| Some(key) == work(creator).key)
+            };
+            let was_paused = scenario.actions.iter().any(|(.., action)| matches!(action, Action::Call(call, Command::Pause) if is_for_job(*call)));
+            let has_reader = self
+                .processes
+                .values()
+                .flat_map(|process| process.calls.values())
+                .any(|(call, is_finished)| !is_finished && is_for_job(*call));
+            if stage == JobStage::Paused && was_paused {
+                self.control(hub, &job, Signal::Resume);
+            } else if work(creator).has_parts && !has_reader {
+                self.control(hub, &job, Signal::Abort);
+            }
+        }
+    }
+}
+
+impl Process {
+    pub(super) fn start_hub(&mut self, env: &Env) {
+        let Some(setup) = env
+            .scenario
+            .cluster
+            .hub
+            .as_ref()
+            .filter(|_| HUBS.contains(&self.host))
+        else {
+            return;
+        };
+        let mut index = HubIndex::default();
+        while let Some((key, value)) = env.machines[HUBS[0]]
+            .disk
+            .entries
+            .range(index.remaining())
+            .next()
+        {
+            index.extend(vec![(key.clone(), value.clone())]).unwrap();
+        }
+        self.endpoint.start_hub(
+            env.now(),
+            env.wall_clock(self.host),
+            setup.config.clone(),
+            index,
+        );
+    }
+
+    pub(super) fn complete_read(&mut self, env: &Env, keys: &[Vec<u8>]) {
+        if env.active_hub != self.host {
+            return self.fence();
+        }
+        let entries = &env.machines[HUBS[0]].disk.entries;
+        let is_ok = env.machines[self.host].disk.failing_until <= env.at;
+        let values = is_ok.then(|| keys.iter().map(|key| entries.get(key).cloned()).collect());
+        self.endpoint.handle_hub_read(
+            env.now(),
+            values.ok_or_else(|| "connection lost".to_owned()),
+        );
+    }
+
+    pub(super) const fn fence(&mut self) {
+        self.exit = Some((100, None));
+    }
+
+    /// Identifies an attempt by its key, which the worker lists.
+    pub(super) fn attempt(&mut self, env: &Env, run: usize, start: &Start) -> Option<Fact> {
+        let is_plain = env.scenario.cluster.hub.as_ref()?.plain == Some(self.host);
+        let listed = self
+            .endpoint
+            .jobs(env.now())
+            .into_iter()
+            .find(|job| job.id == start.request);
+        let key = listed.unwrap().key.unwrap();
+        let mut numbers = key.split('-').skip(1).map(|number| number.parse().unwrap());
+        let (job, number) = (numbers.next().unwrap(), numbers.next().unwrap() as u32);
+        assert_eq!(
+            start.attempt,
+            if is_plain { 1 } else { number },
+            "a handler gets the wrong attempt number"
+        );
+        Some(Fact::Attempt {
+            run,
+            job,
+            number,
+            is_plain,
+        })
+    }
+}
+
+impl Env {
+    pub(super) fn record_hub_commit(&mut self, changes: &[Change]) {
+        for job in changes
+            .iter()
+            .filter_map(|(key, _)| job_of(key))
+            .collect::<BTreeSet<_>>()
+        {
+            let stored = Stored::read(&self.machines[HUBS[0]].disk.entries, job);
+            self.record(self.active_hub, Fact::HubStored(job, stored.map(Box::new)));
+        }
+    }
+}
