@@ -1,3 +1,5 @@
+//! Ability calls and their errors.
+
 use std::fmt;
 use std::future::Future;
 use std::marker::PhantomData;
@@ -8,62 +10,62 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use nacp_jobs::{Failure, FailureClass, is_key};
-use nacp_link::{Answer, Settlement, Undelivered};
+use nacp_link::{Answer, Refused, Settlement, Undelivered};
 use nacp_proto::{
     AppId, AppIdError, Headers, MAX_HEADERS, Outcome as Answered, Payload, PayloadError,
     PayloadReadError, RequestKind, Response, Text, headers_len,
 };
-use nacp_runtime::Driver;
+use nacp_runtime::{Driver, QueuedRequest};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// Why a request has no result.
+/// The error returned by a failed call or job.
 #[derive(Debug, Clone, PartialEq, Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The destination is no name of an app.
+    /// The destination is not a valid app id.
     #[error(transparent)]
     App(#[from] AppIdError),
-    /// The argument cannot go over the wire.
+    /// The argument cannot be serialized.
     #[error(transparent)]
     Encode(#[from] PayloadError),
-    /// The key of a job has no or more than 256 bytes.
-    #[error("a key has 1 to 256 bytes")]
+    /// The idempotency key is empty or longer than 256 bytes.
+    #[error("the key must have 1 to 256 bytes")]
     Key,
     /// The headers have more than 8 KiB.
-    #[error("headers have 8 KiB at most")]
+    #[error("headers must not exceed 8 KiB")]
     Headers,
     /// No app of that name can be reached: there is no link to it, and no gateway knows it.
     #[error("no link to an app `{0}`, and no gateway that knows it")]
     UnknownApp(AppId),
-    /// Nobody who can be reached offers this: only of [`now_or_never`](crate::AnyRequest::now_or_never).
-    #[error("nobody offers this now")]
+    /// No reachable worker offers the handler. Returned only with [`now_or_never`](crate::AnyRequest::now_or_never).
+    #[error("no worker is available")]
     NoWorker,
-    /// The other side has no such ability or job.
+    /// The remote app has no such ability or job.
     #[error("not found: {0}")]
     NotFound(Rejection),
-    /// The other side refused it, or cannot send its answer.
+    /// The remote app refused the request, or could not send the response.
     #[error("refused: {0}")]
     Refused(Rejection),
-    /// The handler failed, or said no for a reason of its own.
+    /// The handler returned an error.
     #[error("failed: {0}")]
     Failed(Rejection),
     /// The handler panicked.
     #[error("failed: {0}")]
     Panicked(Rejection),
-    /// The job was aborted, by whomever.
+    /// The job was aborted.
     #[error("aborted: {0}")]
     Aborted(Rejection),
-    /// The limit passed before there was an answer. It may still be handled.
-    #[error("no answer in time")]
+    /// The timeout expired. The request may still be handled.
+    #[error("the request timed out")]
     TimedOut,
-    /// The other side was away for too long, has left, or has forgotten the request in a restart. It may have been handled.
+    /// The remote app left, restarted or stayed unreachable beyond the grace period. The request may have been handled.
     #[error("{}", told_gone(*.0))]
     Gone(Undelivered),
-    /// It ended without an answer for another reason. It may have been handled all the same.
+    /// No response arrived, for another reason. The request may have been handled.
     #[error("undelivered: {0}")]
     Undelivered(Undelivered),
-    /// The result is not of the type asked for.
+    /// The result cannot be deserialized as the requested type.
     #[error("cannot read the result: {0}")]
     Decode(PayloadReadError),
     /// The worker accepted the job and no longer has it: its outcome expired before this caller returned, or the store was
@@ -72,26 +74,26 @@ pub enum RequestError {
     Expired(Rejection),
 }
 
-/// What the other side said when it said no. Shown as its text, or its reason if it gave none.
+/// An error response. It displays as its message, or as its reason code if it has no message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Rejection {
     /// Its `whyNotOk`: `processor-failed`, `key-in-use`, …
     pub why: Option<Text>,
-    /// What came with it; `{error: text}` if a handler failed.
+    /// The response's payload: `{error: message}` if a handler failed.
     pub payload: Payload,
 }
 
 fn told_gone(reason: Undelivered) -> &'static str {
     if reason == Undelivered::SessionLost {
-        "the app has started anew, and has forgotten this (session-lost)"
+        "the app restarted or lost its session (session-lost)"
     } else {
-        "the app has left, or was away for too long (peer-gone)"
+        "the app has left, or was unreachable for too long (peer-gone)"
     }
 }
 
 impl RequestError {
-    /// What the other side said, if it said no.
+    /// Returns the error response, if there was one.
     pub const fn rejection(&self) -> Option<&Rejection> {
         match self {
             Self::NotFound(rejection)
@@ -113,17 +115,17 @@ impl RequestError {
         }
     }
 
-    /// The other side's `whyNotOk`, if it said no and why.
+    /// Returns the error response's reason code, `whyNotOk`.
     pub fn why(&self) -> Option<&str> {
         self.rejection()?.why.as_deref()
     }
 
-    /// The text that a failed handler of the other side gave, if it did.
+    /// Returns the remote handler's error message.
     pub fn remote_error(&self) -> Option<String> {
         Some(self.rejection()?.failure()?.error)
     }
 
-    /// The reason, if it ended without an answer.
+    /// Returns the reason if the request ended without a response.
     pub const fn undelivered(&self) -> Option<Undelivered> {
         match self {
             Self::UnknownApp(_) => Some(Undelivered::NoRoute),
@@ -216,16 +218,16 @@ impl fmt::Display for Rejection {
     }
 }
 
-/// A request for an ability. Sent when it is first polled, or as soon as there is room for it, in the order of calls;
-/// completes with its result.
+/// A future for an ability's result. The request is sent on the first poll or, under backpressure, in call order once the
+/// link has capacity.
 ///
-/// Whoever waits for room holds up those behind it, as at a lock of tokio: go on polling a request that you have
-/// polled once, or drop it, before you await another one to the same app.
+/// A request that waits for capacity blocks later ones, like a waiter on a tokio mutex. Keep polling it, or drop it, before
+/// you await another request to the same app.
 ///
 /// # Cancel safety
 ///
-/// Dropping the future gives the call up: its answer is ignored, and if it has not gone out it is not sent. If it was on
-/// its way it may still be handled, once.
+/// Dropping the future cancels the call: an untransmitted request is withdrawn, and a response is ignored. A transmitted
+/// request may still be handled, once.
 #[must_use = "nothing is sent before the request is awaited"]
 pub struct Request<R> {
     stage: Stage,
@@ -234,8 +236,9 @@ pub struct Request<R> {
 
 enum Stage {
     New(Arc<Driver>, Result<nacp_link::Request, RequestError>),
-    /// The mutex is never locked: it only makes the request `Sync`.
-    Sent(Mutex<BoxFuture<'static, Result<Payload, RequestError>>>),
+    Queued(QueuedRequest),
+    /// The link had no capacity. The mutex is never locked: it only makes the request `Sync`.
+    Waiting(Mutex<BoxFuture<'static, Result<Payload, RequestError>>>),
 }
 
 impl<R> Request<R> {
@@ -251,8 +254,8 @@ impl<R> Request<R> {
         }
     }
 
-    /// How long to wait for the answer, from the first poll. Without a limit the request waits as long
-    /// as its link is kept. At its limit it is given up as if it were dropped.
+    /// Sets a timeout, counted from the first poll, which cancels the call as dropping it does. By default the request waits
+    /// as long as its link exists.
     pub fn timeout(mut self, limit: Duration) -> Self {
         if let Stage::New(_, Ok(request)) = &mut self.stage {
             request.limit = Some(limit);
@@ -260,8 +263,8 @@ impl<R> Request<R> {
         self
     }
 
-    /// Sends small texts beside the argument, which the handler finds in its context: a trace's `traceparent`, for whom it is
-    /// done. A foreign peer does not get them.
+    /// Attaches up to 8 KiB of metadata, such as `traceparent`, which the handler reads from its context. Foreign peers do not
+    /// receive it.
     pub fn headers(mut self, headers: Headers) -> Self {
         if let Stage::New(_, request) = &mut self.stage {
             set_headers(request, headers);
@@ -271,18 +274,26 @@ impl<R> Request<R> {
 
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Payload, RequestError>> {
         if let Stage::New(driver, request) = &mut self.stage {
-            let driver = Arc::clone(driver);
-            let given = Err(RequestError::Undelivered(Undelivered::Discarded));
-            let request = std::mem::replace(request, given);
-            let answer = Box::pin(async move {
-                let request = request?;
-                let to = request.to.clone();
-                answer(&to, driver.request(request).await)
-            });
-            self.stage = Stage::Sent(Mutex::new(answer));
+            let request = request.as_ref().map_err(RequestError::clone)?;
+            self.stage = match driver.try_request(request) {
+                Ok(queued) => Stage::Queued(queued),
+                Err(Refused::Undelivered(reason)) => {
+                    return Poll::Ready(Err(RequestError::unanswered(&request.to, reason)));
+                }
+                Err(Refused::Full) => {
+                    let (driver, request) = (Arc::clone(driver), request.clone());
+                    Stage::Waiting(Mutex::new(Box::pin(async move {
+                        let to = request.to.clone();
+                        answer(&to, driver.request(request).await)
+                    })))
+                }
+            };
         }
         match &mut self.stage {
-            Stage::Sent(answer) => {
+            Stage::Queued(queued) => queued
+                .poll_settled(cx)
+                .map(|settlement| answer(queued.to(), settlement)),
+            Stage::Waiting(answer) => {
                 let answer = answer.get_mut().unwrap_or_else(PoisonError::into_inner);
                 answer.as_mut().poll(cx)
             }
@@ -306,20 +317,18 @@ impl<R> fmt::Debug for Request<R> {
     }
 }
 
-/// A [`Request`] whose result is the payload as it came.
+/// A [`Request`] that returns the undecoded payload.
 #[derive(Debug)]
 #[must_use = "nothing is sent before the request is awaited"]
 pub struct RawRequest(pub(crate) Request<()>);
 
 impl RawRequest {
-    /// How long to wait for the answer, from the first poll. Without a limit the request waits as long
-    /// as its link is kept.
+    /// Sets a timeout; see [`Request::timeout`].
     pub fn timeout(self, limit: Duration) -> Self {
         Self(self.0.timeout(limit))
     }
 
-    /// Sends small texts beside the argument, 8 KiB at most, which the handler finds in its context. A foreign peer does not
-    /// get them.
+    /// Attaches metadata; see [`Request::headers`].
     pub fn headers(self, headers: Headers) -> Self {
         Self(self.0.headers(headers))
     }

@@ -8,11 +8,13 @@
     reason = "a check picks the variants that it looks for"
 )]
 
+mod compact;
 mod frames;
 mod input;
 mod messages;
 mod node;
 
+pub use compact::compact;
 pub use frames::frames;
 pub use messages::messages;
 pub use node::node;

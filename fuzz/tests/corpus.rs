@@ -35,3 +35,17 @@ fn messages_and_payloads_are_read_or_refused() {
 fn strangers_change_nothing_for_honest_apps() {
     run("node", nacp_fuzz::node);
 }
+
+#[test]
+fn compact_messages_survive_any_truncation_or_changed_byte() {
+    run("compact", |data| {
+        for at in 0..data.len() {
+            nacp_fuzz::compact(&data[..at]);
+            let mut changed = data.to_vec();
+            for byte in 0..=u8::MAX {
+                changed[at] = byte;
+                nacp_fuzz::compact(&changed);
+            }
+        }
+    });
+}

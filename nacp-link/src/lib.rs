@@ -114,6 +114,7 @@
 #![warn(missing_docs)]
 
 mod answer;
+mod arena;
 mod change;
 mod compat;
 mod config;

@@ -19,6 +19,7 @@ mod suspicion;
 
 // What it does.
 mod beating;
+mod compact;
 mod incoming;
 mod joining;
 mod overflow;
@@ -291,6 +292,13 @@ impl Link {
     /// How many records it holds.
     pub(crate) fn waiting(&self) -> usize {
         self.outbox.len()
+    }
+
+    /// Returns whether more messages are likely to follow. Responses that only await their ACK do not suggest that.
+    pub(crate) fn is_busy(&self) -> bool {
+        let own = self.outbox.len() - self.outbox.exempt();
+        let unwritten = self.outbox.in_flight().count + self.served.running.len();
+        self.outbox.len() > 1 && own.max(unwritten) > 1
     }
 
     /// Whether nothing waits on it.

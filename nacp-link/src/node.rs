@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 
 use hashbrown::{HashMap, HashSet};
 use nacp_proto::{
-    Accepted, AppId, Close, Decl, Inbound, Instance, LinkId, MessageId, Native, PeerInfo, Register,
+    Accepted, AppId, Close, Compact, Decl, Inbound, Instance, LinkId, MessageId, Native, PeerInfo,
+    Register,
 };
 use nacp_queue::Load;
 use slotmap::SlotMap;
@@ -33,13 +34,16 @@ use crate::timers::{Alarm, Timer};
 use crate::watchers::Watchers;
 use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
-    NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
+    NodeInfo, OverflowPolicy, PeerId, Source, Token, Totals, Transmit, Wish,
 };
 use memory::Memory;
 
 /// A deadline that fires so much later than it was due says nothing about anybody else: this process was
 /// stopped or slept, and has not read what lies in its sockets.
 const LATE: Duration = Duration::from_millis(50);
+
+/// The most inputs that share one update of links and memory.
+const MAX_DEFERRED_UPDATES: u8 = 32;
 
 /// Which side opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +91,8 @@ pub struct Node {
     fabric: Option<Box<Fabric>>,
     watchers: Watchers,
     phase: Phase,
+    /// Inputs since links and memory were last updated.
+    deferred_updates: u8,
 }
 
 /// Whom the policy is asked about.
@@ -162,6 +168,7 @@ impl Node {
             gateways: Vec::new(),
             asked: SlotMap::with_key(),
             phase: Phase::Running,
+            deferred_updates: 0,
         })
     }
 
@@ -220,6 +227,30 @@ impl Node {
         self.config.max_unregistered_peers
     }
 
+    /// Enables `wire` 3 and batched bookkeeping, which make small calls cheaper. Call it before the first connection.
+    ///
+    /// The node then uses the compact envelope with directly connected apps that support it, and lets an ability's ACK wait up
+    /// to 1 ms for the response that replaces it (specification, section 3.3). In return, the driver must:
+    ///
+    /// - after each batch of inputs and commands, call [`poll_transmit`](Self::poll_transmit) until it returns `None`, before it
+    ///   relies on [`poll_event`](Self::poll_event), [`poll_timeout`](Self::poll_timeout) or a getter;
+    /// - call [`flush_acks`](Self::flush_acks) before it runs a handler that may block its timer.
+    ///
+    /// It has no effect under [`OverflowPolicy::Evict`] and [`OverflowPolicy::Strict`], where a delay could evict messages.
+    pub fn enable_fast_path(&mut self) {
+        self.out.has_fast_path = !matches!(
+            self.config.overflow,
+            OverflowPolicy::Evict | OverflowPolicy::Strict
+        );
+    }
+
+    /// Queues a connection's deferred ACKs for transmission now.
+    pub fn flush_acks(&mut self, peer: PeerId) {
+        if let Some(peer) = self.peers.get_mut(peer) {
+            peer.flush_acks(&mut self.out);
+        }
+    }
+
     /// Enables [`Event::Unsent`].
     pub const fn report_unsent(&mut self) {
         self.out.reports_unsent = true;
@@ -243,11 +274,16 @@ impl Node {
     /// before polling, so that they are batched into one message.
     #[must_use = "a transmit that is dropped is lost"]
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
+        if !self.out.has_touched()
+            && let Some(transmit) = self.out.poll_transmit()
+        {
+            return Some(transmit);
+        }
         self.update_touched();
         self.tell_first_news();
         while let Some(peer) = self.out.next_acking() {
             if let Some(peer) = self.peers.get_mut(peer) {
-                peer.flush_acks(&mut self.out);
+                peer.acks_due(&mut self.out);
             }
         }
         self.out.poll_transmit()
@@ -363,11 +399,20 @@ impl Node {
 
     /// Lets go out what may, sets the alarms of the links that have changed, and sees to it that there is memory left.
     fn update_touched(&mut self) {
+        self.deferred_updates = 0;
         loop {
             self.update_links();
             if !self.relieve() {
                 return;
             }
+        }
+    }
+
+    /// Leaves the update to `poll_transmit` if the input was small, so that it runs once per batch.
+    fn update_or_defer(&mut self, is_small: bool) {
+        self.deferred_updates += 1;
+        if !(is_small && self.out.has_fast_path) || self.deferred_updates >= MAX_DEFERRED_UPDATES {
+            self.update_touched();
         }
     }
 
@@ -409,8 +454,10 @@ impl Node {
                 Turn::NoRoom => return,
                 Turn::Done => {
                     peer.leave_line();
-                    // The limit of the sentinel may have begun.
-                    link.set_alarm(&mut self.out);
+                    if link.is_foreign() {
+                        // The sentinel's timeout may have started.
+                        link.set_alarm(&mut self.out);
+                    }
                 }
             }
         }
@@ -633,11 +680,19 @@ impl Node {
 
     /// Returns how many messages to a connection's app are queued or unacknowledged.
     pub fn unacknowledged(&self, peer: PeerId) -> usize {
-        let link = match self.peers.get(peer).map(|peer| peer.stage()) {
-            Some(Stage::Bound(link)) => self.links.get(*link),
-            Some(_) | None => None,
+        self.link_at(peer).map_or(0, Link::waiting)
+    }
+
+    /// Returns whether more messages to a connection's app are likely to follow soon, so that delaying a write may batch them.
+    pub fn is_busy(&self, peer: PeerId) -> bool {
+        self.link_at(peer).is_some_and(Link::is_busy)
+    }
+
+    fn link_at(&self, peer: PeerId) -> Option<&Link> {
+        let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
+            return None;
         };
-        link.map_or(0, |link| link.waiting())
+        self.links.get(*key).map(Box::as_ref)
     }
 
     /// Returns the state of the link to one app.

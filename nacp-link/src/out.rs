@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use nacp_proto::{
-    AppId, Body, Decoded, Encoded, Envelope, Instance, LinkId, Message, MessageId, MessageType,
-    Payload, Text,
+    AppId, Body, Compact, Decoded, Encoded, Envelope, Instance, LinkId, Message, MessageId,
+    MessageType, Payload, Text,
 };
 use nacp_queue::Place;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
+use crate::arena::Arena;
 use crate::ids::LinkKey;
 use crate::info::Totals;
 use crate::report::{Interest, MessageReport, Reason, Report, Subject};
@@ -25,8 +26,7 @@ use crate::{
 /// Bytes of the control lane that share one buffer.
 const CONTROL_BUFFER: usize = 4096;
 
-/// How long the ACK of an answer waits for something that goes the same way: whoever calls again and again
-/// sends it with the next call.
+/// How long a deferred ACK waits for a response that replaces it, or for other traffic.
 const ACK_DELAY: Duration = Duration::from_millis(1);
 
 /// In the ids of messages that no outbox holds, in place of the record's place: whoever acknowledges one
@@ -41,6 +41,9 @@ pub(crate) struct Out {
     random: ChaCha8Rng,
     /// The wall clock at an instant, in milliseconds since 1970.
     epoch: (Instant, f64),
+    /// The wall clock at `now`, and when it next changes.
+    unix_ms: f64,
+    next_ms: Instant,
     /// What each of our heartbeats carries: who asks.
     heartbeat: Payload,
     /// Where small messages are encoded, one behind the other.
@@ -60,6 +63,8 @@ pub(crate) struct Out {
     interest: Interest,
     is_ending: bool,
     pub(crate) reports_unsent: bool,
+    pub(crate) has_fast_path: bool,
+    pub(crate) arena: Arena,
     pub(crate) timers: Timers,
     pub(crate) totals: Totals,
 }
@@ -72,7 +77,9 @@ impl Out {
             heartbeat: heartbeat.unwrap_or_default(),
             now: epoch.0,
             random: ChaCha8Rng::from_seed(seed),
-            epoch,
+            epoch: (epoch.0, epoch.1.round()),
+            unix_ms: epoch.1.round(),
+            next_ms: epoch.0,
             control: BytesMut::with_capacity(CONTROL_BUFFER),
             transmits: VecDeque::new(),
             events: VecDeque::new(),
@@ -85,6 +92,8 @@ impl Out {
             interest: Interest::NONE,
             is_ending: false,
             reports_unsent: false,
+            has_fast_path: false,
+            arena: Arena::default(),
             timers: Timers::default(),
             totals: Totals::default(),
         }
@@ -93,6 +102,18 @@ impl Out {
     /// Time does not go back.
     pub(crate) fn set_now(&mut self, now: Instant) {
         self.now = self.now.max(now);
+        if now >= self.next_ms {
+            self.advance_wall_clock();
+        }
+    }
+
+    #[cold]
+    fn advance_wall_clock(&mut self) {
+        let (start, unix_ms) = self.epoch;
+        let elapsed = self.now.saturating_duration_since(start);
+        self.unix_ms = unix_ms + elapsed.as_millis() as f64;
+        let remaining = Duration::new(0, 1_000_000 - elapsed.subsec_nanos() % 1_000_000);
+        self.next_ms = self.after(remaining).unwrap_or(self.now);
     }
 
     pub(crate) const fn now(&self) -> Instant {
@@ -133,6 +154,10 @@ impl Out {
         if self.touched.last() != Some(&link) {
             self.touched.push(link);
         }
+    }
+
+    pub(crate) const fn has_touched(&self) -> bool {
+        !self.touched.is_empty()
     }
 
     pub(crate) fn next_touched(&mut self) -> Option<LinkKey> {
@@ -262,24 +287,23 @@ impl Out {
     }
 
     /// A message of this node, as of `now`.
+    #[inline]
     pub(crate) fn message(&self, id: MessageId, to: &AppId, body: Body) -> Message {
         self.message_from(id, (&self.app, to), body)
     }
 
+    #[inline]
     pub(crate) fn message_from(
         &self,
         id: MessageId,
         (from, to): (&AppId, &AppId),
         body: Body,
     ) -> Message {
-        let (start, unix_ms) = self.epoch;
-        let elapsed = self.now.saturating_duration_since(start);
-        let elapsed_ms = elapsed.as_secs() as f64 * 1000.0 + f64::from(elapsed.subsec_millis());
         Message {
             id,
             from: from.clone(),
             to: to.clone(),
-            time: Some((unix_ms + elapsed_ms).round()),
+            time: Some(self.unix_ms),
             body,
         }
     }
@@ -290,6 +314,12 @@ impl Out {
 
     /// Encodes a small message.
     pub(crate) fn encode(&mut self, message: &Message) -> Encoded {
+        message.encode_into(&mut self.control);
+        self.control.split().freeze().into()
+    }
+
+    pub(crate) fn encode_compact(&mut self, message: &Compact<'_>) -> Encoded {
+        self.control.reserve(message.encoded_len());
         message.encode_into(&mut self.control);
         self.control.split().freeze().into()
     }

@@ -1,12 +1,15 @@
 //! One connection: its registration state, lanes and acceptance counters.
 
+mod acks;
+
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hashbrown::{HashMap, HashSet};
 use nacp_proto::{
-    Accepted, Account, AppId, Body, Close, Encoded, Lane, Message, MessageId, Payload, Register,
+    Accepted, Account, AppId, Body, Close, Compact, Encoded, Lane, Message, MessageId, Payload,
+    Register,
 };
 use nacp_queue::Place;
 
@@ -15,6 +18,8 @@ use crate::ids::{DialId, LinkKey, PeerId};
 use crate::out::Out;
 use crate::timers::{Alarm, Timer};
 use crate::{AuthorizeId, Source, Transmit};
+use acks::Acks;
+pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
 
 /// Bytes that a peer may have submitted and unaccepted, or one larger message alone.
 const WINDOW: u64 = 4 << 20;
@@ -27,9 +32,6 @@ const MAX_RELAYED_CONTROL: u64 = 1 << 20;
 
 /// Bytes kept beside a register that waits for its answer.
 const MAX_KEPT: u64 = 1 << 20;
-
-/// Messages acknowledged by one ACK.
-const MAX_JOINED_ACKS: usize = 256;
 
 /// Bytes of an unfinished message that came so lately are a sign of life.
 const LATELY: Duration = Duration::from_secs(1);
@@ -123,26 +125,6 @@ struct Relayed {
     progress: Option<(u64, Instant)>,
 }
 
-/// When a message is acknowledged. What is said to the peer before then takes the ACK along.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ack {
-    /// By itself, for who does not understand joined ACKs.
-    AtOnce,
-    /// Together with whatever else the same read has brought.
-    Joined,
-    /// The same, and a little later: nobody waits for the ACK of an answer.
-    Later,
-}
-
-/// Messages of one app that are acknowledged together.
-#[derive(Debug)]
-struct Acks {
-    to: AppId,
-    first: MessageId,
-    more: Vec<MessageId>,
-    when: Ack,
-}
-
 #[derive(Debug)]
 pub(crate) struct Peer {
     id: PeerId,
@@ -162,8 +144,11 @@ pub(crate) struct Peer {
     relayed_control: u64,
     /// Links with something to send, in turn, each once.
     line: VecDeque<LinkKey>,
+    /// The links in `line`. One that has been alone there is left out, so a direct connection never hashes.
     in_line: HashSet<LinkKey>,
     acks: Option<Acks>,
+    awaits_ack_timer: bool,
+    has_compact_acks: bool,
     /// Undecoded: what a stranger says is to take no more than its bytes.
     kept: VecDeque<Bytes>,
     kept_bytes: u64,
@@ -191,6 +176,8 @@ impl Peer {
             line: VecDeque::new(),
             in_line: HashSet::new(),
             acks: None,
+            awaits_ack_timer: false,
+            has_compact_acks: false,
             kept: VecDeque::new(),
             kept_bytes: 0,
             is_paused: false,
@@ -215,6 +202,10 @@ impl Peer {
     /// From now on its app pays for it.
     pub(crate) fn belongs_to(&mut self, account: &Account) {
         self.account = account.clone();
+    }
+
+    pub(crate) const fn use_compact_acks(&mut self) {
+        self.has_compact_acks = true;
     }
 
     pub(crate) const fn stage(&self) -> &Stage {
@@ -276,7 +267,7 @@ impl Peer {
     // ---- the way out
 
     fn transmit(&mut self, lane: Lane, encoded: Encoded, out: &mut Out) {
-        self.flush_acks(out);
+        self.acknowledge_before(&encoded, out);
         self.sent.count(lane);
         out.transmit(Transmit::Send {
             peer: self.id,
@@ -297,7 +288,11 @@ impl Peer {
     pub(crate) fn send_control_message(&mut self, message: &Message, out: &mut Out) {
         out.outbound(Some(self.id), message);
         out.totals.sent(Some(message.message_type()));
-        let encoded = out.encode(message);
+        let is_compact = matches!(message.body, Body::Ack { .. }) && self.has_compact_acks;
+        let encoded = match is_compact.then(|| Compact::new(message)).flatten() {
+            Some(compact) => out.encode_compact(&compact),
+            None => out.encode(message),
+        };
         self.transmit(Lane::Control, encoded, out);
     }
 
@@ -431,54 +426,16 @@ impl Peer {
         }
     }
 
-    /// Acknowledges a message. What waits goes out before anything else that is said here.
-    pub(crate) fn acknowledge(&mut self, to: &AppId, id: MessageId, when: Ack, out: &mut Out) {
-        let joins = |acks: &&mut Acks| {
-            when != Ack::AtOnce && acks.to == *to && acks.more.len() < MAX_JOINED_ACKS
-        };
-        if let Some(acks) = self.acks.as_mut().filter(joins) {
-            acks.more.push(id);
-            if acks.when == when || when == Ack::Later {
-                return;
-            }
-            acks.when = when;
-        } else {
-            self.flush_acks(out);
-            self.acks = Some(Acks {
-                to: to.clone(),
-                first: id,
-                more: Vec::new(),
-                when,
-            });
-        }
-        match when {
-            Ack::AtOnce => self.flush_acks(out),
-            Ack::Joined => out.acks_wait(self.id),
-            Ack::Later => out.acks_wait_longer(self.id),
-        }
-    }
-
-    pub(crate) fn flush_acks(&mut self, out: &mut Out) {
-        if let Some(Acks {
-            to, first, more, ..
-        }) = self.acks.take()
-        {
-            self.send_control(
-                &to,
-                Body::Ack {
-                    parent_id: first,
-                    more,
-                },
-                out,
-            );
-        }
-    }
-
     // ---- links take turns
 
     /// A link has something to send; `false` if it stands in line already.
     pub(crate) fn line_up(&mut self, link: LinkKey) -> bool {
-        let is_new = self.in_line.insert(link);
+        let is_new = self.line.front().is_none_or(|first| {
+            *first != link && {
+                self.in_line.insert(*first);
+                self.in_line.insert(link)
+            }
+        });
         if is_new {
             self.line.push_back(link);
         }
@@ -498,7 +455,9 @@ impl Peer {
 
     /// The first has nothing more to send.
     pub(crate) fn leave_line(&mut self) {
-        if let Some(link) = self.line.pop_front() {
+        if let Some(link) = self.line.pop_front()
+            && !self.in_line.is_empty()
+        {
             self.in_line.remove(&link);
         }
     }

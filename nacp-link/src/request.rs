@@ -24,14 +24,17 @@ pub struct Request {
 
 impl Request {
     fn options(&self) -> Option<Box<RequestOptions>> {
+        if self.key.is_none() && self.limit.is_none() && self.headers.is_empty() {
+            return None;
+        }
         let millis = |limit: Duration| u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let options = RequestOptions {
             key: self.key.clone(),
             limit_ms: self.limit.map(millis),
             headers: self.headers.clone(),
-            ..RequestOptions::default()
+            parent_id: None,
         };
-        (options != RequestOptions::default()).then(|| Box::new(options))
+        Some(Box::new(options))
     }
 
     pub(crate) fn to_body(&self) -> Body {

@@ -1,48 +1,44 @@
+//! Decoding of messages, and the map envelope's reader.
+
 use bytes::Bytes;
 
 use crate::{
-    AppId, Body, Decoded, Envelope, Malformed, Message, MessageType, Outcome, Payload, Register,
-    RequestKind, RequestOptions, Response, Signal, Text, Version,
+    AppId, Body, DecodeError, Decoded, Envelope, Malformed, Message, MessageType, Outcome, Payload,
+    Register, RequestKind, RequestOptions, Response, Signal, Text, Version,
+    compact::{self, Compact},
     fields::{Field, each_entry},
     scan::{MAX_DEPTH, ScanError, Scanner},
 };
 
-/// Why bytes are no message at all; the peer that sent them is closed (specification, section 3).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum DecodeError {
-    /// Not one CBOR item.
-    #[error(transparent)]
-    NotWellFormed(#[from] ScanError),
-    /// An item, but no map.
-    #[error("the message is not a map")]
-    NotAMap,
-    /// A map without the keys that every message must have.
-    #[error("the message has no usable `{key}`")]
-    Unusable {
-        /// `type`, `id`, `from` or `to`.
-        key: &'static str,
-    },
-}
-
-impl DecodeError {
-    /// The reason to report it with (specification, section 2).
-    pub const fn reason(self) -> &'static str {
-        "decode-failed"
-    }
-}
-
 impl Message {
-    /// Reads the bytes of one whole message. Its payload is a part of `bytes`, not a copy.
+    /// Decodes one complete message in either envelope. Its payload is a slice of `bytes`, not a copy.
     ///
     /// Accepts every well-formed CBOR: any order of keys, any width of numbers, indefinite lengths.
-    /// Nothing is reserved because a length says so, and nesting is bounded.
+    /// Declared lengths reserve no memory, and nesting is bounded.
     ///
     /// # Errors
     ///
-    /// [`DecodeError`] if there is no message with a usable envelope in the bytes. What has an
-    /// envelope and is wrong in its meta or payload comes out as [`Decoded::Malformed`].
+    /// Fails if the envelope is unusable. A map with a usable envelope but an invalid meta or payload is returned as
+    /// [`Decoded::Malformed`].
     pub fn decode(bytes: &Bytes) -> Result<Decoded, DecodeError> {
+        Self::decode_after(bytes, None)
+    }
+
+    /// As [`decode`](Self::decode), but faster for a compact message with the same sender and destination as `previous`.
+    ///
+    /// # Errors
+    ///
+    /// As [`decode`](Self::decode).
+    pub fn decode_after(bytes: &Bytes, previous: Option<&Decoded>) -> Result<Decoded, DecodeError> {
+        if Compact::matches(bytes) {
+            compact::decode(bytes, previous)
+        } else {
+            Self::decode_map(bytes)
+        }
+    }
+
+    #[inline(never)]
+    fn decode_map(bytes: &Bytes) -> Result<Decoded, DecodeError> {
         let mut keys = Keys::default();
         keys.read(bytes)?;
         let type_name = keys.message_type.text_bytes();

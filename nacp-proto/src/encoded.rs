@@ -1,12 +1,14 @@
+//! Encoded messages that share their payload.
+
 use bytes::Bytes;
 
 /// Payloads up to this many bytes are copied between the parts of the map around them; beyond, the
 /// copy costs more than a third piece in a vectored write.
 pub(crate) const JOINED_PAYLOAD: usize = 4096;
 
-/// The bytes of one encoded message, in one piece or three that go out one behind the other.
+/// An encoded message, in one or three consecutive buffers.
 ///
-/// A large payload stays where it is: only the map around it is written. Cloning copies no bytes.
+/// A large payload is referenced, not copied. Cloning copies no bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Encoded(Pieces);
 
@@ -20,12 +22,12 @@ enum Pieces {
 const _: () = assert!(size_of::<Encoded>() == size_of::<Bytes>());
 
 impl Encoded {
-    /// A message that lies in the three pieces, in this order; any of them may be empty.
+    /// Creates a message from three consecutive buffers, any of which may be empty.
     pub fn from_pieces(head: Bytes, payload: Bytes, tail: Bytes) -> Self {
         Self(Pieces::Three(Box::new([head, payload, tail])))
     }
 
-    /// The one piece or the three in order. Some may be empty.
+    /// Returns the buffers in order. Some may be empty.
     pub fn pieces(&self) -> &[Bytes] {
         match &self.0 {
             Pieces::One(piece) => std::slice::from_ref(piece),
@@ -33,7 +35,7 @@ impl Encoded {
         }
     }
 
-    /// The one piece or the three in order. Some may be empty.
+    /// Converts the message into its buffers, in order. Some may be empty.
     pub fn into_pieces(self) -> impl Iterator<Item = Bytes> {
         let pieces = match self.0 {
             Pieces::One(piece) => [Some(piece), None, None],
@@ -42,17 +44,21 @@ impl Encoded {
         pieces.into_iter().flatten()
     }
 
-    /// Length of the whole message in bytes.
+    /// Returns the total length in bytes.
+    #[inline]
     pub fn len(&self) -> usize {
-        self.pieces().iter().map(Bytes::len).sum()
+        match &self.0 {
+            Pieces::One(piece) => piece.len(),
+            Pieces::Three(pieces) => pieces.iter().map(Bytes::len).sum(),
+        }
     }
 
-    /// Whether there are no bytes at all.
+    /// Returns whether the length is zero.
     pub fn is_empty(&self) -> bool {
         self.pieces().iter().all(Bytes::is_empty)
     }
 
-    /// Takes the first `len` bytes off, or all if there are fewer. No byte is copied.
+    /// Removes and returns up to `len` leading bytes, without copying.
     pub fn split_to(&mut self, len: usize) -> Self {
         let mut left = len;
         let mut take = |piece: &mut Bytes| {
@@ -66,7 +72,7 @@ impl Encoded {
         })
     }
 
-    /// The message in one piece; copies only if it lies in several.
+    /// Returns the message as one buffer, copying only if it spans several.
     pub fn to_bytes(&self) -> Bytes {
         let mut filled = self.pieces().iter().filter(|piece| !piece.is_empty());
         match (filled.next(), filled.next()) {
@@ -84,7 +90,7 @@ impl Default for Encoded {
 }
 
 impl From<Encoded> for Bytes {
-    /// The message in one piece; copies only if it lies in several.
+    /// Copies only if the message spans several buffers.
     fn from(encoded: Encoded) -> Self {
         match encoded.0 {
             Pieces::One(piece) => piece,

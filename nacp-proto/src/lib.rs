@@ -81,8 +81,10 @@ mod account;
 mod app_id;
 mod body;
 mod chunker;
+mod compact;
 mod compat;
 mod decode;
+mod decode_error;
 mod decoded;
 mod encode;
 mod encoded;
@@ -107,10 +109,11 @@ pub use account::{Account, Charge};
 pub use app_id::{AppId, AppIdError};
 pub use body::{Body, Message, Outcome, RequestKind, RequestOptions, Response, Signal};
 pub use chunker::{ChunkSize, ChunkSizeError, Chunker, Frame, Frames, OversizedMessage};
+pub use compact::Compact;
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
 pub use compat::{SmolStr, Trust, ciborium, js_integer};
-pub use decode::DecodeError;
+pub use decode_error::DecodeError;
 pub use decoded::{Decoded, Envelope, EnvelopeRef, Malformed};
 pub use encoded::Encoded;
 pub use form::Form;

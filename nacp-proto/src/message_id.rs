@@ -1,5 +1,8 @@
+//! Message ids.
+
 mod uuid_text;
 
+use std::hash::{Hash, Hasher};
 use std::{cmp::Ordering, fmt, str::FromStr};
 
 use crate::Text;
@@ -8,11 +11,10 @@ use uuid::Uuid;
 
 use crate::escape::write_escaped;
 
-/// The id of a message: 1 to 255 bytes of text, echoed unchanged by whoever answers.
+/// A message id: a string of 1 to 255 bytes, which responses and ACKs echo unchanged.
 ///
-/// An id that is exactly the canonical text of a UUID (lower case, hyphenated) takes 16 bytes and no
-/// allocation; every other text is kept as it is, so what goes out is always what came in. Two ids are
-/// equal if their texts are, and ordered as their texts are.
+/// A canonical UUID (lower case, hyphenated) is stored in 16 bytes without allocating. Any other string is stored verbatim.
+/// Ids compare and sort as their strings do.
 ///
 /// ```
 /// use nacp_proto::MessageId;
@@ -26,23 +28,28 @@ use crate::escape::write_escaped;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct MessageId(Repr);
 
-#[derive(Clone, PartialEq, Eq, Hash)]
+#[derive(Clone, PartialEq, Eq)]
 enum Repr {
-    Uuid([u8; 16]),
+    Uuid(Aligned),
     Text(Text),
 }
 
-/// Why a text is no [`MessageId`].
+/// Aligned, so that an id is copied in whole words.
+#[derive(Clone, PartialEq, Eq)]
+#[repr(align(8))]
+struct Aligned([u8; 16]);
+
+/// The error for an invalid [`MessageId`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MessageIdError {
-    /// There is no message without an id.
-    #[error("a message id is not empty")]
+    /// The string is empty.
+    #[error("message id must not be empty")]
     Empty,
     /// The text is longer than [`MessageId::MAX_BYTES`].
-    #[error("a message id has at most 255 bytes, this one has {bytes}")]
+    #[error("message id must be at most 255 bytes, but has {bytes}")]
     TooLong {
-        /// Length of the refused text.
+        /// The string's length in bytes.
         bytes: usize,
     },
 }
@@ -57,16 +64,16 @@ impl MessageId {
     /// Bits of a number that [`sequenced`](Self::sequenced) keeps.
     pub const SEQUENCE_BITS: u32 = 58;
 
-    /// An id with this text.
+    /// Creates an id from a string.
     ///
     /// # Errors
     ///
-    /// Refuses the empty text and more than [`MAX_BYTES`](Self::MAX_BYTES) bytes.
+    /// Fails if the string is empty or longer than [`MAX_BYTES`](Self::MAX_BYTES).
     pub fn new(text: &str) -> Result<Self, MessageIdError> {
         match text.len() {
             0 => Err(MessageIdError::Empty),
             1..=Self::MAX_BYTES => Ok(match uuid_text::read(text.as_bytes()) {
-                Some(bytes) => Self(Repr::Uuid(bytes)),
+                Some(bytes) => Self(Repr::Uuid(Aligned(bytes))),
                 None => Self(Repr::Text(Text::new(text))),
             }),
             bytes => Err(MessageIdError::TooLong { bytes }),
@@ -76,26 +83,26 @@ impl MessageId {
     /// The id in the bytes of a text; `None` if they are none.
     pub(crate) fn from_wire(text: &[u8]) -> Option<Self> {
         if let Some(bytes) = uuid_text::read(text) {
-            return Some(Self(Repr::Uuid(bytes)));
+            return Some(Self(Repr::Uuid(Aligned(bytes))));
         }
         Self::new(std::str::from_utf8(text).ok()?).ok()
     }
 
-    /// The id whose text is the canonical text of this UUID.
+    /// Creates the id whose string is the canonical form of this UUID.
     pub const fn from_uuid_bytes(bytes: [u8; 16]) -> Self {
-        Self(Repr::Uuid(bytes))
+        Self(Repr::Uuid(Aligned(bytes)))
     }
 
-    /// The 16 bytes, if the text is the canonical text of a UUID.
+    /// Returns the 16 bytes if the id is a canonical UUID.
     pub const fn uuid_bytes(&self) -> Option<[u8; 16]> {
         match &self.0 {
-            Repr::Uuid(bytes) => Some(*bytes),
+            Repr::Uuid(Aligned(bytes)) => Some(*bytes),
             Repr::Text(_) => None,
         }
     }
 
-    /// An id of our own: a version 8 UUID with the low [`SEQUENCE_BITS`](Self::SEQUENCE_BITS) bits of
-    /// `sequence`, by which its sender finds it again, and all 64 bits of `random`, which nobody can guess.
+    /// Creates a version 8 UUID from the low [`SEQUENCE_BITS`](Self::SEQUENCE_BITS) bits of `sequence`, by which the sender
+    /// looks the message up, and the 64 bits of `random`, which make it unguessable.
     ///
     /// ```text
     ///  0                48    52        62  64 66              128
@@ -108,10 +115,10 @@ impl MessageId {
         Self::from_uuid_bytes((((high as u128) << 64) | low as u128).to_be_bytes())
     }
 
-    /// The sequence number, if the id has the form that [`sequenced`](Self::sequenced) makes.
-    /// Anybody can send such an id, so check the whole id against the one that was given out.
+    /// Returns the sequence number if the id has the layout of [`sequenced`](Self::sequenced).
+    /// A peer can forge one, so also compare the whole id with the one that was issued.
     pub const fn sequence(&self) -> Option<u64> {
-        let Repr::Uuid(bytes) = &self.0 else {
+        let Repr::Uuid(Aligned(bytes)) = &self.0 else {
             return None;
         };
         let bits = u128::from_be_bytes(*bytes);
@@ -125,7 +132,9 @@ impl MessageId {
     /// The text, unescaped, without an allocation.
     pub(crate) fn as_str_in<'a>(&'a self, buffer: &'a mut [u8; Self::UUID_STR_LEN]) -> &'a str {
         match &self.0 {
-            Repr::Uuid(bytes) => Uuid::from_bytes(*bytes).hyphenated().encode_lower(buffer),
+            Repr::Uuid(Aligned(bytes)) => {
+                Uuid::from_bytes(*bytes).hyphenated().encode_lower(buffer)
+            }
             Repr::Text(text) => text,
         }
     }
@@ -144,7 +153,7 @@ impl MessageId {
         }
     }
 
-    /// Bytes that it has on the heap.
+    /// Returns the number of bytes allocated on the heap.
     pub fn heap_len(&self) -> usize {
         match &self.0 {
             Repr::Text(text) if text.is_heap_allocated() => text.len(),
@@ -152,7 +161,7 @@ impl MessageId {
         }
     }
 
-    /// The text, unescaped.
+    /// Returns the string, unescaped.
     pub fn to_text(&self) -> Text {
         match &self.0 {
             Repr::Uuid(_) => Text::new(self.as_str_in(&mut [0; Self::UUID_STR_LEN])),
@@ -161,10 +170,20 @@ impl MessageId {
     }
 }
 
+impl Hash for Repr {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Uuid(Aligned(bytes)) => state.write_u128(u128::from_ne_bytes(*bytes)),
+            Self::Text(text) => text.hash(state),
+        }
+    }
+}
+
 impl Ord for MessageId {
     fn cmp(&self, other: &Self) -> Ordering {
         match (&self.0, &other.0) {
-            (Repr::Uuid(a), Repr::Uuid(b)) => a.cmp(b),
+            (Repr::Uuid(Aligned(a)), Repr::Uuid(Aligned(b))) => a.cmp(b),
             (Repr::Text(a), Repr::Text(b)) => a.cmp(b),
             (Repr::Uuid(_), Repr::Text(b)) => {
                 self.as_str_in(&mut [0; Self::UUID_STR_LEN]).cmp(b.as_str())

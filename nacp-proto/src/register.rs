@@ -94,7 +94,7 @@ pub struct Native {
 
 impl Native {
     /// The highest extension level that this crate supports.
-    pub const WIRE: u64 = 2;
+    pub const WIRE: u64 = 3;
 
     /// Encodes an introduction to an app behind a gateway (specification, section 9).
     pub fn to_payload(&self) -> Payload {

@@ -22,6 +22,7 @@ mod inspect;
 mod invocation;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod request;
 mod revoke;
 mod send;
 mod serve;
@@ -75,6 +76,7 @@ use handlers::Handlers;
 pub use handlers::{Handler, Registration};
 pub use hub::Hub;
 pub use invocation::Invocation;
+pub use request::QueuedRequest;
 pub use subscribe::EventStream;
 use subscribe::Subscribed;
 
@@ -173,6 +175,8 @@ struct State {
     /// When the timer task wakes next.
     armed: Option<Instant>,
     unsent: usize,
+    /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint.
+    gathering: Option<AppId>,
     bus_version: Option<u64>,
 }
 
@@ -193,6 +197,7 @@ impl Driver {
         handlers: Vec<Registration>,
         options: Options,
     ) -> Arc<Self> {
+        endpoint.node_mut().enable_fast_path();
         let (notices, pending_notices) = Notices::new();
         let (remotes, mut table) = (Arc::default(), Handlers::default());
         table.extend(&mut endpoint, now(), handlers);
@@ -219,6 +224,7 @@ impl Driver {
                 notices,
                 armed: None,
                 unsent: 0,
+                gathering: None,
                 bus_version: None,
             }),
             options,
@@ -289,6 +295,39 @@ impl Driver {
         result
     }
 
+    /// As [`drive`](Self::drive) for a send, which only queues its message while another task gathers for that app.
+    fn drive_send<R>(
+        self: &Arc<Self>,
+        to: &AppId,
+        input: impl FnOnce(&mut State, Instant) -> R,
+    ) -> R {
+        let (result, deferred) = self.feed_send(now(), to, input);
+        if let Some(mut deferred) = deferred {
+            self.finish(&mut deferred);
+            deferred.recycle();
+        }
+        result
+    }
+
+    // Out of line for the same reason as `feed`.
+    #[inline(never)]
+    fn feed_send<R>(
+        self: &Arc<Self>,
+        now: Instant,
+        to: &AppId,
+        input: impl FnOnce(&mut State, Instant) -> R,
+    ) -> (R, Option<Box<Deferred>>) {
+        let is_task = tokio::task::try_id().is_some();
+        let mut state = self.lock_for_input();
+        let result = input(&mut state, now);
+        if is_task && state.gathering.as_ref() == Some(to) {
+            return (result, None);
+        }
+        let mut deferred = Deferred::reuse(is_task);
+        state.drain(now, self, &mut deferred);
+        (result, Some(deferred))
+    }
+
     /// Feeds the endpoint, and leaves the effects to the timer task, which batches them with later ones.
     fn drive_later<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
         let mut state = self.lock_for_input();
@@ -305,6 +344,8 @@ impl Driver {
     }
 
     /// Feeds the endpoint, and collects what must be done after unlocking.
+    // Out of line, so that a profile shows how much runs under the lock.
+    #[inline(never)]
     fn feed<R>(
         self: &Arc<Self>,
         deferred: &mut Deferred,

@@ -33,7 +33,8 @@ pub use clock::{now, wall_clock};
 pub use compat::Jitter;
 pub use connect_error::ConnectError;
 pub use driver::{
-    Arrivals, Call, Driver, EventStream, Fabric, Handler, Hub, Invocation, Options, Registration,
+    Arrivals, Call, Driver, EventStream, Fabric, Handler, Hub, Invocation, Options, QueuedRequest,
+    Registration,
 };
 pub use events::{Events, NodeEvent, Value};
 pub use inbox::{CallStatus, Item};

@@ -78,6 +78,8 @@ struct Shared {
 struct State {
     /// Non-empty queues by the randomly seeded 64-bit hash of their key.
     queues: HashMap<u64, Queue>,
+    /// The last queue that became empty, kept for its allocation.
+    spare: Option<Queue>,
     /// Tasks that wait for a batch, by its first ticket number, with the tick at which they stop waiting.
     batches: HashMap<u64, (u64, Waker)>,
     /// First polls that were overtaken and have not returned yet.
@@ -119,7 +121,10 @@ impl Sequencer {
         state.issued += 1;
         let (number, tick) = (state.issued, state.tick);
         let key = state.queues.hasher().hash_one(key);
-        let queue = state.queues.entry(key).or_default();
+        let State { queues, spare, .. } = &mut *state;
+        let queue = queues
+            .entry(key)
+            .or_insert_with(|| spare.take().unwrap_or_default());
         queue.tickets.push_back((number, None));
         let was_idle = state.last_issued_tick.replace(tick).is_none();
         drop(state);
@@ -305,7 +310,7 @@ impl Drop for Ticket {
         };
         let next = queue.remove(index);
         if queue.tickets.is_empty() {
-            state.queues.remove(&self.key);
+            state.spare = state.queues.remove(&self.key);
         }
         drop(state);
         if let Some(next) = next {

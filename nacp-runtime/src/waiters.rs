@@ -1,6 +1,9 @@
 //! The futures that wait for tokens to settle.
 
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use nacp_link::{Settlement, Token, Undelivered};
 use slotmap::{DefaultKey, Key as _, KeyData, SlotMap};
@@ -48,10 +51,15 @@ impl Pending {
 
     /// Cancel safe.
     pub(crate) async fn settled(&mut self) -> Settlement {
+        poll_fn(|cx| self.poll_settled(cx)).await
+    }
+
+    #[inline]
+    pub(crate) fn poll_settled(&mut self, cx: &mut Context<'_>) -> Poll<Settlement> {
         // The sender is dropped if the runtime shuts down before the node.
-        (&mut self.receiver)
-            .await
-            .unwrap_or(Settlement::Undelivered(Undelivered::Terminated))
+        Pin::new(&mut self.receiver)
+            .poll(cx)
+            .map(|settled| settled.unwrap_or(Settlement::Undelivered(Undelivered::Terminated)))
     }
 }
 

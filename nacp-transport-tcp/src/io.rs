@@ -89,7 +89,7 @@ impl Sink {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match (self, cx) {
-            (Self::Tcp(stream), None) => match stream.try_write_vectored(bufs) {
+            (Self::Tcp(stream), None) => match try_write(stream, bufs) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
                 result => Poll::Ready(result),
             },
@@ -142,6 +142,14 @@ fn again_if_interrupted<T>(result: Poll<io::Result<T>>, cx: &Context<'_>) -> Pol
         return Poll::Pending;
     }
     result
+}
+
+/// `send` takes a shorter path through the kernel than `writev`.
+fn try_write(stream: &OwnedWriteHalf, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
+    match bufs {
+        [only] => stream.try_write(only),
+        _ => stream.try_write_vectored(bufs),
+    }
 }
 
 fn with_context<R>(cx: Option<&mut Context<'_>>, poll: impl FnOnce(&mut Context<'_>) -> R) -> R {

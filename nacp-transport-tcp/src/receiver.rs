@@ -259,7 +259,8 @@ impl Receiver {
     }
 
     fn take_in(&mut self, bytes: Bytes) {
-        match Message::decode(&bytes) {
+        let previous = self.batch.messages.last().map(|last| &last.decoded);
+        match Message::decode_after(&bytes, previous) {
             Ok(decoded) => self.batch.messages.push(Inbound { bytes, decoded }),
             Err(error) => self.end = Some(End::Fault(Fault::Decode(error))),
         }

@@ -74,12 +74,12 @@ impl WriteBatch {
     /// Adds a frame of the bulk lane, the last of its message or not.
     pub(crate) fn push_frame(&mut self, frame: Frame, is_last: bool) {
         self.join(&frame.header.to_bytes());
-        for piece in frame.body.into_pieces() {
+        for piece in frame.body.pieces() {
             if piece.len() < Self::JOINED {
-                self.join(&piece);
+                self.join(piece);
             } else {
                 self.filled += piece.len() as u64;
-                self.parts.push_back(Part::Apart(piece));
+                self.parts.push_back(Part::Apart(piece.clone()));
             }
         }
         if is_last {

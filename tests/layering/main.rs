@@ -54,7 +54,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-cli", &["nacp", "nacp-fabric-nats"]),
     ("nacp-fuzz", &["nacp-link", "nacp-proto"]),
     ("nacp-guide", &["nacp"]),
-    ("nacp-call-path", &["nacp"]),
+    (
+        "nacp-call-path",
+        &["nacp", "nacp-link", "nacp-proto", "nacp-queue"],
+    ),
 ];
 
 /// Workspace members that hold only benchmarks, fuzz targets and examples.

@@ -1,20 +1,32 @@
-//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|awaiting CALLS [threads]`.
+//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|threads]`.
 //!
 //! Both apps share one thread and the clock stands still, so that callgrind's slowness fires no timers and its count
 //! is repeatable. With `threads`, each app has two worker threads and the real clock, for timing the process instead.
+//! With `split`, the server has a thread of its own and the clocks stand still, for counting one side.
+//! The workloads of [`layers`] are run in the same way.
 
+mod layers;
+
+use std::sync::mpsc;
 use std::time::Duration;
 
 use nacp::{AppId, HandlerError, NApp, Payload};
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
 fn main() -> Result<(), Error> {
     let args: Vec<_> = std::env::args().skip(1).collect();
     let [workload, calls, rest @ ..] = args.as_slice() else {
-        return Err("usage: nacp-call-path lone|pipelined|awaiting CALLS [threads]".into());
+        return Err(
+            "usage: nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|threads]"
+                .into(),
+        );
     };
+    if let Some((_, run)) = layers::PATHS.iter().find(|(name, _)| name == workload) {
+        run(calls.parse()?);
+        return Ok(());
+    }
     if rest == ["threads"] {
         let runtime = || {
             Builder::new_multi_thread()
@@ -25,14 +37,26 @@ fn main() -> Result<(), Error> {
         let (server, client) = (runtime()?, runtime()?);
         return client.block_on(run(server.handle(), workload, calls.parse()?));
     }
+    let (client, _running) = frozen_runtime()?;
+    if rest == ["split"] {
+        let (server, _running) = frozen_runtime()?;
+        let handle = server.handle().clone();
+        std::thread::spawn(move || server.block_on(std::future::pending::<()>()));
+        return client.block_on(run(&handle, workload, calls.parse()?));
+    }
+    client.block_on(run(client.handle(), workload, calls.parse()?))
+}
+
+/// Returns a runtime whose clock stands still until the sender is dropped.
+fn frozen_runtime() -> Result<(Runtime, mpsc::Sender<()>), Error> {
     let runtime = Builder::new_current_thread()
         .enable_all()
         .start_paused(true)
         .build()?;
     // Tokio advances a paused clock when it is idle, unless a blocking task is running.
-    let (_running, stopped) = std::sync::mpsc::channel::<()>();
+    let (running, stopped) = mpsc::channel();
     runtime.spawn_blocking(move || stopped.recv());
-    runtime.block_on(run(runtime.handle(), workload, calls.parse()?))
+    Ok((runtime, running))
 }
 
 async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), Error> {
@@ -40,6 +64,7 @@ async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), 
         "lone" => (1, false),
         "pipelined" => (64, false),
         "awaiting" => (1, true),
+        "pipelined-awaiting" => (64, true),
         other => return Err(format!("unknown workload `{other}`").into()),
     };
     let server = NApp::builder("server")

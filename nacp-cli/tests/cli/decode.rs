@@ -115,3 +115,17 @@ fn decode_refuses_what_cannot_be_read_and_never_panics() {
         assert!(run.stderr.contains("byte "), "{run:?}");
     }
 }
+
+#[test]
+fn decode_shows_a_compact_message_as_the_equivalent_map() {
+    let hex = "fc00 11111111111111111111111111111111 4278bcfe56800000 0161 0162 03616464 820102";
+    let document = run(&["decode", "--json", "--hex", hex]).json();
+    let message = &document["items"][0];
+    assert_eq!(message["compact"], true);
+    assert_eq!(
+        message["value"]["id"],
+        "11111111-1111-1111-1111-111111111111"
+    );
+    assert_eq!(message["value"]["meta"]["target"], "add");
+    assert_eq!(message["value"]["payload"], serde_json::json!([1, 2]));
+}

@@ -64,9 +64,7 @@ impl Link {
             return false;
         }
         match &message.body {
-            Body::Response(response) => {
-                return self.handle_response(peer, response, &message, out);
-            }
+            Body::Response(_) => return self.handle_response(peer, message, out),
             Body::Notify { .. } => self.handle_notify(peer, &message, out),
             Body::Signal { parent_id, signal } => {
                 self.handle_signal((parent_id, signal), peer, &message, out);
@@ -91,8 +89,7 @@ impl Link {
 
     fn handle_request(&mut self, requested: Requested, out: &mut Out) {
         let (id, kind) = (&requested.id, requested.kind);
-        let is_one_too_many =
-            self.served.running.len() + self.outbox.exempt() >= self.config.max_requests;
+        let is_one_too_many = self.open_requests(out) >= self.config.max_requests;
         if is_one_too_many || self.is_over() {
             out.totals.count(Reason::ProcessorRejected);
             let error = if is_one_too_many {
@@ -276,31 +273,28 @@ impl Link {
 
     // ---- what the app answers us
 
-    fn handle_response(
-        &mut self,
-        peer: PeerId,
-        response: &Response,
-        message: &Message,
-        out: &mut Out,
-    ) -> bool {
+    fn handle_response(&mut self, peer: PeerId, message: Message, out: &mut Out) -> bool {
+        let Body::Response(response) = message.body else {
+            return false;
+        };
         let (parent, is_ok) = (&response.parent_id, response.outcome.is_ok());
         if self.sentinel_answered(parent, is_ok, out) {
             return false;
         }
         self.acknowledged(parent, out);
         let Some(call) = self.calls.remove(parent) else {
-            self.handle_late_response(peer, response, message, out);
+            let body = Body::Response(response.clone());
+            self.handle_late_response(peer, &response, &Message { body, ..message }, out);
             return false;
         };
         let mut missed = None;
         match call.what {
             Called::Ability => {}
             Called::Event(items) => missed = items.finish(response.seq),
-            Called::Subscribe => self.subscribe_answered(response, out),
+            Called::Subscribe => self.subscribe_answered(&response, out),
             Called::Unsubscribe(of) => self.streams.end_confirmed(&of),
             Called::Unregister => return true,
         }
-        let response = response.clone();
         out.settle(
             call.token,
             Settlement::Answered(Answered { response, missed }),

@@ -88,7 +88,14 @@ impl Link {
     }
 
     /// Nothing more is waited for.
+    #[inline]
     pub(crate) fn send_joined(&mut self, out: &mut Out) {
+        if !self.joining.joined.is_empty() {
+            self.queue_joined(out);
+        }
+    }
+
+    fn queue_joined(&mut self, out: &mut Out) {
         for joined in std::mem::take(&mut self.joining).joined {
             if let Some(held) = self.served.subscriptions.get_mut(&joined.subscription) {
                 held.joining = None;

@@ -1,7 +1,7 @@
 //! Encoding and queueing of outgoing messages (specification, sections 5 and 6).
 
 use nacp_proto::{
-    Body, Envelope, MessageId, MessageType, Payload, RequestKind, Response, Signal, Text,
+    Body, Envelope, MessageId, MessageType, Outcome, Payload, RequestKind, Response, Signal, Text,
 };
 use nacp_queue::Rank;
 
@@ -46,6 +46,7 @@ impl Link {
     }
 
     /// Builds the record for the next position of the outbox.
+    #[inline]
     pub(super) fn encode(
         &self,
         body: Body,
@@ -55,7 +56,7 @@ impl Link {
     ) -> Result<Record, Undelivered> {
         let id = out.id_at(self.outbox.next_place());
         let message = out.message(id.clone(), &self.app, body);
-        let encoded = message.encode();
+        let encoded = self.encode_message(&message, token.is_some(), out);
         if encoded.len() as u64 > self.max_message_bytes() {
             out.route_error(&message, Reason::TooLarge);
             return Err(Undelivered::TooLarge);
@@ -264,7 +265,7 @@ impl Link {
         }
         let is_joined = answer.is_joined();
         let (outcome, payload) = answer.into_parts();
-        let response = Response {
+        let response = |outcome, payload| Response {
             parent_id: request.clone(),
             outcome,
             kind: Some(running.kind),
@@ -272,10 +273,10 @@ impl Link {
             seq: (running.kind == RequestKind::Event).then_some(running.items),
             is_joined,
         };
-        if let Err(reason) = self.answer(response.clone(), token, out) {
+        if let Err(reason) = self.answer(response(outcome, payload), token, out) {
             out.undelivered(token, reason);
             let text = "the answer is larger than the asking side takes";
-            self.reply_rejected(response, text, out);
+            self.reply_rejected(response(Outcome::Ok, Payload::empty()), text, out);
         }
     }
 

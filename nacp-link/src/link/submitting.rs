@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use nacp_proto::Encoded;
 use nacp_queue::{Place, Rank};
 
 use crate::link::Link;
@@ -46,7 +47,8 @@ impl Link {
     pub(crate) fn submit(&mut self, peer: &mut Peer, out: &mut Out) -> Turn {
         self.say_sentinel(peer, out);
         while let Some(next) = self.outbox.peek().filter(|_| !self.sentinel.holds_back()) {
-            let (place, bytes) = (next.place, next.record.encoded.len() as u64);
+            let encoded = self.for_route(&next.record.encoded, out);
+            let (place, bytes) = (next.place, encoded.len() as u64);
             if next.record.is_given_up {
                 drop(self.outbox.remove(place));
                 continue;
@@ -62,7 +64,7 @@ impl Link {
             if !ignores_window && !peer.has_room_for(bytes, &self.config.legacy) {
                 return Turn::NoRoom;
             }
-            self.hand_over(place, peer, out);
+            self.hand_over(place, encoded, peer, out);
             return Turn::Sent;
         }
         Turn::Done
@@ -93,13 +95,12 @@ impl Link {
         relayed && remembered
     }
 
-    fn hand_over(&mut self, place: Place, peer: &mut Peer, out: &mut Out) {
+    fn hand_over(&mut self, place: Place, encoded: Encoded, peer: &mut Peer, out: &mut Out) {
         self.outbox.submit();
         let Some(record) = self.outbox.get_mut(place) else {
             return;
         };
         let is_replay = record.went_out.replace(out.now()).is_some();
-        let encoded = record.encoded.clone();
         out.totals.sent(Some(record.message_type));
         if is_replay {
             out.totals.replay();

@@ -299,9 +299,10 @@ impl Node {
         };
         if !link.is_introduced_by(&response.parent_id) {
             // Whoever has acknowledged the call is there, and may say so for a reason of its own.
-            let is_unread = link.is_unacknowledged(&response.parent_id);
-            let is_nothing = is_unread && !link.is_farewell(&response.parent_id);
-            return gateway != key && is_no_route(&response.outcome) && is_nothing;
+            return gateway != key
+                && is_no_route(&response.outcome)
+                && link.is_unacknowledged(&response.parent_id)
+                && !link.is_farewell(&response.parent_id);
         }
         link.introduction().answered();
         let is_online = link.state() == LinkState::Online;
@@ -338,7 +339,7 @@ impl Node {
         if let (Some(way), Some(link)) = (way, self.links.get_mut(key)) {
             link.come_online(way, resumed, first, &mut self.out);
             for decoded in link.take_early() {
-                self.handle(way.peer, gateway, key, decoded);
+                self.handle(way.peer, gateway, key, decoded, false);
             }
         }
     }

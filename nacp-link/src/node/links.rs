@@ -93,7 +93,11 @@ impl Node {
         Native {
             instance: self.instance,
             link,
-            wire: Native::WIRE,
+            wire: if self.out.has_fast_path {
+                Native::WIRE
+            } else {
+                Compact::WIRE - 1
+            },
             max_message_bytes: self
                 .config
                 .max_message_bytes
@@ -136,6 +140,10 @@ impl Node {
         };
         link.come_online(way, resumed, first, &mut self.out);
         let app = link.app().clone();
+        // A gateway's connection also carries ACKs for the apps behind it.
+        if link.is_compact(&self.out) && !link.says_gateway() {
+            known.use_compact_acks();
+        }
         self.finish_dial(&app, peer);
         self.choose_gateway(key);
         self.tell_of(&app, true);

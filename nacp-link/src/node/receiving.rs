@@ -19,8 +19,12 @@ impl Node {
         self.out.set_now(now);
         if self.peers.contains_key(peer) {
             self.out.inbound(peer, &inbound.decoded);
+            // An ACK may free memory that the next request needs.
+            let is_small = Compact::matches(&inbound.bytes)
+                && inbound.bytes.len() <= Compact::MAX_PAYLOAD
+                && inbound.decoded.message_type() != Some(MessageType::Ack);
             self.sort(peer, inbound);
-            self.update_touched();
+            self.update_or_defer(is_small);
         }
     }
 
@@ -116,11 +120,14 @@ impl Node {
         let is_own = self.links.get(bound).is_some_and(|link| link.app() == from);
         let is_ours = *to == self.config.app_id;
         let is_register = inbound.decoded.message_type() == Some(MessageType::Register);
+        let is_compact = Compact::matches(&inbound.bytes);
         match (is_own, is_ours) {
             (true, true) if is_register => {
                 self.refresh_register(peer, bound, inbound.decoded);
             }
-            (true, true) => self.handle(peer, bound, bound, inbound.decoded),
+            (true, true) => self.handle(peer, bound, bound, inbound.decoded, is_compact),
+            // The destination might not read it, and would close its connection.
+            (true, false) if is_compact => self.drop_relayed(Some(peer), &inbound.decoded),
             (true, false) => self.relay(peer, bound, inbound),
             (false, _) if is_register || !self.speaks_for(bound, from) => {
                 self.reject(peer, &inbound.decoded, Reason::SourceMismatch);
@@ -131,14 +138,21 @@ impl Node {
                 if let Some(introduced) = introduced {
                     self.handle_introduction(introduced);
                 } else if let Some(key) = self.source_behind(peer, bound, &inbound) {
-                    self.handle(peer, bound, key, inbound.decoded);
+                    self.handle(peer, bound, key, inbound.decoded, false);
                 }
             }
         }
     }
 
     /// A message of an app for this node. `bound` is the link of the peer that brought it, `key` the app's.
-    pub(super) fn handle(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, decoded: Decoded) {
+    pub(super) fn handle(
+        &mut self,
+        peer: PeerId,
+        bound: LinkKey,
+        key: LinkKey,
+        decoded: Decoded,
+        is_compact: bool,
+    ) {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
         };
@@ -166,7 +180,13 @@ impl Node {
             let when = if !link.knows_additions() {
                 Ack::AtOnce
             } else if answered.is_some() && heartbeat.is_none() {
-                Ack::Later
+                if is_compact {
+                    Ack::CompactResponse
+                } else {
+                    Ack::Later
+                }
+            } else if is_compact && decoded.message_type() == Some(MessageType::Request) {
+                Ack::CompactRequest
             } else {
                 // An idle link is not to wake twice for a heartbeat.
                 Ack::Joined
@@ -219,7 +239,7 @@ impl Node {
         if bound == key && self.handle_presence(key, &message) {
             return;
         }
-        if message.body == Body::Unregister {
+        if matches!(message.body, Body::Unregister) {
             return self.handle_unregister(peer, key, &message);
         }
         let Some(link) = self.links.get_mut(key) else {

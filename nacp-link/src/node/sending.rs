@@ -33,7 +33,8 @@ impl Node {
     ) -> Result<T, E> {
         let link = self.links.get_mut(link).ok_or(Undelivered::PeerGone)?;
         let sent = send(link, &mut self.out);
-        self.update_touched();
+        let is_small = link.may_defer_update();
+        self.update_or_defer(is_small);
         sent
     }
 
@@ -164,11 +165,12 @@ impl Node {
     ) {
         self.out.set_now(now);
         let link = self.links.get_mut(running.link);
-        match link.filter(|link| link.is_current(running)) {
-            Some(link) => link.respond(&running.request, answer, token, &mut self.out),
-            None => self.out.undelivered(token, Undelivered::Discarded),
-        }
-        self.update_touched();
+        let Some(link) = link.filter(|link| link.is_current(running)) else {
+            return self.out.undelivered(token, Undelivered::Discarded);
+        };
+        link.respond(&running.request, answer, token, &mut self.out);
+        let is_small = link.may_defer_update();
+        self.update_or_defer(is_small);
     }
 
     /// Sends a progress update with backpressure. The token settles as delivered when the update is queued; if the link

@@ -20,6 +20,7 @@ mod dedup;
 mod disconnect;
 mod exposure;
 mod fabric;
+mod fast_path;
 mod foreign;
 mod forgotten;
 mod gateway;

@@ -178,8 +178,12 @@ impl Checks {
         } else if self.is_strict {
             return self.fail("a call fails on a healthy network", &text);
         }
-        if let (Settlement::Answered(answered), Kind::Request { items, .. }) =
-            (settlement, sent.kind)
+        if let (
+            Settlement::Answered(answered),
+            Kind::Request {
+                items: items @ 1.., ..
+            },
+        ) = (settlement, sent.kind)
         {
             let came = self.streams.get(&Stream::Event(token));
             let missed = items - came.map_or(0, |count| count.came);

@@ -350,6 +350,12 @@ impl Run {
         let wanted = Interest::message(MessageReport::SignalError)
             .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
+        // Any restart may be an upgrade or a rollback.
+        let is_older = self.random(host, 4).is_zero();
+        self.world.sites[host].is_older = is_older;
+        if !is_older {
+            self.world.node(host).enable_fast_path();
+        }
         for to in 0..hosts {
             self.connect_again(host, to);
         }
@@ -472,7 +478,11 @@ impl Run {
         self.send(from, to, kind, |world, label| {
             let request = Request {
                 to: app(name(to)),
-                kind: RequestKind::Event,
+                kind: if items == 0 {
+                    RequestKind::Ability
+                } else {
+                    RequestKind::Event
+                },
                 target: Text::from_static(target),
                 payload: payload(&format!("{label} {}", "x".repeat(size))),
                 limit,

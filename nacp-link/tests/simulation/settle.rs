@@ -23,6 +23,7 @@ impl Run {
         for (from, to) in self.pairs() {
             self.request((from, to), (ms(1), 1), None, "work", 0);
         }
+        self.world.run();
         self.run_until(self.world.at() + secs(60));
         if let Some(text) = self.checks.unsettled() {
             self.checks.fail("never settled", &text);

@@ -29,6 +29,8 @@ pub(crate) struct Site {
     pub(crate) is_running: bool,
     /// Whether it has ended, and with it all that the node knew.
     pub(crate) is_dead: bool,
+    /// Whether it stands for a release before `wire` 3, which must never be sent a compact message.
+    pub(crate) is_older: bool,
     pub(crate) serve: Serve,
     /// What the policy says to each register; `None` leaves that to the test.
     pub(crate) verdict: Option<Verdict>,
@@ -70,6 +72,7 @@ impl Site {
             node,
             is_running: true,
             is_dead: false,
+            is_older: false,
             serve: Serve::Keep,
             verdict: None,
             events: Vec::new(),
@@ -228,6 +231,8 @@ impl World {
         while let Some(transmit) = self.sites[site].node.poll_transmit() {
             self.transmit(site, transmit);
         }
+        // Batched bookkeeping runs in `poll_transmit`, and may produce events.
+        self.sites[site].has_work |= self.sites[site].node.events() > 0;
         for place in (0..self.open.len()).rev() {
             let wire = self.open[place];
             for end in [DIALLER, ACCEPTOR] {

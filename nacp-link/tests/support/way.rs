@@ -343,6 +343,20 @@ impl World {
             (End::Hand, Some(entry)) => return hand::hear(self, wire, to, entry),
             (End::Hand, None) => return,
         };
+        if nacp_proto::Compact::matches(&bytes)
+            && let Ok(decoded) = Message::decode(&bytes)
+            && self.wires[wire].ends[1 - to] != End::Hand
+        {
+            assert!(
+                !self.sites[site].is_older,
+                "a compact message for an older app"
+            );
+            assert_eq!(
+                *decoded.envelope().to,
+                self.app_of(site),
+                "a compact message to relay"
+            );
+        }
         let fault = match Message::decode(&bytes) {
             Ok(decoded) => match self.poison(wire, to, &decoded) {
                 Some(KILLS) => return self.stop(site, Stop::Reset),

@@ -4,6 +4,7 @@
     reason = "what a test builds is good, or the test fails"
 )]
 
+mod compact;
 mod decoding;
 mod encoding;
 mod limits;

@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::{Duration, Instant};
+use std::vec::Drain;
 
 use nacp_link::{Origin, PeerId, Transmit};
 use nacp_net::{Channel, ConnectStage, Stages};
-use nacp_proto::{Accepted, ChunkSize, Close, Encoded, Lane};
+use nacp_proto::{Accepted, ChunkSize, Close, Encoded, Inbound, Lane};
 use nacp_transport_tcp::{Batch, Fault, Receiver, WriterTask};
 use tokio::sync::mpsc;
 
@@ -178,26 +179,20 @@ impl Reader {
         let mut messages = batch.messages.drain(..);
         loop {
             let mut deferred = Deferred::reuse(false);
-            self.driver.feed(&mut deferred, |state, now| {
-                if is_progress {
-                    state.node().handle_progress(now, self.peer);
-                }
-                for message in messages.by_ref().take(TURN) {
-                    state.node().handle_message(now, self.peer, message);
-                    if state.node().events() >= EVENTS {
-                        break;
-                    }
-                }
-            });
-            let is_row = deferred.wakes.len() > 1;
-            self.io.is_gathering.store(is_row, Ordering::SeqCst);
+            let is_gathering = self.feed(&mut messages, is_progress, &mut deferred);
             deferred.wake_all(&self.driver);
-            if is_row {
+            if is_gathering {
                 give_way().await;
+                self.driver
+                    .feed(&mut deferred, |state, _| state.gathering = None);
                 self.io.is_gathering.store(false, Ordering::SeqCst);
                 deferred.flush(self.peer, &self.io);
             }
             let may_block = self.driver.serve(&mut deferred).await;
+            if may_block {
+                self.driver
+                    .feed(&mut deferred, |state, _| state.node().flush_acks(self.peer));
+            }
             let tight = std::mem::take(&mut deferred.congested);
             self.driver.finish(&mut deferred);
             deferred.recycle();
@@ -210,6 +205,36 @@ impl Reader {
                 return;
             }
         }
+    }
+
+    /// Feeds the next messages to the node. If they wake several tasks, starts gathering their sends and returns `true`.
+    fn feed(
+        &self,
+        messages: &mut Drain<'_, Inbound>,
+        is_progress: bool,
+        deferred: &mut Deferred,
+    ) -> bool {
+        let sender = messages
+            .as_slice()
+            .first()
+            .map(|first| first.decoded.envelope().from.clone());
+        self.driver.feed(deferred, |state, now| {
+            if is_progress {
+                state.node().handle_progress(now, self.peer);
+            }
+            for message in messages.take(TURN) {
+                state.node().handle_message(now, self.peer, message);
+                if state.node().events() >= EVENTS {
+                    break;
+                }
+            }
+        });
+        let is_gathering = deferred.wakes.len() > 1;
+        if is_gathering {
+            self.io.is_gathering.store(true, Ordering::SeqCst);
+            self.driver.lock().gathering = sender;
+        }
+        is_gathering
     }
 
     /// Lets those catch up whose queues are filled faster than they are read.

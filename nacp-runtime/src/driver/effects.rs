@@ -34,7 +34,7 @@ impl State {
                 break;
             }
         }
-        let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().unacknowledged(*peer) > 1;
+        let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().is_busy(*peer);
         deferred.may_batch = deferred.may_batch && deferred.flushes.iter().any(is_busy);
         let next = self.next_deadline();
         if next.is_some_and(|next| self.armed.is_none_or(|armed| next < armed)) {

@@ -54,13 +54,9 @@ impl Driver {
     ) -> Result<T, Undelivered> {
         let mut attempt = |state: &mut State, now| match send(state, now) {
             Ok(sent) => Some(Ok(sent)),
-            Err(Refused::Full) => None,
-            Err(Refused::Undelivered(Undelivered::NoRoute)) if state.endpoint.awaits_routes() => {
-                None
-            }
-            Err(Refused::Undelivered(reason)) => Some(Err(reason)),
+            Err(refused) => state.failure(refused).map(Err),
         };
-        let first = self.drive(|state, now| {
+        let first = self.drive_send(to, |state, now| {
             let result = if state.wait_queues.len(to) == 0 {
                 attempt(state, now)
             } else {
@@ -156,9 +152,31 @@ impl Driver {
         };
         guard.pending.settled().await
     }
+
+    pub(super) fn cancel_unsettled(
+        self: &Arc<Self>,
+        pending: &Pending,
+        cancel: impl FnOnce(&mut Endpoint, Instant, Token),
+    ) {
+        if !pending.is_settled() {
+            self.drive(|state, now| {
+                let waiter = state.waiters.remove(pending.token);
+                waiter.inspect(|_| cancel(&mut state.endpoint, now, pending.token))
+            });
+        }
+    }
 }
 
 impl State {
+    /// Returns why a refused send has failed, or `None` if it should wait.
+    pub(super) const fn failure(&self, refused: Refused) -> Option<Undelivered> {
+        match refused {
+            Refused::Full => None,
+            Refused::Undelivered(Undelivered::NoRoute) if self.endpoint.awaits_routes() => None,
+            Refused::Undelivered(reason) => Some(reason),
+        }
+    }
+
     /// Sends a message whose token settles only if the node accepts it.
     pub(super) fn send_awaited<T>(
         &mut self,
@@ -190,14 +208,6 @@ struct CancelOnDrop<'a, F: Fn(&mut Endpoint, Instant, Token)> {
 
 impl<F: Fn(&mut Endpoint, Instant, Token)> Drop for CancelOnDrop<'_, F> {
     fn drop(&mut self) {
-        if !self.pending.is_settled() {
-            let token = self.pending.token;
-            self.driver.drive(|state, now| {
-                state
-                    .waiters
-                    .remove(token)
-                    .inspect(|_| (self.cancel)(&mut state.endpoint, now, token))
-            });
-        }
+        self.driver.cancel_unsettled(&self.pending, &self.cancel);
     }
 }

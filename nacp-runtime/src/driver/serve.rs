@@ -126,9 +126,11 @@ impl Driver {
                 self.claim_response(run, answer);
             }
             self.feed(deferred, |state, now| {
-                answers
-                    .into_iter()
-                    .for_each(|(run, answer)| state.handle_returned(now, &run, answer));
+                // The runs are freed after the lock is released.
+                for (run, answer) in &mut answers {
+                    let answer = std::mem::replace(answer, Answer::ok(Payload::empty()));
+                    state.handle_returned(now, run, answer);
+                }
             });
         }
         !deferred.starts.is_empty()
@@ -157,8 +159,29 @@ impl Driver {
         run: Arc<Run>,
     ) {
         let driver = Arc::clone(self);
-        self.runtime
-            .spawn(async move { driver.handle_returned(&run, handling.await) });
+        self.runtime.spawn(async move {
+            if driver.respond_or_gather(&run, handling.await) {
+                tokio::task::yield_now().await;
+                driver.drive_with(false, |state, _| state.gathering = None);
+            }
+        });
+    }
+
+    /// Queues a response. Returns `true` if other abilities may be about to finish, and the caller must send for them all.
+    fn respond_or_gather(self: &Arc<Self>, run: &Run, answer: Answer) -> bool {
+        if run.job().is_some() {
+            self.handle_returned(run, answer);
+            return false;
+        }
+        self.claim_response(run, &answer);
+        self.drive_send(&run.from, |state, now| {
+            state.handle_returned(now, run, answer);
+            let gathers = state.gathering.is_none() && !state.abilities.is_empty();
+            if gathers {
+                state.gathering = Some(run.from.clone());
+            }
+            gathers
+        })
     }
 
     fn handle_returned(self: &Arc<Self>, run: &Run, answer: Answer) {

@@ -1,7 +1,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use nacp::proto::{DecodeError, Decoded, Message, Payload, PayloadError, ScanError};
+use nacp::proto::{Compact, DecodeError, Decoded, Message, Payload, PayloadError, ScanError};
 use serde::Serialize;
 
 use super::diag::{DiagError, diag};
@@ -28,6 +28,9 @@ pub(super) enum Item {
         type_name: String,
         /// `good`, `malformed` or `unknown-type`.
         verdict: &'static str,
+        /// Whether it had the compact envelope. Its content is then the equivalent map.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        compact: bool,
         #[serde(flatten)]
         content: Content,
     },
@@ -66,8 +69,16 @@ impl fmt::Display for Item {
                 at,
                 type_name,
                 verdict,
+                compact,
                 content,
-            } => write!(f, "byte {at}: {verdict} {}\n{content}", Escaped(type_name)),
+            } => {
+                let envelope = if *compact { " (compact)" } else { "" };
+                write!(
+                    f,
+                    "byte {at}: {verdict} {}{envelope}\n{content}",
+                    Escaped(type_name)
+                )
+            }
             Self::Cbor { content, .. } => content.fmt(f),
         }
     }
@@ -96,11 +107,18 @@ pub(super) fn message(
         Decoded::Malformed(malformed) => (malformed.message_type.as_str(), "malformed"),
         Decoded::Unknown { type_name, .. } => (type_name.as_str(), "unknown-type"),
     };
+    let compact = Compact::matches(bytes);
+    let map = if compact && let Decoded::Message(message) = &decoded {
+        message.encode().to_bytes()
+    } else {
+        bytes.clone()
+    };
     items.push(Item::Message {
         at,
         type_name: type_name.to_owned(),
         verdict,
-        content: content(bytes, at, as_diag)?,
+        compact,
+        content: content(&map, at, as_diag)?,
     });
     Ok(())
 }

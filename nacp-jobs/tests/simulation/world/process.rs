@@ -78,7 +78,12 @@ impl Process {
             .reconnect_grace(Duration::from_millis(cluster.grace))
             .heartbeat_interval(cluster.heartbeat.map(Duration::from_millis))
             .queue_max_count(cluster.backlog);
-        let node = Node::new(config, now, unix.as_millis() as f64, env.rng.bytes()).unwrap();
+        let seed: [u8; 32] = env.rng.bytes();
+        let mut node = Node::new(config, now, unix.as_millis() as f64, seed).unwrap();
+        // One process in four stays at `wire` 2.
+        if !seed[0].is_multiple_of(4) {
+            node.enable_fast_path();
+        }
         Self {
             host,
             endpoint: Endpoint::new(node, cluster.config.clone(), now, unix),

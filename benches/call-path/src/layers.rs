@@ -1,7 +1,7 @@
-//! Runs each hot path a fixed number of times for `.ci/instructions`, whose counts do not depend on
-//! machine load.
+//! Workloads for single layers, without I/O and with the map envelope.
 #![expect(clippy::unwrap_used, reason = "a bench ends where it cannot go on")]
 
+#[path = "../../pair.rs"]
 mod pair;
 
 use std::hint::black_box;
@@ -13,10 +13,10 @@ use nacp_queue::{Caps, Outbox, Rank, Record};
 
 use pair::{Pair, app, carry};
 
-/// A name, and what goes that way so many times.
+/// A name, and a function that runs the workload a given number of times.
 type Path = (&'static str, fn(u64));
 
-const PATHS: [Path; 5] = [
+pub(crate) const PATHS: [Path; 5] = [
     ("encode", encode),
     ("decode", decode),
     ("record", record),
@@ -124,18 +124,5 @@ fn event(count: u64) {
                 .unwrap();
         }
         pair.settle();
-    }
-}
-
-fn main() {
-    let mut arguments = std::env::args()
-        .skip(1)
-        .filter(|word| !word.starts_with("--"));
-    let (name, count) = (arguments.next(), arguments.next());
-    let count = count.map_or(16, |count| count.parse().unwrap());
-    for (path, run) in PATHS {
-        if name.as_deref().is_none_or(|name| name == path) {
-            run(count);
-        }
     }
 }

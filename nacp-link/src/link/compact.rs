@@ -1,0 +1,77 @@
+//! The choice between the compact and the map envelope (specification, section 3.3).
+
+use nacp_proto::{Body, Compact, Encoded, Message};
+use nacp_queue::Part;
+
+use crate::link::Link;
+use crate::out::{self, Out};
+use crate::peer::{MAX_JOINED_ACKS, MAX_OVERTAKEN};
+
+/// Bounds what a link queues before its memory is accounted for.
+const MAX_DEFERRED_BYTES: u64 = 16 << 10;
+
+impl Link {
+    /// Returns whether the present route carries compact messages.
+    pub(crate) fn is_compact(&self, out: &Out) -> bool {
+        out.has_fast_path
+            && self.own_peer().is_some()
+            && self
+                .native()
+                .is_some_and(|native| native.wire >= Compact::WIRE)
+    }
+
+    /// Encodes a record. `is_awaited` means that the application waits for its ACK.
+    pub(super) fn encode_message(
+        &self,
+        message: &Message,
+        is_awaited: bool,
+        out: &mut Out,
+    ) -> Encoded {
+        let is_signal = matches!(message.body, Body::Signal { .. });
+        if self.is_compact(out)
+            && (is_signal || (!is_awaited && self.tolerates_deferred_ack()))
+            && let Some(compact) = Compact::new(message)
+        {
+            return out.arena.encode(self.key, &compact);
+        }
+        message.encode()
+    }
+
+    /// Deferred ACKs must not exhaust a small window. The app defers no more than one ACK message holds.
+    fn tolerates_deferred_ack(&self) -> bool {
+        self.outbox.len().min(MAX_JOINED_ACKS) < self.config.queue_max_count / 2
+            && self
+                .outbox
+                .bytes()
+                .saturating_add(Compact::MAX_PAYLOAD as u64)
+                < self.config.queue_max_bytes / 2
+    }
+
+    /// Returns a record's bytes for the present route. The record keeps its own, by which the outbox accounts for it.
+    pub(super) fn for_route(&self, encoded: &Encoded, out: &Out) -> Encoded {
+        if !self.is_compact(out)
+            && matches!(encoded.pieces(), [bytes] if Compact::matches(bytes))
+            && let Some(message) = out::read(encoded)
+        {
+            return message.encode();
+        }
+        encoded.clone()
+    }
+
+    /// Returns the requests that count against `max_requests`, which excludes those whose ACK the app may be deferring.
+    pub(super) fn open_requests(&self, out: &Out) -> usize {
+        let deferred = if self.is_compact(out) {
+            MAX_OVERTAKEN.into()
+        } else {
+            0
+        };
+        self.served.running.len() + self.outbox.exempt().saturating_sub(deferred)
+    }
+
+    /// Returns whether the backlog is so short that submitting it can wait for the end of the batch.
+    pub(crate) fn may_defer_update(&self) -> bool {
+        let backlog = self.outbox.load(Part::Backlog);
+        backlog.count < self.config.queue_max_count / 2
+            && backlog.bytes < MAX_DEFERRED_BYTES.min(self.config.queue_max_bytes / 2)
+    }
+}

@@ -1,0 +1,115 @@
+//! Batching and deferral of ACKs (specification, section 8).
+
+use nacp_proto::{AppId, Body, Compact, Encoded, MessageId};
+
+use super::Peer;
+use crate::out::Out;
+
+/// The most ids in an ACK's `more`.
+pub(crate) const MAX_JOINED_ACKS: usize = 256;
+
+/// A message overtakes the ACKs of fewer responses than this.
+pub(crate) const MAX_OVERTAKEN: u16 = 32;
+
+/// Behind more unaccepted bytes than this, a response might arrive too late to serve as an ACK.
+const MAX_BYTES_AHEAD: u64 = 16 << 10;
+
+/// When a message is acknowledged, most urgent first. Pending ACKs are sent together, as the most urgent one requires.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Ack {
+    /// Alone, for an app that does not understand `more`.
+    AtOnce,
+    /// With the other ACKs of the same read.
+    Joined,
+    /// Before the next message, or after the ACK delay.
+    Later,
+    /// As `Later`, but compact messages may overtake it.
+    CompactResponse,
+    /// As `CompactResponse`, and a compact response replaces it.
+    CompactRequest,
+}
+
+/// The pending ACKs for one app.
+#[derive(Debug)]
+pub(super) struct Acks {
+    to: AppId,
+    first: MessageId,
+    more: Vec<MessageId>,
+    when: Ack,
+    responses: u16,
+}
+
+impl Peer {
+    pub(crate) fn acknowledge(&mut self, to: &AppId, id: MessageId, when: Ack, out: &mut Out) {
+        let responses = u16::from(when == Ack::CompactResponse);
+        let joins = |acks: &&mut Acks| {
+            when != Ack::AtOnce && acks.to == *to && acks.more.len() < MAX_JOINED_ACKS
+        };
+        if let Some(acks) = self.acks.as_mut().filter(joins) {
+            if acks.more.is_empty() {
+                acks.more.reserve(MAX_OVERTAKEN.into());
+            }
+            acks.more.push(id);
+            acks.responses += responses;
+            if when >= acks.when {
+                return;
+            }
+            acks.when = when;
+        } else {
+            self.flush_acks(out);
+            self.acks = Some(Acks {
+                to: to.clone(),
+                first: id,
+                more: Vec::new(),
+                when,
+                responses,
+            });
+        }
+        match when {
+            Ack::AtOnce => self.flush_acks(out),
+            Ack::Joined => out.acks_wait(self.id),
+            Ack::Later | Ack::CompactResponse | Ack::CompactRequest => {
+                if !std::mem::replace(&mut self.awaits_ack_timer, true) {
+                    out.acks_wait_longer(self.id);
+                }
+            }
+        }
+    }
+
+    /// Sends the pending ACKs unless `next` may overtake them. An ACK must never follow the response to its request.
+    pub(super) fn acknowledge_before(&mut self, next: &Encoded, out: &mut Out) {
+        let Some(acks) = &mut self.acks else { return };
+        let is_prompt = self.own_bytes <= MAX_BYTES_AHEAD && self.relayed.is_empty();
+        let may_wait = acks.when > Ack::Later && acks.responses < MAX_OVERTAKEN;
+        let parent = match next.pieces() {
+            [bytes] if is_prompt && may_wait && Compact::matches(bytes) => {
+                Compact::response_parent(bytes)
+            }
+            _ => return self.flush_acks(out),
+        };
+        let Some(request) = parent else { return };
+        if acks.first != request {
+            acks.more.retain(|id| *id != request);
+        } else if acks.more.is_empty() {
+            self.acks = None;
+        } else {
+            acks.first = acks.more.remove(0);
+        }
+    }
+
+    /// Sends the pending ACKs because the node has scheduled them.
+    pub(crate) fn acks_due(&mut self, out: &mut Out) {
+        self.awaits_ack_timer = false;
+        self.flush_acks(out);
+    }
+
+    pub(crate) fn flush_acks(&mut self, out: &mut Out) {
+        if let Some(acks) = self.acks.take() {
+            let body = Body::Ack {
+                parent_id: acks.first,
+                more: acks.more,
+            };
+            self.send_control(&acks.to, body, out);
+        }
+    }
+}
