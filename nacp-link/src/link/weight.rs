@@ -11,7 +11,7 @@ const LINK: u64 = 4096;
 const RECORD: u64 = 192;
 const RUNNING: u64 = 512;
 const SUBSCRIPTION: u64 = 1024;
-const DECLARED: u64 = 64;
+const DECLARED: u64 = 128;
 const ID: u64 = 48;
 
 /// Each of the texts that come beside a request.
