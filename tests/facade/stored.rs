@@ -60,6 +60,7 @@ impl JobStorage for Shelf {
 #[derive(Clone)]
 struct Steps {
     done: Heard,
+    committed: Heard,
     stops_behind: u32,
     goes_on: Arc<Semaphore>,
 }
@@ -68,6 +69,7 @@ impl Steps {
     fn new(stops_behind: u32) -> Self {
         Self {
             done: Heard::default(),
+            committed: Heard::default(),
             stops_behind,
             goes_on: Arc::new(Semaphore::new(0)),
         }
@@ -78,6 +80,7 @@ impl Steps {
         for step in before + 1..=steps {
             self.done.push(step);
             ctx.checkpoint(&step).await?;
+            self.committed.push(step);
             if step == self.stops_behind {
                 self.goes_on.acquire().await?.forget();
             }
@@ -106,7 +109,7 @@ over_both! {
         let address = worker.listen_addresses()[0].clone();
         let client = client(&net, &worker).await?;
         let mut job = client.run("worker", "steps", &5).key("a").await?;
-        until("the third step", || steps.done.len() == 3).await;
+        until("the third checkpoint", || steps.committed.len() == 3).await;
         within("the job's acceptance", job.accepted()).await?;
         worker.terminate_now();
         drop(worker);
