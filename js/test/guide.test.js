@@ -21,8 +21,8 @@ test("the page of the guide steers a job, and shows its end", async () => {
     await isBeyond(0);
     await page.reload();
     await isBeyond(0);
-    await page.getByText("End").click();
-    await page.getByText("no film: told to end").waitFor();
+    await page.getByText("Abort").click();
+    await page.getByText("Failed: ").waitFor();
   });
   studio.kill();
 });

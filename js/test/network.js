@@ -69,3 +69,9 @@ export async function eventually(check) {
   }
   throw new Error(`timed out waiting for ${check}`);
 }
+
+/** Starts a hub with a new store. */
+export async function hub(t, ...options) {
+  const store = join(await tempFolder(t), "jobs.redb");
+  return server(t, (address) => ["hub", "--listen", address, "--store", store, ...options]);
+}

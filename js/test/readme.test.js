@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { mkdtemp, readFile, realpath, rm } from "node:fs/promises";
+import { mkdtemp, readFile, realpath, rm, symlink, mkdir, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { killAll, start } from "./cli.js";
+import { gateway, hub, tempFolder } from "./network.js";
 import { open } from "./page.js";
 
 const root = new URL("../", import.meta.url);
@@ -42,13 +43,31 @@ test("the package stays in its folder when another is installed", async () => {
   }
 });
 
+async function run(text) {
+  const program = text.replace('"nacp"', JSON.stringify(new URL("nacp.js", root)));
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { timeout: 20_000 });
+  return stdout;
+}
+
+test("the gateway and hub programs run", async (t) => {
+  const [relayed, durable] = examples("js").slice(3);
+  assert.equal(await run(relayed.replaceAll(address, (await gateway(t)).address)), "42 via gateway\n");
+  const { target } = await hub(t, "--job", "train");
+  assert.equal(await run(durable.replace("127.0.0.1:7420", target)), "queued\nmodel.bin\nrun-7 succeeded\n");
+});
+
+test("the TypeScript program compiles", async (t) => {
+  const cwd = await tempFolder(t);
+  await mkdir(join(cwd, "node_modules"));
+  await symlink(fileURLToPath(root), join(cwd, "node_modules/nacp"));
+  await writeFile(join(cwd, "main.mts"), examples("ts")[0]);
+  const tsc = fileURLToPath(new URL("node_modules/.bin/tsc", root));
+  const { stdout } = await promisify(execFile)(tsc, "--strict --noEmit --skipLibCheck --module nodenext main.mts".split(" "), { cwd });
+  assert.equal(stdout, "");
+});
+
 test("the programs run", async () => {
   const [client, server, input] = examples("js");
-  const run = async (text) => {
-    const program = text.replace('"nacp"', JSON.stringify(new URL("nacp.js", root)));
-    const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { timeout: 20_000 });
-    return stdout;
-  };
   assert.match(await run(client), /^3\n5\n4\n3\n2\n1\n0\n\{ counted: 5 \}\nclock:tick \d+\n$/);
   assert.match(await run(`import { NApp } from "nacp";\n${server}\nawait app.close();`), /^ws:.*\n$/);
   const film = "{ title: 'Metropolis', scenes: [ 'the city' ] }";

@@ -1,0 +1,29 @@
+// One Chromium for all tests of a file.
+
+import assert from "node:assert/strict";
+import { after } from "node:test";
+
+import { chromium } from "playwright-core";
+
+import { start } from "./cli.js";
+
+const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
+after(() => browser.close());
+
+/** Opens a page that is closed with the test, and fails it on an uncaught error. */
+export async function visit(t, url) {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 860 }, colorScheme: "light" });
+  t.after(() => page.close());
+  page.on("pageerror", (error) => assert.fail(error));
+  await page.goto(url);
+  return page;
+}
+
+export async function visitConsole(t, target) {
+  const { child, line } = await start("console", target, "--no-open");
+  t.after(() => child.kill("SIGKILL"));
+  return visit(t, line);
+}
+
+/** Waits until an element that the locator matches contains the text. */
+export const shows = (locator, text) => locator.filter({ hasText: text }).first().waitFor();

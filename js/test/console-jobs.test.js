@@ -1,0 +1,136 @@
+// The console at a gateway and at a hub. NACP_CONSOLE_JOBS sets the length of the long queue, and NACP_SCREENSHOTS names a folder
+// for the images in `docs`.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Progress } from "../../nacp-cli/console/progress.mjs";
+import { shows, visitConsole } from "./browser.js";
+import { crash, eventually, gateway, hub, member } from "./network.js";
+import { range } from "./scenario.js";
+
+const row = (page, key) => page.locator("#jobs li", { has: page.getByText(key, { exact: true }) });
+const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
+const lists = (page, selector, texts) => eventually(async () => String(await page.locator(selector).allTextContents()) === String(texts));
+
+async function train({ error, isQuick }, { attempt, log, progress, inputs, signal }) {
+  log(`<b>attempt ${attempt}</b>\n`);
+  if (error && attempt === 1) throw new Error(error);
+  if (isQuick) return;
+  progress({ done: 1, total: 4 });
+  for await (const line of inputs) log(line);
+  throw signal.reason;
+}
+
+test("the ETA ignores pauses and earlier attempts", () => {
+  const progress = new Progress();
+  const etas = [[2, true, 0], [4, true, 10], [4, false, 20], [4, true, 100], [6, true, 110], [0, true, 120], [4, true, 130]]
+    .map(([done, isRunning, time]) => progress.observe({ done, total: 8 }, isRunning, time).eta);
+  assert.deepEqual(etas, [undefined, 20, undefined, undefined, 10, undefined, 10]);
+  assert.deepEqual(progress.observe({ done: 0, total: 0 }, true, 140), {});
+});
+
+test("at a gateway it shows the workers' jobs, lists workers first, and counts no forwarded message as dropped", async (t) => {
+  const { target } = await gateway(t);
+  await member(t, target, "worker", { jobs: { train }, operators: ["*"] });
+  await member(t, target, "vault", { jobs: { train }, admit: () => false });
+  await crash(await member(t, target, "a-closed-page"));
+  const link = await (await member(t, target, "caller")).reach("worker");
+  const jobs = range(21).map((n) => link.run("train", {}, { key: `run-${n}` }));
+  const page = await visitConsole(t, target);
+  await shows(row(page, "run-0"), /running.*on worker/);
+  await shows(page.locator("#jobs .problems"), "Cannot list the jobs of vault: the peer did not admit");
+  await lists(page, '#links .name:not(:has-text("console-"))', ["vault", "worker", "caller", "a-closed-page"]);
+  assert.doesNotMatch(await page.locator("#reported").textContent(), /forwarded/);
+  await press(page, "Next");
+  await lists(page, "#jobs .key", ["run-20"]);
+  await row(page, "run-20").getByRole("button", { name: "Abort" }).dblclick();
+  await assert.rejects(jobs[20].response(), { kind: "aborted" });
+});
+
+test("at a hub it shows each stage, attempts, a live log and workers, and retries a job", async (t) => {
+  const { target } = await hub(t, "--job", "train");
+  const link = await (await member(t)).connect(target);
+  const jobs = { good: { isQuick: true }, bad: { isQuick: true, error: "out of memory" }, long: {}, next: { isQuick: true } };
+  for (const [key, argument] of Object.entries(jobs)) await link.enqueue("train", argument, { key });
+  const page = await visitConsole(t, target);
+  await shows(page.locator("#workers"), /4 queued.*No worker is connected/);
+  (await member(t, target, "gpu-1")).job("train", train, { atMost: 1 });
+  await lists(page, "#jobs [data-state]", ["queued", "running", "failed", "succeeded"]);
+  await shows(page.locator("#workers"), /gpu-1\s*1 of 1 slots/);
+
+  await row(page, "long").getByText("Attempts and log").click();
+  await shows(row(page, "long").getByRole("log"), "<b>attempt 1</b>");
+  const long = link.join("train", "long");
+  await long.signal("second line");
+  await shows(row(page, "long").getByRole("log"), /^<b>attempt 1<\/b>\nsecond line$/);
+  await long.abort();
+
+  await press(page, "Failed 1");
+  await lists(page, "#jobs .key", ["bad"]);
+  await press(row(page, "bad"), "Retry");
+  await press(page, "Succeeded 3");
+  await row(page, "bad").getByText("Attempts and log").click();
+  await shows(row(page, "bad").getByLabel("Attempts"), /1\. gpu-1: failed .*out of memory.*\n2\. gpu-1: succeeded/);
+});
+
+test("a long queue is fetched and rendered one page at a time", async (t) => {
+  const count = Number(process.env.NACP_CONSOLE_JOBS ?? 1500);
+  const { target } = await hub(t, "--job", "train");
+  const link = await (await member(t)).connect(target);
+  for (let from = 0; from < count; from += 500) {
+    await Promise.all(range(Math.min(500, count - from)).map((n) => link.enqueue("train", {}, { key: `run-${from + n}` })));
+  }
+  const page = await visitConsole(t, target);
+  let largest = 0;
+  page.on("websocket", (socket) => socket.on("framereceived", ({ payload }) => (largest = Math.max(largest, payload.length))));
+  await page.reload();
+  await press(page, `Queued ${count.toLocaleString("en")}`);
+  await shows(page.locator("#jobs [aria-pressed=true]"), "Queued");
+  const startedAt = performance.now();
+  await press(page, "Next");
+  await lists(page, "#jobs .key", range(20).map((n) => `run-${count - 21 - n}`));
+  await page.getByLabel("Find by key").fill("run-0");
+  await lists(page, "#jobs .key", ["run-0"]);
+  t.diagnostic(`paging and searching ${count} jobs took ${Math.round(performance.now() - startedAt)} ms; largest frame ${largest} bytes`);
+  assert.ok(largest > 0 && largest < 16_384, `${largest} bytes`);
+});
+
+test("screenshots for the documentation", { skip: !process.env.NACP_SCREENSHOTS }, async (t) => {
+  const { target } = await hub(t, "--job", "train", "--job", "export", "--lease", "3s");
+  const link = await (await member(t, undefined, "backend")).connect(target);
+  async function* epochs({ total, error }, { lastCheckpoint = 0, checkpoint, log }) {
+    if (error) throw new Error(error);
+    log(lastCheckpoint ? `resuming after epoch ${lastCheckpoint}\n` : "starting\n");
+    for (let done = lastCheckpoint + 1; done <= total; done++) {
+      await sleep(300);
+      if (done % 15 === 0) log(`epoch ${done}: loss ${(9 / done).toFixed(3)}\n`);
+      await checkpoint(done);
+      yield { done, total };
+    }
+  }
+  const worker = async (name) => {
+    const app = await member(t, target, name);
+    app.job("train", epochs, { atMost: 1 });
+    return app;
+  };
+  const passes = (done) => eventually(async () => (await link.status("train", "run-7")).progress?.done >= done);
+  const page = await visitConsole(t, target);
+  const runs = [{ total: 2 }, { error: "dataset not found: images/2024" }, { total: 90 }, { total: 300 }, { total: 90 }];
+  for (const [n, argument] of runs.entries()) await link.enqueue("train", argument, { key: `run-${n + 5}` });
+  const spot = await worker("gpu-1");
+  await passes(17);
+  await worker("gpu-2");
+  await crash(spot);
+  await eventually(async () => (await link.status("train", "run-7")).stage === "queued");
+  await worker("gpu-3");
+  await row(page, "run-7").getByText("Attempts and log").click();
+  await passes(50);
+  const capture = (name) => page.screenshot({ path: `${process.env.NACP_SCREENSHOTS}/${name}.png`, fullPage: true });
+  await capture("console");
+  await page.emulateMedia({ colorScheme: "dark" });
+  await capture("console-dark");
+  await page.setViewportSize({ width: 390, height: 844 });
+  await capture("console-phone");
+});

@@ -1,0 +1,133 @@
+// JavaScript callers and workers at the Rust hub.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+
+import { collect, crash, eventually, hub, member } from "./network.js";
+
+/** Checkpoints each input, until it is `finish` or `fail`. */
+async function* train(_, { attempt, key, lastCheckpoint, inputs, checkpoint, log, signal }) {
+  log(`attempt ${attempt}\n`);
+  yield `attempt ${attempt}`;
+  for await (const input of inputs) {
+    if (input === "finish") return { attempt, key, resumedFrom: lastCheckpoint ?? null };
+    if (input === "fail") throw new Error("out of memory");
+    await checkpoint(input);
+    yield input;
+  }
+  throw signal.reason;
+}
+
+async function setUp(t, ...options) {
+  const server = await hub(t, "--job", "train", ...options);
+  const link = await (await member(t, undefined, "caller")).connect(server.target);
+  const worker = async (name, handler = train) => {
+    const app = await member(t, undefined, name);
+    app.job("train", handler, { atMost: 1 });
+    await app.connect(server.target);
+    return app;
+  };
+  const attempts = async () => (await link.status("train", "k")).attempts.map(({ worker, end }) => `${worker} ${end}`);
+  return { server, link, worker, attempts };
+}
+
+async function reaches(job, wanted) {
+  for await (const update of job) if (update === wanted) return;
+  assert.fail(`the job ended with ${JSON.stringify(await job.response())}`);
+}
+
+/** Starts the job `k`, and has it store the checkpoint 7. */
+async function checkpointed(link) {
+  const job = link.run("train", {}, { key: "k" });
+  await reaches(job, "attempt 1");
+  await job.signal(7);
+  await reaches(job, 7);
+  return job;
+}
+
+test("jobs are accepted without a worker, listed in pages, and run in order later", async (t) => {
+  const { link, worker } = await setUp(t);
+  await link.run("train", 1, { key: "a" }).accepted();
+  assert.equal((await link.enqueue("train", 2, { key: "b" })).stage, "queued");
+  await link.enqueue("train", 3, { key: "c" });
+  await assert.rejects(link.run("trian", 1, { key: "a" }).accepted(), { kind: "not-found" });
+  assert.deepEqual((await collect(link.history({ stages: ["queued"], pageSize: 2 }))).map(({ key }) => key), ["c", "b", "a"]);
+  assert.equal(await link.status("train", "unknown"), undefined);
+  const seen = [];
+  await worker("one", (n) => (seen.push(n), seen));
+  assert.deepEqual(await link.join("train", "c").response(), [1, 2, 3]);
+  const [{ succeeded, workers }] = await link.queues();
+  assert.deepEqual([succeeded, workers], [3, [{ app: "one", running: 0, slots: 1 }]]);
+});
+
+for (const [how, stop, end] of [["is lost", crash, "lost"], ["drains", (app) => app.drain(), "handed-over"], ["closes", (app) => app.close(), "handed-over"]]) {
+  test(`when a worker ${how}, another resumes from its checkpoint`, async (t) => {
+    const { link, worker, attempts } = await setUp(t, "--lease", "2s");
+    const first = await worker("one");
+    const job = await checkpointed(link);
+    await worker("two");
+    await stop(first);
+    await reaches(job, "attempt 2");
+    await job.signal("finish");
+    assert.deepEqual(await job.response(), { attempt: 2, key: "k", resumedFrom: 7 });
+    assert.deepEqual(await attempts(), [`one ${end}`, "two succeeded"]);
+    assert.equal((await link.log(await link.status("train", "k"))).text, "attempt 1\nattempt 2\n");
+  });
+}
+
+test("a worker that returns after its lease is fenced", async (t) => {
+  const { server, link, worker } = await setUp(t, "--lease", "2s");
+  let context;
+  const first = await worker("one", (_, given) => once((context = given).signal, "abort"));
+  const job = link.run("train", {}, { key: "k" });
+  await eventually(() => context);
+  context.link.giveUp("no-route");
+  context.link.drop("peer-gone");
+  const refused = assert.rejects(context.checkpoint("stale"), { reason: "superseded" });
+  await worker("two");
+  await reaches(job, "attempt 2");
+  await first.connect(server.target);
+  await refused;
+  await job.signal("finish");
+  assert.deepEqual([context.signal.reason.kind, (await job.response()).attempt], ["superseded", 2]);
+});
+
+test("an attempt continues across a restart of the hub", async (t) => {
+  const { server, link, worker, attempts } = await setUp(t);
+  await worker("one", async (_, { checkpoint }) => {
+    await server.kill();
+    await Promise.all([checkpoint(1), server.restart()]);
+    return "done";
+  });
+  assert.equal(await link.run("train", {}, { key: "k" }).response(), "done");
+  assert.deepEqual(await attempts(), ["one succeeded"]);
+});
+
+test("a failed job is retried from its checkpoint", async (t) => {
+  const { link, worker } = await setUp(t);
+  await worker("one");
+  const job = await checkpointed(link);
+  await job.signal("fail");
+  await assert.rejects(job.response(), { message: "out of memory" });
+  await link.retry(await link.status("train", "k"));
+  const again = link.join("train", "k");
+  await reaches(again, "attempt 2");
+  await again.signal("finish");
+  assert.deepEqual(await again.response(), { attempt: 2, key: "k", resumedFrom: 7 });
+});
+
+test("pause, resume and abort pass through the hub", async (t) => {
+  const { link, worker, attempts } = await setUp(t);
+  await worker("one");
+  const job = await checkpointed(link);
+  await job.pause();
+  await job.signal(8);
+  await eventually(() => job.state.isPaused);
+  await job.resume();
+  await job.signal(9);
+  await reaches(job, 9);
+  await job.abort();
+  await assert.rejects(job.response(), { kind: "aborted" });
+  assert.deepEqual(await attempts(), ["one aborted"]);
+});
