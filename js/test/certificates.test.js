@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { dial } from "../sockets.js";
+import { Client } from "./client.js";
 import { member, run, server, tempFolder } from "./network.js";
 
 async function authority(t) {
@@ -40,5 +41,15 @@ test("a tls:// listener admits only apps that its CA has certified", async (t) =
   const { ca } = tls("alice");
   for (const wrong of [tls("worker@"), { ca }, { ...other.tls("alice"), ca }]) {
     await assert.rejects(member(t, target, "alice", { tls: wrong }), { reason: "unauthorized" });
+  }
+});
+
+test("a stalled TLS handshake is closed at the handshake timeout or the limit", { timeout: 20_000 }, async (t) => {
+  const tls = (await authority(t)).tls("vault");
+  for (const options of [{ handshakeTimeout: 1 }, { handshakeTimeout: Infinity, limits: { maxUnregisteredPeers: 1 } }]) {
+    const { host } = new URL(await (await member(t, undefined, "vault", { tls, ...options })).listen("tls://127.0.0.1:0"));
+    const clients = [new Client(`vault@${host}`), new Client(`vault@${host}`)];
+    t.after(() => clients.forEach(({ socket }) => socket.destroy()));
+    assert.equal(await Promise.race(clients.map(({ closed }) => closed)), "closed");
   }
 });
