@@ -13,6 +13,7 @@ mod explain;
 mod gateway;
 mod generate;
 mod hub;
+mod job;
 mod jobs;
 mod keys;
 mod ls;
@@ -28,6 +29,7 @@ mod tls;
 mod top;
 mod watch;
 mod words;
+mod work;
 
 use anstream::ColorChoice;
 use clap::{Arg, ArgAction, Args as ClapArgs, Parser, Subcommand, ValueEnum};
@@ -45,6 +47,7 @@ pub(crate) use explain::ExplainArgs;
 pub(crate) use gateway::GatewayArgs;
 pub(crate) use generate::{CompletionsArgs, ManArgs};
 pub(crate) use hub::HubArgs;
+pub(crate) use job::{JobArgs, LogsArgs, ResultArgs, RetryArgs};
 pub(crate) use jobs::JobsArgs;
 pub(crate) use keys::KeysArgs;
 pub(crate) use ls::LsArgs;
@@ -60,6 +63,7 @@ pub(crate) use tls::TlsArgs;
 pub(crate) use top::TopArgs;
 pub(crate) use watch::WatchArgs;
 pub(crate) use words::Words;
+pub(crate) use work::{StdoutMode, WorkArgs};
 
 use crate::output::Format;
 
@@ -76,9 +80,9 @@ const PAGE: &str = "\
   nacp-cli probe 127.0.0.1:7420       test its health and diagnose failures
 
 \x1b[1mCommands\x1b[0m, each with examples in nacp-cli COMMAND --help
-  look   probe ls jobs console
-  talk   call sub emit pause resume abort signal
-  run    serve gateway hub mcp keys
+  look   probe ls jobs logs result console
+  talk   call sub emit pause resume abort retry signal
+  run    serve gateway hub work mcp keys
   test   demo bench proxy
   read   explain completions man
 
@@ -186,6 +190,10 @@ pub(crate) enum Command {
     Mcp(McpArgs),
     Call(CallArgs),
     Jobs(JobsArgs),
+    Result(ResultArgs),
+    Logs(LogsArgs),
+    Retry(RetryArgs),
+    Work(WorkArgs),
     /// Pause a running job
     #[command(override_usage = "nacp-cli pause [OPTIONS] [TARGET] <JOB>")]
     Pause(SteerArgs),
@@ -225,6 +233,10 @@ impl Command {
             Self::Mcp(_) => "mcp",
             Self::Call(_) => "call",
             Self::Jobs(_) => "jobs",
+            Self::Result(_) => "result",
+            Self::Logs(_) => "logs",
+            Self::Retry(_) => "retry",
+            Self::Work(_) => "work",
             Self::Pause(_) => "pause",
             Self::Resume(_) => "resume",
             Self::Abort(_) => "abort",
@@ -260,13 +272,17 @@ impl Command {
             | Self::Sub(_)
             | Self::Serve(_)
             | Self::Proxy(_)
+            | Self::Work(_)
             | Self::Watch(_) => true,
+            Self::Jobs(args) => args.watch,
+            Self::Logs(args) => args.follow,
             Self::Top(args) => !args.once,
             Self::Gateway(args) => !args.check,
             Self::Hub(args) => !args.check,
             Self::Probe(args) => args.watch.is_some(),
             Self::Call(_)
-            | Self::Jobs(_)
+            | Self::Result(_)
+            | Self::Retry(_)
             | Self::Ls(_)
             | Self::Pause(_)
             | Self::Resume(_)

@@ -23,3 +23,4 @@ pub(crate) mod serve;
 pub(crate) mod sub;
 pub(crate) mod top;
 pub(crate) mod watch;
+pub(crate) mod work;

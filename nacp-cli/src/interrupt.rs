@@ -24,6 +24,8 @@ struct State {
     is_of_system: AtomicBool,
     /// Whether the command has observed an interrupt and is shutting down.
     is_observed: AtomicBool,
+    /// Whether the command bounds its own shutdown, so that no deadline applies before a second signal.
+    is_slow: AtomicBool,
     /// Notified regularly after an interrupt, as long as the command's thread is not blocked.
     alive: Notify,
 }
@@ -51,6 +53,11 @@ impl Interrupt {
         tokio::spawn(count(Signals::new()?, Arc::clone(&state)));
         tokio::spawn(exit_if_blocked(Arc::clone(&state)));
         Ok(Self(state))
+    }
+
+    /// Lifts the deadlines that follow the first signal, for a command that drains.
+    pub(crate) fn allow_slow_shutdown(&self) {
+        self.0.is_slow.store(true, Ordering::Relaxed);
     }
 
     /// Whether the system wants the run to end, and not a user who could press Ctrl-C once more.
@@ -127,6 +134,9 @@ async fn count(mut signals: Signals, state: Arc<State>) {
         let is_of_system = wish == Wish::Terminate;
         state.is_of_system.fetch_or(is_of_system, Ordering::Relaxed);
         state.times.send_modify(|times| *times += 1);
+        if state.is_slow.load(Ordering::Relaxed) && *state.times.borrow() == 1 {
+            continue;
+        }
         // No command waits for more than two presses.
         if is_of_system || *state.times.borrow() > 2 {
             sleep(GRACE).await;
@@ -139,6 +149,9 @@ async fn count(mut signals: Signals, state: Arc<State>) {
 
 async fn exit_if_blocked(state: Arc<State>) {
     state.reached(1).await;
+    if state.is_slow.load(Ordering::Relaxed) {
+        state.reached(2).await;
+    }
     while timeout(BLOCKED_TIMEOUT, state.alive.notified())
         .await
         .is_ok()

@@ -24,7 +24,7 @@ const WINDOW: Duration = Duration::from_secs(10);
 pub(crate) fn init(global: &GlobalArgs, command: &Command) {
     let is_server = matches!(
         command,
-        Command::Gateway(_) | Command::Hub(_) | Command::Serve(_)
+        Command::Gateway(_) | Command::Hub(_) | Command::Serve(_) | Command::Work(_)
     );
     let filter = match global.verbose {
         0 if is_server && !global.quiet => "nacp=warn",

@@ -15,6 +15,7 @@ mod interrupt;
 mod keys;
 mod latency;
 mod log;
+mod meter;
 mod missed;
 mod output;
 mod reasons;
@@ -33,6 +34,10 @@ use clap::Parser;
 use crate::args::Args;
 
 fn main() -> ExitCode {
+    #[cfg(unix)]
+    if let Some(code) = cmd::work::supervisor::run_if_requested() {
+        return code;
+    }
     match Args::try_parse() {
         Ok(args) => run::run(args).into(),
         Err(error) => usage::answer(error).into(),

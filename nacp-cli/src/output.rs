@@ -127,6 +127,15 @@ impl Output {
         self.stdout.flush()
     }
 
+    /// Writes untrusted text without its escape sequences, and adds no newline. Only for the human format.
+    pub(crate) fn fragment(&mut self, text: &str) -> io::Result<()> {
+        if self.is_human() {
+            let text = anstream::adapter::strip_str(text).to_string();
+            self.stdout.write_all(harmless(text).as_bytes())?;
+        }
+        self.stdout.flush()
+    }
+
     /// One row of a table (RFC 4180); nothing in the other formats.
     pub(crate) fn row(&mut self, cells: &[&dyn fmt::Display]) -> io::Result<()> {
         if self.format != Format::Csv {

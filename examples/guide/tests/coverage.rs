@@ -69,7 +69,12 @@ fn every_shell_command_has_a_runner() {
         );
     }
     let mut unchecked = Vec::new();
+    let played = read("nacp-cli/tests/cli/hub_guide.rs");
     for (page, text) in pages() {
+        if played.contains(&format!("play({:?}", page.file_name().unwrap())) {
+            assert_eq!(blocks(&text, &["sh"]).len(), 1, "only one block is run");
+            continue;
+        }
         for line in blocks(&text, &["sh", "bash", "shell"])
             .concat()
             .replace("\\\n", "")

@@ -5,30 +5,31 @@ use super::DialArgs;
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli call add '{"a":1,"b":2}'         the app that `nacp-cli serve` runs
-  nacp-cli call countdown '{"from":3}'      a job: its progress, then its answer
-  nacp-cli call weather@host:7420 today     a certain app
+  nacp-cli call countdown '{"from":3}'      a job: progress, then the result
+  nacp-cli call weather@host:7420 today     a specific app
   nacp-cli call store @record.json          the argument from a file
   echo '[1,2,3]' | nacp-cli call sum -      the argument from standard input
   nacp-cli call countdown --job-key c1      start this job, or join it
+  nacp-cli call countdown --detach          print its key instead of waiting
 
-`nacp-cli ls` lists what there is to call. If the app says what it takes, the
-argument is checked before it is sent. An app at a gateway is called at the same
-address as the gateway: APP@host:7420. A TypeScript gateway does not reveal its
+`nacp-cli ls` lists the abilities and jobs. If the app publishes a schema, the
+argument is validated before it is sent. To call an app behind a gateway, use
+the gateway's address: APP@host:7420. A TypeScript gateway does not reveal its
 name; unless that is `gateway`, write APP@GATEWAY@host:7420.
 
-While a job runs, the keys p, r and a pause, resume and abort it, if standard
-input is a terminal. Ctrl-C aborts it and waits for its answer; once more leaves
-it. A broken connection is made again, and the job goes on meanwhile. --timeout
-limits the silence between two items.
+In a terminal, the keys p, r and a pause, resume and abort the job, and updates
+such as {"done":3,"total":9} draw a progress bar. Ctrl-C aborts the job and
+waits for its response; a second Ctrl-C exits at once. The job continues during
+a reconnect. --timeout limits the time between two updates.
 
-A job with a key belongs to nobody: whoever calls it with the same key joins it,
-or gets its result, if the argument is the same or left away. Ctrl-C leaves it,
-and it goes on; `nacp-cli abort KEY` ends it.
+A job with an idempotency key outlives its callers. A call with the same key
+joins it or returns its result; the argument must match or be omitted. Ctrl-C
+leaves such a job running, and `nacp-cli abort KEY` ends it.
 
-What JSON lacks is written {"$bytes":"00ff"}, {"$float":"NaN"}, {"$bigint":"1"},
-{"$map":[[1,2]]} or {"$tag":1,"value":0}, and is shown so too."#;
+Values that JSON lacks are read and printed as {"$bytes":"00ff"},
+{"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}."#;
 
-/// Call an ability, or run a job and see its progress
+/// Call an ability, or run a job and show its progress
 #[derive(Debug, Clone, Args)]
 #[command(
     after_long_help = EXAMPLES,
@@ -56,13 +57,19 @@ pub(crate) struct CallArgs {
     )]
     pub(crate) data_option: Option<String>,
 
-    /// It is a job, whether the app declares it or not
+    /// Run it as a job, even if the app does not declare it
     #[arg(long, alias = "event")]
     pub(crate) job: bool,
 
-    /// Start the job under this key, or join the one that has it
+    /// Start or join the job with this idempotency key
     #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     pub(crate) job_key: Option<String>,
+
+    /// Print the job's key and exit once the job is accepted
+    ///
+    /// Without --job-key, a key is generated. `nacp-cli result KEY` returns the result.
+    #[arg(long)]
+    pub(crate) detach: bool,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,

@@ -5,24 +5,24 @@ use super::DialArgs;
 const STEERING: &str = "\
 Examples:
   nacp-cli pause cat-1                     by its key
-  nacp-cli resume host:7420 cat-1          of a certain app
-  nacp-cli abort host:7420 transcode       by its name, if there is one alone
+  nacp-cli resume host:7420 cat-1          at a specific app
+  nacp-cli abort host:7420 transcode       by its name, if that is unique
 
-It succeeds when the job has paused, goes on, or has ended, whoever asked for
-it. An app of another implementation takes the whole id of a request, and does
-not say what comes of it.";
+The command succeeds once the job has paused, resumed or ended, regardless of
+which caller started it. Other implementations need the full request id, and do
+not report the effect.";
 
 const SIGNAL: &str = r#"Examples:
   nacp-cli signal cat-1 '{"speed":2}'
-  nacp-cli signal host:7420 cat-1 '{"speed":2}'    of a certain app
+  nacp-cli signal host:7420 cat-1 '{"speed":2}'    at a specific app
 
-It succeeds when the job has been told, whoever asked for it."#;
+The command succeeds once the app has queued the input for the job."#;
 
-/// To pause it, resume it or abort it.
+/// The arguments of `pause`, `resume` and `abort`.
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = STEERING)]
 pub(crate) struct SteerArgs {
-    /// Its key, the end of its id, or its name: see `nacp-cli jobs`
+    /// The job's key, id or unique name, as in `nacp-cli jobs`
     pub(crate) job: String,
 
     /// The last of two words, of which the first is a target.
@@ -33,14 +33,14 @@ pub(crate) struct SteerArgs {
     pub(crate) dial: DialArgs,
 }
 
-/// Give some input to a job that an app does
+/// Send input to a job
 #[derive(Debug, Clone, Args)]
 #[command(
     after_long_help = SIGNAL,
     override_usage = "nacp-cli signal [OPTIONS] [TARGET] <JOB> [JSON]"
 )]
 pub(crate) struct SignalArgs {
-    /// Its key, the end of its id, or its name: see `nacp-cli jobs`
+    /// The job's key, id or unique name, as in `nacp-cli jobs`
     pub(crate) job: String,
 
     /// The input: JSON, @FILE, or - for standard input [default: an empty map]

@@ -1,5 +1,6 @@
-//! One call of an ability or a job.
+//! `call`: calls an ability or runs a job.
 
+mod items;
 mod job;
 
 use std::time::Instant;
@@ -8,41 +9,104 @@ use nacp::Payload;
 use nacp::proto::AppId;
 use nacp::proto::Form;
 use serde::Serialize;
+use uuid::Uuid;
 
 use crate::args::{CallArgs, Words};
 use crate::argument::argument;
 use crate::cmd::offers;
 use crate::dial::{Plan, Session};
 use crate::escape::escaped;
+use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::latency::millis;
 use crate::output::Output;
 use crate::value;
+use items::Items;
 
 #[derive(Serialize)]
 struct Called<'a> {
     name: &'a str,
     kind: &'static str,
     app: Option<String>,
-    /// Of a job: process items that came, and that did not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<&'a str>,
+    /// Present for a job.
     #[serde(flatten)]
-    items: Option<job::Items>,
+    items: Option<Items>,
     #[serde(skip_serializing_if = "Option::is_none")]
     result: Option<serde_json::Value>,
     took_ms: f64,
 }
 
-/// What to call, with what.
+/// The request to send.
 #[derive(Debug)]
-struct Call<'a> {
+pub(super) struct Call<'a> {
     name: &'a str,
     payload: Payload,
     is_job: bool,
-    /// Of a job that belongs to nobody.
+    /// The job's idempotency key.
     key: Option<&'a str>,
-    /// Whether the job of this key is meant, whatever its argument is.
+    /// Whether to join the job with this key regardless of its argument, without starting one.
     only_joins: bool,
+    mode: Mode,
+}
+
+/// What is printed of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// Progress, parts and the result.
+    Follow,
+    /// The key, once the job is accepted.
+    Detach,
+    /// Parts and the result.
+    Result,
+}
+
+impl<'a> Call<'a> {
+    pub(super) fn result_of(name: &'a str, key: &'a str) -> Self {
+        Self {
+            name,
+            payload: Payload::empty(),
+            is_job: true,
+            key: Some(key),
+            only_joins: true,
+            mode: Mode::Result,
+        }
+    }
+
+    /// Waits for the job at a connected app, and prints its outcome. Returns `false` if the app has no such job.
+    pub(super) async fn join(
+        &self,
+        peer: &AppId,
+        session: &Session,
+        plan: &Plan,
+        output: &mut Output,
+        interrupt: &Interrupt,
+    ) -> Result<bool, Stop> {
+        let (began, mut called) = (Instant::now(), self.document());
+        called.app = Some(peer.as_str().to_owned());
+        let items = called.items.insert(Items::default());
+        let response = job::run(self, peer, session, plan, items, output, interrupt).await;
+        if response.as_ref().is_err_and(is_unknown) {
+            return Ok(false);
+        }
+        called
+            .print("result", response, began, output)
+            .map(|()| true)
+    }
+
+    fn document(&self) -> Called<'a> {
+        Called {
+            name: self.name,
+            kind: "ability",
+            app: None,
+            key: self.key,
+            items: None,
+            result: None,
+            took_ms: 0.0,
+        }
+    }
 }
 
 pub(crate) async fn run(
@@ -58,21 +122,23 @@ pub(crate) async fn run(
     let session = session.reconnecting();
     let name = words.name;
     let began = Instant::now();
+    let generated = args
+        .detach
+        .then(|| format!("{:016x}", Uuid::new_v4().as_u64_pair().1));
+    let key = args.job_key.as_deref().or(generated.as_deref());
     let mut call = Call {
         name,
         payload,
-        is_job: args.job || args.job_key.is_some(),
-        key: args.job_key.as_deref(),
+        is_job: args.job || key.is_some(),
+        key,
+        mode: if args.detach {
+            Mode::Detach
+        } else {
+            Mode::Follow
+        },
         only_joins: args.job_key.is_some() && words.data.is_none(),
     };
-    let mut called = Called {
-        name,
-        kind: "ability",
-        app: None,
-        items: None,
-        result: None,
-        took_ms: 0.0,
-    };
+    let mut called = call.document();
     let notes = output.notes();
     let mut answered = tokio::select! {
         biased;
@@ -86,13 +152,9 @@ pub(crate) async fn run(
         let name = escaped(name);
         failure.message = format!("{name} takes an argument, and none was given");
     }
-    if called.items.is_some() {
-        called.kind = "job";
-    }
-    called.took_ms = millis(began.elapsed());
-    let told = tell(answered, &mut called, output);
+    let printed = called.print("call", answered, began, output);
     session.close(interrupt).await;
-    told
+    printed
 }
 
 async fn carry_out(
@@ -102,7 +164,7 @@ async fn carry_out(
     plan: &Plan,
     output: &mut Output,
     interrupt: &Interrupt,
-) -> Result<Payload, Stop> {
+) -> Result<Option<Payload>, Stop> {
     let deadline = plan.deadline();
     let peer = interrupt
         .guard("connect", session.connect(deadline))
@@ -112,14 +174,13 @@ async fn carry_out(
     let link = session.node.link(&peer);
     if link.is_some_and(|link| link.is_native) {
         if call.only_joins {
-            let items = called.items.insert(job::Items::default());
+            let items = called.items.insert(Items::default());
             let joined = job::run(call, &peer, session, plan, items, output, interrupt).await;
-            let is_unknown = |stop: &Stop| matches!(stop, Stop::Failed(failure) if failure.kind() == Some("not-found"));
             if !joined.as_ref().is_err_and(is_unknown) {
                 return joined;
             }
         }
-        // Foreign peers have no schemas, and one that does not tell is not asked twice.
+        // Only native apps have schemas. If the app withholds them, the argument is sent unchecked.
         let asked = session.answer("call", deadline, session.node.introduce(&peer));
         // An interrupt here is reported by the next guard, before the request is sent.
         if let Ok(decl) = interrupt.guard("call", asked).await {
@@ -132,14 +193,21 @@ async fn carry_out(
                 offers::check(entry, &call.payload)?;
             }
         }
+    } else if call.mode == Mode::Detach {
+        let message =
+            format!("{peer} does not support job keys, so a job cannot outlive its caller");
+        return Err(Failure::new(Exit::SaidNo, "call", "foreign", message)
+            .hint("omit --detach, or call the job through a hub")
+            .into());
     } else if call.key.take().is_some() {
+        called.key = None;
         output.notes().warning(format_args!(
             "{peer} ignores job keys: this call starts a new job, which cannot be joined later"
         ));
     }
     call.only_joins = false;
     if call.is_job {
-        let items = called.items.insert(job::Items::default());
+        let items = called.items.insert(Items::default());
         return job::run(call, &peer, session, plan, items, output, interrupt).await;
     }
     let request = async {
@@ -151,10 +219,15 @@ async fn carry_out(
     };
     Ok(interrupt
         .guard("call", session.answer("call", deadline, request))
-        .await?)
+        .await
+        .map(Some)?)
 }
 
-/// Whether the app could not read the argument, or could not by what it tells of itself.
+fn is_unknown(stop: &Stop) -> bool {
+    matches!(stop, Stop::Failed(failure) if failure.kind() == Some("not-found"))
+}
+
+/// Returns whether the argument was rejected by the app or by its schema.
 fn is_of_argument(failure: &Failure) -> bool {
     let is_told = failure.payload.is_none() || failure.kind() == Some("bad-argument");
     failure.reason == "processor-rejected" && is_told
@@ -168,22 +241,34 @@ fn is_declared_job(session: &Session, peer: &AppId, name: &str) -> bool {
     })
 }
 
-fn tell(
-    answered: Result<Payload, Stop>,
-    called: &mut Called<'_>,
-    output: &mut Output,
-) -> Result<(), Stop> {
-    match answered {
-        Ok(payload) => {
-            let result = value::shown(&payload);
-            output.human(format_args!("{result:#}"))?;
-            called.result = Some(result);
-            Ok(output.document("call", called, None)?)
+impl Called<'_> {
+    /// Prints the outcome, which is `None` for a detached job.
+    fn print(
+        mut self,
+        command: &str,
+        response: Result<Option<Payload>, Stop>,
+        began: Instant,
+        output: &mut Output,
+    ) -> Result<(), Stop> {
+        self.took_ms = millis(began.elapsed());
+        if self.items.is_some() {
+            self.kind = "job";
         }
-        Err(Stop::Failed(failure)) => {
-            output.document("call", called, Some(&failure))?;
-            Err(Stop::Told(failure))
+        match response {
+            Ok(Some(payload)) => output.human(format_args!(
+                "{:#}",
+                self.result.insert(value::shown(&payload))
+            ))?,
+            Ok(None) => {
+                self.items = None;
+                output.human(escaped(self.key.unwrap_or_default()))?;
+            }
+            Err(Stop::Failed(failure)) => {
+                output.document(command, self, Some(&failure))?;
+                return Err(Stop::Told(failure));
+            }
+            Err(stop) => return Err(stop),
         }
-        Err(stop) => Err(stop),
+        Ok(output.document(command, self, None)?)
     }
 }

@@ -1,23 +1,32 @@
-//! The jobs of an app, and how to steer them.
+//! Lists, inspects and controls the jobs of a hub or worker.
+
+mod control;
+mod history;
+mod listing;
+mod record;
+mod single;
 
 use std::time::Duration;
 
-use nacp::proto::{AppId, MessageId, Signal};
-use nacp::{JobInfo, JobState};
+use nacp::{AppId, JobInfo, JobRecord, JobStage, JobState};
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::args::{JobsArgs, SignalArgs, Words};
-use crate::argument::argument;
+use crate::args::JobsArgs;
 use crate::dial::{Plan, Session};
 use crate::escape::escaped;
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
-use crate::output::{Output, table};
+use crate::meter::rough;
+use crate::output::{Notes, Output, table};
 use crate::value;
+use history::{History, PAGE};
 
-/// So many digits at the end of an id tell it from others.
+pub(crate) use control::{signal, steer};
+pub(crate) use single::{logs, result, retry};
+
+/// The number of trailing digits by which an id is shown.
 const SHORT_ID: usize = 8;
 
 const HEAD: [&str; 7] = ["JOB", "NAME", "KEY", "FROM", "AGE", "STATE", "PROGRESS"];
@@ -28,7 +37,7 @@ struct Listed<'a> {
     jobs: Vec<Job>,
 }
 
-/// A job as it is shown.
+/// An unfinished job.
 #[derive(Debug, Clone, Serialize)]
 struct Job {
     id: String,
@@ -45,33 +54,21 @@ struct Job {
     quarantined: Option<String>,
 }
 
-/// What has been done to a job.
-#[derive(Serialize)]
-struct Steered<'a> {
-    app: Option<String>,
-    job: &'a str,
-    #[serde(flatten)]
-    found: Option<Job>,
-}
-
-#[derive(Serialize)]
-struct Signalled<'a> {
-    #[serde(flatten)]
-    steered: Steered<'a>,
-    /// The 0.1 name of `job`.
-    request: &'a str,
-    kind: &'static str,
-    delivered: bool,
-}
-
 pub(crate) async fn run(
     args: JobsArgs,
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
     let plan = Plan::new(&args.dial, args.target.as_ref())?;
+    let notes = output.notes();
+    if args.needs_history() {
+        return History::with("jobs", &plan, notes, interrupt, async |history| {
+            listing::run(history, &args, output).await
+        })
+        .await;
+    }
     let listing = Session::once("jobs", &plan, interrupt, async |session| {
-        list(session, &plan).await
+        list(session, &plan, notes).await
     });
     let (app, jobs) = listing.await?;
     let jobs: Vec<_> = jobs.iter().map(Job::new).collect();
@@ -88,10 +85,7 @@ pub(crate) async fn run(
         job.row(output)?;
     }
     if jobs.is_empty() {
-        let notes = output.notes();
-        notes.note(format_args!(
-            "no job that you may see runs or waits at {app}"
-        ));
+        notes.note(format_args!("no unfinished job is visible at {app}"));
     }
     for line in table(HEAD, jobs.iter().map(Job::cells), output.width()) {
         output.human(line)?;
@@ -108,17 +102,42 @@ pub(crate) async fn run(
     Ok(output.document("jobs", Listed { app, jobs }, None)?)
 }
 
-async fn list(session: &Session, plan: &Plan) -> Result<(AppId, Vec<JobInfo>), Failure> {
+async fn list(
+    session: &Session,
+    plan: &Plan,
+    notes: Notes,
+) -> Result<(AppId, Vec<JobInfo>), Failure> {
     let deadline = plan.deadline();
-    let app = session.connect(deadline).await?;
-    if !is_native(session, &app) {
-        let message =
-            format!("{app} is an app of another implementation, and does not list its jobs");
-        return Err(Failure::new(Exit::SaidNo, "jobs", "foreign", message));
+    let app = connect_native("jobs", session, deadline).await?;
+    let jobs = session
+        .answer("jobs", deadline, session.node.jobs(&app))
+        .await?;
+    if jobs.len() >= PAGE && is_hub(session, &app, deadline).await {
+        notes.warning(format_args!(
+            "only the oldest {PAGE} jobs are listed; --limit lists more"
+        ));
     }
-    let listing = session.node.jobs(&app);
-    let jobs = session.answer("jobs", deadline, listing).await?;
     Ok((app, jobs))
+}
+
+async fn connect_native(
+    command: &'static str,
+    session: &Session,
+    deadline: Instant,
+) -> Result<AppId, Failure> {
+    let app = session.connect(deadline).await?;
+    if is_native(session, &app) {
+        return Ok(app);
+    }
+    let message = format!("{app} uses another implementation, and does not list its jobs");
+    Err(Failure::new(Exit::SaidNo, command, "foreign", message))
+}
+
+pub(super) async fn is_hub(session: &Session, app: &AppId, deadline: Instant) -> bool {
+    session
+        .answer("jobs", deadline, session.node.queues(app))
+        .await
+        .is_ok()
 }
 
 fn is_native(session: &Session, app: &AppId) -> bool {
@@ -126,187 +145,33 @@ fn is_native(session: &Session, app: &AppId) -> bool {
     link.is_some_and(|link| link.is_native)
 }
 
-pub(crate) async fn signal(
-    args: SignalArgs,
-    output: &mut Output,
-    interrupt: &Interrupt,
-) -> Result<(), Stop> {
-    let mut words = Words::with_data(&args.job, args.data.as_deref(), args.last.as_deref())?;
-    // The 0.1 form, `signal ID KIND`. It is unambiguous, since these words are not JSON.
-    let kind =
-        (words.data).take_if(|word| matches!(*word, "normal" | "pause" | "resume" | "abort"));
-    let words = words.or_data(args.data_option.as_deref())?;
-    let plan = Plan::new(&args.dial, words.target.as_ref())?;
-    let signal = match (kind, words.data) {
-        (None | Some("normal"), data) => {
-            Signal::Normal(argument(data, plan.timeout, interrupt).await?)
-        }
-        (Some("pause"), None) => Signal::Pause,
-        (Some("resume"), None) => Signal::Resume,
-        (Some("abort"), None) => Signal::Abort,
-        _ => return Err(Failure::usage("only a normal signal carries data").into()),
-    };
-    let mut steered = Steered::new(words.name);
-    let signal_kind = signal.kind();
-    let deadline = plan.deadline();
-    let sending = Session::once("signal", &plan, interrupt, async |session| {
-        let app = steered.connect(session, deadline).await?;
-        match carry_out(
-            "signal",
-            signal.clone(),
-            session,
-            deadline,
-            &app,
-            &mut steered,
-        )
-        .await
-        {
-            // The 0.1 form promises delivery only, and needs no permission to list jobs.
-            Err(failure)
-                if kind.is_some() && matches!(&*failure.reason, "no-such-job" | "unauthorized") =>
-            {
-                let (notes, why) = (output.notes(), &failure.message);
-                notes.warning(format_args!("the signal may have no effect: {why}"));
-                send("signal", signal, session, deadline, &app, words.name).await
-            }
-            ended => ended,
-        }
-    });
-    let ended = sending.await;
-    match (&ended, kind) {
-        (Ok(()), Some(_)) => output.human("delivered")?,
-        (Ok(()), None) => output.word(steered.summary("told"))?,
-        (Err(_), _) => {}
-    }
-    let signalled = Signalled {
-        steered,
-        request: words.name,
-        kind: signal_kind,
-        delivered: ended.is_ok(),
-    };
-    output.document("signal", signalled, ended.as_ref().err())?;
-    ended.map_err(Stop::Told)
+fn ambiguous(command: &'static str, wanted: &str) -> Failure {
+    Failure::new(
+        Exit::SaidNo,
+        command,
+        "ambiguous",
+        format!("several jobs match {}", escaped(wanted)),
+    )
+    .hint("use the id in the first column of `nacp-cli jobs`")
 }
 
-/// Does something to a job; `name` is the command's, `done` what has happened then.
-pub(crate) async fn steer(
-    (name, done): (&'static str, &'static str),
-    plan: &Plan,
-    job: &str,
-    signal: Signal,
-    output: &mut Output,
-    interrupt: &Interrupt,
-) -> Result<(), Stop> {
-    let mut steered = Steered::new(job);
-    let deadline = plan.deadline();
-    let sending = Session::once(name, plan, interrupt, async |session| {
-        let app = steered.connect(session, deadline).await?;
-        carry_out(name, signal, session, deadline, &app, &mut steered).await
-    });
-    let ended = sending.await;
-    if ended.is_ok() {
-        output.word(steered.summary(done))?;
-    }
-    output.document(name, steered, ended.as_ref().err())?;
-    ended.map_err(Stop::Told)
+fn no_such_job(command: &'static str, app: &AppId, kind: &str, wanted: &str) -> Failure {
+    Failure::new(
+        Exit::SaidNo,
+        command,
+        "no-such-job",
+        format!("no {kind} {} is visible at {app}", escaped(wanted)),
+    )
+    .hint("`nacp-cli jobs` lists them; at a hub, --all includes finished jobs")
 }
 
-impl<'a> Steered<'a> {
-    const fn new(job: &'a str) -> Self {
-        Self {
-            app: None,
-            job,
-            found: None,
-        }
-    }
-
-    async fn connect(&mut self, session: &Session, deadline: Instant) -> Result<AppId, Failure> {
-        let app = session.connect(deadline).await?;
-        self.app = Some(app.as_str().to_owned());
-        Ok(app)
-    }
-
-    fn summary(&self, done: &str) -> String {
-        match &self.found {
-            Some(job) => format!("{done} {}", job.title()),
-            None => "delivered; an app of another implementation does not say what comes of it"
-                .to_owned(),
-        }
-    }
+/// Returns how messages refer to a job.
+pub(super) fn title(name: &str, key: Option<&str>) -> String {
+    key.map_or_else(|| escaped(name), |key| escaped(format!("{name} {key}")))
 }
 
-async fn carry_out(
-    name: &'static str,
-    signal: Signal,
-    session: &Session,
-    deadline: Instant,
-    app: &AppId,
-    steered: &mut Steered<'_>,
-) -> Result<(), Failure> {
-    if !is_native(session, app) {
-        return send(name, signal, session, deadline, app, steered.job).await;
-    }
-    let jobs = session.answer(name, deadline, session.node.jobs(app));
-    let jobs = jobs.await?;
-    let job = pick(name, app, &jobs, steered.job)?;
-    steered.found = Some(Job::new(job));
-    let steering = session.node.steer(app, &job.id, signal);
-    session.answer(name, deadline, steering).await
-}
-
-/// A foreign peer knows no more than signals for requests.
-async fn send(
-    name: &'static str,
-    signal: Signal,
-    session: &Session,
-    deadline: Instant,
-    app: &AppId,
-    request: &str,
-) -> Result<(), Failure> {
-    let id = MessageId::new(request);
-    let id = id.map_err(|error| Failure::usage(format!("the id of the request: {error}")))?;
-    let sending = async {
-        let sent = session.node.signal(app, id, signal).await;
-        Ok(sent.map_err(|error| error.to_string()))
-    };
-    let lost = |reason: String| {
-        let message = format!("the signal was not delivered: {reason}");
-        Failure::new(Exit::LinkLost, name, "transport-error", message)
-    };
-    let sent = session.answer(name, deadline, sending).await?;
-    sent.map_err(lost)
-}
-
-/// The job that a text names: by its key, its id or the end of that, or its name.
-fn pick<'a>(
-    command: &'static str,
-    app: &AppId,
-    jobs: &'a [JobInfo],
-    wanted: &str,
-) -> Result<&'a JobInfo, Failure> {
-    let rules: [fn(&JobInfo, &str) -> bool; 3] = [
-        |job, wanted| job.key.as_deref() == Some(wanted),
-        |job, wanted| wanted.len() >= SHORT_ID && job.id.to_text().ends_with(wanted),
-        |job, wanted| job.name == wanted,
-    ];
-    for is_meant in rules {
-        let mut meant = jobs.iter().filter(|job| is_meant(job, wanted));
-        match (meant.next(), meant.count()) {
-            (None, _) => {}
-            (Some(job), 0) => return Ok(job),
-            (Some(_), more) => {
-                let message = format!("{} jobs are called {}", more + 1, escaped(wanted));
-                let failure = Failure::new(Exit::SaidNo, command, "ambiguous", message);
-                return Err(failure.hint("say which by its id: `nacp-cli jobs`"));
-            }
-        }
-    }
-    let message = format!(
-        "no job {} that you may see runs or waits at {app}",
-        escaped(wanted)
-    );
-    let failure = Failure::new(Exit::SaidNo, command, "no-such-job", message);
-    Err(failure.hint("`nacp-cli jobs` lists them"))
+fn short_id(id: &str) -> String {
+    escaped(id.get(id.len().saturating_sub(SHORT_ID)..).unwrap_or(id))
 }
 
 impl Job {
@@ -323,13 +188,32 @@ impl Job {
         }
     }
 
-    /// What people call it.
-    fn title(&self) -> String {
-        let name = escaped(&self.name);
-        match &self.key {
-            Some(key) => format!("{name} {}", escaped(key)),
-            None => name,
+    fn of_record(job: JobRecord) -> Self {
+        let state = if job.stage == JobStage::Running {
+            JobState::Runs
+        } else if job.stage == JobStage::Paused {
+            JobState::Paused
+        } else {
+            JobState::Waits {
+                place: job.place.unwrap_or(1),
+            }
+        };
+        Self {
+            id: job.id.to_text().into(),
+            name: job.name,
+            key: job.key,
+            from: job.from.as_ref().map_or("", AppId::as_str).to_owned(),
+            age_ms: job
+                .submitted_at
+                .map_or(0, |at| record::age(at).as_millis() as u64),
+            state,
+            quarantined: None,
+            progress: job.progress.as_ref().map(value::shown),
         }
+    }
+
+    fn title(&self) -> String {
+        title(&self.name, self.key.as_deref())
     }
 
     fn progress(&self) -> String {
@@ -351,14 +235,12 @@ impl Job {
 
     /// In the order of [`HEAD`].
     fn cells(&self) -> [String; 7] {
-        let start = self.id.len().saturating_sub(SHORT_ID);
-        let id = self.id.get(start..).unwrap_or(&self.id);
         [
-            escaped(id),
+            short_id(&self.id),
             escaped(&self.name),
             self.key.as_deref().map(escaped).unwrap_or_default(),
             escaped(&self.from),
-            age(Duration::from_millis(self.age_ms)),
+            rough(Duration::from_millis(self.age_ms)),
             match self.quarantined {
                 Some(_) => "quarantined".to_owned(),
                 None => self.state.to_string(),
@@ -368,18 +250,8 @@ impl Job {
     }
 }
 
-/// In its two largest units.
-fn age(age: Duration) -> String {
-    let text = humantime::format_duration(Duration::from_secs(age.as_secs())).to_string();
-    let units: Vec<_> = text.split(' ').take(2).collect();
-    units.join(" ")
-}
-
 #[cfg(test)]
 mod tests {
-    use super::age;
-    use std::time::Duration;
-
     #[test]
     fn a_quarantined_job_is_distinguished_from_a_paused_one() {
         let info = serde_json::json!({"id": "1", "name": "scan", "from": "a", "ageMs": 0, "state": "paused", "quarantined": "crashed"});
@@ -390,11 +262,5 @@ mod tests {
             [&json["state"], &json["quarantined"]],
             ["paused", "crashed"]
         );
-    }
-
-    #[test]
-    fn an_age_has_two_units_at_most() {
-        assert_eq!(age(Duration::from_millis(900)), "0s");
-        assert_eq!(age(Duration::from_secs(93_784)), "1day 2h");
     }
 }

@@ -45,6 +45,15 @@ impl Plan {
     ///
     /// If the config file or the credential cannot be read, or there is no certificate where one is to be shown.
     pub(crate) fn new(args: &DialArgs, target: Option<&Target>) -> Result<Self, Failure> {
+        Self::with_default_id(args, target, random_app_id())
+    }
+
+    /// Like [`new`](Self::new), with the id to use if the user has not chosen one.
+    pub(crate) fn with_default_id(
+        args: &DialArgs,
+        target: Option<&Target>,
+        id: AppId,
+    ) -> Result<Self, Failure> {
         let context = Context::load(args.context.as_deref())?;
         let limit = args.timeout.or(context.timeout);
         let timeout = limit.unwrap_or(TIMEOUT);
@@ -52,7 +61,7 @@ impl Plan {
         let auth = secret(args, &context)?;
         let own = args.own.clone().or(context.own);
         let is_named = own.is_some();
-        let own = own.unwrap_or_else(random_app_id);
+        let own = own.unwrap_or(id);
         let tls = args.tls.clone().or(context.tls, &context.directory);
         let target = target.or(args.target.as_ref()).cloned();
         let target = match target.or(context.target) {

@@ -91,9 +91,16 @@ pub(super) const HERE: &[Known] = &[
     Known {
         word: "no-such-job",
         met: Met::Here,
-        meaning: "The app does not declare the job that this measurement needs.",
+        meaning: "The app has no job with this key, id or name, or you may not see it.",
+        heals: "When the job is submitted. An expired outcome does not return.",
+        advice: "`nacp-cli jobs --all` lists jobs and `nacp-cli ls` job names; `bench` needs `nacp-cli serve`",
+    },
+    Known {
+        word: "not-a-hub",
+        met: Met::Here,
+        meaning: "The command needs the job history, which only a hub keeps.",
         heals: "Not by itself.",
-        advice: "measure an app that `nacp-cli serve` runs",
+        advice: "name the hub with -t, or start one with `nacp-cli hub`",
     },
     Known {
         word: "ambiguous",

@@ -96,7 +96,7 @@ fn a_job_with_a_key_goes_on_without_its_caller_and_is_joined_by_the_next() {
     signal(first.id(), "INT");
     let left = finish(first);
     assert_eq!(left.code, 130, "{left:?}");
-    assert!(left.stderr.contains("the job goes on"), "{left:?}");
+    assert!(left.stderr.contains("the job keeps running"), "{left:?}");
 
     let (other, lines) = call("8")(&[]);
     lines.for_each(drop);
@@ -112,7 +112,7 @@ fn a_job_with_a_key_goes_on_without_its_caller_and_is_joined_by_the_next() {
     let (third, mut joined) = start(&join);
     assert_eq!(line(&mut joined), r#"{"left":7}"#);
     let told = run(&["signal", &served.target, "c1", "0"]);
-    assert_eq!(told.stdout, "told countdown c1\n", "{told:?}");
+    assert_eq!(told.stdout, "signalled countdown c1\n", "{told:?}");
     let ended = run(&["abort", &served.target, "c1"]);
     assert_eq!(ended.stdout, "aborted countdown c1\n", "{ended:?}");
     lines.for_each(drop);
@@ -171,7 +171,7 @@ fn call_tells_when_the_app_of_its_job_is_away() {
         "studio is offline; reconnecting"
     );
     signal(call.id(), "INT");
-    let left = "the job may go on; the same call joins it again";
+    let left = "the job may still be running; the same call joins it again";
     assert_eq!(told.next().unwrap().unwrap(), left);
     assert_eq!(finish(call).code, 130);
 }
@@ -200,10 +200,10 @@ fn keys_pause_resume_and_abort_a_job_in_a_terminal() {
         terminal.wait_for("p pause, r resume, a abort");
         terminal.wait_for(left);
         terminal.press("p");
-        terminal.wait_for("asked to pause");
+        terminal.wait_for("pause requested");
         terminal.wait_for("paused");
         terminal.press("r");
-        terminal.wait_for("asked to go on");
+        terminal.wait_for("resume requested");
         terminal.wait_for("runs");
         terminal.press("a");
         let (code, screen, all) = terminal.finish_with_bytes();
@@ -491,7 +491,7 @@ fn a_job_that_does_not_answer_an_abort_is_left_by_a_second_ctrl_c_and_ends_with_
         let run = finish(child);
         assert_eq!(run.code, 130, "{run:?}");
         assert!(run.took < Duration::from_secs(2), "{run:?}");
-        assert!(run.stderr.contains("aborting; Ctrl-C once more leaves it"));
+        assert!(run.stderr.contains("aborting; press Ctrl-C again to exit"));
         if !form.is_empty() {
             assert_eq!(run.json()["exit"], 130);
         }

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::help;
 use crate::support::fake_peer::FakePeer;
+use crate::support::farm::Farm;
 use crate::support::{
     Run, Served, closed_port, command, counting, finish, linked, run, server, signal,
 };
@@ -66,6 +67,15 @@ impl Case {
         self
     }
 
+    /// Returns the arguments that must follow all options.
+    fn program(&self) -> &'static [&'static str] {
+        if self.command() == "work" {
+            &["--", "cat"]
+        } else {
+            &[]
+        }
+    }
+
     fn command(&self) -> &'static str {
         self.args[0]
     }
@@ -115,6 +125,34 @@ const CASES: &[Case] = &[
     Case::new("jobs, failed", &["jobs", "CLOSED"])
         .fails(3)
         .table(),
+    Case::new(
+        "call, detached",
+        &["call", "FARM", "train", "--job-key", "run-7", "--detach"],
+    ),
+    Case::new("jobs, of a hub", &["jobs", "FARM", "--stage", "succeeded"]).table(),
+    Case::new("result", &["result", "FARM", "run-7"]),
+    Case::new("result, failed", &["result", "FARM", "FAILED"]).fails(1),
+    Case::new("logs", &["logs", "FARM", "run-7"]),
+    Case::new("logs, failed", &["logs", "SERVED", "run-7"]).fails(1),
+    Case::new("retry", &["retry", "FARM", "FAILED"]),
+    Case::new("retry, failed", &["retry", "FARM", "run-7"]).fails(1),
+    Case::new(
+        "work",
+        &[
+            "work",
+            "echo",
+            "--listen",
+            "127.0.0.1:0",
+            "--store",
+            "NEW_STORE",
+        ],
+    )
+    .goes_on(submit, 3),
+    Case::new(
+        "work, failed",
+        &["work", "echo", "--listen", "USED", "--store", "NEW_STORE"],
+    )
+    .fails(8),
     Case::new("pause", &["pause", "request-1", "-t", "LISTENER"]),
     Case::new("pause, failed", &["pause", "cat-1", "-t", "SERVED"]).fails(1),
     Case::new("resume", &["resume", "LISTENER", "request-1"]),
@@ -195,6 +233,7 @@ struct World {
     /// It does a job all the time.
     served: Served,
     gateway: Served,
+    farm: Farm,
     /// One at each of them.
     apps: [Child; 2],
     listener: String,
@@ -221,6 +260,7 @@ impl World {
         Self {
             served,
             gateway,
+            farm: Farm::with_history(),
             apps,
             listener: format!("listener@{listener}"),
             closed: closed_port().to_string(),
@@ -236,6 +276,12 @@ impl World {
             "LISTENER" => self.listener.clone(),
             "CLOSED" => self.closed.clone(),
             "GATEWAY" => self.gateway.target.clone(),
+            "FARM" => self.farm.target.clone(),
+            "FAILED" => {
+                // Waits for the end of an earlier retry.
+                self.farm.ok("logs -f run-8");
+                "run-8".to_owned()
+            }
             "FOLDER" => folder(),
             "NEW_STORE" => folder() + "/jobs.redb",
             "CONFIG" => config(),
@@ -247,7 +293,10 @@ impl World {
     /// Runs a case to its end, or until it has printed enough.
     fn run(&self, case: &Case, form: &[&str]) -> Run {
         let mut command = command();
-        command.args(self.args(case)).args(form);
+        command
+            .args(self.args(case))
+            .args(form)
+            .args(case.program());
         if !case.input.is_empty() {
             command.stdin(Stdio::piped());
         }
@@ -326,8 +375,15 @@ fn pass(address: &str) {
     visit(&format!("nacp-cli-serve@{address}"));
 }
 
+fn submit(address: &str) {
+    assert_eq!(
+        run(&["call", address, "echo", "--job-key", "k"]).stdout,
+        "{}\n"
+    );
+}
+
 fn expected(case: &Case) -> i32 {
-    if matches!(case.command(), "gateway" | "hub") {
+    if matches!(case.command(), "gateway" | "hub" | "work") {
         // A service that was told to end has ended well.
         case.code
     } else if case.goes_on.is_some() {
@@ -387,7 +443,7 @@ pub(crate) const FILTERS: [(&str, &str); 19] = [
     (r"median \d+\.\d+", "median TIME"),
     (r"\d+\.\d+ ?(ms|µs)\b", "TIME ms"),
     (r"took \d+(\.\d+)?(ns|µs|ms|s)", "took TIME"),
-    (r#"("(?:[a-z0-9]+_)?ms": ?)\d+(\.\d+)?(e-\d+)?"#, "${1}TIME"),
+    (r#"("(?:[a-z0-9]+_)*ms": ?)\d+(\.\d+)?(e-\d+)?"#, "${1}TIME"),
     (
         r#"("(?:seconds|(?:mib_|in_|out_)?per_second)": ?)\d+(\.\d+)?"#,
         "${1}NUMBER",
@@ -450,7 +506,7 @@ fn documents_of(case: &Case, form: &[&str], run: &Run) -> Vec<Value> {
 /// Whether it prints a document for each thing that happens.
 fn is_stream(case: &Case) -> bool {
     let streams = [
-        "console", "sub", "serve", "proxy", "gateway", "hub", "watch",
+        "work", "console", "sub", "serve", "proxy", "gateway", "hub", "watch",
     ];
     streams.contains(&case.command()) && !case.args.contains(&"--check")
 }
@@ -470,7 +526,10 @@ fn a_table_has_a_head_and_rows_and_who_has_none_refuses_it() {
                 case.name
             );
         } else if case.code == 0 {
-            let refused = run(&with(&world.args(case), &["-o", "csv"]));
+            let refused = run(&with(
+                &world.args(case),
+                &[&["-o", "csv"], case.program()].concat(),
+            ));
             assert_eq!(refused.code, 2, "{}: {refused:?}", case.name);
             assert_eq!(refused.stdout, "", "{}", case.name);
             let said = format!("error: {} does not support csv output\n", case.command());
@@ -530,7 +589,11 @@ impl World {
     /// Runs a case whose output goes where nothing can be written.
     fn run_into(&self, case: &Case, form: &[&str], into: impl Into<Stdio>) -> Run {
         let mut command = command();
-        command.args(self.args(case)).args(form).stdout(into);
+        command
+            .args(self.args(case))
+            .args(form)
+            .args(case.program())
+            .stdout(into);
         if !case.input.is_empty() {
             command.stdin(Stdio::piped());
         }

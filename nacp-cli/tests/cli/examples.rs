@@ -8,6 +8,7 @@ use std::time::Duration;
 use nacp::{Builder, HandlerError, JobContext, NApp, Payload, RequestError};
 
 use crate::help;
+use crate::support::farm::Farm;
 use crate::support::native::NativePeer;
 use crate::support::{Run, command, finish, run, signal};
 
@@ -15,6 +16,7 @@ use crate::support::{Run, command, finish, run, signal};
 struct World {
     weather: NativePeer,
     store: NativePeer,
+    farm: Farm,
     folder: PathBuf,
 }
 
@@ -36,6 +38,7 @@ impl World {
         Self {
             weather,
             store: busy("store"),
+            farm: Farm::with_history(),
             folder,
         }
     }
@@ -43,6 +46,14 @@ impl World {
     /// The example with the addresses and names that there are here.
     fn here(&self, example: &str) -> String {
         let (weather, store) = (self.weather.address(), self.store.address());
+        if [" run-", "jobs --"]
+            .iter()
+            .any(|word| example.contains(word))
+            && !example.contains("--watch")
+        {
+            let hub = &self.farm.target;
+            return format!("{} -t {hub}", example.replace("host:7420", hub));
+        }
         let mut line = example.to_owned();
         for (there, here) in [
             // What listens does so on a free port.
@@ -198,6 +209,8 @@ fn carry_out(line: &str, world: &World) -> Run {
         "gateway",
         "hub",
         "probe --watch",
+        "jobs --watch",
+        "work",
     ];
     if goes_on.iter().any(|command| own.starts_with(command)) {
         signal(child.id(), "INT");

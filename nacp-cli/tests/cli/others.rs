@@ -131,10 +131,7 @@ fn signal_is_delivered_as_the_kind_it_was_asked_for() {
     ] {
         let run = run(&[command, "request-1", "-t", &target]);
         assert_eq!(run.code, 0, "{run:?}");
-        assert!(
-            run.stdout
-                .starts_with("delivered; an app of another implementation")
-        );
+        assert!(run.stdout.starts_with("delivered; other implementations"));
         assert_eq!(signals.recv().unwrap(), ("request-1".to_owned(), kind));
     }
 }
@@ -147,7 +144,7 @@ fn jobs_are_listed_and_steered_from_any_terminal() {
     assert_eq!(none.stdout, "", "{none:?}");
     assert_eq!(
         none.stderr,
-        "no job that you may see runs or waits at nacp-cli-serve\n"
+        "no unfinished job is visible at nacp-cli-serve\n"
     );
     assert_eq!(run(&["jobs", target, "-q"]).stderr, "");
     let first = counting(target, "first", 10);
@@ -165,7 +162,7 @@ fn jobs_are_listed_and_steered_from_any_terminal() {
     let mut second = counting(target, "second", 10);
     let several = run(&["abort", "countdown", "-t", target]);
     assert_eq!(several.code, 1, "{several:?}");
-    assert!(several.stderr.contains("2 jobs are called countdown"));
+    assert!(several.stderr.contains("several jobs match countdown"));
     let id = line.split_whitespace().next().unwrap();
     assert_eq!(run(&["resume", id, "-t", target]).code, 0);
     assert_eq!(
@@ -179,7 +176,7 @@ fn jobs_are_listed_and_steered_from_any_terminal() {
     // What a job does not do it is said not to do.
     let gone = run(&["abort", id, "-t", target]);
     assert_eq!(gone.code, 1, "{gone:?}");
-    assert!(gone.stderr.contains("no job"), "{gone:?}");
+    assert!(gone.stderr.contains("no unfinished job"), "{gone:?}");
     assert_eq!(run(&["signal", "countdown", "0", "-t", target]).code, 0);
     assert_eq!(wait(&mut second, Duration::from_secs(10)), 0);
 }

@@ -1,40 +1,20 @@
+//! Follows a job until its response.
+
 use nacp::proto::Form;
 use nacp::proto::{AppId, Signal};
-use nacp::{JobItem, JobItems, JobResponse, JobState, JobWatch, Payload};
-use serde::Serialize;
+use nacp::{JobItems, JobResponse, JobState, JobWatch, Payload};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::Call;
-use crate::dial::{Plan, Session, wait_until};
+use super::items::{Items, View};
+use super::{Call, Mode};
+use crate::dial::{Plan, Session, part, wait_until};
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::keys::Keys;
-use crate::missed::Missed;
-use crate::output::{Format, Output};
-use crate::value;
+use crate::output::Output;
 
-/// What came before the answer.
-#[derive(Debug, Default, Serialize)]
-pub(super) struct Items {
-    #[serde(rename = "item_count")]
-    count: u64,
-    missed: Missed,
-    /// Parts of the result that did not arrive; null if unknown.
-    missed_parts: Option<u64>,
-}
-
-#[derive(Serialize)]
-struct Item {
-    item: serde_json::Value,
-    missed: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    part_number: Option<u64>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    repeat: bool,
-}
-
-/// Runs a job to its end, and shows its items on the way.
+/// Runs a job and prints its items. Returns its result, or `None` after detaching.
 pub(super) async fn run(
     call: &Call<'_>,
     peer: &AppId,
@@ -43,7 +23,7 @@ pub(super) async fn run(
     items: &mut Items,
     output: &mut Output,
     interrupt: &Interrupt,
-) -> Result<Payload, Stop> {
+) -> Result<Option<Payload>, Stop> {
     let node = &session.node;
     let run = || {
         node.run_raw(peer, call.name, call.payload.clone())
@@ -61,7 +41,7 @@ pub(super) async fn run(
         .await?
         .map_err(|error| Failure::usage(error.to_string()))?;
     if session.node.link(peer).is_some_and(|link| !link.is_native) {
-        // Its jobs cannot be listed, and are steered by this alone.
+        // Its jobs cannot be listed, so this id is the only way to control them.
         let id = job.id().to_text();
         output.notes().note(format_args!("request {id}"));
     }
@@ -70,6 +50,7 @@ pub(super) async fn run(
         session,
         plan,
         stream,
+        view: View::new(call.mode, output),
         watch: response.watch(),
         response,
         is_held: false,
@@ -79,10 +60,19 @@ pub(super) async fn run(
         is_aborted: false,
         silence_ends: plan.silence_ends(),
     };
+    if call.mode == Mode::Detach {
+        if !running.is_accepted().await? {
+            running.answer().await?;
+        }
+        // Dropping the stream first would consume a part that a later reader should get.
+        part(node, interrupt).await;
+        return Ok(None);
+    }
     let answered = match running.items(items, output).await {
         Ok(()) => running.answer().await,
         Err(stop) => Err(stop),
     };
+    drop(running.view);
     items.missed_parts = running.response.missed_parts();
     if let Some(missed @ 1..) = items.missed_parts {
         output.notes().warning(format_args!(
@@ -96,15 +86,15 @@ pub(super) async fn run(
     if running.is_aborted {
         return Err(aborted(answered));
     }
-    answered
+    answered.map(Some)
 }
 
-/// Who has aborted a job by Ctrl-C has interrupted the run, and hears what has become of the job.
+/// Reports an abort by Ctrl-C as an interruption, with the outcome of the job.
 fn aborted(answered: Result<Payload, Stop>) -> Stop {
     let became = match answered {
-        Ok(_) => "the job had ended well all the same".to_owned(),
+        Ok(_) => "the job had already succeeded".to_owned(),
         Err(Stop::Failed(failure)) if failure.exit == Exit::Interrupted => {
-            "the job may go on".to_owned()
+            "the job may still be running".to_owned()
         }
         Err(Stop::Failed(failure)) => failure.message.clone(),
         Err(stop) => return stop,
@@ -114,19 +104,20 @@ fn aborted(answered: Result<Payload, Stop>) -> Stop {
     failure.into()
 }
 
-/// A job under way.
+/// A submitted job.
 struct Running<'a> {
     session: &'a Session,
     plan: &'a Plan,
     stream: JobItems,
+    view: View,
     response: JobResponse,
     watch: JobWatch,
-    /// Whether it was told last that it waits for its turn or is paused.
+    /// Whether its last status was queued or paused.
     is_held: bool,
     /// Whether there may be no such job.
     only_joins: bool,
     interrupt: &'a Interrupt,
-    /// Whether it goes on without us.
+    /// Whether it outlives this caller.
     has_key: bool,
     /// Whether Ctrl-C has aborted it.
     is_aborted: bool,
@@ -134,9 +125,9 @@ struct Running<'a> {
 }
 
 impl Running<'_> {
-    /// Shows items until there are no more; the answer has come then, or the link is lost.
+    /// Prints items until the response arrives or the link is lost.
     async fn items(&mut self, items: &mut Items, output: &mut Output) -> Result<(), Stop> {
-        if self.only_joins && !self.is_known().await? {
+        if self.only_joins && !self.is_accepted().await? {
             return Ok(());
         }
         let mut keys = Keys::listen().filter(|_| output.is_human());
@@ -149,12 +140,12 @@ impl Running<'_> {
                 () = self.interrupt.times(if self.is_aborted { 2 } else { 1 }) => {
                     self.interrupted(output).await?;
                 }
-                Some(state) = self.watch.next() => self.stands(state, output),
+                Some(state) = self.watch.next() => self.show_status(state, output),
                 item = self.stream.next() => match item {
                     None => return Ok(()),
                     Some(item) => {
                         self.silence_ends = self.plan.silence_ends();
-                        show(item, items, output)?;
+                        self.view.show(&item, items, output)?;
                     }
                 },
                 key = next(&mut keys) => self.pressed(key, output).await,
@@ -164,8 +155,8 @@ impl Running<'_> {
         }
     }
 
-    /// Whether there is a job to join; if not, its answer tells why.
-    async fn is_known(&self) -> Result<bool, Failure> {
+    /// Waits until the app has accepted the job. If it has not, the response gives the reason.
+    async fn is_accepted(&self) -> Result<bool, Failure> {
         let known = async { Ok(self.response.accepted().await.is_ok()) };
         tokio::select! {
             biased;
@@ -174,8 +165,9 @@ impl Running<'_> {
         }
     }
 
-    /// Tells how the job stands. That its app is away is told of the connection.
-    fn stands(&mut self, state: JobState, output: &Output) {
+    /// Prints a status change. The session reports disconnects.
+    fn show_status(&mut self, state: JobState, output: &Output) {
+        self.view.reset_eta();
         let was_held = self.is_held;
         match state {
             JobState::Paused | JobState::Waits { .. } => self.is_held = true,
@@ -184,23 +176,22 @@ impl Running<'_> {
         }
         self.silence_ends = self.plan.silence_ends();
         if was_held || self.is_held {
-            output.notes().note(state);
+            self.view.above(|| output.notes().note(state));
         }
     }
 
-    /// The first time it is aborted, and its answer is waited for; the second time it is left. One with a key is others',
-    /// too, and is left at once.
+    /// Aborts the job at the first Ctrl-C and exits at the second. A keyed job may have other callers, and is never aborted.
     async fn interrupted(&mut self, output: &Output) -> Result<(), Failure> {
         if self.has_key {
-            let goes_on = match self.response.watch().next().await {
+            let status = match self.response.watch().next().await {
                 Some(JobState::Paused) => "stays paused",
-                Some(JobState::Waits { .. }) => "still waits for its turn",
-                Some(JobState::Away) => "may go on",
-                _ => "goes on",
+                Some(JobState::Waits { .. }) => "is still queued",
+                Some(JobState::Away) => "may still be running",
+                _ => "keeps running",
             };
             let notes = output.notes();
             notes.note(format_args!(
-                "the job {goes_on}; the same call joins it again"
+                "the job {status}; the same call joins it again"
             ));
         }
         if self.is_aborted || self.has_key {
@@ -210,7 +201,7 @@ impl Running<'_> {
         output.notes().note(if self.interrupt.is_of_system() {
             "aborting"
         } else {
-            "aborting; Ctrl-C once more leaves it"
+            "aborting; press Ctrl-C again to exit"
         });
         self.send(Signal::Abort, output).await;
         Ok(())
@@ -218,18 +209,18 @@ impl Running<'_> {
 
     async fn pressed(&mut self, key: char, output: &Output) {
         let (signal, what) = match key {
-            'p' => (Signal::Pause, "asked to pause"),
-            'r' => (Signal::Resume, "asked to go on"),
-            'a' => (Signal::Abort, "asked to end"),
+            'p' => (Signal::Pause, "pause requested"),
+            'r' => (Signal::Resume, "resume requested"),
+            'a' => (Signal::Abort, "abort requested"),
             _ => return,
         };
         if self.send(signal, output).await {
-            output.notes().note(what);
+            self.view.above(|| output.notes().note(what));
         }
         self.silence_ends = self.plan.silence_ends();
     }
 
-    /// Whether the peer has it.
+    /// Returns whether the signal was delivered.
     async fn send(&self, signal: Signal, output: &Output) -> bool {
         let sending = self.response.send(signal);
         let result = tokio::select! {
@@ -265,37 +256,5 @@ async fn next(keys: &mut Option<Keys>) -> char {
     match keys {
         Some(keys) => keys.next().await,
         None => std::future::pending().await,
-    }
-}
-
-fn show(item: JobItem, items: &mut Items, output: &mut Output) -> std::io::Result<()> {
-    items.count += 1;
-    items.missed.add(item.missed);
-    if let Some(missed @ 1..) = item.missed {
-        output
-            .notes()
-            .note(format_args!("{missed} items are missing here"));
-    }
-    if let Some(number) = item.part_number.filter(|_| item.is_repeat) {
-        output.notes().warning(format_args!(
-            "part {number} is repeated, because the job restarted"
-        ));
-    }
-    let shown = value::shown(&item.payload);
-    match output.format() {
-        Format::Human => output.human(shown),
-        Format::Ndjson => {
-            let missed = item.missed;
-            output.record(
-                "call-item",
-                Item {
-                    item: shown,
-                    part_number: item.part_number,
-                    repeat: item.is_repeat,
-                    missed,
-                },
-            )
-        }
-        Format::Json | Format::Csv => Ok(()),
     }
 }

@@ -1,6 +1,7 @@
 //! The binary under test, and peers for it to meet.
 
 pub(crate) mod fake_peer;
+pub(crate) mod farm;
 pub(crate) mod native;
 pub(crate) mod picture;
 pub(crate) mod terminal;

@@ -1,0 +1,183 @@
+//! Queries the job history of a hub.
+
+use std::time::Duration;
+
+use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage, RequestError};
+use tokio::time::sleep;
+
+use super::{SHORT_ID, ambiguous, connect_native, no_such_job};
+use crate::dial::{Plan, Session};
+use crate::exit::Exit;
+use crate::failure::{Failure, Stop};
+use crate::interrupt::Interrupt;
+use crate::output::Notes;
+
+/// The most jobs that an app returns in one response.
+pub(super) const PAGE: usize = 1000;
+
+pub(super) const UNFINISHED: [JobStage; 4] = [
+    JobStage::Running,
+    JobStage::Paused,
+    JobStage::Delayed,
+    JobStage::Queued,
+];
+
+pub(super) const NOT_A_HUB: &str = "not-a-hub";
+
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// A connected app whose jobs are being inspected.
+pub(super) struct History<'a> {
+    pub(super) command: &'static str,
+    pub(super) session: &'a Session,
+    pub(super) plan: &'a Plan,
+    pub(super) app: AppId,
+    /// Whether requests are repeated while the app is unreachable, unless `--timeout` was given.
+    pub(super) follows: bool,
+}
+
+impl History<'_> {
+    /// Connects, runs `work` until it ends or is interrupted, and disconnects.
+    pub(super) async fn with(
+        command: &'static str,
+        plan: &Plan,
+        notes: Notes,
+        interrupt: &Interrupt,
+        work: impl AsyncFnOnce(History<'_>) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        let session = Session::start(plan, |builder| builder)
+            .await?
+            .reconnecting();
+        let working = interrupt.guard(command, async {
+            let app = connect_native(command, &session, plan.deadline()).await?;
+            work(History {
+                command,
+                session: &session,
+                plan,
+                app,
+                follows: false,
+            })
+            .await
+        });
+        let result = tokio::select! {
+            biased;
+            never = session.tell_cuts(notes) => match never {},
+            result = working => result,
+        };
+        session.close(interrupt).await;
+        result
+    }
+
+    pub(super) async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, RequestError>>,
+    {
+        let retries = self.follows && !self.plan.is_limited;
+        loop {
+            match self
+                .session
+                .answer(self.command, self.plan.deadline(), send())
+                .await
+            {
+                Err(failure) if retries && is_transient(&failure) => sleep(RETRY_DELAY).await,
+                result => return result,
+            }
+        }
+    }
+
+    /// Returns the unfinished jobs, oldest first. Unlike the other queries, this works with any native app.
+    pub(super) async fn unfinished(&self) -> Result<Vec<JobInfo>, Failure> {
+        self.request(|| self.session.node.jobs(&self.app)).await
+    }
+
+    /// Returns the newest `limit` jobs that match the query.
+    pub(super) async fn list(
+        &self,
+        mut query: JobQuery,
+        limit: usize,
+    ) -> Result<Vec<JobRecord>, Failure> {
+        query.limit = Some(limit.min(PAGE));
+        self.scan(query, limit, |_| true).await
+    }
+
+    async fn scan(
+        &self,
+        mut query: JobQuery,
+        limit: usize,
+        matches: impl Fn(&JobRecord) -> bool,
+    ) -> Result<Vec<JobRecord>, Failure> {
+        let mut jobs = Vec::new();
+        while jobs.len() < limit {
+            let page = self
+                .request(|| self.session.node.job_history(&self.app, &query))
+                .await;
+            let page = page.map_err(|failure| self.explain(failure))?;
+            jobs.extend(page.jobs.into_iter().filter(&matches));
+            if page.next.is_none() || page.next == query.cursor {
+                break;
+            }
+            query.cursor = page.next;
+        }
+        jobs.truncate(limit);
+        Ok(jobs)
+    }
+
+    /// Finds one job by its key, else by the end of its id, else by its name. No `stages` means all.
+    pub(super) async fn find(
+        &self,
+        wanted: &str,
+        name: Option<&str>,
+        stages: &[JobStage],
+    ) -> Result<JobRecord, Failure> {
+        let query = |name: Option<&str>, key: Option<&str>| {
+            let mut query = JobQuery::default();
+            query.name = name.map(str::to_owned);
+            query.key = key.map(str::to_owned);
+            query.stages = stages.to_vec();
+            query.limit = Some(PAGE);
+            query
+        };
+        let mut jobs = self.list(query(name, Some(wanted)), 2).await?;
+        // This reads the whole history, so a mistyped key should not trigger it.
+        let is_id =
+            wanted.len() >= SHORT_ID && wanted.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+        if jobs.is_empty() && is_id {
+            jobs = self
+                .scan(query(name, None), 2, |job| {
+                    job.id.to_text().ends_with(wanted)
+                })
+                .await?;
+        }
+        if jobs.is_empty() && name.is_none() {
+            jobs = self.list(query(Some(wanted), None), 2).await?;
+        }
+        match jobs.pop() {
+            Some(job) if jobs.is_empty() => Ok(job),
+            Some(_) => Err(ambiguous(self.command, wanted)),
+            None if stages.is_empty() => Err(no_such_job(self.command, &self.app, "job", wanted)),
+            None => Err(no_such_job(
+                self.command,
+                &self.app,
+                "unfinished job",
+                wanted,
+            )),
+        }
+    }
+
+    /// Rewords the response of an app that has no history.
+    fn explain(&self, failure: Failure) -> Failure {
+        if failure.kind() != Some("not-found") && failure.reason != "no-processor" {
+            return failure;
+        }
+        Failure::new(Exit::SaidNo, self.command, NOT_A_HUB, format!("{} is not a hub, and keeps no job history or logs", self.app))
+.hint("name the hub with -t, or start one with `nacp-cli hub`; `nacp-cli jobs` lists unfinished jobs")
+    }
+}
+
+fn is_transient(failure: &Failure) -> bool {
+    matches!(failure.exit, Exit::LinkLost | Exit::TimedOut)
+        || failure
+            .payload
+            .as_ref()
+            .is_some_and(|payload| payload["isUnavailable"] == true)
+}

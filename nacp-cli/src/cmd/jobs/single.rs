@@ -1,0 +1,240 @@
+//! `result`, `logs` and `retry`, which act on one job of the history.
+
+use std::time::Duration;
+
+use nacp::{JobRecord, JobStage};
+use serde::Serialize;
+use tokio::time::sleep;
+
+use super::history::{History, NOT_A_HUB};
+use super::record::Record;
+use super::{no_such_job, title};
+use crate::args::{JobArgs, LogsArgs, ResultArgs, RetryArgs, Words};
+use crate::cmd::call::Call;
+use crate::dial::Plan;
+use crate::exit::Exit;
+use crate::failure::{Failure, Stop};
+use crate::interrupt::Interrupt;
+use crate::output::Output;
+
+/// Workers send their logs at this interval.
+const LOG_INTERVAL: Duration = Duration::from_millis(200);
+
+#[derive(Serialize)]
+struct Log<'a> {
+    text: &'a str,
+    skipped_bytes: u64,
+    finished: bool,
+}
+
+#[derive(Serialize)]
+struct Retried<'a> {
+    app: &'a str,
+    job: Record,
+}
+
+pub(crate) async fn result(
+    args: ResultArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let words = Words::new(&args.job.job, args.job.last.as_deref())?;
+    let plan = Plan::new(&args.job.dial, words.target.as_ref())?;
+    History::with(
+        "result",
+        &plan,
+        output.notes(),
+        interrupt,
+        async |history| {
+            for Candidate {
+                name,
+                key,
+                is_unfinished,
+            } in candidates(&history, words.name, args.job.name.as_deref()).await?
+            {
+                if args.no_wait && is_unfinished {
+                    let failure = Failure::timed_out(
+                        "result",
+                        format!("{} has not finished", title(&name, Some(&key))),
+                    );
+                    return Err(failure.hint("omit --no-wait to wait for it").into());
+                }
+                if Call::result_of(&name, &key)
+                    .join(&history.app, history.session, &plan, output, interrupt)
+                    .await?
+                {
+                    return Ok(());
+                }
+            }
+            Err(no_such_job("result", &history.app, "job", words.name).into())
+        },
+    )
+    .await
+}
+
+/// A job that may exist.
+struct Candidate {
+    name: String,
+    key: String,
+    is_unfinished: bool,
+}
+
+/// A worker does not list finished jobs, so there the key is tried with each job name that it declares.
+async fn candidates(
+    history: &History<'_>,
+    wanted: &str,
+    name: Option<&str>,
+) -> Result<Vec<Candidate>, Failure> {
+    match history.find(wanted, name, &[]).await {
+        Ok(job) => {
+            return Ok(Vec::from_iter(job.key.map(|key| Candidate {
+                name: job.name,
+                key,
+                is_unfinished: !job.stage.is_finished(),
+            })));
+        }
+        // A 0.2 app with permissions takes the query for an ordinary ability.
+        Err(failure) if matches!(&*failure.reason, NOT_A_HUB | "forbidden") => {}
+        Err(failure) => return Err(failure),
+    }
+    let names = match name {
+        Some(name) => vec![name.to_owned()],
+        None => {
+            let declared = history
+                .request(|| history.session.node.introduce(&history.app))
+                .await?;
+            declared
+                .events
+                .iter()
+                .map(|job| job.name.to_string())
+                .collect()
+        }
+    };
+    let mut unfinished = history.unfinished().await?;
+    unfinished.retain(|job| job.key.as_deref() == Some(wanted));
+    let candidate = |name| Candidate {
+        is_unfinished: unfinished.iter().any(|job| job.name == name),
+        name,
+        key: wanted.to_owned(),
+    };
+    Ok(names.into_iter().map(candidate).collect())
+}
+
+pub(crate) async fn logs(
+    args: LogsArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    with_job(
+        "logs",
+        &args.job,
+        output,
+        interrupt,
+        async |mut history, job, output| {
+            history.follows = args.follow;
+            if args.follow && !job.stage.is_finished() && job.stage != JobStage::Running {
+                output
+                    .notes()
+                    .note(format_args!("the job is {}; waiting for output", job.stage));
+            }
+            print_log(&history, &job, output).await
+        },
+    )
+    .await
+}
+
+async fn print_log(
+    history: &History<'_>,
+    job: &JobRecord,
+    output: &mut Output,
+) -> Result<(), Stop> {
+    let mut offset = 0;
+    loop {
+        let chunk = history
+            .request(|| history.session.node.job_log(&history.app, job, offset))
+            .await?;
+        let log = Log {
+            text: &chunk.text,
+            skipped_bytes: chunk.start.saturating_sub(offset),
+            finished: chunk.is_finished,
+        };
+        if log.skipped_bytes > 0 {
+            output.notes().warning(format_args!(
+                "{} bytes of the log were not retained",
+                log.skipped_bytes
+            ));
+        }
+        output.fragment(log.text)?;
+        let is_last = log.finished || !history.follows;
+        if is_last || !log.text.is_empty() {
+            output.document("logs", log, None)?;
+        }
+        if is_last {
+            return Ok(());
+        }
+        offset = chunk.end;
+        sleep(LOG_INTERVAL).await;
+    }
+}
+
+pub(crate) async fn retry(
+    args: RetryArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    with_job(
+        "retry",
+        &args.job,
+        output,
+        interrupt,
+        async |history, job, output| {
+            if !matches!(job.stage, JobStage::Failed | JobStage::Aborted) {
+                let message = format!(
+                    "only a failed or aborted job can be retried; its stage is `{}`",
+                    job.stage
+                );
+                let failure = Failure::new(Exit::SaidNo, "retry", "processor-rejected", message);
+                return Err(failure
+                    .hint("to run the same work again, call it with a new key")
+                    .into());
+            }
+            let job = history
+                .request(|| {
+                    history
+                        .session
+                        .node
+                        .retry_job(&history.app, &job, args.from_start)
+                })
+                .await?;
+            output.word(format_args!(
+                "queued {}",
+                title(&job.name, job.key.as_deref())
+            ))?;
+            Ok(output.document(
+                "retry",
+                Retried {
+                    app: history.app.as_str(),
+                    job: job.into(),
+                },
+                None,
+            )?)
+        },
+    )
+    .await
+}
+
+async fn with_job(
+    command: &'static str,
+    args: &JobArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+    work: impl AsyncFnOnce(History<'_>, JobRecord, &mut Output) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    let words = Words::new(&args.job, args.last.as_deref())?;
+    let plan = Plan::new(&args.dial, words.target.as_ref())?;
+    History::with(command, &plan, output.notes(), interrupt, async |history| {
+        let job = history.find(words.name, args.name.as_deref(), &[]).await?;
+        work(history, job, output).await
+    })
+    .await
+}

@@ -1,0 +1,171 @@
+//! One run of the program for one job.
+
+use std::io;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use nacp::{HandlerError, Interrupted, JobContext, Payload, Signal};
+use serde_json::json;
+use thiserror::Error;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
+
+use super::pipe::Pipe;
+use super::program::Program;
+use super::scratch::Scratch;
+use super::streams::{self, MAX_RESULT};
+use super::sys::{self, Process};
+use super::template::ExpandError;
+use super::update::Checkpoint;
+use crate::value::{self, ValueError};
+
+/// How long background processes, such as a `tee`, may outlive the program.
+const LINGER: Duration = Duration::from_secs(1);
+
+/// How long pipes are read after the process group has ended.
+const PIPE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// A machine's shutdown signals the program and the worker in no fixed order. This is how long the worker's signal may lag.
+const SHUTDOWN_LAG: Duration = Duration::from_secs(1);
+
+/// Why a run has no result.
+#[derive(Debug, Error)]
+pub(super) enum AttemptError {
+    #[error(transparent)]
+    Argument(#[from] ExpandError),
+    #[error("cannot run the command: {0}")]
+    Io(#[from] io::Error),
+    #[error("the command failed ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
+    Failed {
+        status: ExitStatus,
+        last_line: Option<String>,
+    },
+    #[error("standard output exceeds {} MiB; write large results to a file, or start the worker with --stdout log", MAX_RESULT >> 20)]
+    TooLarge,
+    #[error("standard output is not one JSON value: {0}")]
+    NotJson(#[from] serde_json::Error),
+    #[error("cannot encode the result: {0}")]
+    Result(#[from] ValueError),
+    #[error(transparent)]
+    Interrupted(#[from] Interrupted),
+}
+
+impl AttemptError {
+    pub(super) fn to_response(&self) -> HandlerError {
+        // This kind tells a hub that a retry is pointless.
+        if let Self::Argument(error) = self
+            && let Ok(payload) =
+                Payload::new(&json!({"error": error.to_string(), "kind": "bad-argument"}))
+        {
+            return HandlerError::custom("processor-rejected", payload);
+        }
+        HandlerError::failed(self.to_string())
+    }
+}
+
+/// Runs the program, and returns once its process group has ended and its last checkpoint is committed.
+pub(super) async fn run(
+    program: &Program,
+    ctx: &JobContext,
+    argument: &Payload,
+) -> Result<Payload, AttemptError> {
+    let scratch = Scratch::create()?;
+    let (fifo, keep_open) = sys::fifo(&scratch.fifo())?;
+    let mut process = start(program, ctx, argument, &scratch).await?;
+    let (stdout, stderr) = process.take_pipes().expect("both streams are piped");
+    let (deadline, overflow) = (watch::Sender::new(None), Notify::new());
+    let (status, result, last_line, updates) = tokio::join!(
+        async {
+            let status = control(&mut process, ctx, &overflow).await;
+            stop(&mut process, status.is_ok(), program.kill_after).await;
+            drop(keep_open);
+            deadline.send_replace(Some(Instant::now() + PIPE_TIMEOUT));
+            status
+        },
+        async {
+            let result = streams::result(Pipe::new(stdout, &deadline), program.stdout, ctx).await;
+            if matches!(result, Err(AttemptError::TooLarge)) {
+                overflow.notify_one();
+            }
+            result
+        },
+        streams::log(Pipe::new(stderr, &deadline), ctx),
+        streams::updates(Pipe::new(fifo, &deadline), &scratch, ctx),
+    );
+    let (status, last_line, ()) = (status?, last_line?, updates?);
+    if status.success() || matches!(result, Err(AttemptError::TooLarge)) {
+        return result;
+    }
+    let is_signalled = status.code().is_none_or(|code| code > 128);
+    if is_signalled && let Ok(reason) = timeout(SHUTDOWN_LAG, ctx.interrupted()).await {
+        return Err(reason.into());
+    }
+    Err(AttemptError::Failed { status, last_line })
+}
+
+async fn start(
+    program: &Program,
+    ctx: &JobContext,
+    argument: &Payload,
+    scratch: &Scratch,
+) -> Result<Process, AttemptError> {
+    let argument = value::shown(argument);
+    let checkpoint = Checkpoint::restore(ctx.last_checkpoint().map_err(io::Error::other)?);
+    scratch.write_argument(&argument).await?;
+    scratch.write_checkpoint(&checkpoint).await?;
+    let mut command = Process::command(&program.path, scratch)?;
+    program.configure(&mut command, &argument)?;
+    command
+        .env("NACP_FIFO", scratch.fifo())
+        .env("NACP_CHECKPOINT", scratch.checkpoint())
+        .env("NACP_JOB_NAME", &program.job)
+        .env("NACP_JOB_KEY", ctx.key().unwrap_or_default())
+        .env("NACP_ATTEMPT", ctx.attempt().to_string())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    ctx.pause_point().await?;
+    Ok(Process::spawn(command).await?)
+}
+
+/// Forwards pause and resume until the program exits or must be stopped.
+///
+/// The exit code of a stopped program is never used: many exit with 0 on SIGTERM, although their work is unfinished.
+async fn control(
+    process: &mut Process,
+    ctx: &JobContext,
+    overflow: &Notify,
+) -> Result<ExitStatus, AttemptError> {
+    let mut is_paused = false;
+    loop {
+        tokio::select! {
+            biased;
+            reason = ctx.interrupted() => return Err(reason.into()),
+            () = overflow.notified() => return Err(AttemptError::TooLarge),
+            status = process.exited() => return Ok(status?),
+            Ok(()) = ctx.pause_point(), if is_paused => {
+                process.resume();
+                is_paused = false;
+            }
+            Some(signal) = ctx.next_signal() => match signal {
+                Signal::Pause => match process.pause() {
+                    Ok(()) => is_paused = true,
+                    Err(error) => streams::warn(ctx, format_args!("cannot pause the command: {error}")),
+                },
+                Signal::Normal(_) => streams::warn(ctx, "ignored an input signal: a command cannot receive input"),
+                Signal::Resume | Signal::Abort => {}
+            },
+        }
+    }
+}
+
+async fn stop(process: &mut Process, has_exited: bool, kill_after: Duration) {
+    if has_exited && timeout(LINGER, process.finished()).await.is_ok() {
+        return;
+    }
+    process.terminate();
+    if timeout(kill_after, process.finished()).await.is_err() {
+        process.kill();
+        // A process in uninterruptible sleep must not hold the job forever.
+        let _ = timeout(LINGER, process.finished()).await;
+    }
+}

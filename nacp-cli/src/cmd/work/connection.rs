@@ -1,0 +1,117 @@
+//! Keeps a worker connected to its hub or gateway.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use nacp::{AppId, LinkState};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep};
+
+use super::handler::Event;
+use crate::args::WorkArgs;
+use crate::cmd::jobs::is_hub;
+use crate::dial::{Plan, Session};
+use crate::escape::escaped;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::Notes;
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// Connects, and returns only if the worker cannot get jobs from the target.
+pub(super) async fn maintain(
+    session: &Session,
+    plan: &Plan,
+    args: &WorkArgs,
+    events: &mpsc::Sender<Event>,
+    notes: Notes,
+) -> Result<Infallible, Failure> {
+    let mut deadline = args.idle_exit.map(|idle| Instant::now() + idle);
+    loop {
+        let app = connect(session, plan, deadline.take(), notes).await?;
+        check_job_name(session, plan, &app, &args.name).await?;
+        let own = session.node.app_id().as_str().to_owned();
+        let _ = events.try_send(Event::Connected {
+            own,
+            app: app.as_str().to_owned(),
+        });
+        // The library reconnects by itself, but stops after a refusal. Dialling again surfaces that.
+        let mut changes = session.node.watch_links();
+        while session
+            .node
+            .link(&app)
+            .is_some_and(|link| link.state != LinkState::Dropped)
+            && changes.next().await.is_some()
+        {}
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Retries while the target is down, since workers and hubs start in any order.
+async fn connect(
+    session: &Session,
+    plan: &Plan,
+    deadline: Option<Instant>,
+    notes: Notes,
+) -> Result<AppId, Failure> {
+    let mut last_reason = String::new();
+    loop {
+        let failure = match session.register(plan.deadline()).await {
+            Ok(app) => return Ok(app),
+            Err(failure) => failure,
+        };
+        if is_permanent(&failure) || deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+            return Err(failure);
+        }
+        if failure.reason != last_reason {
+            notes.warning(format_args!(
+                "{}; retrying until the hub is reachable",
+                failure.message
+            ));
+            last_reason.clone_from(&failure.reason);
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+fn is_permanent(failure: &Failure) -> bool {
+    const REASONS: [&str; 7] = [
+        "unauthorized",
+        "version-mismatch",
+        "expect-mismatch",
+        "unknown-issuer",
+        "other-name",
+        "distrusted",
+        "handshake-failed",
+    ];
+    failure.ends_everything()
+        || failure.exit == Exit::Violation
+        || REASONS.contains(&failure.reason.as_str())
+}
+
+/// Catches a mistyped name, with which the worker would wait forever. Apps other than hubs may ask for any job.
+async fn check_job_name(
+    session: &Session,
+    plan: &Plan,
+    app: &AppId,
+    name: &str,
+) -> Result<(), Failure> {
+    let Some(link) = session.node.link(app).filter(|link| link.is_native) else {
+        return Ok(());
+    };
+    let jobs = &link.decl.events;
+    if jobs.is_empty()
+        || jobs.iter().any(|job| job.name == name)
+        || !is_hub(session, app, plan.deadline()).await
+    {
+        return Ok(());
+    }
+    let known: Vec<_> = jobs.iter().map(|job| escaped(&job.name)).collect();
+    let failure = Failure::new(
+        Exit::SaidNo,
+        "work",
+        "no-such-job",
+        format!("{app} has no queue for `{}`", escaped(name)),
+    );
+    Err(failure.hint(format!("its job names are: {}", known.join(", "))))
+}

@@ -1,0 +1,83 @@
+//! The fallback without process groups, signals and FIFOs: only the program itself can be killed.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use tokio::io::DuplexStream;
+use tokio::process::{Child, ChildStderr, ChildStdout, Command};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::scratch::{ARGUMENT, Scratch};
+
+/// Keeps the console's Ctrl-C from reaching the program.
+const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A running program. Dropping it kills the program.
+#[derive(Debug)]
+pub(super) struct Process(Child);
+
+impl Process {
+    pub(super) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
+        let mut command = Command::new(program);
+        command.stdin(File::open(scratch.path().join(ARGUMENT))?);
+        command
+            .creation_flags(CREATE_NEW_PROCESS_GROUP)
+            .kill_on_drop(true);
+        Ok(command)
+    }
+
+    #[expect(clippy::unused_async, reason = "it waits on Unix")]
+    pub(super) async fn spawn(mut command: Command) -> io::Result<Self> {
+        command.spawn().map(Self)
+    }
+
+    pub(super) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
+        self.0.stdout.take().zip(self.0.stderr.take())
+    }
+
+    pub(super) async fn exited(&mut self) -> io::Result<ExitStatus> {
+        self.0.wait().await
+    }
+
+    pub(super) async fn finished(&mut self) {
+        let _ = self.0.wait().await;
+    }
+
+    pub(super) fn pause(&self) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub(super) const fn resume(&self) {}
+
+    pub(super) fn terminate(&mut self) {
+        self.kill();
+    }
+
+    pub(super) fn kill(&mut self) {
+        // It may have just exited.
+        let _ = self.0.start_kill();
+    }
+}
+
+/// Creates an ordinary file, and follows what is appended to it until the second value is dropped.
+pub(super) fn fifo(path: &Path) -> io::Result<(DuplexStream, oneshot::Sender<()>)> {
+    File::create_new(path)?;
+    let mut file = tokio::fs::File::from(File::open(path)?);
+    let (reader, mut writer) = tokio::io::duplex(64 << 10);
+    let (open, mut closed) = oneshot::channel();
+    tokio::spawn(async move {
+        loop {
+            let is_last = timeout(POLL_INTERVAL, &mut closed).await.is_ok();
+            if tokio::io::copy(&mut file, &mut writer).await.is_err() || is_last {
+                return;
+            }
+        }
+    });
+    Ok((reader, open))
+}

@@ -1,0 +1,148 @@
+//! The JSON lines that a program writes to its FIFO.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use ciborium::Value;
+use ciborium::tag::Required;
+use nacp::Payload;
+use serde::Serialize;
+use serde_json::value::RawValue;
+use thiserror::Error;
+
+use super::non_finite;
+use crate::value::{self, ValueError};
+
+/// The size limit of a line, and thus of a checkpoint.
+pub(super) const MAX_LINE: usize = 1 << 20;
+
+/// The registered CBOR tag for JSON text in a byte string.
+const EMBEDDED_JSON: u64 = 262;
+
+/// One line.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Update {
+    pub(super) progress: Option<Payload>,
+    pub(super) checkpoint: Option<Checkpoint>,
+}
+
+/// Why a line is ignored.
+#[derive(Debug, Error)]
+pub(super) enum UpdateError {
+    #[error("it exceeds {MAX_LINE} bytes")]
+    TooLong,
+    #[error("it is not UTF-8")]
+    Encoding,
+    #[error("expected one JSON object per line: {:.200}", .0.to_string().replace(" line 1 ", " "))]
+    Syntax(#[from] serde_json::Error),
+    #[error("unknown field `{0:.40}`, expected `progress` or `checkpoint`")]
+    Field(String),
+    #[error("invalid progress: {0}")]
+    Progress(#[from] ValueError),
+}
+
+impl Update {
+    pub(super) fn parse(line: &[u8]) -> Result<Self, UpdateError> {
+        let text = str::from_utf8(line)
+            .ok()
+            .filter(|text| !text.contains('\0'));
+        // A program that reopens the FIFO may write a byte order mark each time.
+        let text = text
+            .ok_or(UpdateError::Encoding)?
+            .trim_start_matches('\u{feff}');
+        let mut update = Self::default();
+        if text.trim().is_empty() {
+            return Ok(update);
+        }
+        let masked = non_finite::mask(text);
+        for (name, raw) in serde_json::from_str::<BTreeMap<String, &RawValue>>(&masked)? {
+            let start = raw.get().as_ptr().addr() - masked.as_ptr().addr();
+            let json = &text[start..][..raw.get().len()];
+            match name.as_str() {
+                "progress" => update.progress = Some(value::payload(&non_finite::tag(json))?),
+                "checkpoint" => update.checkpoint = Some(Checkpoint::new(json.to_owned())),
+                _ => return Err(UpdateError::Field(name)),
+            }
+        }
+        Ok(update)
+    }
+}
+
+/// A checkpoint, stored as the text that the program wrote. Converting it would alter `1.0`, large integers and key order.
+#[derive(Debug, Clone, PartialEq, Serialize)]
+#[serde(transparent)]
+pub(super) struct Checkpoint(Required<Bytes, EMBEDDED_JSON>);
+
+impl Checkpoint {
+    fn new(json: impl Into<Bytes>) -> Self {
+        Self(Required(json.into()))
+    }
+
+    /// Reads a stored checkpoint, which a library worker may also have written. Without one, it is `null`.
+    pub(super) fn restore(stored: Option<Payload>) -> Self {
+        let stored = stored.unwrap_or_else(Payload::null);
+        if let Ok(Value::Tag(EMBEDDED_JSON, inner)) = stored.to_value()
+            && let Value::Bytes(json) = *inner
+        {
+            return Self::new(json);
+        }
+        Self::new(value::shown(&stored).to_string())
+    }
+
+    pub(super) fn json(&self) -> &[u8] {
+        &self.0.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_is_restored_byte_for_byte() {
+        for json in [
+            "null",
+            "[NaN, Infinity]",
+            "-Infinity",
+            r#"{"z": 1.0, "a":340282366920938463463374607431768211455}"#,
+            r#"{"$bytes":1}"#,
+        ] {
+            let update = Update::parse(format!(r#"{{"checkpoint": {json}}}"#).as_bytes()).unwrap();
+            let stored = Payload::new(&update.checkpoint.unwrap()).unwrap();
+            assert_eq!(
+                Checkpoint::restore(Some(stored.decode().unwrap())).json(),
+                json.as_bytes()
+            );
+        }
+    }
+
+    #[test]
+    fn a_library_checkpoint_is_converted_to_json() {
+        assert_eq!(
+            Checkpoint::restore(Payload::new(&(1, "a")).ok()).json(),
+            br#"[1,"a"]"#
+        );
+        assert_eq!(Checkpoint::restore(None).json(), b"null");
+    }
+
+    #[test]
+    fn byte_order_marks_and_blank_lines_are_accepted() {
+        let update = Update::parse("\u{feff} {\"progress\":1} ".as_bytes()).unwrap();
+        assert_eq!(update.progress, Payload::new(&1).ok());
+        assert_eq!(Update::parse(b" \t").unwrap(), Update::default());
+    }
+
+    #[test]
+    fn an_invalid_line_is_explained() {
+        let error = |line| Update::parse(line).unwrap_err().to_string();
+        assert_eq!(
+            error(br#"{"done":1}"#),
+            "unknown field `done`, expected `progress` or `checkpoint`"
+        );
+        assert_eq!(
+            error(br#"{"progress":1,}"#),
+            "expected one JSON object per line: trailing comma at column 15"
+        );
+        assert_eq!(error(b"{\0}\0"), "it is not UTF-8");
+    }
+}
