@@ -12,7 +12,7 @@ use crate::target::Place;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
 pub(crate) struct TlsArgs {
-    /// Folder that `nacp-cli keys` made: the authority, and the certificate of --as
+    /// Folder from `nacp-cli keys`, with the CA and the certificate for --as
     #[arg(
         long,
         global = true,
@@ -23,11 +23,11 @@ pub(crate) struct TlsArgs {
     )]
     keys: Option<PathBuf>,
 
-    /// Authorities to trust at tls:// [default: the system's]
+    /// CA certificates to trust [default: the system's]
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     ca: Option<PathBuf>,
 
-    /// Own certificate, shown at tls://
+    /// Certificate to present over TLS
     #[arg(
         long,
         global = true,
@@ -37,7 +37,7 @@ pub(crate) struct TlsArgs {
     )]
     cert: Option<PathBuf>,
 
-    /// Its private key
+    /// Private key for --cert
     #[arg(
         long,
         global = true,
@@ -95,9 +95,9 @@ impl TlsArgs {
         let more = (others.len() > SHOWN).then(|| "…".to_owned());
         let others = shown.chain(more).collect::<Vec<_>>().join(", ");
         Err(Failure::usage(message).hint(if others.is_empty() {
-            "`nacp-cli keys NAME` makes one".to_owned()
+            "create one with `nacp-cli keys NAME`".to_owned()
         } else {
-            format!("say with --as who you are; there are {others}")
+            format!("choose an identity with --as; available: {others}")
         }))
     }
 
@@ -109,8 +109,8 @@ impl TlsArgs {
     pub(crate) fn check_to_listen(&self, own: &AppId, places: &[Place]) -> Result<(), Failure> {
         let has_none = self.keys.is_none() && self.cert.is_none();
         if has_none && places.iter().any(Place::is_encrypted) {
-            return Err(Failure::usage("to listen with TLS takes a certificate")
-                .hint("`nacp-cli keys` makes one, and --keys FOLDER --as NAME shows it"));
+            return Err(Failure::usage("listening with TLS requires a certificate")
+                .hint("create one with `nacp-cli keys`, then pass --keys FOLDER --as NAME"));
         }
         self.check(own, places.iter())
     }

@@ -120,7 +120,7 @@ fn who_has_no_certificate_is_told_who_has_one() {
     let keys = Keys::new("who", &["worker", "client", "render/*"]);
     let served = keys.worker();
     let target = served.target.as_str();
-    let hint = "hint: say with --as who you are; there are client, render/*, worker\n";
+    let hint = "hint: choose an identity with --as; available: client, render/*, worker\n";
     for own in [&[][..], &["--as", "bob"]] {
         let args = [&["ls", target, "--keys", keys.dir()], own].concat();
         let told = told(&args, 2);
