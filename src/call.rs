@@ -32,11 +32,11 @@ pub enum RequestError {
     /// The idempotency key is empty or longer than 256 bytes.
     #[error("the key must have 1 to 256 bytes")]
     Key,
-    /// The headers have more than 8 KiB.
+    /// The headers exceed 8 KiB.
     #[error("headers must not exceed 8 KiB")]
     Headers,
-    /// No app of that name can be reached: there is no link to it, and no gateway knows it.
-    #[error("no link to an app `{0}`, and no gateway that knows it")]
+    /// There is no route to the app: no link exists and no gateway knows it.
+    #[error("no route to app `{0}`: connect to it or to its gateway")]
     UnknownApp(AppId),
     /// No reachable worker offers the handler. Returned only with [`now_or_never`](crate::AnyRequest::now_or_never).
     #[error("no worker is available")]
@@ -78,7 +78,7 @@ pub enum RequestError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Rejection {
-    /// Its `whyNotOk`: `processor-failed`, `key-in-use`, …
+    /// The reason code (`whyNotOk`), such as `processor-failed` or `key-in-use`.
     pub why: Option<Text>,
     /// The response's payload: `{error: message}` if a handler failed.
     pub payload: Payload,
@@ -146,7 +146,7 @@ impl RequestError {
         }
     }
 
-    /// A request to this app has ended without an answer.
+    /// Returns the error for a request to `app` that got no response.
     pub(crate) fn unanswered(app: &AppId, reason: Undelivered) -> Self {
         if reason == Undelivered::NoRoute {
             Self::UnknownApp(app.clone())
@@ -205,7 +205,7 @@ impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let why = self.why.as_deref().unwrap_or("without a reason");
         match self.failure() {
-            // These say no more than what stands before the text.
+            // These codes add nothing to the prefix of `RequestError`.
             Some(told) if matches!(why, "processor-failed" | "processor-rejected") => {
                 f.write_str(&told.error)
             }
@@ -228,7 +228,7 @@ impl fmt::Display for Rejection {
 ///
 /// Dropping the future cancels the call: an untransmitted request is withdrawn, and a response is ignored. A transmitted
 /// request may still be handled, once.
-#[must_use = "nothing is sent before the request is awaited"]
+#[must_use = "requests do nothing unless awaited"]
 pub struct Request<R> {
     stage: Stage,
     result: PhantomData<fn() -> R>,
@@ -319,7 +319,7 @@ impl<R> fmt::Debug for Request<R> {
 
 /// A [`Request`] that returns the undecoded payload.
 #[derive(Debug)]
-#[must_use = "nothing is sent before the request is awaited"]
+#[must_use = "requests do nothing unless awaited"]
 pub struct RawRequest(pub(crate) Request<()>);
 
 impl RawRequest {
@@ -365,7 +365,7 @@ pub(crate) fn set_headers(
     }
 }
 
-/// A request of either kind, if its parts are good.
+/// Builds a request, or returns the first error among its parts.
 pub(crate) fn call(
     kind: RequestKind,
     to: Result<AppId, AppIdError>,
@@ -383,7 +383,7 @@ pub(crate) fn call(
     })
 }
 
-/// What a settlement means for a request to this app.
+/// Converts the settlement of a request to `app` into its result.
 fn answer(app: &AppId, settlement: Settlement) -> Result<Payload, RequestError> {
     match settlement {
         Settlement::Answered(answered) => {

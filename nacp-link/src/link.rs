@@ -112,14 +112,14 @@ struct Leaving {
 pub(crate) struct Link {
     key: LinkKey,
     app: AppId,
-    /// Our random id of it, which the app is told (specification, section 11).
+    /// Our random id for the link, sent to the app (specification, section 11).
     id: LinkId,
-    /// What the app has told of itself; `None` until it has.
+    /// The app's register information; `None` until it has identified itself.
     info: Option<PeerInfo>,
     state: LinkState,
     /// While it is online.
     way: Option<Way>,
-    /// Whether it has ever been online, and so was told of.
+    /// Whether the link has ever been reported as online.
     was_online: bool,
     /// When an offline link is dropped.
     grace: Option<Instant>,
@@ -236,13 +236,12 @@ impl Link {
         self.state
     }
 
-    /// What only a native app has told.
+    /// Returns the extension fields of a native app.
     pub(crate) fn native(&self) -> Option<&Native> {
         self.info.as_ref()?.native.as_ref()
     }
 
-    /// Whether the app knows what we add to the wire: several ACKs or events in one message, what is told of
-    /// jobs.
+    /// Returns whether the app supports batched ACKs, batched events and job messages.
     pub(crate) fn knows_additions(&self) -> bool {
         self.native().is_some_and(|native| native.wire >= 1)
     }
@@ -437,7 +436,7 @@ impl Link {
 
     // ---- we disconnect
 
-    /// From now on nothing new is sent. `true` if the app is still to be told.
+    /// Stops accepting sends. Returns `true` if an unregister must still be sent.
     pub(crate) fn leave(&mut self, token: Option<Token>, out: &mut Out) -> bool {
         out.touch(self.key);
         let is_first = self.leaving.is_none();
@@ -478,7 +477,7 @@ impl Link {
         next
     }
 
-    /// Sets its alarm anew.
+    /// Re-arms the link's timer.
     pub(crate) fn set_alarm(&mut self, out: &mut Out) {
         let next = self.next_deadline().map(|(at, _)| at);
         out.timers.set(&mut self.alarm, next);

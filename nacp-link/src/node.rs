@@ -38,8 +38,8 @@ use crate::{
 };
 use memory::Memory;
 
-/// A deadline that fires so much later than it was due says nothing about anybody else: this process was
-/// stopped or slept, and has not read what lies in its sockets.
+/// A timer this late means that the process was suspended and has unread input, so it is no
+/// evidence against a peer.
 const LATE: Duration = Duration::from_millis(50);
 
 /// The most inputs that share one update of links and memory.
@@ -78,7 +78,7 @@ pub struct Node {
     by_app: HashMap<AppId, LinkKey>,
     dials: SlotMap<DialId, Dial>,
     dial_of: HashMap<AppId, DialId>,
-    /// The ids that links will have which are not there yet: an attempt has told them.
+    /// Link ids that a connection attempt has announced before the link exists.
     link_ids: HashMap<AppId, LinkId>,
     /// Apps that [`connect`](Self::connect) was called for: those that are gateways are ours.
     chosen: HashSet<AppId>,
@@ -256,7 +256,7 @@ impl Node {
         self.out.reports_unsent = true;
     }
 
-    /// Whether the [rights](Config::rights) let an app do this.
+    /// Returns whether the [permissions](Config::rights) allow the app this action.
     pub fn may(&self, app: &AppId, wish: Wish<'_>) -> bool {
         self.config.may(app, wish)
     }
@@ -377,7 +377,7 @@ impl Node {
         self.take_offline(key, cause);
     }
 
-    /// Sends a heartbeat; one with a `limit` asks for a sign of life within it.
+    /// Sends a heartbeat. With a `limit`, it is a probe that must be answered within that time.
     fn beat(&mut self, key: LinkKey, limit: Option<Duration>) {
         if let Some(link) = self.links.get_mut(key)
             && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
@@ -510,8 +510,8 @@ impl Node {
         self.close_for(id, "handshake-timeout");
     }
 
-    /// A connection has ended. Not needed after [`Transmit::Close`], and harmless. `fault` is the
-    /// transport's reason if it closed the connection for one.
+    /// Reports that a connection has ended. Optional after [`Transmit::Close`]. `fault` is the
+    /// reason code if the transport closed it for a protocol error.
     pub fn handle_disconnected(&mut self, now: Instant, peer: PeerId, fault: Option<&'static str>) {
         self.out.set_now(now);
         if let Some(reason) = fault.filter(|_| self.peers.contains_key(peer)) {
@@ -538,7 +538,7 @@ impl Node {
         }
     }
 
-    /// Closes a peer for what it has done, and tells so.
+    /// Closes a connection for a peer fault, and reports it.
     fn close_for(&mut self, id: PeerId, why: &'static str) {
         self.out.peer_error(id, why);
         self.close_peer(id, Close::Abort);
@@ -559,7 +559,7 @@ impl Node {
 
     /// Reports how many messages of each lane the transport has accepted on this connection in total.
     ///
-    /// Reports may come late, early or again; only a higher total counts. The last one comes before
+    /// Reports may be delayed or repeated; only a higher total counts. Make the last one before
     /// [`handle_disconnected`](Self::handle_disconnected).
     pub fn handle_accepted(&mut self, now: Instant, peer: PeerId, accepted: Accepted) {
         self.out.set_now(now);

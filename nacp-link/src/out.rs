@@ -29,8 +29,7 @@ const CONTROL_BUFFER: usize = 4096;
 /// How long a deferred ACK waits for a response that replaces it, or for other traffic.
 const ACK_DELAY: Duration = Duration::from_millis(1);
 
-/// In the ids of messages that no outbox holds, in place of the record's place: whoever acknowledges one
-/// tells us nothing that we wait for.
+/// The sequence number in the ids of messages outside an outbox, whose ACKs are ignored.
 const NO_PLACE: u64 = (1 << MessageId::SEQUENCE_BITS) - 1;
 
 #[derive(Debug)]
@@ -169,7 +168,7 @@ impl Out {
         self.acking.push(peer);
     }
 
-    /// A peer owes ACKs that nobody waits for.
+    /// Schedules a peer's delayed ACKs.
     pub(crate) fn acks_wait_longer(&mut self, peer: PeerId) {
         self.ack_later.push(peer);
         let limit = self.after(ACK_DELAY);
@@ -370,7 +369,7 @@ impl Out {
         }
     }
 
-    /// A message that is encoded already; it is read again only if somebody wants to know.
+    /// Reports an encoded message, decoding it only if the report is enabled.
     pub(crate) fn outbound_encoded(&mut self, peer: PeerId, encoded: &Encoded) {
         let is_wanted = self.interest.any_outbound() || tracing::enabled!(tracing::Level::DEBUG);
         if let Some(message) = is_wanted.then(|| read(encoded)).flatten() {
@@ -413,7 +412,7 @@ impl Out {
         }
     }
 
-    /// Counts a reason; whether somebody wants to know more.
+    /// Counts a reason, and returns whether its report is enabled.
     fn count(&mut self, kind: MessageReport, reason: Reason) -> bool {
         self.totals.count(reason);
         self.interest.contains(Interest::message(kind)) || is_traced(kind)

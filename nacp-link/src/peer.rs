@@ -33,7 +33,7 @@ const MAX_RELAYED_CONTROL: u64 = 1 << 20;
 /// Bytes kept beside a register that waits for its answer.
 const MAX_KEPT: u64 = 1 << 20;
 
-/// Bytes of an unfinished message that came so lately are a sign of life.
+/// A partial message that has progressed within this time proves the peer alive.
 const LATELY: Duration = Duration::from_secs(1);
 
 /// A connection that accepts no relayed message for this long counts as stalled when memory is short.
@@ -46,7 +46,7 @@ pub(crate) enum Stage {
     New,
     /// Dialled; our register is unanswered.
     Dialled { dial: DialId, register: MessageId },
-    /// Its register waits for the policy, or for a sign of life from the peer that its app has already.
+    /// Its register awaits the policy, or the probe of the app's existing connection.
     Applying(Box<Applicant>),
     /// It belongs to the app of a link.
     Bound(LinkKey),
@@ -149,7 +149,7 @@ pub(crate) struct Peer {
     acks: Option<Acks>,
     awaits_ack_timer: bool,
     has_compact_acks: bool,
-    /// Undecoded: what a stranger says is to take no more than its bytes.
+    /// Stored undecoded, so that an unauthenticated peer cannot amplify its memory use.
     kept: VecDeque<Bytes>,
     kept_bytes: u64,
     is_paused: bool,
@@ -329,7 +329,7 @@ impl Peer {
         self.submit(encoded, Submitter::Node, out);
     }
 
-    /// Sends a heartbeat of a link, whose acceptance [`accept_control`](Self::accept_control) tells.
+    /// Sends a link's heartbeat. [`accept_control`](Self::accept_control) reports its acceptance.
     pub(crate) fn beat(
         &mut self,
         link: LinkKey,
@@ -526,7 +526,7 @@ impl Peer {
         self.sent.control - self.accepted.control - self.relayed_control
     }
 
-    /// Whoever asks and does not listen is not read.
+    /// Pauses reading from a peer that does not read our control messages.
     fn turn_reading(&mut self, out: &mut Out) {
         let unaccepted = self.unaccepted_control();
         let peer = self.id;

@@ -18,7 +18,7 @@ pub(crate) struct Record {
     pub(crate) epoch: u32,
     /// When a transport was given it last, if ever.
     pub(crate) went_out: Option<Instant>,
-    /// Nobody waits for its answer any more: it does not go out again.
+    /// Whether the caller has abandoned it, so that it is not replayed.
     pub(crate) is_given_up: bool,
     /// Whether it must not be replayed to a new instance of the app.
     pub(crate) is_at_most_once: bool,

@@ -46,7 +46,7 @@ pub enum MessageIdError {
     /// The string is empty.
     #[error("message id must not be empty")]
     Empty,
-    /// The text is longer than [`MessageId::MAX_BYTES`].
+    /// The string is longer than [`MessageId::MAX_BYTES`].
     #[error("message id must be at most 255 bytes, but has {bytes}")]
     TooLong {
         /// The string's length in bytes.
@@ -61,7 +61,7 @@ impl MessageId {
     /// Length of a UUID's text, and of the buffer that [`as_str_in`](Self::as_str_in) asks for.
     pub(crate) const UUID_STR_LEN: usize = uuid_text::LEN;
 
-    /// Bits of a number that [`sequenced`](Self::sequenced) keeps.
+    /// The number of sequence bits that [`sequenced`](Self::sequenced) preserves.
     pub const SEQUENCE_BITS: u32 = 58;
 
     /// Creates an id from a string.

@@ -282,7 +282,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// The content of the string that `head` opened, joined if it comes in chunks.
+    /// Returns the content of the string that `head` opened, concatenating any chunks.
     pub(crate) fn string(&mut self, head: Head) -> Result<Cow<'a, [u8]>, ScanError> {
         if !head.is_indefinite() {
             return self.take(head.argument).map(Cow::Borrowed);

@@ -33,11 +33,11 @@ pub(crate) struct Peer {
 pub(crate) struct PeerIo {
     pub(crate) sender: Sender,
     pub(crate) orders: mpsc::UnboundedSender<Order>,
-    /// The reader's task writes soon: nobody else needs to.
+    /// Set while the reader task is about to flush, so that other tasks need not.
     pub(crate) is_gathering: AtomicBool,
 }
 
-/// What the task that reads a peer is told.
+/// A command for a connection's reader task.
 #[derive(Debug, Clone)]
 pub(crate) enum Order {
     /// Its app is known: it may send larger messages and pays for them, and a foreign one needs its TCP acknowledgements at

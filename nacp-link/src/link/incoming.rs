@@ -19,8 +19,8 @@ use crate::{
     Answer, Answered, Event, PeerId, Requested, Settlement, StreamEnd, StreamId, Tell, Wish,
 };
 
-/// Subscriptions that nobody has, and whose end the app has not confirmed. One that sends hits of yet
-/// others is told nothing.
+/// The limit on unconfirmed unsubscribes. Beyond it, events for unknown subscriptions trigger no
+/// unsubscribe.
 const MAX_ENDED: usize = 1024;
 
 impl Link {
@@ -316,7 +316,7 @@ impl Link {
         }
     }
 
-    /// An answer that nobody waits for. A subscription that came about all the same is ended.
+    /// Handles a response that has no waiter. If it confirms a subscription, unsubscribes.
     fn handle_late_response(
         &mut self,
         peer: PeerId,
@@ -334,7 +334,7 @@ impl Link {
         out.report_message(MessageReport::ResponseError, Some(peer), reason, message);
     }
 
-    /// Ends a subscription at the app that nobody has here; `false` if too many wait for that.
+    /// Ends a remote subscription that has no local reader. Returns `false` at the limit.
     fn end_late(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if self.streams.get_mut(id).is_some() || self.streams.ended().contains(id) {
             return true;

@@ -87,7 +87,7 @@ impl Link {
         self.outbox.has_room_for(bytes) && (self.outbox.is_empty() || self.has_memory())
     }
 
-    /// Tells whoever was refused for want of room that there is some.
+    /// Emits `Event::Room` if a refused send now fits.
     pub(crate) fn tell_room(&mut self, out: &mut Out) {
         self.ask_for_room = None;
         self.is_congested = self.is_congested && !self.has_spare_room(0);
@@ -232,7 +232,7 @@ impl Link {
         }
     }
 
-    /// Tells the app that we leave, behind everything that was sent before.
+    /// Queues an unregister behind all earlier messages.
     pub(crate) fn unregister(&mut self, out: &mut Out) {
         let call = Call {
             what: Called::Unregister,
@@ -291,7 +291,7 @@ impl Link {
         self.reply(response, out);
     }
 
-    /// Answers for the node itself. That is small enough for anyone, and nobody waits for it here.
+    /// Sends a response from the node itself. It fits any size limit and has no waiter.
     pub(super) fn reply(&mut self, response: Response, out: &mut Out) {
         let _ = self.answer(response, None, out);
     }
@@ -388,7 +388,7 @@ impl Link {
         }
     }
 
-    /// A hit found no room and does not wait for it: the reader is told that one is missing.
+    /// Drops an event that does not fit, leaving a gap that the subscriber can detect.
     pub(crate) fn miss(&mut self, subscription: &MessageId, out: &mut Out) {
         self.count_hit(subscription);
         self.report_dropped_notify(out);

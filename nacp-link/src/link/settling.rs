@@ -34,7 +34,7 @@ impl Link {
         self.place_of(id).is_some()
     }
 
-    /// Whether this message told the app that we leave.
+    /// Returns whether this is the id of our unregister.
     pub(crate) fn is_farewell(&self, id: &MessageId) -> bool {
         self.calls.is_unregister(id)
     }
@@ -74,7 +74,7 @@ impl Link {
         }
     }
 
-    /// Nobody waits for a message any more. `true` if it had never gone out, and now never does.
+    /// Abandons a message. Returns `true` if it was removed before it was ever transmitted.
     pub(super) fn give_up(&mut self, id: &MessageId) -> bool {
         let Some(place) = self.place_of(id) else {
             return false;
@@ -118,14 +118,14 @@ impl Link {
         }
     }
 
-    /// Nobody waits for a request's answer, or for a signal's ACK, any more.
+    /// Stops waiting for a request's response or a signal's ACK.
     pub(crate) fn abandon(&mut self, id: &MessageId, out: &mut Out) {
         self.calls.remove(id);
         self.give_up(id);
         out.touch(self.key);
     }
 
-    /// The limit of a call has come. An unsubscribe goes on, since nobody else ends the subscription.
+    /// Expires a call. An unsubscribe stays queued, since nothing else would end the subscription.
     pub(crate) fn call_timed_out(&mut self, out: &mut Out) {
         let Some(id) = self.calls.first_limited() else {
             return;
@@ -179,7 +179,7 @@ impl Link {
         }
     }
 
-    /// A record has reached nobody: so has the call that it began.
+    /// Fails an undelivered record and its call.
     pub(super) fn fail(&mut self, record: Record, reason: Undelivered, out: &mut Out) {
         let token = self.end_call(&record.id, reason, out);
         if out.reports_unsent
@@ -215,7 +215,7 @@ impl Link {
         call.token
     }
 
-    /// A subscription of ours is over; its user is told if it had begun.
+    /// Ends one of our subscriptions, and notifies its reader if it was confirmed.
     pub(super) fn end_stream(&mut self, id: &MessageId, reason: StreamEnd, out: &mut Out) {
         if let Some(stream) = self.streams.remove(id)
             && stream.is_live

@@ -62,7 +62,8 @@ impl Node {
         for_connected && self.thin_out(|_| true)
     }
 
-    /// Whoever has most links, and more than one, loses one that is meant. `false` if there is none.
+    /// Drops one matching link of the owner with the most links, if it has several. Returns whether
+    /// a link was dropped.
     pub(super) fn thin_out(&mut self, is_meant: impl Fn(&Link) -> bool) -> bool {
         if self.config.admittance == Admittance::Ask {
             // Each app pays for itself.
@@ -80,7 +81,7 @@ impl Node {
         most.is_some()
     }
 
-    /// What we tell an app of ourselves; nothing of our additions to the wire to whoever answers.
+    /// Returns our register information. Extensions are omitted for an unnamed target.
     pub(super) fn own_info(&self, link: Option<LinkId>) -> PeerInfo {
         PeerInfo {
             is_gateway: self.config.is_gateway,

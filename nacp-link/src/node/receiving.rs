@@ -261,7 +261,7 @@ impl Node {
         }
     }
 
-    /// Somebody only asks what we declare.
+    /// Responds to a plain query for our declarations.
     fn tell_decl(&mut self, key: LinkKey, message: &Message) {
         let payload = self.config.decl.to_payload();
         if let Some(link) = self.links.get_mut(key) {

@@ -55,9 +55,8 @@ impl Node {
 
     /// Calls an ability or starts a job at another app.
     ///
-    /// The token settles as [`Settlement::Answered`](crate::Settlement::Answered) or
-    /// [`Settlement::Undelivered`](crate::Settlement::Undelivered), exactly once. Process items of an
-    /// event come as [`Event::Process`] before that. Returns the request's id.
+    /// Returns the request's id. The token settles exactly once, with the response or a delivery
+    /// failure. A job's progress updates arrive before that, as [`Event::Process`].
     ///
     /// When its timeout expires, a request is neither sent nor replayed any more. If it was already sent it may still
     /// be handled, and its response is discarded.
@@ -154,8 +153,8 @@ impl Node {
     /// Responds to a request, without backpressure. The token settles as delivered on the ACK, or as `discarded` if the
     /// request was already answered or cancelled.
     ///
-    /// An answer that is too large for the other side is replaced by `processor-rejected`, and settles
-    /// `too-large`.
+    /// A response that exceeds the peer's size limit is replaced by `processor-rejected`, and
+    /// settles as `too-large`.
     pub fn respond(
         &mut self,
         now: Instant,

@@ -24,7 +24,8 @@ use crate::queue::{PATIENCE, Pace};
 /// next.
 const TURN: usize = 24;
 
-/// How many events a turn tells, and what one message more brings: no reader's queue is filled at once.
+/// The events delivered per batch, plus those of one message, so that one batch cannot fill a
+/// reader's queue.
 const EVENTS: usize = 128;
 
 /// For so long after a reader has taken too long, others are waited for only [`BRIEFLY`]: there may be many that do not read,
@@ -256,7 +257,7 @@ impl Reader {
     }
 }
 
-/// Lets other tasks run, once. Unlike tokio's `yield_now`, another thread can go on with this one if they take long.
+/// Yields once. Unlike with tokio's `yield_now`, another thread can steal this task meanwhile.
 async fn give_way() {
     let mut has_waited = false;
     let waiting = std::future::poll_fn(|cx| {

@@ -8,8 +8,8 @@ use directories::ProjectDirs;
 #[derive(Debug)]
 pub(super) struct Opened(PathBuf);
 
-/// Opens a page in the user's browser. Its address is in a file that nobody else can read: others can see what programs are
-/// started with. `None` if it did not work; the user has the address, too.
+/// Opens a page in the user's browser, passing the URL in a private file because other users can
+/// see command lines. Returns `None` on failure.
 pub(super) fn open(url: &str) -> Option<Opened> {
     let folders = ProjectDirs::from("", "", "nacp-cli")?;
     fs::create_dir_all(folders.cache_dir()).ok()?;

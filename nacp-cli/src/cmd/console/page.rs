@@ -26,7 +26,7 @@ pub(super) struct Page {
     plan: Plan,
     target: nacp::Target,
     sockets: Sockets,
-    /// What its address begins with: who knows it may come in.
+    /// The secret URL prefix that grants access.
     token: String,
     /// Why the app could not be reached, the last time.
     failure: Mutex<Option<String>>,
@@ -46,7 +46,7 @@ struct About<'a> {
     reasons: BTreeMap<&'static str, &'static str>,
 }
 
-/// The page takes nothing from elsewhere, and nobody can show it in a frame.
+/// Forbids external resources and framing.
 const POLICY: &str = "default-src 'self'; img-src data:; frame-ancestors 'none'; base-uri 'none'";
 
 impl Page {
