@@ -176,6 +176,7 @@ impl Service {
             },
             output,
         )?;
+        interrupt.allow_slow_shutdown();
         let ended = self.reload_until(Some(node), end, output, interrupt).await;
         system::notify(&State::Stopping);
         if self.config.role == Role::Hub {

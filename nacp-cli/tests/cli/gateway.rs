@@ -122,7 +122,8 @@ fn who_is_named_in_the_file_comes_in_and_reaches_the_others() {
         "{metrics}"
     );
     // It has no abilities of its own, and what every app answers is not measured.
-    let of_handlers = |name: &&str| name.starts_with("nacp_handler");
+    let of_handlers =
+        |name: &&str| name.starts_with("nacp_handler") || name.starts_with("nacp_hub");
     assert!(!metrics.contains("nacp_handler_seconds_count"), "{metrics}");
     let names = names(include_str!("../../../deploy/grafana.json"));
     for name in names.into_iter().filter(|name| !of_handlers(name)) {

@@ -8,7 +8,7 @@ use rustix::process::Signal as UnixSignal;
 use serde_json::json;
 use tokio::time::{interval, timeout};
 
-use crate::support::{DEADLINE, Folder, OPEN, Service, app};
+use crate::support::{DEADLINE, Folder, OPEN, Service, app, disconnected};
 
 fn config(settings: &str) -> String {
     format!("{OPEN}hub.store = 'jobs.redb'\nhub.jobs.train.description = 'Trains'\n{settings}")
@@ -154,8 +154,14 @@ async fn a_running_attempt_and_its_caller_outlast_a_graceful_restart() {
     timeout(DEADLINE, job.next()).await.unwrap().unwrap();
     hub.signal(UnixSignal::TERM);
     hub.process.0.wait().unwrap();
+    disconnected(&caller).await;
+    let mut submitted_meanwhile = caller.run("hub", "train", &()).key("later").await.unwrap();
     let _hub = folder.spawn(&mut folder.command(&args));
     release.send(true).unwrap();
+    timeout(DEADLINE, submitted_meanwhile.response::<u32>())
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(
         timeout(DEADLINE, job.response::<u32>())
             .await

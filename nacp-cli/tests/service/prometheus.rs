@@ -79,7 +79,14 @@ async fn every_dashboard_query_has_data_from_histograms_and_from_summaries() {
     worker.heartbeat("gateway").await.unwrap();
     assert!(gateway.admit(app("intruder")).await.is_none());
     worker.publish_metrics();
-    let (_prometheus, address) = scrape(&folder, &[gateway.metrics_address(), &exporter]).await;
+    let hub = folder.spawn(
+        &mut folder.command("hub --store s --job j --listen 127.0.0.1:0 --metrics 127.0.0.1:0"),
+    );
+    let (_prometheus, address) = scrape(
+        &folder,
+        &[gateway.metrics_address(), hub.metrics_address(), &exporter],
+    )
+    .await;
 
     let dashboard: Value =
         serde_json::from_str(include_str!("../../../deploy/grafana.json")).unwrap();
@@ -88,22 +95,25 @@ async fn every_dashboard_query_has_data_from_histograms_and_from_summaries() {
         .filter_map(|panel| panel["targets"].as_array())
         .flatten()
         .collect();
-    assert_eq!(queries.len(), 12);
+    assert_eq!(queries.len(), 14);
     for query in queries
         .iter()
         .map(|target| target["expr"].as_str().unwrap())
     {
-        // The gateway has no handlers, and the worker has refused nothing.
-        for (app, lacks) in [("gateway", "nacp_handler"), ("scraped", "nacp_reports")] {
-            if !query.contains(lacks) {
-                let query = query.replace("$app", app).replace("$__rate_interval", "1m");
-                let path = query
-                    .bytes()
-                    .fold("/api/v1/query?query=".to_owned(), |path, byte| {
-                        format!("{path}%{byte:02x}")
-                    });
-                until(&query, || get(&address, &path).1.contains("\"value\"")).await;
-            }
+        let apps: &[_] = match query {
+            _ if query.contains("nacp_hub") => &["hub"],
+            _ if query.contains("nacp_handler") => &["scraped"],
+            _ if query.contains("nacp_reports") => &["gateway"],
+            _ => &["gateway", "scraped"],
+        };
+        for app in apps {
+            let query = query.replace("$app", app).replace("$__rate_interval", "1m");
+            let path = query
+                .bytes()
+                .fold("/api/v1/query?query=".to_owned(), |path, byte| {
+                    format!("{path}%{byte:02x}")
+                });
+            until(&query, || get(&address, &path).1.contains("\"value\"")).await;
         }
     }
 }

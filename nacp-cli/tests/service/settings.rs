@@ -143,3 +143,32 @@ fn systemd_is_notified_of_each_state() {
         assert!(message.starts_with(state.as_bytes()), "{state}");
     }
 }
+
+#[tokio::test]
+async fn memory_pressure_disconnects_and_logs_only_the_app_at_fault() {
+    let folder = Folder::new();
+    let gateway = folder.gateway(&format!("{OPEN}memory-max = '2MiB'"));
+    let modest = gateway.admit(app("modest")).await.unwrap();
+    let greedy = gateway.admit(app("greedy")).await.unwrap();
+    let mut held = Vec::new();
+    while !gateway.log().contains("within memory_max app=greedy") {
+        assert!(held.len() < 4096, "the gateway holds more than its limit");
+        held.push(
+            greedy
+                .subscribe("gateway", &format!("{:01000}", held.len()))
+                .await,
+        );
+    }
+    modest.heartbeat("gateway").await.unwrap();
+    assert!(!gateway.log().contains("modest"));
+}
+
+#[tokio::test]
+async fn shutdown_succeeds_although_an_app_does_not_respond() {
+    let folder = Folder::new();
+    let mut gateway = folder.gateway(OPEN);
+    let _app = gateway.admit(app("a")).await.unwrap();
+    gateway.signal(Signal::TERM);
+    // This blocks the only thread on which the app could respond.
+    assert_eq!(gateway.process.0.wait().unwrap().code(), Some(0));
+}
