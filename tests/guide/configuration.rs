@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use nacp::proto::ReassemblyLimits;
 use nacp::transport::Options;
-use nacp::{AppId, Config, ConnectStage, MemoryTransport, NApp};
+use nacp::{AppId, Config, ConnectStage, HubConfig, HubJob, MemoryTransport, NApp};
 
-const PAGE: &str = include_str!("../../docs/guide/configuration.md");
+const PAGES: &str = concat!(
+    include_str!("../../docs/guide/configuration.md"),
+    include_str!("../../docs/protocol.md")
+);
 
 /// Returns the first two columns of the table under a heading.
 fn table(heading: &str) -> BTreeMap<String, String> {
-    let (_, section) = PAGE.split_once(&format!("# {heading}\n")).unwrap();
+    let (_, section) = PAGES.split_once(&format!("# {heading}\n")).unwrap();
     let lines = section.lines().skip_while(|line| !line.starts_with('|'));
     let rows = lines.take_while(|line| line.starts_with('|')).skip(2);
     rows.map(|row| {
@@ -74,6 +77,23 @@ fn link_options_match() {
 #[test]
 fn job_options_match() {
     assert_eq!(table("Jobs"), fields(&nacp_jobs::Config::default(), &[]));
+}
+
+#[test]
+fn hub_options_match() {
+    assert_eq!(table("Hub"), fields(&HubConfig::default(), &["jobs"]));
+    assert_eq!(
+        table("Retries"),
+        fields(&HubJob::new("job"), &["name", "description"])
+    );
+}
+
+#[test]
+fn the_specification_gives_the_same_defaults() {
+    let options = table("Links");
+    for (name, default) in table("4.6 Timers and defaults") {
+        assert_eq!(options[&name], default, "{name}");
+    }
 }
 
 #[test]

@@ -14,13 +14,16 @@ use markdown::{pages, root};
 const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo add ", ".ci/standalone", "/^cargo add /"),
     ("cargo bench -p ", ".ci/run", "cargo bench --workspace"),
-    ("cargo install --locked --path nacp-cli", ".ci/release", "cargo install "),
+    ("cargo install --locked --path nacp-cli", ".ci/release", "cargo install --path"),
     ("cargo run -p nacp-cli -- demo", ".ci/release", "nacp-cli demo"),
     ("cargo run -p nacp-cli -- probe 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli probe 127.0.0.1:7420"),
     ("cargo run -p nacp-cli -- serve ws://", "js/test/readme.test.js", "\"serve\""),
     ("cargo run -p nacp-link --example tcp_driver", "nacp-link/Cargo.toml", "test = true"),
     ("cargo test ", ".ci/run", "cargo test --workspace"),
     ("nacp-cli demo", ".ci/release", "nacp-cli demo"),
+    ("nacp-cli hub --store jobs.redb --job report", "js/test/example.test.js", "\"--job\", \"report\""),
+    ("node js/examples/reports/backend.js ", "js/test/example.test.js", "launch(t, \"backend.js\""),
+    ("node js/examples/reports/worker.js ", "js/test/example.test.js", "launch(t, \"worker.js\""),
     ("npm ci && npm run lint && npm test", ".ci/run", "npm test"),
 ];
 
