@@ -249,7 +249,11 @@ impl Hub {
             HubPurpose::Reported(id) if settlement == Settlement::Delivered => {
                 self.handle_reported(id)
             }
-            HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
+            HubPurpose::Stop(orphan) if settlement.undelivered().is_some() => {
+                let (worker, name, key) = *orphan;
+                self.workers.add_orphan(worker, name, key);
+            }
+            HubPurpose::Stop(_) | HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
         }
     }
 

@@ -83,6 +83,8 @@ pub(crate) enum HubPurpose {
     Lease(AppId, bool),
     /// The delivery of a retained failure.
     Reported(JobId),
+    /// The end of a superseded attempt at a plain worker: the worker, the job name and the attempt key.
+    Stop(Box<(AppId, Text, Text)>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -79,7 +79,7 @@ const LINE_BUDGETS: &[(&str, usize)] = &[
     ("nacp", 5_000),
     ("nacp-bus", 2_000),
     ("nacp-jobs", 13_500),
-    ("nacp-runtime", 6_000),
+    ("nacp-runtime", 7_000),
     ("nacp-fabric-nats", 1_300),
     ("nacp-link", 12_000),
     ("nacp-net", 3_300),

@@ -7,6 +7,7 @@ use sha2::{Digest as _, Sha256};
 use super::record::{Field, Record};
 use super::table::Job;
 use super::{Commit, Hub, Read};
+use crate::controls::Operator;
 use crate::digest::Digest;
 use crate::failure::{self, Failure};
 use crate::history::JobStage;
@@ -27,9 +28,21 @@ impl Hub {
         if !self.is_closed
             && let Err(refusal) = self.attach(io, request)
         {
-            io.respond(&request.running, refusal);
+            self.refuse(io, Operator::Remote(request.running.clone()), refusal);
         }
         true
+    }
+
+    /// A hub that has been fenced and does not know it yet must not claim that a job is missing or different, so a final
+    /// refusal waits for a write.
+    pub(super) fn refuse(&mut self, io: &mut Io, operator: Operator, refusal: Answer) {
+        if matches!(refusal.why(), Some("forbidden" | "limit-reached")) {
+            return operator.respond(io, refusal);
+        }
+        match self.check_store() {
+            Ok(()) => self.store.after_commit(Commit::Respond(operator, refusal)),
+            Err(unavailable) => operator.respond(io, unavailable),
+        }
     }
 
     fn attach(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {

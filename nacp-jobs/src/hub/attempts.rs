@@ -132,6 +132,18 @@ impl Hub {
     }
 
     pub(super) fn restore_attempt(&mut self, id: JobId, record: &Record) {
+        for attempt in &record.attempts {
+            if matches!(
+                attempt.end,
+                Some(AttemptEnd::Lost | AttemptEnd::TimedOut | AttemptEnd::HandedOver)
+            ) {
+                self.workers.add_orphan(
+                    attempt.worker.clone(),
+                    record.name.clone(),
+                    self.store.meta.attempt_key(id, attempt.number),
+                );
+            }
+        }
         if let Some(last) = record.attempts.last().filter(|last| last.end.is_none()) {
             self.insert_attempt(id, &record.name, &last.worker, last.number, Phase::Detached);
             self.workers.change_or_insert(&last.worker).via_gateway = record.via_gateway;

@@ -244,9 +244,14 @@ impl Hub {
 /// Aborts a keyed job at a plain worker.
 fn abort(io: &mut Io, worker: &AppId, name: &Text, key: &Text) -> Result<(), Refused> {
     let request = join_request(worker, name, key);
-    let (id, _) = io.send(Purpose::Probe, |node, now, token| {
-        node.request(now, &request, token)
-    })?;
+    let (id, _) = io.send(
+        Purpose::Hub(HubPurpose::Stop(Box::new((
+            worker.clone(),
+            name.clone(),
+            key.clone(),
+        )))),
+        |node, now, token| node.request(now, &request, token),
+    )?;
     io.node
         .signal(io.now, worker, &id, &Signal::Abort, None)
         .map(drop)

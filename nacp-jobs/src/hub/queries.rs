@@ -41,7 +41,7 @@ impl Hub {
         operator: Operator,
     ) {
         match self.reply(io, app, ability, argument) {
-            Err(refusal) => operator.respond(io, refusal),
+            Err(refusal) => self.refuse(io, operator, refusal),
             Ok(Reply::Now(payload)) => operator.respond(io, Answer::ok(payload)),
             Ok(Reply::Record(id)) => self.store.after_commit(Commit::Respond(
                 operator,

@@ -184,13 +184,9 @@ impl Hub {
 
     pub(crate) fn handle_report(&mut self, request: &Requested) -> Result<(), Answer> {
         self.check_store()?;
-        // Behind a gateway a report can arrive before its worker is listed.
-        let worker = self.workers.change(&request.from).ok_or_else(|| {
-            Failure::new("this app is not one of the hub's workers")
-                .unavailable()
-                .rejected()
-        })?;
-        worker.silent_ticks = 0;
+        if let Some(worker) = self.workers.change(&request.from) {
+            worker.silent_ticks = 0;
+        }
         let mut items = request.payload.items();
         let (report, checkpoint): (Report, _) = (
             argument::decode(&items.next().unwrap_or_default())?,

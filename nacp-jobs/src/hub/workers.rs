@@ -163,13 +163,18 @@ impl Workers {
                 if let Some(worker) = worker {
                     worker.wants_list = true;
                 }
-                if self.orphans.len() == MAX_ORPHANS {
-                    self.orphans.pop_front();
-                }
-                self.orphans.push_back((app, name, key));
+                self.add_orphan(app, name, key);
             }
             (_, None) => {}
         }
+    }
+
+    /// Remembers an attempt that may still be running, in case its worker is a plain one.
+    pub(super) fn add_orphan(&mut self, app: AppId, name: Text, key: Text) {
+        if self.orphans.len() == MAX_ORPHANS {
+            self.orphans.pop_front();
+        }
+        self.orphans.push_back((app, name, key));
     }
 
     /// Forgets those of a plain worker's superseded attempts that `stop` has dealt with, given the name and the key.

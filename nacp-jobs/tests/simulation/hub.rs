@@ -25,6 +25,7 @@ pub(crate) struct Stored {
     attempts: Vec<AttemptInfo>,
     #[serde(default)]
     is_aborted: bool,
+    pause: Option<bool>,
     /// The call that created it, until it has succeeded.
     #[serde(skip)]
     pub(crate) call: Option<usize>,

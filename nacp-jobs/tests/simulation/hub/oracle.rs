@@ -218,8 +218,7 @@ impl<'a> Oracle<'a> {
             "16.6.6 an attempt is lost within its lease",
             entry,
         );
-        self.paused
-            .extend((job.stage == JobStage::Paused).then_some(id));
+        self.paused.extend(job.pause.is_some().then_some(id));
         self.ended.extend(job.stage.is_finished().then_some(id));
     }
 
