@@ -61,6 +61,8 @@ const RELAYED: &[(&str, PeerId)] = &[("nacp gateway", PeerId::NacpRelay), ("NATS
 
 const JOBS: &[(&str, PeerId)] = &[
     ("nacp, direct", PeerId::NacpJobs),
+    ("nacp hub, file", PeerId::NacpHub),
+    ("nacp hub, Postgres", PeerId::NacpHubPostgres),
     ("BullMQ²", PeerId::Bullmq),
 ];
 

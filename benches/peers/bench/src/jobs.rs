@@ -1,5 +1,6 @@
 //! Durable jobs, from submission to result. Each echoes 64 bytes, and is on disk when accepted and when finished.
 
+mod backlog;
 mod bullmq;
 pub mod nacp;
 
@@ -47,10 +48,10 @@ impl Load {
 }
 
 pub async fn run(peer: PeerId, workload: Workload, flavor: Flavor, scale: f64) -> Result<Sample> {
-    let load = Load::of(workload, scale)?;
-    let metrics = match peer {
-        PeerId::Bullmq => bullmq::run(load)?,
-        _ => nacp::run(flavor, load).await?,
+    let metrics = match (peer, workload) {
+        (_, Workload::J5) => backlog::run(peer, flavor, scale).await?,
+        (PeerId::Bullmq, _) => bullmq::run(Load::of(workload, scale)?)?,
+        _ => nacp::run(peer, flavor, Load::of(workload, scale)?).await?,
     };
     let named = |(name, value)| (format!("{}_{name}", workload.name()), value);
     Ok(metrics.into_iter().map(named).collect())

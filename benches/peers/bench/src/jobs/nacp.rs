@@ -1,39 +1,48 @@
-//! nacp's keyed jobs, stored by the worker.
+//! nacp's keyed jobs, stored by the worker or by a hub.
 
 use std::{
     hash::{BuildHasher, RandomState},
     net::SocketAddr,
+    ops::Range,
     path::PathBuf,
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Instant,
 };
 
-use ::nacp::{HandlerError, JobContext, JobStorage, JobStore, NApp};
+use ::nacp::{
+    Change, Entries, HandlerError, HubConfig, HubStorage, JobContext, JobStorage, JobStore, NApp,
+    PostgresStore, StorageError,
+};
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use clap::Subcommand;
-use nacp_store::{Change, Entries, StorageError};
+use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::{Load, Metrics};
 use crate::{
-    children::Server,
+    children::{Broker, BrokerKind, Server},
+    measure::family_cpu_ns,
     peers::{
-        fan_out,
-        nacp::{SERVER, connected, listening},
+        PeerId, fan_out,
+        nacp::{SERVER, connected, dialing, listening},
     },
     runtime::Flavor,
     tally::TALLY,
     workload::per_second,
 };
 
-const JOB: &str = "echo";
+pub(super) const JOB: &str = "echo";
 
 /// The processes that the job workloads start.
 #[derive(Subcommand)]
 pub enum Role {
     /// A worker that listens and has its own store
     Standalone { store: PathBuf, slots: usize },
+    /// A hub on a file or a PostgreSQL URL
+    Hub { store: String },
+    /// A worker that dials a hub
+    Worker { hub: SocketAddr, slots: usize },
 }
 
 impl Role {
@@ -43,19 +52,31 @@ impl Role {
                 let worker = NApp::builder(SERVER).jobs(Counted(JobStore::open(store)?));
                 listening(worker.job(JOB, echo).at_most(slots)).await
             }
+            Role::Hub { store } => {
+                let (hub, config) = (NApp::builder(SERVER), HubConfig::new([JOB]));
+                let hub = if store.starts_with("postgres://") {
+                    hub.hub(Counted(PostgresStore::connect(&store).await?), config)
+                } else {
+                    hub.hub(Counted(JobStore::open(store)?), config)
+                };
+                listening(hub).await
+            }
+            Role::Worker { hub, slots } => {
+                dialing(NApp::builder("worker").job(JOB, echo).at_most(slots), hub).await
+            }
         }
     }
 }
 
-async fn echo(_: JobContext, argument: String) -> Result<String, HandlerError> {
+pub(super) async fn echo(_: JobContext, argument: String) -> Result<String, HandlerError> {
     Ok(argument)
 }
 
 /// Counts commits in `TALLY`. Each is one `fdatasync`.
-struct Counted(JobStore);
+struct Counted<S>(S);
 
 #[async_trait]
-impl JobStorage for Counted {
+impl<S: JobStorage> JobStorage for Counted<S> {
     async fn load(&self) -> Result<Entries, StorageError> {
         self.0.load().await
     }
@@ -66,7 +87,64 @@ impl JobStorage for Counted {
     }
 }
 
-fn next_key(is_random: bool) -> String {
+#[async_trait]
+impl<S: HubStorage> HubStorage for Counted<S> {
+    async fn acquire(&self) -> Result<(), StorageError> {
+        self.0.acquire().await
+    }
+
+    async fn fenced(&self) {
+        self.0.fenced().await
+    }
+
+    async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        self.0.get(keys).await
+    }
+
+    async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {
+        self.0.scan(range, limit).await
+    }
+}
+
+/// A store that is deleted when this is dropped.
+pub(super) enum Store {
+    File(TempDir),
+    Postgres(Broker),
+}
+
+impl Store {
+    pub(super) fn create(peer: PeerId) -> Result<Self> {
+        Ok(match peer {
+            PeerId::NacpHubPostgres => Store::Postgres(Broker::start(BrokerKind::Postgres)?),
+            _ => Store::File(tempfile::tempdir()?),
+        })
+    }
+
+    fn location(&self) -> String {
+        match self {
+            Store::File(folder) => folder.path().join("jobs.redb").display().to_string(),
+            Store::Postgres(server) => format!("postgres://postgres@{}/postgres", server.addr),
+        }
+    }
+
+    pub(super) fn start_hub(&self, flavor: Flavor) -> Result<Server> {
+        spawn(flavor, &["hub", &self.location()])
+    }
+
+    /// The CPU time that the store has used outside the hub's process.
+    pub(super) fn cpu_ns(&self) -> Result<u64> {
+        match self {
+            Store::File(_) => Ok(0),
+            Store::Postgres(server) => family_cpu_ns(server.pid()),
+        }
+    }
+}
+
+fn spawn(flavor: Flavor, role: &[&str]) -> Result<Server> {
+    Server::spawn(&[&["jobs", "--rt", flavor.name()], role].concat())
+}
+
+pub(super) fn next_key(is_random: bool) -> String {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     let n = NEXT.fetch_add(1, Relaxed);
     if is_random {
@@ -94,22 +172,23 @@ async fn complete(client: &NApp, load: Load, count: u64) -> Result<f64> {
     Ok(per_second(count, start.elapsed()))
 }
 
-pub(super) async fn run(flavor: Flavor, load: Load) -> Result<Metrics> {
-    let folder = tempfile::tempdir()?;
-    let store = folder.path().join("jobs.redb").display().to_string();
-    let mut worker = Server::spawn(&[
-        "jobs",
-        "--rt",
-        flavor.name(),
-        "standalone",
-        &store,
-        &load.slots.to_string(),
-    ])?;
-    let client = connected(worker.addr).await?;
+pub(super) async fn run(peer: PeerId, flavor: Flavor, load: Load) -> Result<Metrics> {
+    let (store, slots) = (Store::create(peer)?, load.slots.to_string());
+    let (mut owner, _worker) = if peer == PeerId::NacpJobs {
+        (
+            spawn(flavor, &["standalone", &store.location(), &slots])?,
+            None,
+        )
+    } else {
+        let hub = store.start_hub(flavor)?;
+        let worker = spawn(flavor, &["worker", &hub.addr.to_string(), &slots])?;
+        (hub, Some(worker))
+    };
+    let client = connected(owner.addr).await?;
     complete(&client, load, load.warm_up).await?;
-    let before = worker.received_of(u64::MAX)?.count;
+    let before = owner.received_of(u64::MAX)?.count;
     let rate = complete(&client, load, load.count).await?;
-    let syncs = worker.received_of(u64::MAX)?.count - before;
+    let syncs = owner.received_of(u64::MAX)?.count - before;
     Ok(vec![
         ("jobs_s", rate),
         ("syncs", syncs as f64 / load.count as f64),
