@@ -166,6 +166,14 @@ impl Endpoint {
         }
     }
 
+    /// Returns the next write early, so that the store works while [`handle_written`](Self::handle_written) runs. Optional.
+    ///
+    /// Call it only when the outstanding write has succeeded. Both writes must still be reported, in order.
+    #[must_use = "the write must be executed"]
+    pub fn next_write(&mut self) -> Option<Vec<crate::effect::Change>> {
+        self.worker.flush_early()
+    }
+
     /// Reports the result of the outstanding [`Effect::Write`](crate::Effect::Write).
     pub fn handle_written(&mut self, now: Instant, result: Result<(), &str>) {
         self.touch(now);

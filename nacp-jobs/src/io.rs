@@ -57,6 +57,7 @@ pub(crate) enum Purpose {
 pub(crate) enum Timer {
     Retention,
     StoreRetry,
+    StoreLinger,
     Positions(HandlerId),
     Readers(AppId),
     Control(JobId),

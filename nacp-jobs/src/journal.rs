@@ -51,6 +51,8 @@ enum Phase<W> {
 pub(crate) struct Journal<W = (JobId, Waiter)> {
     next: Batch<W>,
     phase: Phase<W>,
+    /// The waiters of a committed batch that has not been reported, although the next write has begun.
+    unreported: Option<Vec<W>>,
     failures: u32,
     error: Option<String>,
 }
@@ -60,6 +62,7 @@ impl<W> Default for Journal<W> {
         Self {
             next: Batch::default(),
             phase: Phase::Ready,
+            unreported: None,
             failures: 0,
             error: None,
         }
@@ -85,6 +88,19 @@ impl Journal {
         self.next
             .changes
             .extend(fields.map(|field| (entry_key(job, field), None)));
+    }
+
+    /// Returns whether the next write holds up more than the acceptance of queued jobs.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.next
+            .waiters
+            .iter()
+            .any(|(_, waiter)| *waiter != Waiter::Accept)
+    }
+
+    /// Returns whether the next write only accepts jobs that must queue anyway.
+    pub(crate) fn only_accepts(&self) -> bool {
+        matches!(self.phase, Phase::Ready) && !self.next.waiters.is_empty() && !self.is_urgent()
     }
 
     /// Waits for the changes made so far, of which there must be at least one.
@@ -137,7 +153,22 @@ impl<W> Journal<W> {
         Some(changes)
     }
 
+    /// Returns the next write when the current one has succeeded, ahead of [`committed`](Self::committed).
+    pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
+        if !self.has_changes()
+            || self.unreported.is_some()
+            || !matches!(self.phase, Phase::Writing(_))
+        {
+            return None;
+        }
+        self.unreported = Some(self.committed());
+        self.flush()
+    }
+
     pub(crate) fn committed(&mut self) -> Vec<W> {
+        if let Some(waiters) = self.unreported.take() {
+            return waiters;
+        }
         let Phase::Writing(batch) = std::mem::replace(&mut self.phase, Phase::Ready) else {
             return Vec::new();
         };

@@ -73,6 +73,8 @@ pub(crate) struct Worker {
     hubs: Hubs,
     retention: Retention,
     retention_alarm: Alarm,
+    /// When a commit last started a handler, unless a write has begun since.
+    started_at: Option<Instant>,
     journal: Option<Journal>,
     idle_waiters: Vec<Token>,
 }
@@ -97,6 +99,7 @@ impl Worker {
             controls: Controls::default(),
             hubs: Hubs::default(),
             retention: Retention::default(),
+            started_at: None,
             retention_alarm: Alarm::default(),
             journal: None,
             idle_waiters: Vec::new(),
@@ -166,9 +169,7 @@ impl Worker {
         while let Some(receipt) = self.readers.poll(io) {
             self.handle_receipt(io, receipt);
         }
-        if let Some(changes) = self.journal.as_mut().and_then(Journal::flush) {
-            io.emit(Effect::Write(changes));
-        }
+        self.flush(io);
     }
 
     pub(crate) fn notify_idle(&mut self, io: &mut Io) {

@@ -1,12 +1,17 @@
 //! Invariant 9: a result is reported only after it is committed.
 
-use tokio::time::timeout;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, timeout};
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, results, secs, submit};
 use crate::logs::assert_logged;
 use crate::work::{Work, work};
 
 in_each_topology! {
+    short_jobs_behind_one_slot_take_one_commit_each,
+    a_queued_job_is_accepted_without_waiting_for_the_running_one,
     a_result_waits_for_its_commit_which_is_retried_with_backoff,
     a_failing_store_refuses_work_and_is_unhealthy_until_it_recovers,
     a_checkpoint_waits_for_the_store_to_recover,
@@ -90,5 +95,38 @@ async fn a_dispatcher_avoids_a_failing_store_until_it_recovers(cluster: &mut Clu
     cluster.disk("a").state().is_full = false;
     cluster.drain("b").await;
     assert_eq!(result(dispatch(&caller, work(8, 1))).await, Ok(8));
+    Ok(())
+}
+
+async fn one_slot_on_a_slow_disk(cluster: &mut Cluster) -> nacp::NApp {
+    cluster.worker_with("a", |builder| builder.at_most(1)).await;
+    let caller = cluster.caller("caller").await;
+    pass(1.0).await;
+    cluster.disk("a").state().latency = Duration::from_millis(10);
+    caller
+}
+
+async fn short_jobs_behind_one_slot_take_one_commit_each(cluster: &mut Cluster) -> Outcome {
+    let caller = &one_slot_on_a_slow_disk(cluster).await;
+    join_all((0..10).map(|first| async move {
+        for id in (first..100).step_by(10) {
+            assert_eq!(result(submit(caller, work(id, 0)).await).await, Ok(id));
+        }
+    }))
+    .await;
+    // The first job's start has no outcome to share a commit with.
+    assert_eq!(cluster.disk("a").state().commits, 101);
+    Ok(())
+}
+
+async fn a_queued_job_is_accepted_without_waiting_for_the_running_one(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let caller = one_slot_on_a_slow_disk(cluster).await;
+    let running = submit(&caller, work(1, 5)).await;
+    running.accepted().await?;
+    let start = Instant::now();
+    submit(&caller, work(2, 0)).await.accepted().await?;
+    assert_eq!(start.elapsed(), Duration::from_millis(11));
     Ok(())
 }

@@ -14,6 +14,7 @@ pub(crate) struct State {
     pub(crate) entries: BTreeMap<Vec<u8>, Vec<u8>>,
     pub(crate) is_full: bool,
     pub(crate) latency: Duration,
+    pub(crate) commits: usize,
     pub(crate) failed_writes: Vec<Instant>,
 }
 
@@ -67,6 +68,7 @@ impl JobStorage for Mount {
             state.failed_writes.push(Instant::now());
             return Err("disk full".into());
         }
+        state.commits += 1;
         for (key, value) in changes {
             match value {
                 Some(value) => state.entries.insert(key, value),

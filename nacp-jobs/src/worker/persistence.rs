@@ -11,6 +11,7 @@ use super::state::{Input, State};
 use super::{Phase, Worker};
 use crate::clock::WallClock;
 use crate::digest::Digest;
+use crate::effect::{Change, Effect};
 use crate::failure::Failure;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer};
@@ -20,6 +21,9 @@ use crate::wire::encode;
 
 /// A job that was running at so many crashes, without a checkpoint between them, is quarantined.
 const MAX_STARTS: u32 = 5;
+
+/// How long the acceptance of queued jobs waits to share a write with the outcome of a job that has just started.
+const LINGER: Duration = Duration::from_millis(1);
 
 /// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
 const MAX_CLOCK_STEP: u64 = 10_000_000;
@@ -152,11 +156,17 @@ impl Worker {
         if self.journal.is_none() {
             return self.accept(io, id);
         }
+        let key = self.jobs.get(&id).and_then(|job| job.job_key());
+        let replaces = key.is_some_and(|key| self.retention.find(&key).is_some());
         self.store(id, |journal, key, job| {
             job.is_accepted = false;
-            journal.delete(key);
+            if replaces {
+                journal.delete(key);
+            }
             journal.set(key, Field::Argument, Some(job.argument.clone()));
-            journal.set(key, Field::Checkpoint, job.checkpoint().cloned());
+            if let Some(checkpoint) = job.checkpoint() {
+                journal.set(key, Field::Checkpoint, Some(checkpoint.clone()));
+            }
             journal.wait(id, Waiter::Accept);
         });
         self.store_header(id);
@@ -194,6 +204,29 @@ impl Worker {
         }
     }
 
+    /// Starts a write if one is due.
+    pub(crate) fn flush(&mut self, io: &mut Io) {
+        let Some(journal) = &mut self.journal else {
+            return;
+        };
+        let linger = self
+            .started_at
+            .map_or(Duration::ZERO, |at| LINGER.saturating_sub(io.now - at));
+        if !linger.is_zero() && self.phase == Phase::Serving && journal.only_accepts() {
+            io.wake_after(linger, Timer::StoreLinger);
+        } else if let Some(changes) = journal.flush() {
+            self.started_at = None;
+            io.emit(Effect::Write(changes));
+        }
+    }
+
+    pub(crate) fn flush_early(&mut self) -> Option<Vec<Change>> {
+        self.journal
+            .as_mut()
+            .filter(|journal| journal.is_urgent())?
+            .flush_early()
+    }
+
     pub(crate) fn handle_committed(&mut self, io: &mut Io) {
         for (id, waiter) in self
             .journal
@@ -209,6 +242,9 @@ impl Worker {
                 (Waiter::Accept, _) => self.accept(io, id),
                 (Waiter::Abort, Some(job)) => job.is_abort_committed = true,
                 (Waiter::Advance(step), Some(job)) if job.step == step => {
+                    if job.state == State::Starting {
+                        self.started_at = Some(io.now);
+                    }
                     self.apply(io, id, Input::Committed)
                 }
                 (Waiter::Abort | Waiter::Advance(_), _) => {}

@@ -4,6 +4,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
+use futures_util::future::join;
 use nacp_jobs::Change;
 use nacp_store::{Entries, StorageError};
 
@@ -19,16 +20,26 @@ impl Driver {
     pub(super) fn spawn_write(self: &Arc<Self>, changes: Vec<Change>) {
         let driver = Arc::clone(self);
         self.runtime.spawn(async move {
-            let error = guarded(driver.store(changes))
-                .await
-                .err()
-                .map(|error| error.to_string());
-            driver.drive(|state, now| {
-                state
-                    .endpoint
-                    .handle_written(now, error.as_deref().map_or(Ok(()), Err))
-            });
+            let mut written = guarded(driver.store(changes)).await;
+            while written.is_ok()
+                && let Some(changes) = driver.next_write()
+            {
+                // The first poll starts the write, which then overlaps the work that the last commit releases.
+                let report = async { driver.handle_written(Ok(())) };
+                (written, ()) = join(guarded(driver.store(changes)), report).await;
+            }
+            driver.handle_written(written);
         });
+    }
+
+    fn next_write(&self) -> Option<Vec<Change>> {
+        self.lock().endpoint.next_write()
+    }
+
+    fn handle_written(self: &Arc<Self>, written: Result<(), StorageError>) {
+        let error = written.err().map(|error| error.to_string());
+        let result = error.as_deref().map_or(Ok(()), Err);
+        self.drive(|state, now| state.endpoint.handle_written(now, result));
     }
 
     async fn store(&self, changes: Vec<Change>) -> Result<(), StorageError> {
