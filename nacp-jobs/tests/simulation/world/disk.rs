@@ -49,6 +49,12 @@ impl Process {
             env.commit(app_of(self.host), changes);
         }
         if matches!(boundary, None | Some(Boundary::AfterReport)) {
+            if is_ok
+                && !is_hub
+                && let Some(next) = self.endpoint.next_write()
+            {
+                self.begin_write(env, next);
+            }
             let report = if is_hub {
                 Endpoint::handle_hub_written
             } else {
