@@ -1,7 +1,6 @@
 // Starts `nacp-cli`, from where NACP_CLI says or where `cargo build` puts it.
 
 import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
@@ -13,7 +12,10 @@ const running = new Set();
 export async function start(...args) {
   const child = spawn(cli, args, { stdio: ["ignore", "pipe", "ignore"] });
   running.add(child);
-  const [line] = await once(createInterface(child.stdout), "line");
+  const line = await new Promise((resolve, reject) => {
+    createInterface(child.stdout).once("line", resolve);
+    child.once("close", (code) => reject(new Error(`\`nacp-cli ${args.join(" ")}\` exited with code ${code}`)));
+  });
   return { child, line };
 }
 

@@ -2,7 +2,7 @@
 
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -35,7 +35,14 @@ export async function server(t, command, scheme = "ws://") {
   };
 }
 
-export const gateway = (t, name = "gateway", scheme = undefined) => server(t, (address) => ["serve", address, "--gateway", "--as", name], scheme);
+export async function gateway(t, name = "gateway", scheme = undefined) {
+  const file = join(await tempFolder(t), "gateway.toml");
+  const command = async (address) => {
+    await writeFile(file, `name = "${name}"\nlisten = ["${address}"]\neverybody = true\n`);
+    return ["gateway", file];
+  };
+  return server(t, command, scheme);
+}
 
 /** Stops an app's networking without notifying its peers. */
 export function crash(app) {

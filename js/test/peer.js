@@ -90,6 +90,12 @@ const abilities = {
 };
 
 const jobs = {
+  /** Fails after its first checkpoint, and returns that in the next attempt. */
+  async flaky(value, { attempt, checkpoint, lastCheckpoint }) {
+    if (attempt > 1) return lastCheckpoint;
+    await checkpoint(value + 1);
+    throw new Error("on purpose");
+  },
   /** Ignores an abort. */
   endless: () => new Promise(() => handled.push(0)),
   async *count({ to }, context) {

@@ -2,8 +2,9 @@
 
 use std::collections::HashMap;
 use std::future::{IntoFuture as _, pending};
+use std::time::Duration;
 
-use nacp::{Builder, HandlerError, JobContext, LinkState, RequestError};
+use nacp::{Builder, HandlerError, HubConfig, JobContext, JobStore, LinkState, RequestError};
 use serde_json::{Value, json};
 
 use super::{JS, Kind, Pair, abilities};
@@ -148,6 +149,22 @@ async fn equal_values_are_the_same_argument_in_both_directions() -> Outcome {
     within("acceptance", job.accepted()).await?;
     within("the abort", job.abort()).await?;
     assert_eq!(pair.call::<Value>("outcome", ()).await?["kind"], "aborted");
+    Ok(())
+}
+
+#[tokio::test]
+#[ignore = "needs node"]
+async fn a_hub_behind_a_gateway_resumes_javascript_from_its_checkpoint() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let store = JobStore::open(folder.path().join("jobs.redb"))?;
+    let mut config = HubConfig::new(["flaky"]);
+    (config.jobs[0].retries, config.jobs[0].retry_delay) = (1, Duration::from_millis(1));
+    let pair = Pair::with(Kind::Relayed, json!({}), |builder| {
+        builder.hub(store, config)
+    })
+    .await;
+    let run = json!({"job": "flaky", "argument": 41, "key": "k"});
+    assert_eq!(pair.call::<Value>("run", run).await?["result"], 42);
     Ok(())
 }
 
