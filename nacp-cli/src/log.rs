@@ -24,9 +24,13 @@ const WINDOW: Duration = Duration::from_secs(10);
 pub(crate) fn init(global: &GlobalArgs, command: &Command) {
     let is_server = matches!(
         command,
-        Command::Gateway(_) | Command::Hub(_) | Command::Serve(_) | Command::Work(_)
+        Command::Gateway(_) | Command::Hub(_) | Command::Serve(_)
     );
     let filter = match global.verbose {
+        // A worker prints its own lines for failed jobs and failed connection attempts.
+        0 if matches!(command, Command::Work(_)) && !global.quiet => {
+            "nacp=warn,nacp_link::out=error,nacp_jobs::worker::transition=error"
+        }
         0 if is_server && !global.quiet => "nacp=warn",
         0 => return,
         1 => "nacp=debug",

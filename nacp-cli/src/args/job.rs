@@ -11,7 +11,8 @@ Examples:
 
 This never starts a job. The exit code is 1 if the job has failed, was aborted
 or is unknown, and 5 if it is unfinished with --no-wait. Progress goes to
-standard error. Ctrl-C leaves the job running.";
+standard error. Ctrl-C leaves the job running. --timeout limits the time between
+two updates.";
 
 const LOGS: &str = "\
 Examples:

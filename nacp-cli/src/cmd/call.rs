@@ -245,7 +245,7 @@ impl Called<'_> {
     /// Prints the outcome, which is `None` for a detached job.
     fn print(
         mut self,
-        command: &str,
+        command: &'static str,
         response: Result<Option<Payload>, Stop>,
         began: Instant,
         output: &mut Output,
@@ -263,7 +263,10 @@ impl Called<'_> {
                 self.items = None;
                 output.human(escaped(self.key.unwrap_or_default()))?;
             }
-            Err(Stop::Failed(failure)) => {
+            Err(Stop::Failed(mut failure)) => {
+                if failure.stage == "call" {
+                    failure.stage = command;
+                }
                 output.document(command, self, Some(&failure))?;
                 return Err(Stop::Told(failure));
             }

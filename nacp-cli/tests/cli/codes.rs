@@ -14,6 +14,9 @@ const DIALLING: &[&[&str]] = &[
     &["probe", "TARGET"],
     &["call", "-t", "TARGET", "echo"],
     &["jobs", "TARGET"],
+    &["result", "TARGET", "run-7"],
+    &["logs", "TARGET", "run-7"],
+    &["retry", "TARGET", "run-7"],
     &["ls", "TARGET"],
     &["pause", "TARGET", "request-1"],
     &["resume", "TARGET", "request-1"],
@@ -24,7 +27,9 @@ const DIALLING: &[&[&str]] = &[
     &["bench", "rtt", "TARGET"],
 ];
 
-const NO_DIAL: [&str; 11] = [
+const NO_DIAL: [&str; 12] = [
+    // It retries instead of failing.
+    "work",
     "demo",
     "hub",
     "console",

@@ -162,6 +162,20 @@ fn a_terminal_gets_a_progress_bar_with_an_eta_and_a_pipe_gets_lines() {
 }
 
 #[test]
+fn a_job_with_a_generated_key_keeps_the_table_layout_in_a_narrow_terminal() {
+    let farm = Farm::new();
+    let _worker = farm.spawn("work train -- false");
+    assert_eq!(farm.run("call train").code, 1);
+    let (_, screen) =
+        Terminal::start_sized((24, 80), &["jobs", &farm.target, "--all"], &[]).finish();
+    let head: Vec<_> = screen.lines().next().unwrap().split_whitespace().collect();
+    assert_eq!(
+        head,
+        ["JOB", "NAME", "KEY", "AGE", "STAGE", "TRY", "DETAIL"]
+    );
+}
+
+#[test]
 fn an_ordinary_worker_has_results_but_no_history() {
     let served = Served::start();
     let cli = |args: &str| {

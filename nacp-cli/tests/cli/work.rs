@@ -99,7 +99,7 @@ fn the_exit_code_decides_the_outcome_and_standard_error_is_the_log() {
     assert_fails(
         &farm.run("result k"),
         1,
-        "the command failed (exit status: 3): no disk",
+        "error: failed: the command ended (exit status: 3): no disk",
     );
     assert_eq!(farm.ok("logs k"), "red\t\u{fffd}\nno disk\n");
 }

@@ -20,6 +20,9 @@ use crate::output::{Format, Output, table};
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 const WATCH_LIMIT: usize = 100;
 
+/// The characters of a key that fit an 80-column table.
+const NARROW_KEY: usize = 18;
+
 #[derive(Debug, PartialEq, Serialize)]
 struct Listing {
     app: String,
@@ -139,9 +142,14 @@ impl Listing {
             )
         });
         let mut rows: Vec<_> = rows.collect();
-        // On a narrow terminal, progress and errors are worth more than the worker's id.
-        if width < 100 {
-            rows.iter_mut().for_each(|[.., worker, _]| worker.clear());
+        // Where space is short, progress and errors matter most. The first column still identifies the job.
+        for [_, _, key, .., worker, _] in &mut rows {
+            if width < 100 {
+                worker.clear();
+            }
+            if width < 140 && key.chars().count() > NARROW_KEY {
+                *key = key.chars().take(NARROW_KEY - 1).chain(['…']).collect();
+            }
         }
         table(HEAD, rows.into_iter(), width)
     }

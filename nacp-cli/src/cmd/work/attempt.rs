@@ -35,7 +35,7 @@ pub(super) enum AttemptError {
     Argument(#[from] ExpandError),
     #[error("cannot run the command: {0}")]
     Io(#[from] io::Error),
-    #[error("the command failed ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
+    #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
     Failed {
         status: ExitStatus,
         last_line: Option<String>,
