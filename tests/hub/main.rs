@@ -16,6 +16,7 @@ mod wire;
 mod callers;
 #[cfg(target_os = "linux")]
 mod chaos;
+mod format;
 mod history;
 mod leases;
 mod limits;

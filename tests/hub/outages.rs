@@ -205,3 +205,18 @@ async fn a_standby_replaces_a_silent_hub_at_the_gateway() -> Outcome {
     })
     .await
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_terminated_hub_releases_its_store_while_a_handle_remains() -> Outcome {
+    let folder = tempfile::tempdir()?;
+    let open = || nacp::JobStore::open(folder.path().join("jobs.redb"));
+    let hub = nacp::NApp::builder("hub")
+        .hub(open()?, nacp::HubConfig::new(["work"]))
+        .start()
+        .await?;
+    hub.enqueue("hub", "work", "k", "k").await?;
+    assert_eq!(open().unwrap_err().kind, nacp::OpenErrorKind::Locked);
+    hub.terminate().await;
+    open()?;
+    Ok(())
+}

@@ -1,6 +1,7 @@
 //! Released binaries exchange calls, jobs and events with the current one. Run with `.ci/release interop`.
 #![cfg(test)]
 
+mod hub;
 mod process;
 mod proxy;
 
