@@ -108,7 +108,7 @@ pub(crate) struct Args {
 
     /// So that they may come before the command, too; the commands that dial have them as their own.
     #[command(flatten)]
-    dial: DialArgs,
+    pub(crate) dial: DialArgs,
 
     #[command(subcommand)]
     pub(crate) command: Option<Command>,

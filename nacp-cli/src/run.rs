@@ -2,7 +2,7 @@ use clap::CommandFactory;
 use nacp::Signal;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::args::{Args, Command, SteerArgs, Words};
+use crate::args::{Args, Command, SteerArgs, TlsArgs, Words};
 use crate::cmd;
 use crate::dial::Plan;
 use crate::exit::Exit;
@@ -14,7 +14,9 @@ use crate::usage;
 /// Runs what was typed.
 pub(crate) fn run(args: Args) -> u8 {
     let Args {
-        global, command, ..
+        global,
+        dial,
+        command,
     } = args;
     let mut output = Output::new(global.format(), global.color(), global.quiet)
         .without_progress(global.no_progress);
@@ -23,6 +25,13 @@ pub(crate) fn run(args: Args) -> u8 {
     };
     crate::log::init(&global, &command);
     let name = command.name();
+    let has_identity =
+        dial.own.is_some() || dial.auth_file.is_some() || dial.tls != TlsArgs::default();
+    if has_identity && matches!(command, Command::Gateway(_) | Command::Hub(_)) {
+        tracing::warn!(
+            "{name} ignores --as, --auth-file and the TLS options: set these in its configuration file"
+        );
+    }
     if command.is_stream() {
         output.stream();
     }

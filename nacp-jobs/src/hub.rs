@@ -280,6 +280,11 @@ impl Hub {
     }
 
     pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
+        if result.is_ok() && self.store.is_write_failing() {
+            for id in self.attempts.keys().copied().collect::<Vec<_>>() {
+                self.restart_timeout(io, id);
+            }
+        }
         for commit in self.store.handle_written(io, result) {
             match commit {
                 Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),

@@ -18,6 +18,7 @@ mod callers;
 mod chaos;
 mod format;
 mod history;
+mod isolation;
 mod leases;
 mod limits;
 mod outages;

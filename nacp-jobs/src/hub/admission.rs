@@ -4,6 +4,7 @@ use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
 use sha2::{Digest as _, Sha256};
 
+use super::control::may_wait;
 use super::record::{Field, Record};
 use super::table::Job;
 use super::{Commit, Hub, Read};
@@ -17,6 +18,9 @@ use crate::keyed::{Keyed, Previous, check_key};
 use crate::record::Verdict;
 use crate::wire::{self, Enqueue, Holding, Locate, Located, Mode};
 use crate::{access, argument};
+
+/// In the key of an `NApp.join`, precedes a job id.
+const BY_ID: &str = "NApp.id:";
 
 impl Hub {
     /// Handles an event request. Returns `false`, without responding, if it is not for one of the hub's names.
@@ -62,7 +66,19 @@ impl Hub {
             headers: options.map(|options| &options.headers),
             has_key,
         };
-        let (id, is_joined) = self.admit(io, &origin, &keyed)?;
+        let (id, is_joined) = match keyed
+            .key
+            .key
+            .strip_prefix(BY_ID)
+            .filter(|_| keyed.digest.is_none())
+        {
+            Some(id) => (
+                self.find_by_id(io, from, &keyed.key.name, id)
+                    .ok_or_else(|| keyed.not_found())?,
+                true,
+            ),
+            None => self.admit(io, &origin, &keyed)?,
+        };
         let job = self.table.get(id).ok_or_else(failure::expired)?;
         let reader = self.readers.attach(io, id, request, Some(is_joined));
         if job.stage().is_finished() {
@@ -88,6 +104,14 @@ impl Hub {
         }
         self.publish(id);
         Ok(())
+    }
+
+    fn find_by_id(&self, io: &Io, app: &AppId, name: &Text, id: &str) -> Option<JobId> {
+        let (id, job) = self.table.find_id(&MessageId::new(id).ok()?)?;
+        (job.record.name == *name
+            && may_wait(io, app, &job.record)
+            && self.allows(io, app, JobAction::Watch, id))
+        .then_some(id)
     }
 
     pub(super) fn enqueue(
@@ -167,6 +191,10 @@ impl Hub {
             Some(_) | None => authorize(JobAction::Start)?,
         }
         self.check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
+        // `NApp.attempt` adds one level of nesting, and a worker disconnects over a message with too many.
+        let nested = Payload::array(std::slice::from_ref(&keyed.argument));
+        Payload::from_received(nested.into_bytes())
+            .map_err(|error| failure::bad_argument(&error))?;
         let id = match found.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
             // The same work keeps its history.
             Some((id, false)) if keyed.mode.is_some() => {

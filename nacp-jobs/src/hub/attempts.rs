@@ -10,7 +10,7 @@ use super::record::{self, Field, Record};
 use super::workers::Kind;
 use super::{Commit, Hub, Read};
 use crate::failure::{Failure, FailureClass};
-use crate::history::{AttemptEnd, AttemptInfo};
+use crate::history::{AttemptEnd, AttemptInfo, JobStage};
 use crate::ids::JobId;
 use crate::io::{HubPurpose, Io, Outstanding, Purpose, is_transient};
 use crate::log::Log;
@@ -302,6 +302,9 @@ impl Hub {
             is_join,
             is_accepted: false,
         };
+        if !is_join {
+            self.restart_timeout(io, id);
+        }
         self.repeat_controls(id);
         self.send_signals(io, id, is_plain)
     }
@@ -377,13 +380,29 @@ impl Hub {
             && (class == Some(FailureClass::NotFound)
                 || matches!(answer.why(), Some("forbidden" | "limit-reached")));
         if failure.is_unavailable || is_refusal {
-            worker.has_refused = true;
+            if let Some(slots) = self
+                .table
+                .get(id)
+                .and_then(|job| worker.slots.get_mut(&job.record.name))
+            {
+                slots.has_refused = true;
+            }
             self.supersede(
                 io,
                 id,
                 AttemptEnd::HandedOver,
                 &error_text(&answer).unwrap_or_default(),
             );
+            if answer.why() == Some("forbidden")
+                && let Some(job) = self
+                    .table
+                    .get(id)
+                    .filter(|job| job.stage() == JobStage::Queued)
+            {
+                tracing::warn!(job = %job.record.name, key = job.record.key.as_str(), worker = %app, "the worker does not let the hub start this job");
+                // The refusal may concern only this job, which must not block those behind it.
+                self.requeue(io, id, self.config.lease);
+            }
         } else if is_join && !has_run {
             self.supersede(
                 io,

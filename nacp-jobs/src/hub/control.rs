@@ -6,6 +6,7 @@ use nacp_link::{Answer, JobAccess, JobAction, Refused, RunningId};
 use nacp_proto::{AppId, MessageId, Payload, Signal};
 
 use super::attempts::Phase;
+use super::record::Record;
 use super::{Commit, Hub};
 use crate::controls::Operator;
 use crate::history::{AttemptEnd, JobStage};
@@ -13,6 +14,18 @@ use crate::ids::JobId;
 use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, is_transient};
 use crate::mailbox::Mailbox;
 use crate::{access, failure};
+
+/// Returns whether an app that has named a job, by its key or its id, may be attached to it.
+pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
+    let (action, owner) = (JobAction::Watch, Some(&record.from));
+    access::allows_by_key(io, app, action, &record.job_key(), owner)
+        || access::allows(
+            io,
+            app,
+            JobAccess::new(action, &record.name, Some(&record.key), owner),
+            false,
+        )
+}
 
 impl Hub {
     pub(super) fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId) -> bool {
@@ -34,15 +47,9 @@ impl Hub {
     /// Ends the requests that the permissions no longer allow.
     pub(crate) fn revise_rights(&mut self, io: &mut Io) {
         let denied = self.readers.iter().filter(|(_, reader)| {
-            self.table.get(reader.job).is_some_and(|job| {
-                !access::allows_by_key(
-                    io,
-                    &reader.from,
-                    JobAction::Watch,
-                    &job.record.job_key(),
-                    Some(&job.record.from),
-                )
-            })
+            self.table
+                .get(reader.job)
+                .is_some_and(|job| !may_wait(io, &reader.from, &job.record))
         });
         for reader in denied.map(|(id, _)| id).collect::<Vec<_>>() {
             self.readers.dismiss(io, reader, failure::forbidden(), None);

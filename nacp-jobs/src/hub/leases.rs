@@ -34,17 +34,23 @@ impl Hub {
     pub(super) fn handle_member(&mut self, io: &mut Io, directory: &Directory, app: &AppId) {
         let member = directory.get(app);
         let declared = member.iter().flat_map(|(_, decl)| &decl.events);
-        let offers: Vec<_> = declared
-            .filter(|entry| self.owns(&entry.name) && io.may_offer(app, &entry.name, false))
-            .collect();
+        let (offers, denied): (Vec<_>, Vec<_>) = declared
+            .filter(|entry| self.owns(&entry.name))
+            .partition(|entry| io.may_offer(app, &entry.name, false));
+        if let Some(entry) = denied.first() {
+            tracing::warn!(%app, job = %entry.name, "ignoring a worker that lacks the permission to offer this job");
+        }
         if offers.is_empty() && self.workers.get(app).is_none() {
             return;
         }
         let worker = self.workers.change_or_insert(app);
         worker.resync(io, app);
-        (worker.is_reachable, worker.has_refused) = (member.is_some(), false);
+        worker.is_reachable = member.is_some();
         worker.via_gateway = member.map_or(worker.via_gateway, |(gateway, _)| gateway.is_some());
-        worker.slots.values_mut().for_each(|slots| slots.limit = 0);
+        worker
+            .slots
+            .values_mut()
+            .for_each(|slots| (slots.limit, slots.has_refused) = (0, false));
         for entry in offers {
             worker.slots.entry(entry.name.clone()).or_default().limit =
                 entry.at_most.unwrap_or(DEFAULT_SLOTS).min(MAX_SLOTS);
@@ -98,7 +104,11 @@ impl Hub {
             let Some(worker) = self.workers.change(&app) else {
                 continue;
             };
-            (worker.wants_list, worker.has_refused) = (true, false);
+            worker.wants_list = true;
+            worker
+                .slots
+                .values_mut()
+                .for_each(|slots| slots.has_refused = false);
             let is_excused = worker.via_gateway && directory.is_cut_off(true);
             worker.silent_ticks = if is_excused {
                 0

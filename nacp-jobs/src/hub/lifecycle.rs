@@ -108,6 +108,16 @@ impl Hub {
         );
     }
 
+    pub(super) fn restart_timeout(&mut self, io: &mut Io, id: JobId) {
+        if self
+            .table
+            .get(id)
+            .is_some_and(|job| job.record.stage == JobStage::Running && job.record.at.is_some())
+        {
+            self.set_running(io, id);
+        }
+    }
+
     /// Lets a job that has no attempt wait for the next one.
     pub(super) fn requeue(&mut self, io: &mut Io, id: JobId, delay: Duration) {
         if self
@@ -280,6 +290,10 @@ impl Hub {
             match self.table.get(id).map(Job::stage) {
                 Some(stage) if stage.is_finished() => self.delete(id),
                 Some(JobStage::Delayed) => self.requeue(io, id, Duration::ZERO),
+                // The attempt is waiting for the store, which is not its fault.
+                Some(_) if self.is_unsent(id) || self.store.error().is_some() => {
+                    self.set_running(io, id)
+                }
                 Some(_) | None => self.supersede(
                     io,
                     id,

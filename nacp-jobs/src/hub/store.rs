@@ -63,6 +63,10 @@ impl<C, R> Store<C, R> {
         self.journal.error().or(self.read_error.as_deref())
     }
 
+    pub(super) fn is_write_failing(&self) -> bool {
+        self.journal.error().is_some()
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         self.error().is_none() && !(self.journal.is_idle() && self.reads.is_empty())
     }

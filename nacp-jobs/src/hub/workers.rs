@@ -25,6 +25,8 @@ pub(super) struct Slots {
     pub(super) used: u64,
     /// Superseded attempts that are still running.
     pub(super) stale: u64,
+    /// Whether the worker has refused an attempt since the last tick.
+    pub(super) has_refused: bool,
     /// The load under which the worker is listed as free.
     listed: Option<u64>,
 }
@@ -38,8 +40,6 @@ pub(super) struct Worker {
     /// Whether it has listed its attempts since anything happened that can leave one behind.
     pub(super) is_synced: bool,
     pub(super) is_accepting: bool,
-    /// Whether it has refused an attempt since the last tick.
-    pub(super) has_refused: bool,
     pub(super) silent_ticks: u32,
     pub(super) lease: Option<Outstanding>,
     pub(super) wants_list: bool,
@@ -56,7 +56,7 @@ pub(super) struct Worker {
 
 impl Worker {
     const fn takes_work(&self) -> bool {
-        self.is_reachable && self.is_accepting && !self.has_refused && self.silent_ticks < 2
+        self.is_reachable && self.is_accepting && self.silent_ticks < 2
     }
 
     /// Sends the worker nothing else until it has listed its attempts again.
@@ -137,8 +137,8 @@ impl Workers {
         };
         let is_usable = worker.takes_work() && worker.is_synced;
         for (name, slots) in &mut worker.slots {
-            let load =
-                Some(slots.used + slots.stale).filter(|load| is_usable && *load < slots.limit);
+            let load = Some(slots.used + slots.stale)
+                .filter(|load| is_usable && !slots.has_refused && *load < slots.limit);
             if load == slots.listed {
                 continue;
             }
