@@ -52,6 +52,26 @@ impl Running {
 }
 
 over_lines! {
+    async fn a_job_can_be_signalled_as_soon_as_it_is_submitted(net: Net) -> Outcome {
+        let received = Heard::default();
+        let server = hearing(net.server("server"), &received).start().await?;
+        let (client, target) = (net.node("client").start().await?, target(&server));
+        // In a task that the connection's reader wakes, whose sends are batched.
+        let caller = tokio::spawn(async move {
+            client.connect(target).await.unwrap();
+            for n in 0..3 {
+                let mut job = client.run("server", "hear", &()).await.unwrap();
+                assert_eq!(job.worker().unwrap().as_str(), "server");
+                job.signal(&n).await.unwrap();
+                job.pause().await.unwrap();
+                job.response::<()>().await.unwrap();
+            }
+        });
+        within("the jobs", caller).await?;
+        assert_eq!(received.all(), [0, 1, 2]);
+        Ok(())
+    }
+
     async fn streamed_signals_arrive_once_and_in_order_across_a_disconnect(net: Net) -> Outcome {
         for is_keyed in [false, true] {
             let running = Running::start(&net, is_keyed).await;

@@ -40,6 +40,10 @@ impl Driver {
             Ok(id)
         });
         let id = sending.await?;
+        // A send may leave its effects to another task, but the handle needs the request's id at once.
+        if inbox.status.lock().request.is_none() {
+            self.drive(|_, _| {});
+        }
         Ok(Call {
             driver: Arc::clone(self),
             id,
