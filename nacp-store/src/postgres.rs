@@ -33,8 +33,10 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError, Writ
 /// the process exits, or the lease expires and a standby takes over. From then on, reads and writes fail with
 /// [`WriteError::Fenced`]; connect again to become a standby.
 ///
-/// A batch costs one round trip. An operation whose connection breaks or times out is repeated once on a new connection. A
-/// write that is still unconfirmed then fails with [`WriteError::OutcomeUnknown`]. Keys may have up to 2,600 bytes, and a batch
+/// A batch of up to 16 MiB costs one round trip; a larger one takes several statements in one transaction.
+///
+/// An operation whose connection breaks or times out is repeated once on a new connection. A
+/// write that is still unconfirmed then fails with [`WriteError::OutcomeUnknown`]. Keys may have up to 2,600 bytes, and a value
 /// must be smaller than 1 GiB.
 ///
 /// # Cancel safety

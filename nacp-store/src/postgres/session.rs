@@ -77,7 +77,7 @@ impl Session {
         Err(Fault::Damaged)
     }
 
-    /// Runs and commits a statement, which is prepared on first use.
+    /// Runs a statement, which is prepared on first use. It commits unless a transaction is open.
     pub(super) async fn query(
         &mut self,
         sql: &'static str,

@@ -2,11 +2,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::error::Fault;
-use super::session::Session;
+use super::session::{Parameters, Session};
 use super::settings::Settings;
 use crate::storage::{Change, WriteError};
 
-/// Applies a batch and returns one row, or does nothing and returns none.
+/// A larger batch takes several statements in one transaction, because a message cannot exceed 1 GiB.
+const CHUNK_BYTES: usize = 16 << 20;
+
+/// Applies a chunk and returns one row, or does nothing and returns none.
 ///
 /// The lock on the row of `nacp_meta` orders the write against takeovers and other writes. The upper bound on `sequence` rejects
 /// a write that a later one has overtaken. The lower bound detects a database that has lost confirmed writes, as in a failover
@@ -40,7 +43,7 @@ impl Writer {
         epoch: i64,
         changes: &[Change],
     ) -> Result<(), Fault> {
-        let batch = Batch::new(changes);
+        let batch = split(changes);
         let session = self.take_session(settings, epoch).await?;
         match self.send(settings, session, epoch, &batch).await {
             Err(fault) if !fault.is_rollback() && !matches!(fault, Fault::Write(_)) => {
@@ -78,25 +81,29 @@ impl Writer {
         settings: &Settings,
         mut session: Session,
         epoch: i64,
-        batch: &Batch<'_>,
+        batch: &[Chunk<'_>],
     ) -> Result<(), Fault> {
-        self.sent += 1;
-        session.timeout = settings.response_timeout() + batch.allowance;
-        let rows = session
-            .query(
-                WRITE,
-                &[
-                    &epoch,
-                    &self.confirmed,
-                    &self.sent,
-                    &batch.deleted,
-                    &batch.keys,
-                    &batch.values,
-                ],
-            )
-            .await?;
-        if rows.is_empty() {
-            return Err(WriteError::Fenced.into());
+        let is_split = batch.len() > 1;
+        if is_split {
+            session.execute("BEGIN").await?;
+        }
+        for chunk in batch {
+            self.sent += 1;
+            session.timeout = settings.response_timeout() + chunk.allowance();
+            let parameters: Parameters<'_> = &[
+                &epoch,
+                &self.confirmed,
+                &self.sent,
+                &chunk.deleted,
+                &chunk.keys,
+                &chunk.values,
+            ];
+            if session.query(WRITE, parameters).await?.is_empty() {
+                return Err(WriteError::Fenced.into());
+            }
+        }
+        if is_split {
+            session.execute("COMMIT").await?;
         }
         self.confirmed = self.sent;
         self.session = Some(session);
@@ -117,31 +124,42 @@ pub(super) async fn terminate_stalled_writes(session: &Session, epoch: i64) -> R
     session.execute(&terminate).await
 }
 
-/// The last change of each key, because one statement cannot change a row twice.
+/// The changes of one statement.
 #[derive(Default)]
-struct Batch<'a> {
+struct Chunk<'a> {
     deleted: Vec<&'a [u8]>,
     keys: Vec<&'a [u8]>,
     values: Vec<&'a [u8]>,
-    /// Extra time, without which a large batch could time out on every retry.
-    allowance: Duration,
+    bytes: usize,
 }
 
-impl<'a> Batch<'a> {
-    fn new(changes: &'a [Change]) -> Self {
-        let mut last = BTreeMap::new();
-        last.extend(changes.iter().map(|(key, value)| (key, value)));
-        let mut batch = Self::default();
-        for (key, value) in last {
-            batch.allowance += Duration::from_millis(1);
-            if let Some(value) = value {
-                batch.allowance += Duration::from_micros(value.len() as u64);
-                batch.keys.push(key);
-                batch.values.push(value);
-            } else {
-                batch.deleted.push(key);
-            }
-        }
-        batch
+impl Chunk<'_> {
+    /// Returns extra time, without which a large chunk could time out on every retry.
+    const fn allowance(&self) -> Duration {
+        Duration::from_micros(
+            self.bytes as u64 + 1000 * (self.deleted.len() + self.keys.len()) as u64,
+        )
     }
+}
+
+/// Returns at least one chunk. Keeps only the last change of each key, because one statement cannot change a row twice.
+fn split(changes: &[Change]) -> Vec<Chunk<'_>> {
+    let mut last = BTreeMap::new();
+    last.extend(changes.iter().map(|(key, value)| (key, value)));
+    let (mut chunks, mut chunk) = (Vec::new(), Chunk::default());
+    for (key, value) in last {
+        let bytes = key.len() + value.as_ref().map_or(0, Vec::len);
+        if chunk.bytes > 0 && chunk.bytes + bytes > CHUNK_BYTES {
+            chunks.push(std::mem::take(&mut chunk));
+        }
+        chunk.bytes += bytes;
+        if let Some(value) = value {
+            chunk.keys.push(key);
+            chunk.values.push(value);
+        } else {
+            chunk.deleted.push(key);
+        }
+    }
+    chunks.push(chunk);
+    chunks
 }

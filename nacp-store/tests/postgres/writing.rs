@@ -119,3 +119,20 @@ async fn a_silent_server_times_out_and_a_hub_without_a_standby_carries_on() {
     put(&store, "second").await.unwrap();
     assert_eq!(get(&store).await, "second");
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_large_batch_takes_several_statements_in_one_transaction() {
+    let server = Server::new().await;
+    let store = connect(&server.url()).await;
+    let batch = |keys: [u8; 2]| keys.map(|key| (vec![key], Some(vec![key; 9 << 20]))).into();
+    store.write(batch([1, 2])).await.unwrap();
+    assert_eq!(server.sql("SELECT sequence FROM nacp_meta"), "2");
+
+    server.sql("ALTER TABLE nacp_entries ADD CHECK (get_byte(key, 0) <> 4)");
+    store.write(batch([3, 4])).await.unwrap_err();
+    store.write(vec![(vec![5], Some(vec![5]))]).await.unwrap();
+    let stored =
+        server.sql("SELECT get_byte(key, 0), length(value) FROM nacp_entries ORDER BY key");
+    assert_eq!(stored, "1|9437184\n2|9437184\n5|1");
+}
