@@ -207,3 +207,13 @@ fn a_large_send_is_accounted_for_at_once() {
     world.request(0, "b", &"x".repeat(100_000));
     assert!(world.node(0).info().memory > 100_000);
 }
+
+#[test]
+fn each_slow_request_is_acknowledged_after_a_millisecond() {
+    let (mut world, _) = pair(quiet("b"), Serve::Keep);
+    for (label, ack) in [("r1", (1, "ack r1")), ("r2", (11, "ack r2"))] {
+        world.request(0, "b", label);
+        world.advance(ms(10));
+        assert_eq!(world.timed(0, ACCEPTOR).last(), Some(&ack));
+    }
+}
