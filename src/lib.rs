@@ -9,6 +9,7 @@
 //! | Call a function (an *ability*) | [`Builder::ability`] | [`NApp::request`] |
 //! | Run a job with progress and signals | [`Builder::job`] | [`NApp::run`] |
 //! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`JobRequest::key`] |
+//! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::run`], [`NApp::enqueue`] |
 //! | Balance load across workers | [`Builder::at_most`] | [`NApp::run_any`] |
 //! | Publish events | [`NApp::emit`] | [`NApp::subscribe`] |
 //! | Relay between apps | [`Builder::gateway`] | [`NApp::connect`] |

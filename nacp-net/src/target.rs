@@ -9,7 +9,8 @@ use thiserror::Error;
 use crate::url::Scheme;
 
 /// The app to connect to and its addresses: `[APP@]ADDRESS[,ADDRESS…]`, where each address has its own scheme, or
-/// `SCHEME://APP@HOST:PORT[,HOST:PORT…]`, where the scheme applies to all of them.
+/// `SCHEME://APP@HOST:PORT[,HOST:PORT…]`, where the scheme applies to all of them. In `app@tls://a:1,b:2` the second address is
+/// therefore plain TCP, which is logged as a warning.
 ///
 /// Several addresses are replicas of one app, such as the gateways of a fabric. They are tried in order, and after a
 /// disconnect the others are tried first.
@@ -102,10 +103,21 @@ impl FromStr for Target {
         let (scheme, app, addresses) = split(text)?;
         let addresses = addresses
             .split(',')
-            .map(|address| with_scheme(scheme, address));
+            .map(|address| with_scheme(scheme, address))
+            .collect::<Result<Vec<_>, _>>()?;
+        if addresses.iter().any(|address| suggests_encryption(address))
+            && let Some(address) = addresses
+                .iter()
+                .find(|address| Scheme::split(address).is_none())
+        {
+            tracing::warn!(
+                address,
+                "this address is not encrypted, unlike the others: prefix it with tls:// or tcp://"
+            );
+        }
         Ok(Self {
             app: app.map(AppId::new).transpose().map_err(TargetError::App)?,
-            addresses: addresses.collect::<Result<_, _>>()?,
+            addresses,
         })
     }
 }
