@@ -20,7 +20,7 @@ async fn main() -> anyhow::Result<()> {
             Err(error) => println!("{ability}: {error}"),
         }
     }
-    let audit = guest.run("vault", "audit", &()).key("today").await?;
+    let mut audit = guest.run("vault", "audit", &()).key("today").await?;
     println!("audit: {}", audit.response::<String>().await?);
     guest.terminate().await;
     Ok(())
