@@ -171,7 +171,6 @@ enum Wish {
     /// The user's.
     Interrupt,
     /// The system's.
-    #[cfg_attr(not(unix), expect(dead_code, reason = "it comes as a signal"))]
     Terminate,
 }
 

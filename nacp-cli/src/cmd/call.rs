@@ -76,8 +76,11 @@ impl<'a> Call<'a> {
     }
 
     /// Waits for the job at a connected app, and prints its outcome. Returns `false` if the app has no such job.
+    ///
+    /// `alias` is sent in place of the key.
     pub(super) async fn join(
         &self,
+        alias: Option<&'a str>,
         peer: &AppId,
         session: &Session,
         plan: &Plan,
@@ -87,7 +90,12 @@ impl<'a> Call<'a> {
         let (began, mut called) = (Instant::now(), self.document());
         called.app = Some(peer.as_str().to_owned());
         let items = called.items.insert(Items::default());
-        let response = job::run(self, peer, session, plan, items, output, interrupt).await;
+        let request = Self {
+            key: alias.or(self.key),
+            payload: Payload::empty(),
+            ..*self
+        };
+        let response = job::run(&request, peer, session, plan, items, output, interrupt).await;
         if response.as_ref().is_err_and(is_unknown) {
             return Ok(false);
         }

@@ -2,11 +2,12 @@
 
 use std::io::Write;
 
-use nacp::NApp;
+use nacp::{Allowed, Grants, HubConfig, JobStore, NApp};
 use serde_json::json;
 
 use crate::input::assert_fails;
 use crate::support::farm::{Daemon, Farm};
+use crate::support::native::NativePeer;
 use crate::support::terminal::Terminal;
 use crate::support::{Served, run};
 
@@ -66,6 +67,30 @@ fn result_never_starts_a_job_and_retry_does() {
     farm.ok("retry k --from-start");
     assert_eq!(farm.ok("logs -f k"), "null\n7\nnull\n");
     assert_eq!(farm.run("retry k").code, 1);
+}
+
+#[test]
+fn result_reads_the_chosen_job_when_keys_are_private() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = JobStore::open(folder.path().join("jobs.redb")).unwrap();
+    let rights = Grants::new(Allowed::everything().private_keys());
+    let hub = NativePeer::start("hub", |app| {
+        app.hub(store, HubConfig::new(["train"])).rights(rights)
+    });
+    let target = hub.target();
+    let _worker = Daemon::start(
+        crate::support::command().args(["work", "train", "-t", &target, "--", "cat"]),
+    );
+    let cli = |args: &str| run(&args.split(' ').chain(["-t", &target]).collect::<Vec<_>>());
+    assert_eq!(cli("call train 1 --job-key k --as user").stdout, "1\n");
+    assert_eq!(cli("call train 2 --job-key k --as admin").stdout, "2\n");
+    let listing = cli("jobs --all --json --as admin").json();
+    let id = listing["jobs"][1]["id"].as_str().unwrap();
+    let result = cli(&format!("result {id} --as admin --json")).json();
+    assert_eq!(
+        [&result["key"], &result["result"]],
+        [&json!("k"), &json!(1)]
+    );
 }
 
 #[test]

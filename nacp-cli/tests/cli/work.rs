@@ -89,6 +89,29 @@ fn a_misconfigured_worker_exits_without_taking_a_job() {
 }
 
 #[test]
+fn a_broken_machine_hands_jobs_back_but_an_oversized_argument_fails() {
+    let farm = Farm::new();
+    fs::create_dir(farm.path("tmp")).unwrap();
+    let broken = Daemon::start(
+        farm.command("work train --json -- cat")
+            .env("TMPDIR", farm.path("tmp")),
+    );
+    assert_eq!(broken.json()["event"], "connected");
+    fs::remove_dir(farm.path("tmp")).unwrap();
+    farm.ok(r#"call train {"a":5} --job-key k --detach"#);
+    assert_eq!(broken.json()["event"], "started");
+    assert_eq!(broken.json()["outcome"], "declined");
+    let _working = farm.spawn("work train -- echo {a}");
+    assert_eq!(farm.ok("result k"), "5\n");
+    fs::write(
+        farm.path("in"),
+        json!({"a": "x".repeat(3 << 20)}).to_string(),
+    )
+    .unwrap();
+    assert_fails(&farm.run("call train @in"), 1, "Argument list too long");
+}
+
+#[test]
 fn the_exit_code_decides_the_outcome_and_standard_error_is_the_log() {
     let farm = Farm::new();
     let _worker = farm.worker(

@@ -47,6 +47,7 @@ pub(crate) async fn result(
         interrupt,
         async |history| {
             for Candidate {
+                alias,
                 name,
                 key,
                 is_unfinished,
@@ -60,7 +61,14 @@ pub(crate) async fn result(
                     return Err(failure.hint("omit --no-wait to wait for it").into());
                 }
                 if Call::result_of(&name, &key)
-                    .join(&history.app, history.session, &plan, output, interrupt)
+                    .join(
+                        alias.as_deref(),
+                        &history.app,
+                        history.session,
+                        &plan,
+                        output,
+                        interrupt,
+                    )
                     .await?
                 {
                     return Ok(());
@@ -74,6 +82,8 @@ pub(crate) async fn result(
 
 /// A job that may exist.
 struct Candidate {
+    /// A key that names the job by its id.
+    alias: Option<String>,
     name: String,
     key: String,
     is_unfinished: bool,
@@ -87,11 +97,17 @@ async fn candidates(
 ) -> Result<Vec<Candidate>, Failure> {
     match history.find(wanted, name, &[]).await {
         Ok(job) => {
-            return Ok(Vec::from_iter(job.key.map(|key| Candidate {
-                name: job.name,
-                key,
-                is_unfinished: !job.stage.is_finished(),
-            })));
+            // A key is resolved in the reader's scope, where it may name another job. An id needs the permission to watch.
+            let aliases = [Some(format!("NApp.id:{}", job.id.to_text())), None];
+            let candidate = |alias| {
+                Some(Candidate {
+                    alias,
+                    name: job.name.clone(),
+                    key: job.key.clone()?,
+                    is_unfinished: !job.stage.is_finished(),
+                })
+            };
+            return Ok(aliases.into_iter().filter_map(candidate).collect());
         }
         // A 0.2 app with permissions takes the query for an ordinary ability.
         Err(failure) if matches!(&*failure.reason, NOT_A_HUB | "forbidden") => {}
@@ -113,6 +129,7 @@ async fn candidates(
     let mut unfinished = history.unfinished().await?;
     unfinished.retain(|job| job.key.as_deref() == Some(wanted));
     let candidate = |name| Candidate {
+        alias: None,
         is_unfinished: unfinished.iter().any(|job| job.name == name),
         name,
         key: wanted.to_owned(),

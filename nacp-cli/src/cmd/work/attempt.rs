@@ -35,6 +35,9 @@ pub(super) enum AttemptError {
     Argument(#[from] ExpandError),
     #[error("cannot run the command: {0}")]
     Io(#[from] io::Error),
+    /// A fault of this machine, which must not fail one queued job after another.
+    #[error("cannot start the command on this machine: {0}")]
+    Unavailable(io::Error),
     #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
     Failed {
         status: ExitStatus,
@@ -51,15 +54,30 @@ pub(super) enum AttemptError {
 }
 
 impl AttemptError {
-    pub(super) fn to_response(&self) -> HandlerError {
-        // This kind tells a hub that a retry is pointless.
-        if let Self::Argument(error) = self
-            && let Ok(payload) =
-                Payload::new(&json!({"error": error.to_string(), "kind": "bad-argument"}))
-        {
-            return HandlerError::custom("processor-rejected", payload);
+    /// Classifies an error from before the program's start. An oversized argument or a NUL in a key fails on every machine.
+    fn at_start(self) -> Self {
+        use io::ErrorKind::{ArgumentListTooLong, InvalidInput};
+        let Self::Io(error) = self else { return self };
+        if matches!(error.kind(), ArgumentListTooLong | InvalidInput) {
+            Self::Io(error)
+        } else {
+            Self::Unavailable(error)
         }
-        HandlerError::failed(self.to_string())
+    }
+
+    pub(super) fn to_response(&self) -> HandlerError {
+        let error = self.to_string();
+        let refusal = if let Self::Argument(_) = self {
+            // A hub does not retry this kind.
+            json!({"error": error, "kind": "bad-argument"})
+        } else if let Self::Unavailable(_) = self {
+            json!({"error": error, "isUnavailable": true})
+        } else {
+            return HandlerError::failed(error);
+        };
+        Payload::new(&refusal).map_or_else(HandlerError::from, |payload| {
+            HandlerError::custom("processor-rejected", payload)
+        })
     }
 }
 
@@ -69,9 +87,11 @@ pub(super) async fn run(
     ctx: &JobContext,
     argument: &Payload,
 ) -> Result<Payload, AttemptError> {
-    let scratch = Scratch::create()?;
-    let (fifo, keep_open) = sys::fifo(&scratch.fifo())?;
-    let mut process = start(program, ctx, argument, &scratch).await?;
+    let scratch = Scratch::create().map_err(AttemptError::Unavailable)?;
+    let (fifo, keep_open) = sys::fifo(&scratch.fifo()).map_err(AttemptError::Unavailable)?;
+    let mut process = start(program, ctx, argument, &scratch)
+        .await
+        .map_err(AttemptError::at_start)?;
     let (stdout, stderr) = process.take_pipes().expect("both streams are piped");
     let (deadline, overflow) = (watch::Sender::new(None), Notify::new());
     let (status, result, last_line, updates) = tokio::join!(
@@ -110,7 +130,8 @@ async fn start(
     scratch: &Scratch,
 ) -> Result<Process, AttemptError> {
     let argument = value::shown(argument);
-    let checkpoint = Checkpoint::restore(ctx.last_checkpoint().map_err(io::Error::other)?);
+    let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
+    let checkpoint = Checkpoint::restore(ctx.last_checkpoint().map_err(invalid)?);
     scratch.write_argument(&argument).await?;
     scratch.write_checkpoint(&checkpoint).await?;
     let mut command = Process::command(&program.path, scratch)?;

@@ -34,6 +34,7 @@ impl JobHandler for Handler {
             Ok(_) => ("succeeded", None),
             Err(AttemptError::Interrupted(Interrupted::Aborted)) => ("aborted", None),
             Err(AttemptError::Interrupted(_)) => ("stopped", None),
+            Err(error @ AttemptError::Unavailable(_)) => ("declined", Some(error.to_string())),
             Err(error) => ("failed", Some(error.to_string())),
         };
         let _ = self.events.try_send(Event::Finished {
