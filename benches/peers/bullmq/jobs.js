@@ -23,7 +23,8 @@ async function work() {
 /** @returns {Promise<number>} Jobs per second, from submission to result. */
 async function submit() {
   const queue = new Queue("echo", options).setMaxListeners(0);
-  const events = new QueueEvents("echo", options);
+  // By default it skips the events before its first read, and the callers of those jobs would wait forever.
+  const events = new QueueEvents("echo", { ...options, lastEventId: "0-0" });
   await events.waitUntilReady();
   let submitted = 0;
 
