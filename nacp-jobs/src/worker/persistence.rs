@@ -156,13 +156,9 @@ impl Worker {
         if self.journal.is_none() {
             return self.accept(io, id);
         }
-        let key = self.jobs.get(&id).and_then(|job| job.job_key());
-        let replaces = key.is_some_and(|key| self.retention.find(&key).is_some());
         self.store(id, |journal, key, job| {
             job.is_accepted = false;
-            if replaces {
-                journal.delete(key);
-            }
+            journal.delete(key);
             journal.set(key, Field::Argument, Some(job.argument.clone()));
             if let Some(checkpoint) = job.checkpoint() {
                 journal.set(key, Field::Checkpoint, Some(checkpoint.clone()));
