@@ -4,6 +4,7 @@
 //! calls and store results into its inputs.
 
 mod admission;
+mod attempt;
 mod attempts;
 mod control;
 mod index;

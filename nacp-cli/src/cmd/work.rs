@@ -2,6 +2,7 @@
 
 mod attempt;
 mod connection;
+mod error;
 mod handler;
 mod non_finite;
 mod pipe;
@@ -11,8 +12,6 @@ mod standalone;
 mod streams;
 #[cfg(unix)]
 pub(crate) mod supervisor;
-#[cfg_attr(unix, path = "work/sys/unix.rs")]
-#[cfg_attr(windows, path = "work/sys/windows.rs")]
 mod sys;
 mod template;
 mod update;

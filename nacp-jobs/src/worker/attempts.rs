@@ -7,67 +7,21 @@ use hashbrown::HashMap;
 use nacp_link::{Answer, JobAction, Requested, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Outcome, Payload, Text};
 
+use super::attempt::Attempt;
 use super::job::Job;
 use super::state::{Input, State};
 use super::{Phase, Worker, shutting_down};
 use crate::digest::Digest;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, RunId};
-use crate::io::{Alarm, Io, Outstanding, Purpose, Timer, is_transient};
+use crate::io::{Alarm, Io, Purpose, Timer, is_transient};
 use crate::keyed::check_key;
-use crate::log::Log;
 use crate::readers::Ending;
-use crate::wire::{self, Assignment, Held, Lease, Leased, RESEND_DELAY, Report};
+use crate::wire::{self, Assignment, Held, Lease, Leased, Report};
 use crate::{access, argument};
 
 /// The longest wait for a hub's next `NApp.lease`, which also bounds how long a departed hub is remembered.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
-
-#[derive(Debug, Default)]
-pub(super) struct Attempt {
-    /// The job's own key. The attempt key takes its place in the worker's index.
-    pub(super) key: Text,
-    pub(super) number: u32,
-    sequence: u64,
-    /// The log text and the checkpoints that wait for the next report.
-    log: Log,
-    checkpoints: Vec<Token>,
-    /// The report that the hub has not answered, with the checkpoints in it.
-    report: Option<(Payload, Vec<Token>)>,
-    request: Option<Outstanding>,
-    is_throttled: bool,
-    pub(super) is_released: bool,
-}
-
-impl Attempt {
-    fn throttle(&mut self, io: &mut Io, id: JobId) {
-        if !std::mem::replace(&mut self.is_throttled, true) {
-            io.wake_after(RESEND_DELAY, Timer::AttemptReport(id));
-        }
-    }
-
-    fn complete_report(&mut self, io: &mut Io, result: Result<(), Undelivered>) {
-        for token in self
-            .report
-            .take()
-            .into_iter()
-            .flat_map(|(_, tokens)| tokens)
-        {
-            io.settle(token, result);
-        }
-    }
-
-    fn release(&mut self, io: &mut Io, hub: &AppId) {
-        self.is_released = true;
-        if let Some(request) = self.request.take() {
-            io.abandon(hub, &request);
-        }
-        self.complete_report(io, Err(Undelivered::Discarded));
-        for token in self.checkpoints.drain(..) {
-            io.settle(token, Err(Undelivered::Discarded));
-        }
-    }
-}
 
 #[derive(Debug, Default)]
 pub(super) struct Hubs {

@@ -5,7 +5,7 @@ use std::time::Instant;
 use nacp_link::{Answer, JobAccess, JobAction, Token, Wish};
 use nacp_proto::{AppId, Charge, Payload, Text};
 
-use super::attempts::Attempt;
+use super::attempt::Attempt;
 use super::state::State;
 use crate::access;
 use crate::digest::Digest;

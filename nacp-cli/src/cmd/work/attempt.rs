@@ -4,20 +4,18 @@ use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use nacp::{HandlerError, Interrupted, JobContext, Payload, Signal};
-use serde_json::json;
-use thiserror::Error;
+use nacp::{JobContext, Payload, Signal};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 
+use super::error::AttemptError;
 use super::pipe::Pipe;
 use super::program::Program;
 use super::scratch::Scratch;
 use super::streams::{self, MAX_RESULT};
 use super::sys::{self, Process};
-use super::template::ExpandError;
 use super::update::Checkpoint;
-use crate::value::{self, ValueError};
+use crate::value;
 
 /// How long background processes, such as a `tee`, may outlive the program.
 const LINGER: Duration = Duration::from_secs(1);
@@ -27,59 +25,6 @@ const PIPE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// A machine's shutdown signals the program and the worker in no fixed order. This is how long the worker's signal may lag.
 const SHUTDOWN_LAG: Duration = Duration::from_secs(1);
-
-/// Why a run has no result.
-#[derive(Debug, Error)]
-pub(super) enum AttemptError {
-    #[error(transparent)]
-    Argument(#[from] ExpandError),
-    #[error("cannot run the command: {0}")]
-    Io(#[from] io::Error),
-    /// A fault of this machine, which must not fail one queued job after another.
-    #[error("cannot start the command on this machine: {0}")]
-    Unavailable(io::Error),
-    #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
-    Failed {
-        status: ExitStatus,
-        last_line: Option<String>,
-    },
-    #[error("standard output exceeds {} MiB; write large results to a file, or start the worker with --stdout log", MAX_RESULT >> 20)]
-    TooLarge,
-    #[error("standard output is not one JSON value: {0}")]
-    NotJson(#[from] serde_json::Error),
-    #[error("cannot encode the result: {0}")]
-    Result(#[from] ValueError),
-    #[error(transparent)]
-    Interrupted(#[from] Interrupted),
-}
-
-impl AttemptError {
-    /// Classifies an error from before the program's start. An oversized argument or a NUL in a key fails on every machine.
-    fn at_start(self) -> Self {
-        use io::ErrorKind::{ArgumentListTooLong, InvalidInput};
-        let Self::Io(error) = self else { return self };
-        if matches!(error.kind(), ArgumentListTooLong | InvalidInput) {
-            Self::Io(error)
-        } else {
-            Self::Unavailable(error)
-        }
-    }
-
-    pub(super) fn to_response(&self) -> HandlerError {
-        let error = self.to_string();
-        let refusal = if let Self::Argument(_) = self {
-            // A hub does not retry this kind.
-            json!({"error": error, "kind": "bad-argument"})
-        } else if let Self::Unavailable(_) = self {
-            json!({"error": error, "isUnavailable": true})
-        } else {
-            return HandlerError::failed(error);
-        };
-        Payload::new(&refusal).map_or_else(HandlerError::from, |payload| {
-            HandlerError::custom("processor-rejected", payload)
-        })
-    }
-}
 
 /// Runs the program, and returns once its process group has ended and its last checkpoint is committed.
 pub(super) async fn run(
@@ -104,7 +49,7 @@ pub(super) async fn run(
         },
         async {
             let result = streams::result(Pipe::new(stdout, &deadline), program.stdout, ctx).await;
-            if matches!(result, Err(AttemptError::TooLarge)) {
+            if matches!(result, Err(AttemptError::TooLarge { .. })) {
                 overflow.notify_one();
             }
             result
@@ -113,7 +58,7 @@ pub(super) async fn run(
         streams::updates(Pipe::new(fifo, &deadline), &scratch, ctx),
     );
     let (status, last_line, ()) = (status?, last_line?, updates?);
-    if status.success() || matches!(result, Err(AttemptError::TooLarge)) {
+    if status.success() || matches!(result, Err(AttemptError::TooLarge { .. })) {
         return result;
     }
     let is_signalled = status.code().is_none_or(|code| code > 128);
@@ -161,7 +106,7 @@ async fn control(
         tokio::select! {
             biased;
             reason = ctx.interrupted() => return Err(reason.into()),
-            () = overflow.notified() => return Err(AttemptError::TooLarge),
+            () = overflow.notified() => return Err(AttemptError::TooLarge { limit: MAX_RESULT }),
             status = process.exited() => return Ok(status?),
             Ok(()) = ctx.pause_point(), if is_paused => {
                 process.resume();

@@ -7,7 +7,8 @@ use nacp::{HandlerError, Interrupted, JobContext, JobHandler, Payload};
 use serde::Serialize;
 use tokio::sync::{mpsc, watch};
 
-use super::attempt::{self, AttemptError};
+use super::attempt;
+use super::error::AttemptError;
 use super::program::Program;
 use crate::escape::escaped;
 use crate::output::Output;

@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use tokio::io::AsyncRead;
 use tokio::sync::watch;
 
-use super::attempt::AttemptError;
+use super::error::AttemptError;
 use super::non_finite;
 use super::pipe::Pipe;
 use super::scratch::Scratch;
@@ -45,7 +45,7 @@ pub(super) async fn result(
     decode(
         pipe.read_to_end(MAX_RESULT)
             .await?
-            .ok_or(AttemptError::TooLarge)?,
+            .ok_or(AttemptError::TooLarge { limit: MAX_RESULT })?,
         mode,
     )
 }

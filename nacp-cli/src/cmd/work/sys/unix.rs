@@ -13,12 +13,12 @@ use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
-use super::scratch::Scratch;
-use super::supervisor::{FLAG, Report};
+use crate::cmd::work::scratch::Scratch;
+use crate::cmd::work::supervisor::{FLAG, Report};
 
-/// A program and its descendants, under a [supervisor](super::supervisor). Dropping it kills them.
+/// A program and its descendants, under a [supervisor](crate::cmd::work::supervisor). Dropping it kills them.
 #[derive(Debug)]
-pub(super) struct Process {
+pub(in crate::cmd::work) struct Process {
     supervisor: Child,
     reports: Lines<BufReader<UnixStream>>,
     group: Pid,
@@ -26,7 +26,7 @@ pub(super) struct Process {
 
 impl Process {
     /// Returns a command that runs `program` with the arguments that are added to it.
-    pub(super) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
+    pub(in crate::cmd::work) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
         // This link stays valid when an upgrade replaces the binary.
         let running = Path::new("/proc/self/exe");
         let mut command = if running.exists() {
@@ -41,7 +41,7 @@ impl Process {
         Ok(command)
     }
 
-    pub(super) async fn spawn(mut command: Command) -> io::Result<Self> {
+    pub(in crate::cmd::work) async fn spawn(mut command: Command) -> io::Result<Self> {
         let (ours, theirs) = UnixStream::pair()?;
         let supervisor = command.stdin(OwnedFd::from(theirs.into_std()?)).spawn()?;
         // Its copy of the socket would hide the supervisor's exit.
@@ -59,7 +59,7 @@ impl Process {
         })
     }
 
-    pub(super) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
+    pub(in crate::cmd::work) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
         self.supervisor
             .stdout
             .take()
@@ -67,7 +67,7 @@ impl Process {
     }
 
     /// Waits for the program itself. Cancel safe.
-    pub(super) async fn exited(&mut self) -> io::Result<ExitStatus> {
+    pub(in crate::cmd::work) async fn exited(&mut self) -> io::Result<ExitStatus> {
         match next(&mut self.reports).await {
             Some(Report::Exited(status)) => Ok(ExitStatus::from_raw(status)),
             Some(Report::Started(_) | Report::NotStarted(_)) | None => Err(supervisor_lost()),
@@ -75,7 +75,7 @@ impl Process {
     }
 
     /// Waits for the whole group. Cancel safe.
-    pub(super) async fn finished(&mut self) {
+    pub(in crate::cmd::work) async fn finished(&mut self) {
         if !self
             .supervisor
             .wait()
@@ -86,21 +86,21 @@ impl Process {
         }
     }
 
-    pub(super) fn pause(&self) -> io::Result<()> {
+    pub(in crate::cmd::work) fn pause(&self) -> io::Result<()> {
         Ok(kill_process_group(self.group, Signal::STOP)?)
     }
 
-    pub(super) fn resume(&self) {
+    pub(in crate::cmd::work) fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
-    pub(super) fn terminate(&mut self) {
+    pub(in crate::cmd::work) fn terminate(&mut self) {
         self.signal(Signal::TERM);
         // A stopped process cannot run its handler.
         self.resume();
     }
 
-    pub(super) fn kill(&mut self) {
+    pub(in crate::cmd::work) fn kill(&mut self) {
         self.signal(Signal::KILL);
     }
 
@@ -119,7 +119,7 @@ fn supervisor_lost() -> io::Error {
 }
 
 /// Creates a FIFO. The program may reopen it any number of times: it ends only after the second value is dropped.
-pub(super) fn fifo(path: &Path) -> io::Result<(pipe::Receiver, pipe::Sender)> {
+pub(in crate::cmd::work) fn fifo(path: &Path) -> io::Result<(pipe::Receiver, pipe::Sender)> {
     nix::unistd::mkfifo(path, Mode::S_IRUSR | Mode::S_IWUSR)?;
     let options = pipe::OpenOptions::new();
     Ok((options.open_receiver(path)?, options.open_sender(path)?))

@@ -11,7 +11,7 @@ use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::scratch::{ARGUMENT, Scratch};
+use crate::cmd::work::scratch::{ARGUMENT, Scratch};
 
 /// Keeps the console's Ctrl-C from reaching the program.
 const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
@@ -20,10 +20,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A running program. Dropping it kills the program.
 #[derive(Debug)]
-pub(super) struct Process(Child);
+pub(in crate::cmd::work) struct Process(Child);
 
 impl Process {
-    pub(super) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
+    pub(in crate::cmd::work) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
         let mut command = Command::new(program);
         command.stdin(File::open(scratch.path().join(ARGUMENT))?);
         command
@@ -33,40 +33,40 @@ impl Process {
     }
 
     #[expect(clippy::unused_async, reason = "it waits on Unix")]
-    pub(super) async fn spawn(mut command: Command) -> io::Result<Self> {
+    pub(in crate::cmd::work) async fn spawn(mut command: Command) -> io::Result<Self> {
         command.spawn().map(Self)
     }
 
-    pub(super) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
+    pub(in crate::cmd::work) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
         self.0.stdout.take().zip(self.0.stderr.take())
     }
 
-    pub(super) async fn exited(&mut self) -> io::Result<ExitStatus> {
+    pub(in crate::cmd::work) async fn exited(&mut self) -> io::Result<ExitStatus> {
         self.0.wait().await
     }
 
-    pub(super) async fn finished(&mut self) {
+    pub(in crate::cmd::work) async fn finished(&mut self) {
         let _ = self.0.wait().await;
     }
 
-    pub(super) fn pause(&self) -> io::Result<()> {
+    pub(in crate::cmd::work) fn pause(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    pub(super) const fn resume(&self) {}
+    pub(in crate::cmd::work) const fn resume(&self) {}
 
-    pub(super) fn terminate(&mut self) {
+    pub(in crate::cmd::work) fn terminate(&mut self) {
         self.kill();
     }
 
-    pub(super) fn kill(&mut self) {
+    pub(in crate::cmd::work) fn kill(&mut self) {
         // It may have just exited.
         let _ = self.0.start_kill();
     }
 }
 
 /// Creates an ordinary file, and follows what is appended to it until the second value is dropped.
-pub(super) fn fifo(path: &Path) -> io::Result<(DuplexStream, oneshot::Sender<()>)> {
+pub(in crate::cmd::work) fn fifo(path: &Path) -> io::Result<(DuplexStream, oneshot::Sender<()>)> {
     File::create_new(path)?;
     let mut file = tokio::fs::File::from(File::open(path)?);
     let (reader, mut writer) = tokio::io::duplex(64 << 10);

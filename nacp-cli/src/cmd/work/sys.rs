@@ -1,0 +1,11 @@
+//! Process control and the FIFO, for each operating system.
+
+#[cfg(unix)]
+mod unix;
+#[cfg(windows)]
+mod windows;
+
+#[cfg(unix)]
+pub(super) use unix::{Process, fifo};
+#[cfg(windows)]
+pub(super) use windows::{Process, fifo};
