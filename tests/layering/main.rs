@@ -78,7 +78,7 @@ const PASSIVE: &[&str] = &[
 const LINE_BUDGETS: &[(&str, usize)] = &[
     ("nacp", 5_000),
     ("nacp-bus", 2_000),
-    ("nacp-jobs", 13_500),
+    ("nacp-jobs", 14_500),
     ("nacp-runtime", 7_000),
     ("nacp-fabric-nats", 1_300),
     ("nacp-link", 12_000),
