@@ -122,6 +122,10 @@ pub(crate) enum TargetError {
     Http,
     #[error("only plain TCP is supported here: write HOST:PORT")]
     NotTcp,
+    #[error(
+        "`{0}` would not be encrypted, unlike the other addresses: prefix it with tls:// or tcp://"
+    )]
+    Unencrypted(String),
     #[error("{0}")]
     Other(String),
 }
@@ -146,11 +150,21 @@ impl FromStr for Target {
             }
             (first, others) => (first, others?),
         };
-        Ok(Self {
+        let parsed = Self {
             app: target.app().cloned(),
             address,
             fallbacks,
-        })
+        };
+        // The library only logs a warning here, for compatibility, and arguments are parsed before logging starts.
+        let is_bare = |(place, text): &(&Place, &String)| {
+            matches!(place, Place::Tcp(_)) && !text.contains("://")
+        };
+        if parsed.places().any(Place::is_encrypted)
+            && let Some((place, _)) = parsed.places().zip(target.addresses()).find(is_bare)
+        {
+            return Err(TargetError::Unencrypted(place.to_string()));
+        }
+        Ok(parsed)
     }
 }
 
@@ -178,10 +192,13 @@ impl fmt::Display for Target {
         if let Some(app) = &self.app {
             write!(f, "{app}@")?;
         }
-        write!(f, "{}", self.address)?;
-        self.fallbacks
-            .iter()
-            .try_for_each(|place| write!(f, ",{place}"))
+
+        for (index, place) in self.places().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
+            let is_mixed = matches!(place, Place::Tcp(_)) && self.places().any(Place::is_encrypted);
+            write!(f, "{comma}{}{place}", if is_mixed { "tcp://" } else { "" })?;
+        }
+        Ok(())
     }
 }
 
@@ -240,6 +257,17 @@ mod tests {
         }
         assert_eq!(parse("tls://h:0"), Err(AddressError::PortZero.into()));
         assert_eq!(parse("ws:///nacp"), Err(AddressError::Empty.into()));
+    }
+
+    #[test]
+    fn a_plain_address_beside_an_encrypted_one_must_be_explicit() {
+        for text in ["a@tls://h:1,g:2", "a@g:2,tls://h:1", "a@wss://h,g:2"] {
+            assert_eq!(parse(text), Err(TargetError::Unencrypted("g:2".into())));
+        }
+        for text in ["a@tls://h:1,tcp://g:2", "a@h:1,g:2", "a@wss://h/x,y"] {
+            assert_eq!(parse(text).unwrap().to_string(), text);
+        }
+        assert_eq!(parse("tls://a@h:1,g:2"), parse("a@tls://h:1,tls://g:2"));
     }
 
     #[test]
