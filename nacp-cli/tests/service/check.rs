@@ -11,14 +11,24 @@ fn assert_rejected(folder: &Folder, config: &str, code: i32, cause: &str) {
     folder.assert_run("gateway service.toml", code, cause);
 }
 
+/// Writes a certificate that is valid during `year`, and its key.
+fn write_certificate(folder: &Folder, name: &str, year: i32) -> KeyPair {
+    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    params.not_before = date_time_ymd(year, 1, 1);
+    params.not_after = date_time_ymd(year + 1, 1, 1);
+    folder.write(
+        &format!("{name}.pem"),
+        params.self_signed(&key).unwrap().pem(),
+    );
+    folder.write(&format!("{name}.key"), key.serialize_pem());
+    key
+}
+
 #[test]
 fn unusable_certificates_are_rejected() {
     let folder = Folder::new();
     folder.keys(".", "gateway other");
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
-    params.not_after = date_time_ymd(2001, 1, 1);
-    folder.write("expired.pem", params.self_signed(&key).unwrap().pem());
-    folder.write("expired.key", key.serialize_pem());
+    let key = write_certificate(&folder, "expired", 2000);
     folder.write(
         "encrypted.key",
         key.serialize_pem().replace("PRIVATE", "ENCRYPTED PRIVATE"),
@@ -90,6 +100,8 @@ fn unusable_nats_settings_are_rejected() {
     let folder = Folder::new();
     folder.keys(".", "a b");
     folder.write("junk", "junk");
+    write_certificate(&folder, "past", 2000);
+    write_certificate(&folder, "future", 3000);
     let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let nats = format!(
         "{OPEN}[nats]\nservers = ['{}']\n",
@@ -102,6 +114,12 @@ fn unusable_nats_settings_are_rejected() {
         ("nkey-file = 'junk'", 8, "no NKey seed"),
         ("ca = 'junk'", 8, "no certificate"),
         ("cert = 'a.pem'\nkey = 'b.key'", 8, "does not match"),
+        ("cert = 'past.pem'\nkey = 'past.key'", 8, "has expired"),
+        (
+            "cert = 'future.pem'\nkey = 'future.key'",
+            8,
+            "not valid yet",
+        ),
         ("cert = 'a.pem'", 2, "together"),
         ("user = 'a'", 2, "one login"),
         ("token-file = 'junk'\nnkey-file = 'junk'", 2, "one login"),
