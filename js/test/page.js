@@ -16,10 +16,17 @@ export async function open(html, look) {
     response.end(file ? await readFile(new URL(file, root)) : html);
   });
   await once(server.listen(0, "localhost"), "listening");
+  await visit(`http://localhost:${server.address().port}/`, look).finally(() => server.close());
+}
+
+/** Opens a URL, and passes the playwright page to `look`. */
+export async function visit(url, look) {
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
-  const page = await browser.newPage();
-  await page.goto(`http://localhost:${server.address().port}/`);
-  await look(page);
-  await browser.close();
-  server.close();
+  try {
+    const page = await browser.newPage();
+    await page.goto(url);
+    await look(page);
+  } finally {
+    await browser.close();
+  }
 }

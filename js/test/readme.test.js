@@ -1,17 +1,18 @@
 // What README.md tells people to write runs as it stands there.
 
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { mkdtemp, readFile, realpath, rm, symlink, mkdir, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFile, realpath, symlink, mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { killAll, start } from "./cli.js";
 import { gateway, hub, tempFolder } from "./network.js";
-import { open } from "./page.js";
+import { visit } from "./page.js";
 
 const root = new URL("../", import.meta.url);
 const readme = await readFile(new URL("README.md", root), "utf8");
@@ -30,17 +31,19 @@ before(async () => {
 
 after(killAll);
 
-test("the package stays in its folder when another is installed", async () => {
-  const folder = await realpath(await mkdtemp(join(tmpdir(), "nacp-")));
-  const run = (command) => promisify(execFile)("sh", ["-c", command], { cwd: folder, env: { ...process.env, npm_config_offline: "true" } });
-  try {
-    const [, install] = examples("sh");
-    await run(install.replace("path/to/the/checkout/js", fileURLToPath(root)));
-    await run(`npm install "$(npm pack --silent ${fileURLToPath(new URL("node_modules/ws", root))})"`);
-    assert.equal(await realpath(join(folder, "node_modules/nacp")), join(folder, "node_modules/nacp"));
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+const shell = (command, cwd) => promisify(execFile)("sh", ["-c", command], { cwd, env: { ...process.env, npm_config_offline: "true" } });
+
+/** Returns a new folder in which the package is installed. */
+async function installed(t) {
+  const [folder, [, install]] = [await realpath(await tempFolder(t)), examples("sh")];
+  await shell(install.replace("path/to/the/checkout/js", fileURLToPath(root)), folder);
+  return folder;
+}
+
+test("the package stays in its folder when another is installed", async (t) => {
+  const folder = await installed(t);
+  await shell(`npm install "$(npm pack --silent ${fileURLToPath(new URL("node_modules/ws", root))})"`, folder);
+  assert.equal(await realpath(join(folder, "node_modules/nacp")), join(folder, "node_modules/nacp"));
 });
 
 async function run(text) {
@@ -74,9 +77,14 @@ test("the programs run", async () => {
   assert.equal(await run(input), `${film} ${film}\n`);
 });
 
-test("the page shows a job's progress", async () => {
-  const [html] = examples("html");
-  await open(html.replace("ms: 100", "ms: 10"), async (page) => {
+test("the page shows a job's progress", async (t) => {
+  const [cwd, [html], [, , serve]] = [await installed(t), examples("html"), examples("sh")];
+  await writeFile(join(cwd, "index.html"), html.replace("ms: 100", "ms: 10"));
+  const command = `exec env PYTHONUNBUFFERED=1 ${serve.replace("8000", "0")}`;
+  const server = spawn("sh", ["-c", command], { cwd, stdio: ["ignore", "pipe", "ignore"] });
+  t.after(() => server.kill());
+  const [line] = await once(createInterface(server.stdout), "line");
+  await visit(`http://localhost:${/port (\d+)/.exec(line)[1]}/`, async (page) => {
     await page.waitForFunction(() => document.querySelector("progress").value > 50);
     await page.getByText('{"counted":100}').waitFor();
   });

@@ -14,6 +14,8 @@ use markdown::{pages, root};
 const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo add ", ".ci/standalone", "/^cargo add /"),
     ("cargo bench -p ", ".ci/run", "cargo bench --workspace"),
+    ("cargo fuzz cmin ", ".ci/release", "cargo fuzz cmin"),
+    ("cargo fuzz run ", ".ci/release", "cargo fuzz run"),
     ("cargo install --locked --path nacp-cli", ".ci/release", "cargo install --path"),
     ("cargo run -p nacp-cli -- demo", ".ci/release", "nacp-cli demo"),
     ("cargo run -p nacp-cli -- probe 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli probe 127.0.0.1:7420"),
@@ -25,15 +27,8 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("node js/examples/reports/backend.js ", "js/test/example.test.js", "launch(t, \"backend.js\""),
     ("node js/examples/reports/worker.js ", "js/test/example.test.js", "launch(t, \"worker.js\""),
     ("npm ci && npm run lint && npm test", ".ci/run", "npm test"),
-];
-
-/// Commands that nothing runs.
-const EXEMPT: &[&str] = &[
-    // Needs a nightly toolchain. The corpus runs as an ordinary test.
-    "cargo +nightly fuzz ",
-    // The browser tests serve the package and the page themselves.
-    "npm install ",
-    "python3 -m http.server ",
+    ("npm install ", "js/test/readme.test.js", "install.replace("),
+    ("python3 -m http.server ", "js/test/readme.test.js", "serve.replace("),
 ];
 
 fn read(path: impl AsRef<Path>) -> String {
@@ -87,7 +82,7 @@ fn every_shell_command_has_a_runner() {
                 .split_whitespace()
                 .skip_while(|word| word.contains('='));
             let words: Vec<_> = words.take_while(|word| *word != "#").collect();
-            let mut known = RUNNERS.iter().map(|runner| &runner.0).chain(EXEMPT);
+            let mut known = RUNNERS.iter().map(|runner| &runner.0);
             let is_covered =
                 known.any(|start| words.join(" ").starts_with(start)) && targets_exist(&words);
             if !words.is_empty() && !is_covered {
