@@ -25,8 +25,9 @@ use crate::{AbilityContext, JobContext, Rejection};
 ///
 /// Move blocking or CPU-heavy work to [`spawn_blocking`](tokio::task::spawn_blocking), which also lets one
 /// caller's requests compute in parallel. If a handler blocks before it first yields, ACKs and heartbeats do not
-/// wait for it: another worker thread takes over the connection within about 10 ms. Both bounds require a runtime
-/// with a free worker thread.
+/// wait for it: another worker thread takes over the connection within about 10 ms. Calls of light abilities
+/// that arrive together share a task for up to that long, so one that blocks later delays the others by no more.
+/// These bounds require a runtime with a free worker thread.
 #[async_trait]
 pub trait AbilityHandler: Send + Sync + 'static {
     /// Handles one request.

@@ -4,6 +4,7 @@
 mod attempt;
 mod backoff;
 mod clock;
+mod cohort;
 mod compat;
 mod connect_error;
 mod driver;

@@ -192,6 +192,19 @@ impl Sequencer {
         started
     }
 
+    /// Returns whether the runtime has several workers, and is therefore watched.
+    pub(crate) fn is_parallel(&self) -> bool {
+        self.0.is_parallel
+    }
+
+    /// Spawns `task` and waits for it. With several workers, this returns after [`STALL_TICKS`] even if the task blocks.
+    pub(crate) async fn run_briefly(&self, task: impl Future<Output = ()> + Send + 'static) {
+        // A ticket provides a unique id, and keeps the watchdog awake.
+        let ticket = self.ticket(());
+        self.wait_unless_stalled(ticket.number, &mut self.0.runtime.spawn(task))
+            .await;
+    }
+
     /// Waits briefly for `ticket` to become due. Otherwise, under sustained load, every batch would find its
     /// predecessor still queued and be deferred in turn, and the fast path would never resume.
     async fn catch_up(&self, ticket: &Ticket) {

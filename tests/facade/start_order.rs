@@ -4,8 +4,9 @@ use std::sync::mpsc::channel;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use async_trait::async_trait;
-use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use nacp::{Change, Entries, HandlerError, JobContext, JobStorage, NApp, StorageError};
 use tokio::sync::watch;
 
@@ -185,4 +186,44 @@ fn a_usually_fast_handler_that_blocks_stalls_neither_heartbeats_nor_later_calls(
         }
         Ok(())
     })
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_handler_that_blocks_after_an_await_does_not_stall_the_calls_beside_it() -> Outcome {
+    let (release, released) = channel::<()>();
+    let released = Arc::new(Mutex::new(released));
+    let server = Net::Tcp
+        .server("server")
+        .ability("maybe", move |blocks: bool| {
+            let released = Arc::clone(&released);
+            async move {
+                tokio::task::yield_now().await;
+                if blocks {
+                    tokio::task::block_in_place(|| released.lock().unwrap().recv())?;
+                }
+                Ok::<_, HandlerError>(blocks)
+            }
+        });
+    let server = server.start().await?;
+    let client = NApp::builder("client").start().await?;
+    client.connect(target(&server)).await?;
+    // Only a task's requests are batched.
+    let calls = tokio::spawn(async move {
+        let call = |blocks: bool| {
+            client
+                .request::<bool>("server", "maybe", &blocks)
+                .into_future()
+        };
+
+        for _ in 0..10 {
+            try_join_all((0..200).map(|_| call(false))).await.unwrap();
+            let mut calls: FuturesUnordered<_> = (0..17).map(|n| call(n == 8)).collect();
+            for _ in 0..16 {
+                assert!(!calls.next().await.unwrap().unwrap());
+            }
+            release.send(()).unwrap();
+            assert!(calls.next().await.unwrap().unwrap());
+        }
+    });
+    Ok(within("the calls", calls).await?)
 }

@@ -23,7 +23,10 @@ use crate::clock::now;
 /// A longer first poll delays the requests behind it.
 const SLOW_POLL: Duration = Duration::from_micros(200);
 
-/// For how many requests a slow first poll counts. A preempted thread looks slow too, so this is short.
+/// A handler with longer polls after its first gains more from running in parallel than from sharing a task.
+const HEAVY_POLL: Duration = Duration::from_micros(20);
+
+/// For how many requests a slow poll counts. A preempted thread looks slow too, so this is short.
 const SLOW_REQUESTS: u32 = 64;
 
 /// Serves an ability or runs a job.
@@ -55,6 +58,7 @@ impl Registration {
             handler: Arc::new(Timed {
                 handler,
                 slow_requests: AtomicU32::new(1),
+                heavy_requests: AtomicU32::new(1),
             }),
         }
     }
@@ -85,12 +89,17 @@ pub(super) trait DynHandler: Send + Sync {
 
     /// Returns whether recent first polls were short enough to be batched.
     fn is_fast(&self) -> bool;
+
+    /// Returns whether recent later polls were short enough to share a task.
+    fn is_light(&self) -> bool;
 }
 
 struct Timed<H> {
     handler: H,
     /// How many more requests get a task of their own from the start.
     slow_requests: AtomicU32,
+    /// How many more requests get a task of their own after their first poll.
+    heavy_requests: AtomicU32,
 }
 
 impl<H: Handler> DynHandler for Timed<H> {
@@ -108,9 +117,13 @@ impl<H: Handler> DynHandler for Timed<H> {
                     .catch_unwind()
             );
             let caught = poll_fn(|cx| {
+                let since = if is_first { began } else { now() };
                 let poll = call.as_mut().poll(cx);
+                let took = now().saturating_duration_since(since);
                 if std::mem::take(&mut is_first) {
-                    note_first_poll(&self.slow_requests, began);
+                    note_poll(&self.slow_requests, took > SLOW_POLL);
+                } else if took > HEAVY_POLL || poll.is_ready() {
+                    note_poll(&self.heavy_requests, took > HEAVY_POLL);
                 }
                 poll
             });
@@ -126,10 +139,14 @@ impl<H: Handler> DynHandler for Timed<H> {
     fn is_fast(&self) -> bool {
         self.slow_requests.load(Relaxed) == 0
     }
+
+    fn is_light(&self) -> bool {
+        self.heavy_requests.load(Relaxed) == 0
+    }
 }
 
-fn note_first_poll(slow_requests: &AtomicU32, began: Instant) {
-    if now().saturating_duration_since(began) > SLOW_POLL {
+fn note_poll(slow_requests: &AtomicU32, is_slow: bool) {
+    if is_slow {
         slow_requests.store(SLOW_REQUESTS, Relaxed);
     } else {
         // This fails at zero, which is the usual case.

@@ -12,6 +12,7 @@ use super::effects::interrupt;
 use super::invocation::Invocation;
 use super::{Driver, State};
 use crate::clock::wall_clock;
+use crate::cohort::{self, MAX_MEMBERS, Member};
 use crate::run::{Owner, Run};
 use crate::sequencer::Started;
 
@@ -99,7 +100,8 @@ impl Driver {
                 .map_or(true, |(handler, _)| handler.is_fast())
         };
         let fast = deferred.starts.iter().take_while(is_fast).count();
-        let mut answers = Vec::with_capacity(fast);
+        let may_share = fast > 1 && self.sequencer.is_parallel();
+        let (mut answers, mut cohort) = (Vec::with_capacity(fast), Vec::new());
         let (mut runs, mut batch) = (Vec::with_capacity(fast), Vec::with_capacity(fast));
         for Launch {
             run,
@@ -109,31 +111,63 @@ impl Driver {
         {
             match handler {
                 Ok((handler, ticket)) => {
+                    let shares = may_share && run.job().is_none() && handler.is_light();
                     batch.push((ticket, handler.start(Invocation::new(self, &run), argument)));
-                    runs.push(run);
+                    runs.push((run, shares));
                 }
                 Err(answer) => answers.push((run, *answer)),
             }
         }
-        for (run, started) in runs.into_iter().zip(self.sequencer.start_all(batch).await) {
+        for ((run, shares), started) in runs.into_iter().zip(self.sequencer.start_all(batch).await)
+        {
             match started {
                 Started::Finished(answer) => answers.push((run, answer)),
+                Started::Unfinished(handling) if shares && cohort.len() < MAX_MEMBERS => {
+                    cohort.push((run, handling))
+                }
                 Started::Unfinished(handling) => self.spawn_rest(handling, run),
             }
         }
+        if !cohort.is_empty() {
+            self.spawn_cohort(cohort);
+        }
         if !answers.is_empty() {
-            for (run, answer) in &answers {
-                self.claim_response(run, answer);
-            }
-            self.feed(deferred, |state, now| {
-                // The runs are freed after the lock is released.
-                for (run, answer) in &mut answers {
-                    let answer = std::mem::replace(answer, Answer::ok(Payload::empty()));
-                    state.handle_returned(now, run, answer);
-                }
-            });
+            self.respond_all(answers, deferred);
         }
         !deferred.starts.is_empty()
+    }
+
+    fn respond_all(
+        self: &Arc<Self>,
+        mut answers: Vec<(Arc<Run>, Answer)>,
+        deferred: &mut Deferred,
+    ) {
+        for (run, answer) in &answers {
+            self.claim_response(run, answer);
+        }
+        self.feed(deferred, |state, now| {
+            // The runs are freed after the lock is released.
+            for (run, answer) in &mut answers {
+                let answer = std::mem::replace(answer, Answer::ok(Payload::empty()));
+                state.handle_returned(now, run, answer);
+            }
+        });
+    }
+
+    fn spawn_cohort(self: &Arc<Self>, members: Vec<Member<Arc<Run>, Answer>>) {
+        let (driver, responder) = (Arc::clone(self), Arc::clone(self));
+        let respond = move |answers: Vec<_>| {
+            // A lone response may wait for others to share its write.
+            let mut deferred = Deferred::reuse(answers.len() == 1);
+            responder.respond_all(answers, &mut deferred);
+            responder.finish(&mut deferred);
+            deferred.recycle();
+        };
+        self.runtime.spawn(async move {
+            for (run, handling) in cohort::run(&driver.sequencer, members, respond).await {
+                driver.spawn_rest(handling, run);
+            }
+        });
     }
 
     pub(super) fn spawn_handler(

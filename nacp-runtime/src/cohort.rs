@@ -1,0 +1,227 @@
+//! Polls futures that started together from one task, for their first few milliseconds.
+//!
+//! With a task each, short handlers are spread over the worker threads, contend for the node's lock, and respond in many
+//! small writes. A cohort keeps them on one thread. The watchdog dissolves it after a fixed time, even during a poll, so
+//! a member that blocks cannot hold up the others for longer.
+
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+
+use futures_util::future::BoxFuture;
+use futures_util::task::AtomicWaker;
+
+use crate::sequencer::Sequencer;
+
+/// Each member has one bit in [`Woken`].
+pub(crate) const MAX_MEMBERS: usize = u64::BITS as usize;
+
+/// A future, and the key that identifies its output.
+pub(crate) type Member<K, T> = (K, BoxFuture<'static, T>);
+
+/// Polls `members` until they finish or the cohort is dissolved, and passes their outputs to `deliver` in batches.
+/// Returns the members that the caller must continue. One that is being polled at that moment keeps the cohort's task.
+///
+/// The runtime must have several workers, and the futures must catch their own panics. Not cancel safe.
+pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
+    sequencer: &Sequencer,
+    members: Vec<Member<K, T>>,
+    deliver: impl Fn(Vec<(K, T)>) + Send + Sync + 'static,
+) -> Vec<Member<K, T>> {
+    debug_assert!(members.len() <= MAX_MEMBERS);
+    let cohort = Arc::new(Cohort::new(members, deliver));
+    sequencer
+        .run_briefly(Arc::clone(&cohort).poll_members())
+        .await;
+    cohort.dissolve().collect()
+}
+
+struct Cohort<K, T, F> {
+    state: Mutex<State<K, T>>,
+    woken: Arc<Woken>,
+    wakers: Vec<Waker>,
+    deliver: F,
+}
+
+struct State<K, T> {
+    /// Empty once dissolved. A slot is vacant while its member is polled, and after it has finished.
+    slots: Vec<Option<Member<K, T>>>,
+    outputs: Vec<(K, T)>,
+}
+
+/// Separate from the members, which may store their wakers and would otherwise form a reference cycle.
+struct Woken {
+    members: AtomicU64,
+    task: AtomicWaker,
+}
+
+struct MemberWaker(Arc<Woken>, usize);
+
+impl Wake for MemberWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.members.fetch_or(1 << self.1, Ordering::AcqRel);
+        self.0.task.wake();
+    }
+}
+
+impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
+    fn new(members: Vec<Member<K, T>>, deliver: F) -> Self {
+        let woken = Arc::new(Woken {
+            members: AtomicU64::new(u64::MAX),
+            task: AtomicWaker::new(),
+        });
+        let waker = |index| Arc::new(MemberWaker(Arc::clone(&woken), index)).into();
+        Self {
+            wakers: (0..members.len()).map(waker).collect(),
+            state: Mutex::new(State {
+                outputs: Vec::with_capacity(members.len()),
+                slots: members.into_iter().map(Some).collect(),
+            }),
+            woken,
+            deliver,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State<K, T>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn poll_members(self: Arc<Self>) {
+        if let Some((key, future)) = poll_fn(|cx| self.poll_woken(cx)).await {
+            let output = future.await;
+            (self.deliver)(vec![(key, output)]);
+        }
+    }
+
+    /// Completes when no member is left, with the unfinished one that was being polled at the dissolution, if any.
+    fn poll_woken(&self, cx: &Context<'_>) -> Poll<Option<Member<K, T>>> {
+        self.woken.task.register(cx.waker());
+        let woken = self.woken.members.swap(0, Ordering::AcqRel);
+        let mut state = self.lock();
+        for index in (0..self.wakers.len()).filter(|index| woken & (1 << index) != 0) {
+            let Some((key, mut future)) = state.slots.get_mut(index).and_then(Option::take) else {
+                continue;
+            };
+            drop(state);
+            let poll = future
+                .as_mut()
+                .poll(&mut Context::from_waker(&self.wakers[index]));
+            state = self.lock();
+            match (poll, state.slots.get_mut(index)) {
+                (Poll::Ready(output), _) => state.outputs.push((key, output)),
+                (Poll::Pending, Some(slot)) => *slot = Some((key, future)),
+                (Poll::Pending, None) => return Poll::Ready(Some((key, future))),
+            }
+        }
+        let is_empty = state.slots.iter().all(Option::is_none);
+        self.deliver_outputs(state);
+        if is_empty {
+            Poll::Ready(None)
+        } else {
+            Poll::Pending
+        }
+    }
+
+    fn dissolve(&self) -> impl Iterator<Item = Member<K, T>> {
+        let mut state = self.lock();
+        let slots = std::mem::take(&mut state.slots);
+        self.deliver_outputs(state);
+        self.woken.task.wake();
+        slots.into_iter().flatten()
+    }
+
+    fn deliver_outputs(&self, mut state: MutexGuard<'_, State<K, T>>) {
+        if !state.outputs.is_empty() {
+            let outputs = std::mem::take(&mut state.outputs);
+            drop(state);
+            (self.deliver)(outputs);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use futures_util::FutureExt as _;
+    use tokio::runtime::Handle;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    const TIMEOUT: Duration = Duration::from_secs(20);
+
+    #[test]
+    fn members_that_finish_together_are_delivered_together() {
+        let (sent, batches) = mpsc::channel();
+        let (mut senders, receivers): (Vec<_>, Vec<_>) =
+            (0..3).map(|_| oneshot::channel::<()>()).unzip();
+        let members = receivers
+            .into_iter()
+            .map(|receiver| receiver.map(drop).boxed());
+        let cohort = Cohort::new(members.enumerate().collect(), |batch| {
+            sent.send(batch).unwrap()
+        });
+        let is_done = || {
+            cohort
+                .poll_woken(&Context::from_waker(Waker::noop()))
+                .is_ready()
+        };
+        assert!(!is_done());
+        senders.truncate(1);
+        assert!(!is_done());
+        senders.clear();
+        assert!(is_done());
+        assert_eq!(
+            Vec::from_iter(batches.try_iter()),
+            [vec![(1, ()), (2, ())], vec![(0, ())]]
+        );
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn waiting_members_are_returned_and_the_task_ends() {
+        let (sent, batches) = mpsc::channel();
+        let members = (0..MAX_MEMBERS).map(|key| (key, std::future::pending::<()>().boxed()));
+        let sequencer = Sequencer::new(Handle::current());
+        let rest = run(&sequencer, members.collect(), move |batch| {
+            sent.send(batch).unwrap()
+        })
+        .await;
+        assert!(rest.iter().map(|member| member.0).eq(0..MAX_MEMBERS));
+        assert_eq!(
+            batches.recv_timeout(TIMEOUT),
+            Err(mpsc::RecvTimeoutError::Disconnected)
+        );
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_blocked_member_keeps_the_task_and_releases_the_others() {
+        for awaits_again in [false, true] {
+            let (sent, batches) = mpsc::channel();
+            let ((enter, entered), (release, released)) = (mpsc::channel(), mpsc::channel());
+            let blocks = async move {
+                enter.send(()).unwrap();
+                let output = released.recv_timeout(TIMEOUT).unwrap();
+                if awaits_again {
+                    tokio::task::yield_now().await;
+                }
+                output
+            };
+            let members = vec![
+                ('a', async { 1 }.boxed()),
+                ('b', blocks.boxed()),
+                ('c', async { 3 }.boxed()),
+            ];
+            let cohort = Arc::new(Cohort::new(members, move |batch| sent.send(batch).unwrap()));
+            let task = tokio::spawn(Arc::clone(&cohort).poll_members());
+            entered.recv_timeout(TIMEOUT).unwrap();
+            assert!(cohort.dissolve().map(|member| member.0).eq(['c']));
+            assert_eq!(batches.try_recv(), Ok(vec![('a', 1)]));
+            release.send(2).unwrap();
+            task.await.unwrap();
+            assert_eq!(Vec::from_iter(batches.try_iter()), [[('b', 2)]]);
+        }
+    }
+}
