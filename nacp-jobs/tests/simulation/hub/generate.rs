@@ -16,11 +16,12 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
     let is_severe = scenario.faults == Faults::Severe;
     let mut config = HubConfig::new(JOBS);
     config.keep_results = scenario.cluster.config.keep_results;
-    config.lease = Duration::from_millis(if is_severe {
+    let lease = if is_severe {
         rng.pick(&[1000, 2000, 8000])
     } else {
         8000
-    });
+    };
+    config.lease = Duration::from_millis(lease);
     for job in &mut config.jobs {
         (job.retries, job.retry_delay) = (
             rng.pick(&[0, 0, 1, 3]),
@@ -80,6 +81,29 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
             at += time + 5000;
         }
     }
+    if is_severe && rng.one_in(2) {
+        outlast_lease(&mut scenario, rng, lease);
+    }
     scenario.actions.sort_by_key(|(at, ..)| *at);
     scenario
+}
+
+/// Suspends a worker until just after its lease, so that its attempts overlap with their successors.
+fn outlast_lease(scenario: &mut Scenario, rng: &mut Rng, lease: u64) {
+    let calls = scenario
+        .actions
+        .iter()
+        .filter(|(.., action)| matches!(action, Action::Call(..)));
+    let times: Vec<_> = calls.map(|(at, ..)| *at).collect();
+    if !times.is_empty() {
+        let (at, time) = (
+            rng.pick(&times) + rng.range(10..=200),
+            lease + rng.range(1..=lease / 2),
+        );
+        scenario.actions.push((
+            at,
+            rng.pick(scenario.cluster.workers),
+            Action::Suspend { time },
+        ));
+    }
 }
