@@ -118,7 +118,20 @@ impl Process {
         {
             return;
         }
-        if env.is_reachable(self.host, target)
+        // Like the driver, try an app's other address before repeating one: a frozen process still accepts connections.
+        let is_replica = |other: Host| {
+            other != target && app_of(other) == app_of(target) && env.is_reachable(self.host, other)
+        };
+        let rotates = self.last_dialled == Some(target)
+            && env
+                .scenario
+                .cluster
+                .dial_targets(self.host)
+                .iter()
+                .copied()
+                .any(is_replica);
+        if !rotates
+            && env.is_reachable(self.host, target)
             && let Some(dial) = self.endpoint.node_mut().connect(
                 env.now(),
                 AppId::new(app_of(target)).ok(),
@@ -127,6 +140,7 @@ impl Process {
             )
         {
             self.dials.insert(dial, target);
+            self.last_dialled = Some(target);
         }
         env.redial(self.host, target);
     }

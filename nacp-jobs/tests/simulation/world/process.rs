@@ -27,6 +27,7 @@ pub(super) struct Process {
     pub(super) shutdown: Option<(Shutdown, u64)>,
     pub(super) is_bad_release: bool,
     pub(super) dials: HashMap<DialId, Host>,
+    pub(super) last_dialled: Option<Host>,
     pub(super) sockets: BTreeMap<PeerId, usize>,
     /// The calls that have not been released, each with whether it has finished.
     pub(super) calls: BTreeMap<CallId, (usize, bool)>,
@@ -93,6 +94,7 @@ impl Process {
             shutdown: None,
             is_bad_release: env.at < env.machines[host].bad_release_until,
             dials: HashMap::new(),
+            last_dialled: None,
             sockets: BTreeMap::new(),
             calls: BTreeMap::new(),
             runs: BTreeMap::new(),
