@@ -25,9 +25,11 @@ use crate::{AbilityContext, JobContext, Rejection};
 ///
 /// Move blocking or CPU-heavy work to [`spawn_blocking`](tokio::task::spawn_blocking), which also lets one
 /// caller's requests compute in parallel. If a handler blocks before it first yields, ACKs and heartbeats do not
-/// wait for it: another worker thread takes over the connection within about 10 ms. Calls of light abilities
-/// that arrive together share a task for up to that long, so one that blocks later delays the others by no more.
-/// These bounds require a runtime with a free worker thread.
+/// wait for it: another worker thread takes over the connection within about 10 ms. Both bounds require a runtime
+/// with a free worker thread.
+///
+/// Short ability calls that arrive together share a task for about 10 ms at most, even if one of them blocks. However, tokio
+/// cannot move a task that one of them has just woken off a blocked thread, unless the handler uses `block_in_place`.
 #[async_trait]
 pub trait AbilityHandler: Send + Sync + 'static {
     /// Handles one request.

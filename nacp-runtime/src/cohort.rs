@@ -34,6 +34,9 @@ pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
     sequencer
         .run_briefly(Arc::clone(&cohort).poll_members())
         .await;
+    if cohort.lock().is_polling {
+        sequencer.report_blocked();
+    }
     cohort.dissolve().collect()
 }
 
@@ -48,6 +51,9 @@ struct State<K, T> {
     /// Empty once dissolved. A slot is vacant while its member is polled, and after it has finished.
     slots: Vec<Option<Member<K, T>>>,
     outputs: Vec<(K, T)>,
+    /// Where the next round begins.
+    first: usize,
+    is_polling: bool,
 }
 
 /// Separate from the members, which may store their wakers and would otherwise form a reference cycle.
@@ -77,6 +83,8 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
             state: Mutex::new(State {
                 outputs: Vec::with_capacity(members.len()),
                 slots: members.into_iter().map(Some).collect(),
+                first: 0,
+                is_polling: false,
             }),
             woken,
             deliver,
@@ -97,17 +105,31 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
     /// Completes when no member is left, with the unfinished one that was being polled at the dissolution, if any.
     fn poll_woken(&self, cx: &Context<'_>) -> Poll<Option<Member<K, T>>> {
         self.woken.task.register(cx.waker());
-        let woken = self.woken.members.swap(0, Ordering::AcqRel);
+        let mut woken = self.woken.members.swap(0, Ordering::AcqRel);
         let mut state = self.lock();
-        for index in (0..self.wakers.len()).filter(|index| woken & (1 << index) != 0) {
+        let first = std::mem::take(&mut state.first);
+        for index in (first..self.wakers.len()).chain(0..first) {
+            if woken & (1 << index) == 0 {
+                continue;
+            }
+            // Members share tokio's budget, so one that spends it must not always precede the others.
+            if !tokio::task::coop::has_budget_remaining() {
+                state.first = index;
+                self.woken.members.fetch_or(woken, Ordering::AcqRel);
+                cx.waker().wake_by_ref();
+                break;
+            }
+            woken &= !(1 << index);
             let Some((key, mut future)) = state.slots.get_mut(index).and_then(Option::take) else {
                 continue;
             };
+            state.is_polling = true;
             drop(state);
             let poll = future
                 .as_mut()
                 .poll(&mut Context::from_waker(&self.wakers[index]));
             state = self.lock();
+            state.is_polling = false;
             match (poll, state.slots.get_mut(index)) {
                 (Poll::Ready(output), _) => state.outputs.push((key, output)),
                 (Poll::Pending, Some(slot)) => *slot = Some((key, future)),
@@ -177,6 +199,23 @@ mod tests {
         assert_eq!(
             Vec::from_iter(batches.try_iter()),
             [vec![(1, ()), (2, ())], vec![(0, ())]]
+        );
+    }
+
+    #[tokio::test]
+    async fn a_member_that_spends_the_budget_does_not_starve_the_next() {
+        let (sent, batches) = mpsc::channel();
+        let spend = |units| async move {
+            for _ in 0..units {
+                tokio::task::coop::consume_budget().await;
+            }
+        };
+        let members = vec![('a', spend(1000).boxed()), ('b', spend(1).boxed())];
+        let cohort = Cohort::new(members, |batch| sent.send(batch).unwrap());
+        Arc::new(cohort).poll_members().await;
+        assert_eq!(
+            Vec::from_iter(batches.try_iter()),
+            [[('b', ())], [('a', ())]]
         );
     }
 

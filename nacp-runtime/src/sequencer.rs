@@ -149,6 +149,11 @@ impl Sequencer {
         self.0.blocked.notified().await;
     }
 
+    /// Completes [`blocked`](Self::blocked) for a poll that has no ticket.
+    pub(crate) fn report_blocked(&self) {
+        self.0.blocked.notify_one();
+    }
+
     /// Polls each future once if its ticket is due, and returns one entry per future, in the same order.
     ///
     /// With several workers, this returns after [`CATCH_UP`] plus [`STALL_TICKS`] even if a future blocks.

@@ -128,8 +128,10 @@ impl Driver {
                 Started::Unfinished(handling) => self.spawn_rest(handling, run),
             }
         }
-        if !cohort.is_empty() {
+        if cohort.len() > 1 {
             self.spawn_cohort(cohort);
+        } else if let Some((run, handling)) = cohort.pop() {
+            self.spawn_rest(handling, run);
         }
         if !answers.is_empty() {
             self.respond_all(answers, deferred);
