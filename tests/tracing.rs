@@ -114,6 +114,7 @@ async fn no_credential_and_no_payload_is_ever_told() -> Outcome {
         .policy(Secrets::new([(AppId::new("client")?, secret)]))
         .listen("server")
         .ability("read", async |_: String| Ok::<_, nacp::HandlerError>(()))
+        .ability("count", async |_: u32| Ok::<_, nacp::HandlerError>(()))
         .start()
         .await?;
     let mut events = server.events();
@@ -121,6 +122,12 @@ async fn no_credential_and_no_payload_is_ever_told() -> Outcome {
     let client = client.start().await?;
     client.connect("server@server").await?;
     client.request::<()>("server", "read", letter).await?;
+    assert!(
+        client
+            .request::<()>("server", "count", letter)
+            .await
+            .is_err()
+    );
     client.terminate().await;
     server.terminate().await;
     assert!(kept.mentions("register") && kept.mentions("request"));
@@ -171,5 +178,35 @@ fn an_implicit_plain_fallback_for_tls_is_logged() -> Outcome {
         "this address is not encrypted, unlike the others: prefix it with tls:// or tcp://";
     assert_eq!(kept.count(Level::WARN, warning), 1);
     assert!(kept.mentions("three:3"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn wrong_secrets_are_delayed_and_logged_four_times_without_their_value() -> Outcome {
+    if isolation::passed_in_own_process() {
+        return Ok(());
+    }
+    let kept = Kept::default();
+    let _guard = tracing::subscriber::set_default(kept.clone());
+    let secrets = Secrets::new([(AppId::new("client/*")?, "open sesame")]);
+    let server = NApp::builder("server")
+        .policy(secrets)
+        .listen("127.0.0.1:0")
+        .start()
+        .await?;
+    for delay in [100, 200, 400, 800, 1600] {
+        let client = NApp::builder(format!("client/{delay}"))
+            .auth("open barley")
+            .start()
+            .await?;
+        let began = tokio::time::Instant::now();
+        let refused = client
+            .connect(format!("server@{}", server.listen_addrs()[0]))
+            .await;
+        assert!(refused.unwrap_err().to_string().contains("unauthorized"));
+        assert!(began.elapsed() >= Duration::from_millis(delay));
+    }
+    assert_eq!(kept.count(Level::WARN, "refused"), 4);
+    assert!(!kept.mentions("barley") && !kept.mentions("sesame"));
     Ok(())
 }

@@ -1,9 +1,11 @@
 // Mutual TLS with the Rust implementation, using the certificates of `nacp-cli keys`.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { connect } from "node:tls";
 
 import { dial } from "../sockets.js";
 import { Client } from "./client.js";
@@ -51,5 +53,20 @@ test("a stalled TLS handshake is closed at the handshake timeout or the limit", 
     const clients = [new Client(`vault@${host}`), new Client(`vault@${host}`)];
     t.after(() => clients.forEach(({ socket }) => socket.destroy()));
     assert.equal(await Promise.race(clients.map(({ closed }) => closed)), "closed");
+  }
+});
+
+test("both implementations accept TLS 1.2 and 1.3, and refuse 1.1", async (t) => {
+  const { folder, tls } = await authority(t);
+  const rust = await server(t, (address) => ["serve", address, "--as", "vault", "--keys", folder], "tls://");
+  const node = await member(t, undefined, "vault", { tls: tls("vault") });
+  for (const address of [rust.address, await node.listen("tls://127.0.0.1:0")]) {
+    const negotiate = async (version) => {
+      const options = { minVersion: version, maxVersion: version, ciphers: "DEFAULT@SECLEVEL=0", checkServerIdentity() {} };
+      const socket = connect(Number(new URL(address).port), "127.0.0.1", { ...tls("alice"), ...options });
+      return once(socket, "secureConnect").then(() => socket.getProtocol()).finally(() => socket.destroy());
+    };
+    for (const version of ["TLSv1.2", "TLSv1.3"]) assert.equal(await negotiate(version), version);
+    await assert.rejects(negotiate("TLSv1.1"), /alert/);
   }
 });

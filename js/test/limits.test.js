@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { Server } from "node:net";
 import { test } from "node:test";
+import { inspect } from "node:util";
 
 import { Unregistered, sourceOf } from "../admission.js";
 import { encode } from "../cbor.js";
@@ -90,6 +91,7 @@ test("an admit that throws refuses, and logs four lines a minute for each source
   await advance(5000);
   for (const wire of refused) assert.equal((await wire).refusal, "unauthorized");
   assert.deepEqual([log.mock.callCount(), warnings], [4, []]);
+  assert.doesNotMatch(inspect(log.mock.calls.map((call) => call.arguments), { depth: null }), /secret/);
 });
 
 test("a source is an IPv4 address or an IPv6 /64 network", () => {
@@ -128,6 +130,16 @@ test("a register that is expensive to decode is refused before admit runs", (t) 
     wire.register(app, { auth });
     assert.equal(wire.closed, "limit-reached");
   }
+});
+
+test("a message is limited to 1 GiB and to half of memoryMax", () => {
+  const limit = (memoryMax) => made(NApp, "a", { limits: { memoryMax } }).limits.maxMessageBytes;
+  assert.deepEqual([2 ** 40, 2 ** 24].map(limit), [2 ** 30, 2 ** 23]);
+});
+
+test("the default handshake timeout is 5 s, and the default link limit 20,000", () => {
+  const { options, limits } = made(NApp, "a");
+  assert.deepEqual([options.handshakeTimeout, limits.maxLinks], [5000, 20_000]);
 });
 
 test("a message over maxMessageBytes closes the connection at its first frame", async (t) => {

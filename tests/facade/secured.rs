@@ -195,22 +195,28 @@ async fn what_is_wrong_with_the_files_is_told_at_the_start() -> Outcome {
 }
 
 #[tokio::test]
-async fn strangers_at_the_door_of_tls_keep_nobody_waiting() -> Outcome {
+async fn stalled_tls_handshakes_are_bounded_and_delay_no_client() -> Outcome {
     let authority = Authority::new("door");
     authority.sign("server", 4000);
     authority.sign("client", 4000);
     let server = authority.server().await?;
     let addr = server.listen_addrs()[0];
-    let mut silent = Vec::new();
-    for n in 0..300 {
+    let (mut silent, opened) = (Vec::new(), Instant::now());
+    for n in 0..257 {
         let mut stream = TcpStream::connect(addr).await?;
-        match n % 3 {
-            0 => stream.write_all(b"GET / HTTP/1.1\r\n\r\n").await?,
-            1 => stream.write_all(&[0x16, 3, 1, 0x40]).await?,
-            _ => {}
+        if n % 2 == 1 {
+            stream.write_all(&[0x16, 3, 1, 0x40]).await?;
         }
         silent.push(stream);
     }
+    let closed_after = async |stream: &TcpStream| {
+        within("the close", stream.readable()).await.unwrap();
+        opened.elapsed()
+    };
+    // The 257th handshake evicts the first.
+    assert!(closed_after(&silent[0]).await < Duration::from_secs(5));
+    let mut http = TcpStream::connect(addr).await?;
+    http.write_all(b"GET / HTTP/1.1\r\n\r\n").await?;
     let client = NApp::builder("client").tls(authority.tls("client"));
     let client = client.start().await?;
     let began = Instant::now();
@@ -224,6 +230,8 @@ async fn strangers_at_the_door_of_tls_keep_nobody_waiting() -> Outcome {
         "{:?}",
         began.elapsed()
     );
+    // The last two connections have evicted two more at most. The rest time out.
+    assert!(closed_after(&silent[3]).await >= Duration::from_secs(5));
     Ok(())
 }
 
@@ -252,6 +260,7 @@ async fn apps_on_one_machine_know_each_other_by_their_users() -> Outcome {
 
     let users = Users::new([(app("client"), user), (app("other"), user + 1)]);
     let server = server(Some(users)).start().await?;
+    assert_eq!(fs::metadata(&path)?.permissions().mode() & 0o777, 0o666);
     for (name, is_admitted) in [("client", true), ("other", false), ("third", false)] {
         let client = NApp::builder(name).auth("not needed").start().await?;
         let connected = within(name, client.connect(&*address).into_future()).await;

@@ -183,3 +183,21 @@ async fn keys_issues_usable_certificates_from_an_openssl_ca() {
     folder.openssl("genpkey -algorithm ed25519 -aes256 -pass pass:secret -out ca.key");
     folder.assert_run("keys b", 8, "the key is encrypted");
 }
+
+#[test]
+fn a_certificate_from_a_system_ca_must_name_the_host() {
+    let folder = Folder::new();
+    for (name, is_accepted) in [("127.0.0.1", true), ("gateway", false)] {
+        let issued = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+        folder.write("own.pem", issued.cert.pem());
+        folder.write("own.key", issued.signing_key.serialize_pem());
+        let gateway = folder.gateway(&format!(
+            "everybody = true\n{TLS}cert = 'own.pem'\nkey = 'own.key'"
+        ));
+        let mut command = folder.command(&format!("ls gateway@{}", gateway.address()));
+        let output = command.env("SSL_CERT_FILE", "own.pem").output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.success(), is_accepted, "{error}");
+        assert_eq!(error.contains("certificate"), !is_accepted, "{error}");
+    }
+}
