@@ -13,7 +13,7 @@ use markdown::{pages, root};
 #[rustfmt::skip]
 const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo add ", ".ci/standalone", "/^cargo add /"),
-    ("cargo bench -p ", ".ci/run", "cargo bench --workspace"),
+    ("cargo bench -p ", ".ci/release", "cargo bench --workspace"),
     ("cargo fuzz cmin ", ".ci/release", "cargo fuzz cmin"),
     ("cargo fuzz run ", ".ci/release", "cargo fuzz run"),
     ("cargo install --locked --path nacp-cli", ".ci/release", "cargo install --path"),
