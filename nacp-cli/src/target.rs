@@ -192,10 +192,10 @@ impl fmt::Display for Target {
         if let Some(app) = &self.app {
             write!(f, "{app}@")?;
         }
-
+        let has_encrypted = self.places().any(Place::is_encrypted);
         for (index, place) in self.places().enumerate() {
             let comma = if index == 0 { "" } else { "," };
-            let is_mixed = matches!(place, Place::Tcp(_)) && self.places().any(Place::is_encrypted);
+            let is_mixed = has_encrypted && matches!(place, Place::Tcp(_));
             write!(f, "{comma}{}{place}", if is_mixed { "tcp://" } else { "" })?;
         }
         Ok(())
