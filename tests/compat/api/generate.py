@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Prints a Rust file that compiles only while the public API of a release is intact.
 
-Usage: generate.py VERSION > v0_2.rs
+Usage: generate.py VERSION [FILE...] > NEW_FILE
+
+Each FILE is the output for an earlier release. Its checks are not repeated.
 """
 
 import json
@@ -15,7 +17,7 @@ from pathlib import Path
 
 from syntax import Json, Printer, Unnameable, angled, variant
 
-# The library crates that `nacp` re-exports, and where.
+# The library crates that the tests of `nacp` can name, and how. An item gets the first of its paths.
 CRATES = {
     "nacp_proto": "nacp::proto",
     "nacp_bus": "nacp::bus",
@@ -23,6 +25,10 @@ CRATES = {
     "nacp_transport_tcp": "nacp::transport",
     "nacp_transport_ws": "nacp::websocket",
     "nacp": "nacp",
+    "nacp_net": "nacp::net",
+    "nacp_store": "nacp_store",
+    "nacp_jobs": "nacp_jobs",
+    "nacp_runtime": "nacp_runtime",
 }
 # Unstable traits, and `Drop`: whether a type or its field has the destructor is not part of the API.
 IGNORED_TRAITS = {"Drop", "Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
@@ -163,6 +169,9 @@ def implementations(printer: Printer, path: str, trait: Json) -> Iterator[str]:
     names, _ = printer.generics(trait["generics"])
     path += angled(names)
     header = f"{derive}struct S<W>(W); impl{angled([*names, f'W: {path}'])} {path} for S<W>"
+    supertraits = [bound for bound in map(printer.bound, trait["bounds"]) if bound.startswith("nacp")]
+    if supertraits:
+        header += f" where Self: {' + '.join(supertraits)}"
     for methods in [required, required + provided] if provided else [required]:
         yield f"{header} {{ {' '.join(methods)} }}"
 
@@ -172,6 +181,9 @@ def checks(printer: Printer, path: str, item: Json, *outer: Json) -> Iterator[st
     match kind:
         case "function":
             yield from calls(printer, path, inner, *outer)
+        case "assoc_const" if printer.generics(*outer)[0]:
+            signature = f"(){printer.returns(inner['type'])}"
+            yield function(printer.generics(*outer), signature, f"const {{ {path} }}")
         case "constant" | "assoc_const":
             yield f"const C: {printer.type(inner['type'])} = {path};"
         case "type_alias":
@@ -197,10 +209,12 @@ def checks(printer: Printer, path: str, item: Json, *outer: Json) -> Iterator[st
             raise NotImplementedError(f"{kind} {path}")
 
 
-def main(version: str) -> None:
+def main(version: str, *earlier: str) -> None:
+    known = {line for file in earlier for line in Path(file).read_text().splitlines()}
     script = Path(__file__).with_name("rustdoc-json")
     directory = Path(subprocess.check_output([script, version], text=True).strip())
-    crates = {name: json.loads((directory / f"{name}.json").read_text()) for name in CRATES}
+    files = {name: directory / f"{name}.json" for name in CRATES}
+    crates = {name: json.loads(file.read_text()) for name, file in files.items() if file.exists()}
     exported = [
         (crate, path, str(item_id))
         for name, crate in crates.items()
@@ -222,13 +236,16 @@ def main(version: str) -> None:
             lines = [f"fn f(x: {path}) {{ let _: {printer.name(int(item_id))} = x; }}"]
         else:
             lines = [f"use {path};"]
-        print(f"\n// {path.replace(CRATES[owner], owner, 1)}")
+        lines = [f"const _: () = {{ {PRELUDE.sub('', line)} }};" for line in lines]
+        lines = [line for line in lines if line not in known]
+        if lines:
+            print(f"\n// {path.replace(CRATES[owner], owner, 1)}")
         for line in lines:
             # The tests of `nacp` enable all its other features. This one is enabled by `--workspace`.
             if "::publish_metrics(" in line:
                 print('#[cfg(feature = "metrics")]')
-            print(f"const _: () = {{ {PRELUDE.sub('', line)} }};")
+            print(line)
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])

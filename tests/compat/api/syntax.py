@@ -69,11 +69,14 @@ class Printer:
             self.lifetime(arg["lifetime"]) if "lifetime" in arg else self.type(arg["type"])
             for arg in args["args"]
         ]
-        parts += [
-            f"{each['name']} = {self.type(each['binding']['equality']['type'])}"
-            for each in args["constraints"]
-        ]
+        parts += map(self.constraint, args["constraints"])
         return name + angled([*parts, *constraints])
+
+    def constraint(self, value: Json) -> str:
+        kind, inner = variant(value["binding"])
+        if kind == "equality":
+            return f"{value['name']} = {self.type(inner['type'])}"
+        return f"{value['name']}: {self.bounds(inner)}"
 
     def returns(self, output: Json | None) -> str:
         return f" -> {self.type(output)}" if output else ""
