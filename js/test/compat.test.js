@@ -1,0 +1,77 @@
+// The package keeps the API of its releases, which `tests/compat/js/record` has recorded.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+
+import * as nacp from "nacp";
+import ts from "typescript";
+
+import { pair } from "./apps.js";
+import { parse, programUsing, publicMembers } from "./declarations.js";
+
+const RELEASES = ["0.2.1"];
+
+/** With forward slashes, as the compiler passes them to its host. */
+const path = (relative) => fileURLToPath(new URL(relative, import.meta.url)).replaceAll("\\", "/");
+const recorded = (release, name) => readFileSync(path(`../../tests/compat/js/${release}/${name}`), "utf8");
+
+/** Compiles modules as if they were in this folder, where `nacp` names the current package. Returns each error with its line. */
+function compile(modules) {
+  const sources = new Map(Object.entries(modules).map(([name, text]) => [path(name), text]));
+  const { config } = ts.readConfigFile(path("../tsconfig.json"), ts.sys.readFile);
+  const { options } = ts.convertCompilerOptionsFromJson({ ...config.compilerOptions, skipDefaultLibCheck: true }, path(".."));
+  const host = ts.createCompilerHost(options);
+  host.readFile = (file) => sources.get(file) ?? ts.sys.readFile(file);
+  return ts.getPreEmitDiagnostics(ts.createProgram([...sources.keys()], options, host)).map(({ file, start, messageText }) => {
+    const line = file?.text.split("\n")[file.getLineAndCharacterOfPosition(start).line];
+    return `${line}\n${ts.flattenDiagnosticMessageText(messageText, "\n")}`;
+  });
+}
+
+/** Returns an instance of each declared class, and the context of a handler. */
+async function instances() {
+  let context;
+  const { link } = await pair({ jobs: { work: (_, given) => void (context = given) } });
+  const job = link.run("work");
+  await job.response();
+  return {
+    NApp: new nacp.NApp(),
+    Link: link,
+    Job: job,
+    Subscription: await link.subscribe("clock:*"),
+    RequestError: await link.request("missing").catch((error) => error),
+    Tagged: new nacp.Tagged(1000, 0),
+    Context: context,
+  };
+}
+
+for (const release of RELEASES) {
+  const declarations = parse(recorded(release, "nacp.d.ts"));
+
+  test(`the classes that ${release} exports are exported`, () => {
+    for (const name of recorded(release, "exports.txt").trim().split("\n")) assert.equal(typeof nacp[name], "function", name);
+  });
+
+  test(`objects have the methods and required properties that ${release} declares`, async () => {
+    const objects = await instances();
+    for (const declaration of declarations.filter((each) => ts.isClassDeclaration(each) || each.name.text in objects)) {
+      const object = objects[declaration.name.text];
+      for (const member of publicMembers(declaration).filter(({ name, questionToken }) => name && !questionToken)) {
+        const key = member.name.text ?? Symbol[member.name.expression.name.text];
+        const isPresent = member.parameters ? typeof object[key] === "function" : object[key] !== undefined;
+        assert.ok(isPresent, `${declaration.name.text}.${String(key)}`);
+      }
+    }
+  });
+
+  test(`the declarations accept every signature and the typed programs of ${release}`, () => {
+    const errors = compile({
+      "released-signatures.ts": programUsing(declarations),
+      "released-types.ts": recorded(release, "types.ts"),
+      "released-typed-api.ts": recorded(release, "typed-api.ts"),
+    });
+    assert.deepEqual(errors, []);
+  });
+}

@@ -1,0 +1,47 @@
+// Compiled, never run. Each `@ts-expect-error` fails the build if its mistake is accepted.
+
+import { NApp, type Link, type Options } from "nacp";
+
+interface Lab {
+  abilities: { add: { argument: [number, number]; result: number }; ping: { result: "pong" } };
+  jobs: { train: { argument: { epochs: number }; result: string; progress: { done: number }; checkpoint: number } };
+}
+
+const worker = new NApp<Lab>("worker", { abilities: { add: ([a, b]) => a + b } });
+worker.job("train", async function* ({ epochs }, { lastCheckpoint = 0, checkpoint }) {
+  yield { done: lastCheckpoint };
+  await checkpoint(epochs);
+  // @ts-expect-error The checkpoint is a number.
+  await checkpoint("one");
+  return "model";
+}, { atMost: 2 });
+// @ts-expect-error Unknown job.
+worker.job("trian", () => "model");
+// @ts-expect-error Wrong result.
+worker.job("train", async () => 1);
+// @ts-expect-error Wrong progress.
+worker.job("train", async function* () { yield 1; return "model"; });
+
+const lab = await new NApp().reach<Lab>("worker");
+(await lab.request("add", [1, 2])) satisfies number;
+(await lab.request("ping")) satisfies "pong";
+for await (const { done } of lab.run("train", { epochs: 1 }, { key: "k" })) done satisfies number;
+// @ts-expect-error The result is a string.
+(await lab.join("train", "k").response()) satisfies number;
+// @ts-expect-error Unknown job.
+lab.run("trian", { epochs: 1 });
+// @ts-expect-error Wrong argument.
+lab.run("train", { epochs: "1" });
+// @ts-expect-error Missing argument.
+lab.run("train");
+// @ts-expect-error Misspelt property.
+lab.enqueue("train", { epoch: 1 }, { key: "k" });
+// @ts-expect-error A job is not an ability.
+lab.request("train", { epochs: 1 });
+
+// Without a description, any name and argument is accepted.
+const options: Options = { jobs: { one: ({ anything }) => anything }, admit: (app) => app === "a" };
+const untyped = new NApp("untyped", { ...options, abilities: { two: (value) => value } });
+untyped.job("three", ({ anything }, { progress }) => progress(anything), "a description");
+untyped.ability("four", ({ anything }) => anything);
+(await untyped.connect("worker@127.0.0.1:7420")) satisfies Link;
