@@ -14,8 +14,6 @@ import { fits, parsePayload } from "./validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
 const LOCATED = { active: "active", succeeded: "succeeded", failed: "ended", aborted: "ended" };
-/** How long a job may go from step to step before others have their turn. */
-const LONGEST_TURN = 20;
 
 export class Handlers {
   #tables = { ability: new Map(), event: new Map() };
@@ -205,7 +203,8 @@ export class Handlers {
     if (run.kind === "event") this.#listing.add(run, { id, name, slots });
     try {
       const queued = slots.acquire(run);
-      if (queued) await queued.then(run.pausePoint);
+      // Giving way here would let a later job start first.
+      if (queued) await queued.then(() => run.proceed());
       const result = handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
       const payload = await (isSteps ? finish(run, result) : result);
@@ -256,16 +255,10 @@ function shorten(name) {
 
 /** Goes through the steps of a job: each is a report of progress, and a point at which it can be paused or ended. */
 async function finish(run, steps) {
-  let since = Date.now();
   for (;;) {
     const { value, done } = await steps.next();
     if (done) return value;
     run.progress(value);
-    // A job that waits for nothing would let nothing in, not even the signal to end.
-    if (Date.now() - since > LONGEST_TURN) {
-      await new Promise((resolve) => setTimeout(resolve));
-      since = Date.now();
-    }
     try {
       await run.pausePoint();
     } catch (error) {

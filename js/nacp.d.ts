@@ -43,7 +43,10 @@ export interface Context<P = unknown, C = any> {
   readonly lastCheckpoint?: C;
   /** Sends a progress update to the callers. Updates are dropped while the backlog is full; the newest always arrives. */
   progress(report: P): void;
-  /** Waits while the job is paused. Rejects with `signal.reason` if the handler should stop. */
+  /**
+   * Waits while the job is paused. Rejects with `signal.reason` if the handler should stop. About once a millisecond it lets I/O and
+   * timers run, so a loop that computes should await it in every step.
+   */
   pausePoint(): Promise<void>;
   /**
    * Stores the state from which a later attempt resumes. Waits until the hub has committed it, however long the hub is

@@ -2,6 +2,7 @@
 
 import { decode, encode } from "./cbor.js";
 import { Stream } from "./stream.js";
+import { Turn } from "./turn.js";
 
 /** The message of `signal.reason` for each `kind`. */
 const INTERRUPTIONS = {
@@ -23,6 +24,7 @@ export class Run {
   /** While it is paused: a promise, and what fulfils it. */
   #pause;
   #reporter;
+  #turn = new Turn();
   /** Functions to call when the handler pauses or ends. */
   onhalt = new Set();
 
@@ -93,8 +95,14 @@ export class Run {
     for (const caller of this.#callers) this.#report(caller);
   }
 
-  /** Completes at once, or when the job is resumed. What a handler yields is such a point, too. */
-  async pausePoint() {
+  /** Lets I/O and timers run about once a millisecond, and waits while the job is paused. What a handler yields is such a point, too. */
+  pausePoint() {
+    const givesWay = !this.#pause && !this.signal.aborted && this.#turn.isOver;
+    return givesWay ? this.#turn.giveWay().then(() => this.proceed()) : this.proceed();
+  }
+
+  /** Completes at once, or when the job is resumed. Rejects if the handler should stop. */
+  async proceed() {
     if (this.#pause) {
       const { isAccepted } = this.#state;
       this.#tell({ isAccepted, isPaused: true });

@@ -66,6 +66,7 @@ files! {
     "stream.js": "text/javascript; charset=utf-8",
     "submission.js": "text/javascript; charset=utf-8",
     "timer.js": "text/javascript; charset=utf-8",
+    "turn.js": "text/javascript; charset=utf-8",
     "validation.js": "text/javascript; charset=utf-8",
     "workers.mjs": "text/javascript; charset=utf-8",
 }

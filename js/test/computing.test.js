@@ -1,0 +1,87 @@
+// Handlers that compute without waiting for anything.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { NApp } from "../nacp.js";
+import { made, pair } from "./apps.js";
+import { open } from "./page.js";
+import { request, scenario, settled, virtualTime } from "./scenario.js";
+
+/** Computes until it is aborted, or for 5 s. It also runs in a page, so it uses nothing from this file. */
+async function compute(_, { pausePoint, progress }) {
+  let hasTimerFired = false;
+  setTimeout(() => (hasTimerFired = true));
+  for (const end = performance.now() + 5000; performance.now() < end; ) {
+    await pausePoint();
+    if (hasTimerFired) progress("computing");
+    for (const stepEnd = performance.now() + 2; performance.now() < stepEnd; );
+  }
+  return "never interrupted";
+}
+
+async function abortAtFirstUpdate(link) {
+  const job = link.run("compute");
+  assert.equal((await job.next()).value, "computing");
+  await job.abort();
+  await assert.rejects(job.response(), { kind: "aborted" });
+}
+
+test("pause points let timers fire, progress leave and an abort arrive", async () => {
+  await abortAtFirstUpdate((await pair({ jobs: { compute } })).link);
+});
+
+test("pause points do the same in a browser", async () => {
+  const app = made(NApp, "app");
+  const linked = new Promise((resolve) => (app.onlink = resolve));
+  const script = `import { NApp } from "/node_modules/nacp/nacp.js";
+    await new NApp("page", { jobs: { compute: ${compute} } }).connect("app@${await app.listen("ws://127.0.0.1:0")}");`;
+  await open(`<script type="module">${script}</script>`, async () => abortAtFirstUpdate(await linked));
+});
+
+test("an abort that arrives during the first step stops the job at the next pause point", async () => {
+  let steps = 0;
+  const step = async (_, { pausePoint }) => {
+    while (++steps < 100) {
+      if (steps === 1) {
+        job.abort();
+        // A connection writes at the end of the current tick.
+        await new Promise(process.nextTick);
+      }
+      for (const end = performance.now() + 20; performance.now() < end; );
+      await pausePoint();
+    }
+  };
+  const job = (await pair({ jobs: { step } })).link.run("step");
+  await assert.rejects(job.response(), { kind: "aborted" });
+  assert.equal(steps, 1);
+});
+
+const loops = {
+  "a pause point": (step) => async (_, { pausePoint }) => {
+    while (step()) await pausePoint();
+  },
+  "a generator's yield": (step) => async function* () {
+    while (step()) yield null;
+  },
+};
+
+for (const [name, loop] of Object.entries(loops)) {
+  test(`${name} gives way to the event loop once a millisecond, and not more often`, async (t) => {
+    virtualTime(t);
+    let [steps, hasTurned] = [0, true];
+    performance.now.mock.mockImplementation(() => steps / 4);
+    const turns = [];
+    const step = () => {
+      if (hasTurned) {
+        turns.push(steps);
+        hasTurned = false;
+        setImmediate(() => (hasTurned = true));
+      }
+      return ++steps < 14;
+    };
+    request(await scenario(t, { jobs: { loop: loop(step) } }).connect(), "loop", {}, { kind: "event" });
+    while (steps < 14) await settled();
+    assert.deepEqual(turns, [0, 4, 8, 12]);
+  });
+}
