@@ -106,7 +106,10 @@ export class NApp {
 
   /** Answers calls: `async (argument, context) => result`. */
   ability(name, handler, description = name) {
-    this.handlers.add("ability", name, handler, { description });
+    // Untyped code may pass the options of `job`, which must not be declared as the description.
+    const options = typeof description === "string" ? { description } : { ...description };
+    if (options.atMost !== undefined) console.warn(`nacp: \`atMost\` is ignored for the ability \`${name}\`: only jobs can be limited`);
+    this.handlers.add("ability", name, handler, { description: options.description });
     this.#announce();
   }
 

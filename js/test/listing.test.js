@@ -74,3 +74,24 @@ test("drain refuses new work and waits for running handlers, until its timeout",
   await stuck.link.run("wait", {}, { key: "k" }).accepted();
   assert.equal(await stuck.worker.drain({ timeout: 1 }), false);
 });
+
+test("drain answers running ability calls, even more than the send window holds", async () => {
+  const finish = [];
+  const { worker, link } = await pair({ abilities: { slow: (n) => new Promise((resolve) => finish.push(() => resolve(n))) } });
+  const numbers = Array.from({ length: 1100 }, (_, n) => n);
+  const calls = Promise.all(numbers.map((n) => link.request("slow", n)));
+  await eventually(() => finish.length === numbers.length);
+  const drained = worker.drain();
+  await assert.rejects(link.request("slow"), { payload: { error: "the worker is draining", isUnavailable: true } });
+  for (const resolve of finish) resolve();
+  assert.deepEqual([await calls, await drained], [numbers, true]);
+});
+
+test("atMost on an ability logs a warning, and the declaration stays valid", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const { worker, link } = await pair();
+  worker.ability("add", () => {}, { atMost: 2 });
+  worker.ability("sub", () => {}, { description: "subtracts" });
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [["nacp: `atMost` is ignored for the ability `add`: only jobs can be limited"]]);
+  assert.deepEqual((await link.introduce()).abilities, [{ name: "add", description: "add" }, { name: "sub", description: "subtracts" }]);
+});

@@ -44,4 +44,6 @@ const options: Options = { jobs: { one: ({ anything }) => anything }, admit: (ap
 const untyped = new NApp("untyped", { ...options, abilities: { two: (value) => value } });
 untyped.job("three", ({ anything }, { progress }) => progress(anything), "a description");
 untyped.ability("four", ({ anything }) => anything);
+// @ts-expect-error Only jobs can be limited.
+untyped.ability("five", () => 5, { atMost: 2 });
 (await untyped.connect("worker@127.0.0.1:7420")) satisfies Link;
