@@ -1,5 +1,6 @@
 // What an app does for others.
 
+import { ABANDON } from "./abandon.js";
 import { Attempts } from "./attempts.js";
 import { decode, encode } from "./cbor.js";
 import { digest } from "./digest.js";
@@ -39,6 +40,7 @@ export class Handlers {
   }
 
   add(kind, name, handler, { description = name, atMost }) {
+    if (name === ABANDON) throw new RangeError(`the name \`${ABANDON}\` is reserved`);
     if (atMost !== undefined && !(Number.isInteger(atMost) && atMost > 0 && atMost < 2 ** 32)) {
       throw new RangeError("`atMost` must be a positive 32-bit integer");
     }

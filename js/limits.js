@@ -12,6 +12,7 @@ export const PROTOCOL = Object.freeze({
   maxUnregisteredBytes: 1 << 20,
   maxJoinedEvents: 1024,
   maxLocatedKeys: 256,
+  maxAbandonedIds: 256,
   /** Message ids that a link remembers to detect duplicates. */
   dedupWindow: 4096,
   /** Unacknowledged messages towards a native app. */

@@ -1,5 +1,6 @@
 // What this app remembers of another one: what is on its way there, and who waits for what (specification, sections 4 to 8).
 
+import { ABANDON, Notices, onAbort, parseNotice } from "./abandon.js";
 import { call } from "./callback.js";
 import { RequestError } from "./error.js";
 import { FrameError, frames } from "./frames.js";
@@ -19,6 +20,12 @@ export class Link extends Queries {
   #napp;
   #channel;
   #calls = new Map();
+  #notices = new Notices({
+    encode: (ids) => this.#message("request", { kind: "ability", target: ABANDON }, ids),
+    send: (notice, settle) => this.#send(notice, { settle }),
+    remove: (id) => this.#outbox.take(id),
+    charge: (bytes) => this.account.set("notices", bytes),
+  });
   #streams = new Map();
   /** Subscriptions that are made again when the app is back. */
   #lost = [];
@@ -75,9 +82,10 @@ export class Link extends Queries {
     return this.#outbox.pending;
   }
 
-  /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. */
-  async request(name, argument = {}, { timeout, headers } = {}) {
-    return (await this.ask("ability", name, argument, { timeout, headers })).payload;
+  /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
+  async request(name, argument = {}, { timeout, headers, signal } = {}) {
+    signal?.throwIfAborted();
+    return (await this.ask("ability", name, argument, { timeout, headers, signal })).payload;
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
@@ -231,10 +239,10 @@ export class Link extends Queries {
   }
 
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
-  ask(kind, target, payload, { key, timeout, headers, job } = {}) {
+  ask(kind, target, payload, { key, timeout, headers, job, signal } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
-    return this.#call("request", meta, { payload, timeout: limit, job });
+    return this.#call("request", meta, { payload, timeout: limit, job, signal });
   }
 
   signal(parentId, kind, payload, settle) {
@@ -420,6 +428,7 @@ export class Link extends Queries {
   #forget() {
     this.#theirs = { own: this.#napp.random(16) };
     this.#sentinel = undefined;
+    this.#notices.discard();
     this.#received = this.#napp.dedupWindow();
     for (const known of [this.#calls, this.#streams, this.#behind]) known.clear();
   }
@@ -471,6 +480,7 @@ export class Link extends Queries {
 
   /** The other side has forgotten everything (section 11). `served` has the ids of its previous session. */
   #startAnew(isSameInstance, served) {
+    this.#notices.discard();
     const wasHandled = ({ id }) => this.#outbox.wasSent(id);
     const subscriptions = this.#subscriptions;
     for (const [id, call] of [...this.#calls]) {
@@ -583,12 +593,13 @@ export class Link extends Queries {
   }
 
   /** Sends what is answered by a response. `sent` is called with its id before it goes. */
-  #call(type, meta, { payload, timeout, job, sent }) {
+  #call(type, meta, { payload, timeout, job, sent, signal }) {
     return new Promise((resolve, reject) => {
       const message = this.#message(type, meta, payload);
       const { id } = message;
       const over = (done) => (outcome) => {
         clearTimeout(call.timer);
+        call.unwatch?.();
         this.#calls.delete(id);
         done(outcome);
       };
@@ -598,6 +609,7 @@ export class Link extends Queries {
         if (this.#calls.has(id)) job?.lose(reason);
         call.reject(new RequestError(reason));
       };
+      if (signal) call.unwatch = onAbort(signal, () => this.#dropCall(id, call, signal.reason));
       this.#calls.set(id, call);
       job?.requested(id);
       sent?.(id);
@@ -615,6 +627,14 @@ export class Link extends Queries {
       };
       this.#send(message, { settle });
     });
+  }
+
+  /** Stops waiting for a call. The peer is told only if it may have the request. */
+  #dropCall(id, call, error) {
+    const wasSent = call.isAcked || this.#outbox.wasSent(id);
+    call.reject(error);
+    this.#outbox.giveUp(id);
+    if (wasSent && this.peer.wire >= 2) this.#notices.add(id);
   }
 
   /** One ACK for all that has come since the last; one for each to a foreign app. */
@@ -666,7 +686,7 @@ export class Link extends Queries {
     this.#statuses.get(meta.parentId)?.();
     this.#statuses.delete(meta.parentId);
     const call = this.#calls.get(meta.parentId);
-    if (!call) return;
+    if (!call) return this.#notices.answered(meta.parentId);
     this.#outbox.take(meta.parentId);
     if (call.job && meta.seq !== undefined) call.job.count(meta.seq);
     if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
@@ -725,6 +745,8 @@ export class Link extends Queries {
     if (target === "NApp.heartbeat") return this.control("response", { parentId: id, isOk: true, kind }, true);
     // A duplicate that is older than the dedup window.
     if (this.#runs.has(id) || this.#parts.has(id)) return;
+    // It precedes the limits, because it is how a caller at a limit gets below it.
+    if (target === ABANDON && kind === "ability") return this.#abandoned(id, parseNotice(payload));
     const open = this.#runs.size + this.#parts.size + this.#outbox.responses;
     if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
     if (!this.account.hasCapacity(size)) return this.refuse(id, { kind, reason: "processor-rejected", limit: "memoryMax" });
@@ -751,6 +773,12 @@ export class Link extends Queries {
       }
     }
     return this.#napp.handlers.serve(this, { ...meta, id, payload, size });
+  }
+
+  #abandoned(id, requests) {
+    if (!requests) return this.refuse(id, { kind: "ability", reason: "malformed" });
+    this.respond(id, { kind: "ability" });
+    for (const request of requests) this.#runs.get(request)?.abandon();
   }
 
   /** Counts a partial result as an open request. The returned function answers it, unless its session has ended. */

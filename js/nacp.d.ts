@@ -33,6 +33,11 @@ export interface Context<P = unknown, C = any> {
    * or, under a hub, `superseded` (the attempt was withdrawn) or `terminated` (this app is shutting down).
    */
   readonly signal: AbortSignal;
+  /**
+   * Fires when nobody waits for the result any more: whenever `signal` does, and also with the `reason.kind` `timed-out` at the
+   * `deadline`, or `dropped` when the caller drops its call of an ability. The handler is not stopped, and its response is still sent.
+   */
+  readonly givenUp: AbortSignal;
   /** When the caller's `timeout` expires, comparable with `Date.now()`. */
   readonly deadline?: number;
   /** The values that callers send with `Job.signal`. */
@@ -81,7 +86,7 @@ type CallOf<Spec, O> = "argument" extends keyof Spec ? [argument: Spec["argument
  * be omitted. Nothing is checked at run time.
  */
 export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "join" | "enqueue" | "status" | "online"> {
-  request<N extends keyof Abilities<Api>>(name: N, ...call: CallOf<Abilities<Api>[N], RequestOptions>): Promise<Field<Abilities<Api>[N], "result">>;
+  request<N extends keyof Abilities<Api>>(name: N, ...call: CallOf<Abilities<Api>[N], CallOptions>): Promise<Field<Abilities<Api>[N], "result">>;
   run<N extends keyof Jobs<Api>>(name: N, ...call: CallOf<Jobs<Api>[N], RunOptions>): JobOf<Jobs<Api>[N]>;
   join<N extends keyof Jobs<Api>>(name: N, key: string, options?: JoinOptions): JobOf<Jobs<Api>[N]>;
   enqueue<N extends keyof Jobs<Api>>(name: N, argument: Field<Jobs<Api>[N], "argument">, options: EnqueueOptions): Promise<JobRecord>;
@@ -166,6 +171,14 @@ export interface Timeout {
 export interface RequestOptions extends Timeout {
   /** Metadata for the handler, at most 8 KiB. */
   headers?: Record<string, string>;
+}
+
+export interface CallOptions extends RequestOptions {
+  /**
+   * Drops the call, which then rejects with `signal.reason`. A request that has not been transmitted is withdrawn. Otherwise the
+   * handler's `givenUp` fires, unless the peer is a TypeScript (NASDK) app or an older release.
+   */
+  signal?: AbortSignal;
 }
 
 export interface RunOptions extends RequestOptions, JoinOptions {
@@ -286,7 +299,7 @@ export class Link {
   /** Called whenever `state` changes. */
   onstate?: (state: Link["state"]) => void;
   /** Calls an ability. */
-  request<R = any>(name: string, argument?: unknown, options?: RequestOptions): Promise<R>;
+  request<R = any>(name: string, argument?: unknown, options?: CallOptions): Promise<R>;
   /** Starts a job. A job with a `key` outlives its caller, and a second call with that key joins it. */
   run<R = any, P = any>(name: string, argument?: unknown, options?: RunOptions): Job<R, P>;
   /** Joins a keyed job, or reads its retained outcome. Never starts a job: an unknown key fails with the kind `not-found`. */

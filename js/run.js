@@ -1,5 +1,6 @@
 // A handler at work for others.
 
+import { GivenUp } from "./abandon.js";
 import { decode, encode } from "./cbor.js";
 import { Stream } from "./stream.js";
 import { Turn } from "./turn.js";
@@ -16,6 +17,7 @@ const INTERRUPTIONS = {
 export class Run {
   #callers = new Set();
   #abort = new AbortController();
+  #givenUp;
   #inputs = new Stream();
   /** The newest report, as `{ value, size }`. */
   #latest;
@@ -46,6 +48,7 @@ export class Run {
     this.headers = headers;
     /** Until when it waits, in milliseconds as `Date.now()` has them, if it has told. */
     this.deadline = limit === undefined || key ? undefined : Date.now() + limit;
+    this.#givenUp = new GivenUp(key ? undefined : limit);
   }
 
   get isPaused() {
@@ -80,6 +83,16 @@ export class Run {
   /** Fires when the handler should stop: it was told to, or nobody waits for it any more. */
   get signal() {
     return this.#abort.signal;
+  }
+
+  /** Fires with `signal`, and also at the deadline or when the caller drops the call. */
+  get givenUp() {
+    return this.#givenUp.signal;
+  }
+
+  /** The caller has dropped its request. A job does not depend on being awaited. */
+  abandon() {
+    if (this.kind === "ability") this.#givenUp.drop();
   }
 
   /** What the callers send while it runs: `for await (const value of context.inputs)`. */
@@ -148,6 +161,7 @@ export class Run {
 
   /** Gives everybody who waits the answer, and before it the report that he has not had yet. */
   answer(outcome) {
+    this.#givenUp.close();
     this.#inputs.end();
     this.#inputs.release();
     for (const caller of this.#callers) {
@@ -165,6 +179,7 @@ export class Run {
     this.#inputs.end();
     const error = new Error(INTERRUPTIONS[reason]);
     this.#abort.abort(Object.assign(error, { kind: reason }));
+    this.#givenUp.fire(error);
     this.#resume();
   }
 

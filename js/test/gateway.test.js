@@ -1,6 +1,7 @@
 // Calling and serving through the Rust gateway.
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 
 import { collect, crash, eventually, gateway, member, run } from "./network.js";
@@ -134,4 +135,24 @@ test("admit decides on apps behind a gateway", async (t) => {
   const other = await member(t, server.target, "other");
   await assert.rejects(other.reach("worker"), { reason: "unauthorized" });
   assert.deepEqual([seen[0], seen.at(-1)], ["caller", "other"].map((app) => [app, undefined, { gateway: "gateway" }]));
+});
+
+test("long polls that are dropped at maxRequests do not lock the caller out behind a gateway", async (t) => {
+  const maxRequests = 300;
+  let [started, ended] = [0, 0];
+  const poll = async (_, { givenUp }) => {
+    started += 1;
+    await once(givenUp, "abort");
+    ended += 1;
+  };
+  const { worker, caller, link } = await network(t, { abilities: { ...abilities, poll }, limits: { maxRequests } });
+  for (const round of [1, 2]) {
+    const controller = new AbortController();
+    for (let n = 0; n < maxRequests; n++) link.request("poll", {}, { signal: controller.signal }).catch(() => {});
+    await eventually(() => started === round * maxRequests);
+    controller.abort();
+    if (round === 2) caller.links.get("gateway").lose("transport-closed");
+    await eventually(() => ended === started && worker.links.get("caller").waiting === 0);
+  }
+  assert.equal(await link.request("echo", 1), 1);
 });

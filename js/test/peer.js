@@ -1,6 +1,7 @@
 // An app under Node that the tests of the Rust crates talk to: `node peer.js '{"name":"js","connect":"app@127.0.0.1:7000"}'`.
 // It says where it listens, or that it is online, and ends when its input does.
 
+import { once } from "node:events";
 import { isDeepStrictEqual } from "node:util";
 
 import { NApp } from "../nacp.js";
@@ -12,6 +13,10 @@ const { name, connect, reach, listen, isForeign, ...options } = JSON.parse(proce
 const handled = [];
 /** What became of the job that `start` submitted. */
 let outcome;
+/** How many calls of `poll` have started, and the `reason.kind` that ended each of those that have returned. */
+const polls = { started: 0, ended: [] };
+/** Drops the calls that `hold` has made. */
+let held = new AbortController();
 
 const abilities = {
   echo: (value) => value,
@@ -21,10 +26,25 @@ const abilities = {
   },
   note: (n) => void handled.push(n),
   noted: () => handled,
+  /** Waits until its caller gives up. */
+  poll: async (_, { givenUp }) => {
+    polls.started += 1;
+    if (!givenUp.aborted) await once(givenUp, "abort");
+    polls.ended.push(givenUp.reason.kind);
+  },
+  polls: () => polls,
 
   /** The rest has this app ask the one that asks it. */
   ask: async ({ name, argument }, { caller }) => {
     return app.links.get(caller).request(name, argument).catch(({ reason, payload }) => ({ reason, payload }));
+  },
+  /** Makes `count` calls that stay open until `drop`. */
+  hold: ({ name, count }, { link }) => {
+    for (let n = 0; n < count; n++) link.request(name, n, { signal: held.signal }).catch(() => {});
+  },
+  drop: () => {
+    held.abort();
+    held = new AbortController();
   },
   flood: async (count, { caller }) => {
     const calls = Array.from({ length: count }, (_, n) => app.links.get(caller).request("add", { a: n, b: 1 }));

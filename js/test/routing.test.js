@@ -149,3 +149,18 @@ test("the restart of a foreign app is detected at the next heartbeat", async (t)
   await settled();
   assert.equal(call.state, "session-lost");
 });
+
+test("a dropped call is named through a gateway, and one that waits for a route is withdrawn", async (t) => {
+  const { wire, reach, advance } = await setUp(t);
+  const info = native("1", { wire: 2 });
+  const link = await reach(info);
+  const controller = new AbortController();
+  watch(link.request("poll", {}, { signal: controller.signal }));
+  link.lose("disconnected");
+  watch(link.request("poll", {}, { signal: controller.signal }));
+  controller.abort();
+  await advance(1);
+  wire.answer(introductions(wire).at(-1), info);
+  const [polls, notices] = ["poll", "NApp.abandon"].map((target) => requestsTo(wire, target));
+  assert.deepEqual([polls.length, notices.map(({ to, payload }) => [to, payload])], [1, [["peer", [polls[0].id]]]]);
+});

@@ -18,6 +18,7 @@ macro_rules! files {
 files! {
     "index.html": "text/html; charset=utf-8",
     "console.css": "text/css; charset=utf-8",
+    "abandon.js": "text/javascript; charset=utf-8",
     "address.js": "text/javascript; charset=utf-8",
     "admission.js": "text/javascript; charset=utf-8",
     "attempts.js": "text/javascript; charset=utf-8",
