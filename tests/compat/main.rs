@@ -1,4 +1,5 @@
 //! Compatibility with released versions. `README.md` in this directory lists all checks.
 #![cfg(test)]
 
+mod hub;
 mod store;

@@ -1,4 +1,4 @@
-//! Job stores written by 0.2.0 open with all their jobs. `programs/write_store.rs` defines the contents.
+//! Job stores written by each release open with all their jobs. `programs/write_store.rs` defines the contents.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -12,14 +12,18 @@ use nacp::{HandlerError, JobContext, JobState, JobStore, NApp, Payload, RequestE
 use tokio::sync::watch;
 
 /// A private, unpacked copy of a fixture.
-struct StoreFile(PathBuf);
+pub(super) struct StoreFile(PathBuf);
 
 impl StoreFile {
-    fn unpack(fixture: &[u8], test: &str) -> Result<Self> {
+    pub(super) fn unpack(fixture: &[u8], test: &str) -> Result<Self> {
         let name = format!("{test}-{}.redb", process::id());
         let file = Self(Path::new(env!("CARGO_TARGET_TMPDIR")).join(name));
         io::copy(&mut GzDecoder::new(fixture), &mut File::create(&file.0)?)?;
         Ok(file)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
     }
 
     /// Starts a worker on the file and runs `check`. Dropping the runtime closes the file, as a process exit would.
@@ -188,6 +192,15 @@ async fn failed_and_aborted_jobs_run_again_only_on_request(apps: &Apps) -> Resul
     Ok(())
 }
 
+async fn failures_and_aborts_are_retained(apps: &Apps) -> Result<()> {
+    let failure = apps.join("render", "failed").await.unwrap_err();
+    assert_eq!(failure.remote_error().unwrap(), "out of film");
+    let abort = apps.join("render", "aborted").await;
+    assert!(matches!(abort, Err(RequestError::Aborted(_))), "{abort:?}");
+    assert!(apps.started(&["aborted", "failed"]).is_empty());
+    Ok(())
+}
+
 async fn a_finished_job_returns_its_result_for_the_same_argument(apps: &Apps) -> Result<()> {
     assert_eq!(apps.join("render", "finished").await?, "70 frames");
     assert_eq!(apps.run("finished", 70).await?, "70 frames");
@@ -197,34 +210,53 @@ async fn a_finished_job_returns_its_result_for_the_same_argument(apps: &Apps) ->
     Ok(())
 }
 
-/// Runs each check on both fixtures: at the first start, which may migrate the file, and at the second.
-macro_rules! on_each_fixture {
-    ($($check:ident),* $(,)?) => {
-        on_each_fixture!(@ killed, "store/0.2.0/killed.redb.gz", $($check)*);
-        on_each_fixture!(@ drained, "store/0.2.0/drained.redb.gz", $($check)*);
+/// Runs the common checks and `own` at the first start on a fixture, which may migrate the file, and at the second.
+fn check(fixture: &[u8], name: &str, own: impl AsyncFn(&Apps) -> Result<()>) -> Result<()> {
+    // Opening a store dominates the run time, so the checks share one. Only the first needs all jobs unfinished.
+    let all = async |apps: &Apps| {
+        unfinished_jobs_are_listed_in_order_with_their_progress(apps).await?;
+        a_running_job_resumes_with_its_checkpoint_caller_and_headers(apps).await?;
+        a_paused_job_stays_paused_until_resumed(apps).await?;
+        queued_jobs_start_in_order_of_submission(apps).await?;
+        an_abort_in_progress_is_final(apps).await?;
+        a_finished_job_returns_its_result_for_the_same_argument(apps).await?;
+        own(apps).await
     };
-    (@ $fixture:ident, $path:literal, $($check:ident)*) => {
-        mod $fixture {
-            $(#[test]
-            fn $check() -> anyhow::Result<()> {
-                let name = concat!(stringify!($fixture), "-", stringify!($check));
-                let unpack = || super::StoreFile::unpack(include_bytes!($path), name);
-                unpack()?.serve(super::$check)?;
+    StoreFile::unpack(fixture, name)?.serve(all)?;
 
-                let reopened = unpack()?;
-                reopened.serve(async |_| Ok(()))?;
-                reopened.serve(super::$check)
-            })*
-        }
-    };
+    let reopened = StoreFile::unpack(fixture, name)?;
+    reopened.serve(async |_| Ok(()))?;
+    reopened.serve(all)
 }
 
-on_each_fixture!(
-    unfinished_jobs_are_listed_in_order_with_their_progress,
-    a_running_job_resumes_with_its_checkpoint_caller_and_headers,
-    a_paused_job_stays_paused_until_resumed,
-    queued_jobs_start_in_order_of_submission,
-    an_abort_in_progress_is_final,
-    failed_and_aborted_jobs_run_again_only_on_request,
-    a_finished_job_returns_its_result_for_the_same_argument,
-);
+#[test]
+fn the_store_of_a_killed_0_2_0_worker_opens_whole() -> Result<()> {
+    let fixture = include_bytes!("store/0.2.0/killed.redb.gz");
+    check(
+        fixture,
+        "killed-0.2.0",
+        failed_and_aborted_jobs_run_again_only_on_request,
+    )
+}
+
+#[test]
+fn the_store_of_a_drained_0_2_0_worker_opens_whole() -> Result<()> {
+    let fixture = include_bytes!("store/0.2.0/drained.redb.gz");
+    check(
+        fixture,
+        "drained-0.2.0",
+        failed_and_aborted_jobs_run_again_only_on_request,
+    )
+}
+
+#[test]
+fn the_store_of_a_killed_0_2_1_worker_opens_whole() -> Result<()> {
+    let fixture = include_bytes!("store/0.2.1/killed.redb.gz");
+    check(fixture, "killed-0.2.1", failures_and_aborts_are_retained)
+}
+
+#[test]
+fn the_store_of_a_drained_0_2_1_worker_opens_whole() -> Result<()> {
+    let fixture = include_bytes!("store/0.2.1/drained.redb.gz");
+    check(fixture, "drained-0.2.1", failures_and_aborts_are_retained)
+}

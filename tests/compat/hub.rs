@@ -1,0 +1,203 @@
+//! Hub stores written by 0.2.1 open with all their jobs. `programs/write_hub.rs` defines the contents.
+
+#[cfg(target_os = "linux")]
+#[path = "../../nacp-store/tests/postgres/server.rs"]
+#[expect(dead_code, reason = "shared with the tests of nacp-store")]
+mod server;
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use nacp::{
+    AttemptEnd, HandlerError, HubConfig, HubStorage, JobContext, JobQuery, JobRecord, JobStore,
+    NApp, RequestError, Signal,
+};
+use tokio::time::timeout;
+
+use super::store::StoreFile;
+
+const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+
+/// Returns everything that was restored for the job.
+async fn render(ctx: JobContext, frames: u32) -> Result<String, HandlerError> {
+    let done: u32 = ctx.last_checkpoint()?.unwrap_or(0);
+    let (attempt, tenant) = (ctx.attempt(), &ctx.headers()["tenant"]);
+    Ok(format!("{done}..{frames} attempt {attempt} {tenant}"))
+}
+
+struct Apps {
+    hub: NApp,
+    caller: NApp,
+}
+
+impl Apps {
+    /// Runs `check` at a hub. A stored delay is cut to `retry_delay`.
+    async fn serve(
+        store: impl HubStorage,
+        retry_delay: Duration,
+        check: impl AsyncFnOnce(&Self) -> Result<()>,
+    ) -> Result<()> {
+        let mut config = HubConfig::new(["render", "retried"]);
+        (config.keep_results, config.lease) = (CENTURY, Duration::from_secs(3600));
+        (config.jobs[1].retries, config.jobs[1].retry_delay) = (1, retry_delay);
+        let builder = NApp::builder("hub").listen("127.0.0.1:0");
+        let hub = builder.hub(store, config).start().await?;
+        let caller = NApp::builder("caller").start().await?;
+        caller.connect(hub.listen_addrs()[0]).await?;
+
+        let apps = Self { hub, caller };
+        timeout(Duration::from_secs(60), check(&apps)).await??;
+        apps.caller.terminate().await;
+        apps.hub.terminate().await;
+        Ok(())
+    }
+
+    async fn history(&self) -> Result<Vec<JobRecord>> {
+        let query = JobQuery::default();
+        Ok(self.caller.job_history("hub", &query).await?.jobs)
+    }
+
+    async fn record(&self, key: &str) -> Result<JobRecord> {
+        let mut history = self.history().await?.into_iter();
+        let record = history.find(|job| job.key.as_deref() == Some(key));
+        record.with_context(|| format!("the job {key} is missing"))
+    }
+
+    async fn join(&self, name: &str, key: &str) -> Result<String, RequestError> {
+        self.caller.join("hub", name, key).await?.response().await
+    }
+
+    async fn run(&self, key: &str, frames: u32) -> Result<String, RequestError> {
+        let request = self.caller.run("hub", "render", &frames).key(key);
+        request.await?.response().await
+    }
+}
+
+async fn every_job_is_listed(apps: &Apps) -> Result<()> {
+    let history = apps.history().await?;
+    let listed: Vec<_> = history
+        .iter()
+        .map(|job| {
+            let ends: Vec<_> = job.attempts.iter().map(|attempt| attempt.end).collect();
+            let (key, error) = (job.key.as_deref().unwrap(), job.error.as_deref());
+            (key, job.stage.as_str(), job.place, ends, error)
+        })
+        .collect();
+    let [succeeded, failed, aborted] = [
+        AttemptEnd::Succeeded,
+        AttemptEnd::Failed,
+        AttemptEnd::Aborted,
+    ]
+    .map(|end| vec![Some(end)]);
+    // The abort reached the handler while it was sending its part.
+    let interrupted = "undelivered: discarded";
+    let expected = [
+        ("queued-b", "queued", Some(3), vec![], None),
+        ("queued-a", "queued", Some(2), vec![], None),
+        ("queued-c", "queued", Some(1), vec![], None),
+        ("paused", "paused", None, vec![None], None),
+        ("running", "running", None, vec![None], None),
+        ("delayed", "delayed", None, failed.clone(), None),
+        ("aborted", "aborted", None, aborted, Some(interrupted)),
+        ("failed", "failed", None, failed, Some("out of film")),
+        ("succeeded", "succeeded", None, succeeded, None),
+    ];
+    assert_eq!(listed, expected);
+
+    for job in &history {
+        assert_eq!(job.from.as_ref(), Some(apps.caller.app_id()));
+    }
+    for job in history.iter().filter(|job| !job.attempts.is_empty()) {
+        let log = apps.caller.job_log("hub", job, 0).await?;
+        assert_eq!(log.text, format!("log of {}\n", job.key.as_ref().unwrap()));
+    }
+    let progress = apps.record("running").await?.progress;
+    assert_eq!(progress.context("no progress")?.decode::<u32>()?, 25);
+    Ok(())
+}
+
+async fn outcomes_are_retained(apps: &Apps) -> Result<()> {
+    assert_eq!(apps.run("succeeded", 10).await?, "10 frames");
+    let refusal = apps.run("succeeded", 11).await.unwrap_err();
+    assert_eq!(refusal.why(), Some("key-in-use"));
+    let failure = apps.join("render", "failed").await.unwrap_err();
+    assert_eq!(failure.remote_error().unwrap(), "out of film");
+    let abort = apps.join("render", "aborted").await;
+    assert!(matches!(abort, Err(RequestError::Aborted(_))), "{abort:?}");
+    Ok(())
+}
+
+async fn nothing_has_changed(apps: &Apps) -> Result<()> {
+    every_job_is_listed(apps).await?;
+    outcomes_are_retained(apps).await
+}
+
+async fn every_job_continues(apps: &Apps) -> Result<()> {
+    let Apps { hub, caller } = apps;
+    for key in ["failed", "aborted"] {
+        let job = apps.record(key).await?;
+        caller.retry_job("hub", &job, false).await?;
+    }
+    // With the recorded worker's name, so that the hub learns at once that its attempts are lost.
+    let worker = NApp::builder("worker")
+        .job("render", render)
+        .job("retried", render)
+        .start()
+        .await?;
+    worker.connect(hub.listen_addrs()[0]).await?;
+    for (name, key, result) in [
+        ("render", "failed", "10..20 attempt 2 north"),
+        ("render", "aborted", "15..30 attempt 2 north"),
+        ("retried", "delayed", "20..40 attempt 2 north"),
+        ("render", "running", "25..50 attempt 2 north"),
+        ("render", "queued-c", "0..71 attempt 1 north"),
+        ("render", "queued-a", "0..72 attempt 1 north"),
+        ("render", "queued-b", "0..73 attempt 1 north"),
+    ] {
+        assert_eq!(apps.join(name, key).await?, result);
+    }
+    let paused = apps.record("paused").await?;
+    assert_eq!(paused.stage.as_str(), "paused");
+    caller.steer("hub", &paused.id, Signal::Resume).await?;
+    let result = apps.join("render", "paused").await?;
+    assert_eq!(result, "30..60 attempt 2 north");
+    worker.terminate().await;
+    Ok(())
+}
+
+/// Starts three hubs in turn. The first may migrate the store. Dropping each runtime closes it, as a process exit would.
+fn check<S: HubStorage>(open: impl AsyncFn() -> Result<S>) -> Result<()> {
+    let runtime = tokio::runtime::Runtime::new;
+    let unchanged = async || Apps::serve(open().await?, CENTURY, nothing_has_changed).await;
+    runtime()?.block_on(unchanged())?;
+    runtime()?.block_on(unchanged())?;
+    let delay = Duration::from_millis(1);
+    runtime()?.block_on(async { Apps::serve(open().await?, delay, every_job_continues).await })
+}
+
+fn check_file(fixture: &[u8], name: &str) -> Result<()> {
+    let file = StoreFile::unpack(fixture, name)?;
+    check(async || Ok(JobStore::open(file.path())?))
+}
+
+#[test]
+fn the_file_of_a_killed_hub_opens_whole() -> Result<()> {
+    let fixture = include_bytes!("store/0.2.1/hub-killed.redb.gz");
+    check_file(fixture, "hub-killed")
+}
+
+#[test]
+fn the_file_of_a_drained_hub_opens_whole() -> Result<()> {
+    let fixture = include_bytes!("store/0.2.1/hub-drained.redb.gz");
+    check_file(fixture, "hub-drained")
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_hub_opens_whole() -> Result<()> {
+    let server = tokio::runtime::Runtime::new()?.block_on(server::Server::new());
+    let dump = include_str!("store/0.2.1/hub.sql");
+    server.sql(&format!("SET ROLE nacp; {dump}"));
+    check(async || Ok(nacp::PostgresStore::connect(&server.url()).await?))
+}
