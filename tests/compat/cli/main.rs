@@ -1,11 +1,13 @@
-//! Command lines recorded with 0.2.0 keep their exit codes, JSON fields, CSV columns and flags.
+//! Command lines recorded with each release keep their exit codes, JSON fields, CSV columns and flags.
 //!
 //! In the recording, `$ ARGS` runs to its end. `& NAME ARGS` runs in the background once it has printed a line, and `$NAME` is
 //! then its address. The indented lines below a command are facts about its output. A later version may only add facts.
+//!
+//! The newest recording contains the command lines of all others, so only it is run.
 #![cfg(test)]
 #![cfg(unix)]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -16,12 +18,15 @@ use std::{env, fs, thread};
 use serde_json::{Deserializer, Value};
 use tokio::net::TcpSocket;
 
-const RECORDING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compat/cli/0.2.0.txt");
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compat/cli");
+/// Newest first.
+const RELEASES: [&str; 2] = ["0.2.1", "0.2.0"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Fields whose values scripts branch on. For all others only the type is recorded.
-const EXACT: [&str; 11] = [
-    "schema", "ok", "exit", "reason", "stage", "failed", "kind", "state", "event", "result", "word",
+const EXACT: [&str; 13] = [
+    "schema", "ok", "exit", "reason", "stage", "failed", "kind", "state", "event", "result",
+    "word", "end", "level",
 ];
 
 type Facts = BTreeSet<String>;
@@ -54,6 +59,8 @@ fn json_facts(path: &str, value: &Value, facts: &mut Facts) {
 }
 
 fn output_facts(args: &str, output: &str) -> Facts {
+    // What follows `--` is the command of a worker.
+    let args = args.split(" -- ").next().unwrap();
     let mut facts = Facts::new();
     if args.ends_with("--help") {
         for line in output.lines() {
@@ -127,7 +134,11 @@ impl Shell {
         let first = printed.recv_timeout(TIMEOUT).expect(line);
 
         let document: Value = serde_json::from_str(&first).expect(line);
-        let addresses = [&document["address"], &document["addresses"][0]];
+        let addresses = [
+            &document["address"],
+            &document["addresses"][0],
+            &document["target"],
+        ];
         if let Some(address) = addresses.into_iter().find_map(Value::as_str) {
             self.variables.push((name.to_owned(), address.to_owned()));
         }
@@ -145,6 +156,29 @@ impl Drop for Shell {
     }
 }
 
+fn recording(release: &str) -> PathBuf {
+    Path::new(FOLDER).join(format!("{release}.txt"))
+}
+
+/// Returns the command lines of a release, in order, with their facts.
+fn entries(release: &str) -> Vec<(String, Facts)> {
+    let text = fs::read_to_string(recording(release)).unwrap();
+    let entries = text.split("\n\n").map(|entry| {
+        let mut lines = entry.lines().map(|line| line.trim().to_owned());
+        (lines.next().unwrap(), lines.collect())
+    });
+    entries.collect()
+}
+
+fn lost_facts(release: &str, observed: &HashMap<String, Facts>) -> Vec<String> {
+    let mut lost = Vec::new();
+    for (command, facts) in entries(release) {
+        let missing = facts.difference(observed.get(&command).expect(&command));
+        lost.extend(missing.map(|fact| format!("{release}: {command}: {fact}")));
+    }
+    lost
+}
+
 #[test]
 fn recorded_command_lines_keep_their_exit_codes_and_fields() {
     // Bound but not listening: it refuses connections, and no other test can take the port.
@@ -155,6 +189,10 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
     let directory =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("cli-{}", std::process::id()));
     fs::create_dir_all(&directory).unwrap();
+    for file in fs::read_dir(Path::new(FOLDER).join("files")).unwrap() {
+        let file = file.unwrap();
+        fs::copy(file.path(), directory.join(file.file_name())).unwrap();
+    }
     let gateway = "listen = ['127.0.0.1:0']\neverybody = true\n";
     fs::write(directory.join("gateway.toml"), gateway).unwrap();
     let config =
@@ -172,20 +210,19 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
         background: Vec::new(),
     };
 
-    let (mut observed, mut lost) = (Vec::new(), Vec::new());
-    for entry in fs::read_to_string(RECORDING).unwrap().split("\n\n") {
-        let mut lines = entry.lines().map(str::trim);
-        let command = lines.next().unwrap();
-        let facts = shell.run(command);
-        let missing = lines.filter(|fact| !facts.contains(*fact));
-        lost.extend(missing.map(|fact| format!("{command}: {fact}")));
-        observed.push(format!(
-            "{command}\n  {}\n",
-            Vec::from_iter(facts).join("\n  ")
-        ));
+    let (mut observed, mut text) = (HashMap::new(), Vec::new());
+    for (command, _) in entries(RELEASES[0]) {
+        let facts = shell.run(&command);
+        let lines = Vec::from_iter(facts.iter().map(String::as_str)).join("\n  ");
+        text.push(format!("{command}\n  {lines}\n"));
+        let earlier = observed.insert(command, facts);
+        assert_eq!(earlier, None, "a command line is recorded twice");
     }
-    match record_with {
-        Some(_) => fs::write(RECORDING, observed.join("\n")).unwrap(),
-        None => assert!(lost.is_empty(), "no longer true:\n{}", lost.join("\n")),
+    if record_with.is_some() {
+        fs::write(recording(RELEASES[0]), text.join("\n")).unwrap();
     }
+    let lost = RELEASES
+        .map(|release| lost_facts(release, &observed))
+        .concat();
+    assert!(lost.is_empty(), "no longer true:\n{}", lost.join("\n"));
 }
