@@ -1,15 +1,23 @@
-//! Release 0.2.0 as the caller and as the plain worker of a current hub.
+//! Released libraries as the caller and as the plain worker of a current hub.
 
 use std::time::Duration;
 
 use anyhow::Result;
 use nacp::{Allowed, Grants, HandlerError, HubConfig, JobStore, NApp};
 
-use crate::process::Peer;
-use crate::process::Version::V0_2;
+use crate::process::{Peer, Version};
 
 #[tokio::test]
 async fn v0_2_calls_and_works_for_a_hub() -> Result<()> {
+    calls_and_works_for_a_hub(Version::V0_2).await
+}
+
+#[tokio::test]
+async fn v0_2_1_calls_and_works_for_a_hub() -> Result<()> {
+    calls_and_works_for_a_hub(Version::V0_2_1).await
+}
+
+async fn calls_and_works_for_a_hub(version: Version) -> Result<()> {
     let folder = tempfile::tempdir()?;
     // Every peer declares both jobs, so the caller must be kept from working.
     let grants = Grants::new(Allowed::default().offer("collect").offer("count"));
@@ -32,7 +40,7 @@ async fn v0_2_calls_and_works_for_a_hub() -> Result<()> {
         .start()
         .await?;
     let connected = async |name| {
-        let mut peer = Peer::start(V0_2, name, "hub").await?;
+        let mut peer = Peer::start(version, name, "hub").await?;
         peer.check(&format!("connect hub@{}", hub.listen_addrs()[0]), "ok")
             .await?;
         anyhow::Ok(peer)

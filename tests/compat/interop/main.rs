@@ -1,6 +1,8 @@
 //! Released binaries exchange calls, jobs and events with the current one. Run with `.ci/release interop`.
 #![cfg(test)]
 
+#[cfg(unix)]
+mod commands;
 mod hub;
 mod process;
 mod proxy;
@@ -10,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use tokio::time::timeout;
 
-use process::Version::{Current, V0_1, V0_2};
+use process::Version::{Current, V0_1, V0_2, V0_2_1};
 use process::{Peer, Version};
 use proxy::{Direction, Proxy};
 
@@ -200,3 +202,4 @@ async fn v0_1_dials_current_without_naming_it() -> Result<()> {
 
 against!(v0_1, V0_1);
 against!(v0_2, V0_2);
+against!(v0_2_1, V0_2_1);

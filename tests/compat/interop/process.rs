@@ -1,6 +1,7 @@
 //! A running `programs/peer`.
 
-use std::path::Path;
+use std::env;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -10,13 +11,37 @@ use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
 /// Behind a gateway, a lost message may be resent only after several ACK timeouts.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Version {
     V0_1,
     V0_2,
+    V0_2_1,
     Current,
+}
+
+impl Version {
+    /// Returns a command for a program that `.ci/release interop` has built. The process ends with its handle.
+    pub(crate) fn command(self, program: &str) -> Result<Command> {
+        let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
+        let cache = env::var_os("NACP_CACHE").map_or_else(|| target.clone(), PathBuf::from);
+        let target = match self {
+            Self::V0_1 => cache.join("compat/0.1.0/target"),
+            Self::V0_2 => cache.join("compat/0.2.0/target"),
+            Self::V0_2_1 => cache.join("compat/0.2.1/target"),
+            Self::Current => target,
+        };
+        let path = target.join("debug").join(program);
+        ensure!(
+            path.exists(),
+            "{} is missing: run `.ci/release interop`",
+            path.display()
+        );
+        let mut command = Command::new(path);
+        command.stdout(Stdio::piped()).kill_on_drop(true);
+        Ok(command)
+    }
 }
 
 pub(crate) struct Peer {
@@ -29,18 +54,13 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) async fn start(version: Version, name: &'static str, other: &str) -> Result<Self> {
-        let program = match version {
-            Version::V0_1 => "target/compat/0.1.0/target/debug/examples/peer_0_1",
-            Version::V0_2 => "target/compat/0.2.0/target/debug/examples/peer_0_2",
-            Version::Current => "target/debug/examples/peer_0_2",
+        let program = if version == Version::V0_1 {
+            "examples/peer_0_1"
+        } else {
+            "examples/peer_0_2"
         };
-        let mut child = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join(program))
-            .args([name, other])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .with_context(|| format!("cannot start {program}: run `.ci/release interop`"))?;
+        let mut command = version.command(program)?;
+        let mut child = command.args([name, other]).stdin(Stdio::piped()).spawn()?;
         let mut replies = BufReader::new(child.stdout.take().unwrap()).lines();
         let address = replies.next_line().await?.context("the peer exited")?;
         Ok(Self {

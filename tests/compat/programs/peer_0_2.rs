@@ -1,4 +1,4 @@
-//! The interoperability peer on the API of 0.2, built against 0.2.0 and against the current code.
+//! The interoperability peer on the API of 0.2, built against each release since 0.2.0 and against the current code.
 
 mod peer;
 

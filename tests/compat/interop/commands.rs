@@ -1,0 +1,209 @@
+//! `nacp-cli hub`, `work` and `call` of 0.2.1 and of the current code, in every mixture.
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
+use tokio::time::timeout;
+
+use crate::process::Version::{Current, V0_2_1};
+use crate::process::{REPLY_TIMEOUT, Version};
+
+/// The first attempt commits a checkpoint and reports that as progress. It then fails, or waits for the file `finish`.
+const SCRIPT: &str = r#"
+echo "attempt $NACP_ATTEMPT" >&2
+[ "$NACP_ATTEMPT" = 1 ] || exec cat "$NACP_CHECKPOINT"
+echo "{\"checkpoint\":\"$NACP_JOB_KEY\"}" >>"$NACP_FIFO"
+until grep -q "$NACP_JOB_KEY" "$NACP_CHECKPOINT"; do sleep 0.02; done
+echo '{"progress":"committed"}' >>"$NACP_FIFO"
+[ "$1" = wait ] || exit 1
+until [ -e finish ]; do sleep 0.05; done
+echo finished
+"#;
+
+/// A command that keeps running, and prints one JSON document per line.
+struct Background {
+    child: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Background {
+    fn start(command: &mut Command) -> Result<Self> {
+        let mut child = command.spawn()?;
+        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        Ok(Self { child, lines })
+    }
+
+    /// Returns the next document in which `field` has this value.
+    async fn until(&mut self, field: &str, value: impl Into<Value>) -> Result<Value> {
+        let value = value.into();
+        let step = || format!("waiting for {field} {value}");
+        loop {
+            let line = timeout(REPLY_TIMEOUT, self.lines.next_line()).await;
+            let line = line.with_context(step)??.with_context(step)?;
+            let document: Value = serde_json::from_str(&line)?;
+            if document[field] == value {
+                return Ok(document);
+            }
+        }
+    }
+
+    async fn drain(mut self) -> Result<()> {
+        let pid = self.child.id().context("it has exited")?.to_string();
+        ensure!(Command::new("kill").arg(pid).status().await?.success());
+        let status = timeout(REPLY_TIMEOUT, self.child.wait()).await??;
+        ensure!(status.success(), "the drain ended with {status}");
+        Ok(())
+    }
+}
+
+struct Cluster {
+    folder: TempDir,
+    /// The address of the hub, once one has started.
+    address: Option<String>,
+    caller: Version,
+}
+
+impl Cluster {
+    fn new(caller: Version) -> Result<Self> {
+        Ok(Self {
+            folder: TempDir::new()?,
+            address: None,
+            caller,
+        })
+    }
+
+    fn cli(&self, version: Version, args: &str) -> Result<Command> {
+        let mut command = version.command("nacp-cli")?;
+        command
+            .current_dir(&self.folder)
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .env("HOME", self.folder.path())
+            .env("TMPDIR", self.folder.path())
+            .envs(self.address.iter().map(|address| ("NACP_TARGET", address)))
+            .env("NACP_OUTPUT", "ndjson")
+            .args(args.split(' '));
+        Ok(command)
+    }
+
+    /// A later hub takes over the file and the address.
+    async fn hub(&mut self, version: Version) -> Result<Background> {
+        let mut command = self.cli(version, "hub --store jobs.redb --job work --listen")?;
+        let address = self.address.as_deref().unwrap_or("127.0.0.1:0");
+        let mut hub = Background::start(command.arg(address))?;
+        let listening = hub.until("event", "listening").await?;
+        let address = listening["addresses"][0].as_str().context("no address")?;
+        self.address = Some(address.to_owned());
+        Ok(hub)
+    }
+
+    fn worker(&self, version: Version) -> Result<Background> {
+        let mut command = self.cli(version, "work work -- sh -c")?;
+        Background::start(command.args([SCRIPT, "sh", "{then}"]))
+    }
+
+    /// Runs a command as the caller, checks its exit code and returns its last document.
+    async fn run(&self, args: &str, exit: i32) -> Result<Value> {
+        let output = timeout(REPLY_TIMEOUT, self.cli(self.caller, args)?.output()).await;
+        let output = output.with_context(|| args.to_owned())??;
+        ensure!(output.status.code() == Some(exit), "{args}: {output:?}");
+        let text = String::from_utf8(output.stdout)?;
+        Ok(serde_json::from_str(text.lines().last().unwrap_or(""))?)
+    }
+
+    /// Starts or joins a job that waits, and follows it until its checkpoint is committed.
+    async fn checkpointed(&self, key: &str) -> Result<Background> {
+        let mut command = self.cli(self.caller, r#"call work {"then":"wait"} --job-key"#)?;
+        let mut call = Background::start(command.arg(key))?;
+        call.until("item", "committed").await?;
+        Ok(call)
+    }
+
+    /// Checks that the second attempt returned the checkpoint of the first, which ended with `end`.
+    async fn check_resumed(&self, key: &str, end: &str) -> Result<()> {
+        assert_eq!(self.run(&format!("result {key}"), 0).await?["result"], key);
+        let log = self.run(&format!("logs {key}"), 0).await?;
+        assert_eq!(log["text"], "attempt 1\nattempt 2\n");
+        let history = self.run("jobs --all", 0).await?;
+        let mut jobs = history["jobs"].as_array().context("no jobs")?.iter();
+        let attempts = &jobs.find(|job| job["key"] == key).context("not listed")?["attempts"];
+        let ends = json!([attempts[0]["end"], attempts[1]["end"], attempts[2]]);
+        assert_eq!(ends, json!([end, "succeeded", null]));
+        Ok(())
+    }
+}
+
+async fn a_job_moves_fails_and_is_aborted(
+    caller: Version,
+    hub: Version,
+    workers: [Version; 2],
+) -> Result<()> {
+    let mut cluster = Cluster::new(caller)?;
+    let _hub = cluster.hub(hub).await?;
+    cluster
+        .run(r#"call work {"then":"wait"} --job-key moved --detach"#, 0)
+        .await?;
+    let first = cluster.worker(workers[0])?;
+    let mut call = cluster.checkpointed("moved").await?;
+    first.drain().await?;
+    let second = cluster.worker(workers[1])?;
+    assert_eq!(call.until("exit", 0).await?["result"], "moved");
+    cluster.check_resumed("moved", "handed-over").await?;
+
+    let failure = cluster
+        .run(r#"call work {"then":"fail"} --job-key failed"#, 1)
+        .await?;
+    assert_eq!(failure["error"]["reason"], "processor-failed");
+    cluster.run("retry failed", 0).await?;
+    cluster.check_resumed("failed", "failed").await?;
+
+    let mut call = cluster.checkpointed("aborted").await?;
+    for action in ["pause", "resume", "abort"] {
+        cluster.run(&format!("{action} aborted"), 0).await?;
+    }
+    let abort = call.until("exit", 1).await?;
+    assert_eq!(abort["error"]["payload"]["kind"], "aborted");
+    cluster.run("retry aborted", 0).await?;
+    cluster.check_resumed("aborted", "aborted").await?;
+    second.drain().await
+}
+
+#[tokio::test]
+async fn old_apps_at_a_current_hub() -> Result<()> {
+    a_job_moves_fails_and_is_aborted(V0_2_1, Current, [V0_2_1; 2]).await
+}
+
+#[tokio::test]
+async fn current_apps_at_an_old_hub() -> Result<()> {
+    a_job_moves_fails_and_is_aborted(Current, V0_2_1, [Current; 2]).await
+}
+
+#[tokio::test]
+async fn mixed_apps_at_a_current_hub() -> Result<()> {
+    a_job_moves_fails_and_is_aborted(Current, Current, [Current, V0_2_1]).await
+}
+
+#[tokio::test]
+async fn mixed_apps_at_an_old_hub() -> Result<()> {
+    a_job_moves_fails_and_is_aborted(V0_2_1, V0_2_1, [V0_2_1, Current]).await
+}
+
+#[tokio::test]
+async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
+    let mut cluster = Cluster::new(V0_2_1)?;
+    let mut old_hub = cluster.hub(V0_2_1).await?;
+    let worker = cluster.worker(V0_2_1)?;
+    let mut call = cluster.checkpointed("running").await?;
+    cluster
+        .run(r#"call work {"then":"wait"} --job-key queued --detach"#, 0)
+        .await?;
+    old_hub.child.kill().await?;
+    let _hub = cluster.hub(Current).await?;
+    std::fs::write(cluster.folder.path().join("finish"), "")?;
+    // Only a first attempt returns this.
+    assert_eq!(call.until("exit", 0).await?["result"], "finished");
+    assert_eq!(cluster.run("result queued", 0).await?["result"], "finished");
+    worker.drain().await
+}
