@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::{Headers, Payload, PayloadError};
 
-use readable::Readable;
+pub(crate) use readable::Readable;
 
 /// The representation of types that serde encodes differently for binary and for text formats.
 ///
@@ -24,6 +24,21 @@ use readable::Readable;
 /// assert_eq!(payload.decode::<Ipv4Addr>()?, Ipv4Addr::LOCALHOST);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # Which form a type needs
+///
+/// A value that survives a round trip through `serde_json` survives the readable form, and nearly always the binary one. serde
+/// reads internally tagged, untagged and flattened types through a buffer that expects the readable form, so inside them:
+///
+/// | Value | Binary | Readable |
+/// | --- | --- | --- |
+/// | `IpAddr`, `SocketAddr`, `Uuid`, [`EpochMillis`](crate::EpochMillis) | survives | survives |
+/// | another type with two forms, such as `Ipv4Addr` | fails, and the error names the readable form | survives |
+/// | such a type in a flattened `Option`, or beside an untagged variant that accepts its binary form | decodes as `None` or that variant | survives |
+/// | a map with integer or boolean keys | survives | fails, as in `serde_json` |
+///
+/// serde's binary form of a `SocketAddr` omits the IPv6 scope id. In both forms, a whole float beyond 32 bits is also an integer
+/// (see [`Payload`]), so an untagged enum or a dynamic value that accepts both can decode it as the equal integer.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Form {
@@ -34,6 +49,9 @@ pub enum Form {
     /// non-finite floats, which JSON lacks, are unchanged.
     Readable,
 }
+
+/// How errors name the setting that selects the readable form.
+pub(crate) const SETTING: &str = "`Builder::form(Form::Readable)`";
 
 const HEADER: &str = "nacp-form";
 const READABLE: &str = "readable";
@@ -65,7 +83,7 @@ impl Form {
         if self == Self::Binary || is_bytes {
             Payload::new(value)
         } else {
-            Payload::new(&Readable::new(value))
+            Payload::serialized(&Readable::new(value))
         }
     }
 }

@@ -17,6 +17,7 @@ use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 
 use crate::{
+    form::Readable,
     scan::{Head, MAX_DEPTH, Major, ScanError, Scanner},
     write,
 };
@@ -125,15 +126,37 @@ impl Payload {
     /// type, serde encodes it as an array of numbers, which is much slower; use `bytes::Bytes` or
     /// `serde_bytes` there. The first long array of that kind logs a warning.
     ///
+    /// The value is in the binary [`Form`](crate::Form). If that makes a map key a byte string, an
+    /// array or a map, as it does an `IpAddr` or a `Uuid`, the whole value is serialized again in
+    /// the readable form.
+    ///
     /// # Errors
     ///
     /// Fails if serialization fails, the value nests deeper than 126 levels, or a map key is a byte
-    /// string, an array or a map.
+    /// string, an array or a map in both forms.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let bytes = cast!(value, &Vec<u8>).map(Vec::as_slice);
         if let Ok(bytes) = bytes.or_else(|value| cast!(value, &[u8])) {
             return Ok(Self::byte_string(bytes.to_vec()));
         }
+        Self::serialized(value).or_else(|error| Self::with_readable_keys(value, error))
+    }
+
+    /// Encodes a value whose binary form failed with `error`, if its map keys were the reason.
+    #[cold]
+    fn with_readable_keys<T: Serialize + ?Sized>(
+        value: &T,
+        error: PayloadError,
+    ) -> Result<Self, PayloadError> {
+        if !matches!(error, PayloadError::MapKey { .. }) {
+            return Err(error);
+        }
+        Self::serialized(&Readable::new(value)).map_err(|_| error)
+    }
+
+    /// Serializes a value once, in the form that it chooses.
+    #[inline]
+    pub(crate) fn serialized<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let mut cbor = Buffer::new();
         ciborium::into_writer(value, &mut cbor).map_err(|error| PayloadError::Refused {
             message: error.to_string().into(),
@@ -214,6 +237,9 @@ impl Payload {
     /// tags are ignored unless the type requests them. For duplicate map keys the last value wins;
     /// above 64 KiB, duplicate struct fields are an error. See [`Payload`] for numbers and empty
     /// maps.
+    ///
+    /// `T` may be deserialized several times. [`Form`](crate::Form) describes the limits of tagged,
+    /// untagged and flattened types.
     ///
     /// # Errors
     ///

@@ -3,13 +3,13 @@
 use serde::ser::{self, Serialize, Serializer};
 
 /// Wraps a value, a serializer or one of its compound states, so that the form reaches every nested value.
-pub(super) struct Readable<T> {
+pub(crate) struct Readable<T> {
     inner: T,
     is_key: bool,
 }
 
 impl<T> Readable<T> {
-    pub(super) const fn new(inner: T) -> Self {
+    pub(crate) const fn new(inner: T) -> Self {
         Self {
             inner,
             is_key: false,

@@ -1,6 +1,8 @@
 use ciborium::tag::Required;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
+use crate::form::SETTING;
+
 /// A Unix timestamp in milliseconds, which corresponds to a JavaScript `Date`.
 ///
 /// In a payload it is CBOR tag 1, with seconds as an integer or a float. Decoding rounds to the
@@ -51,7 +53,9 @@ impl Serialize for EpochMillis {
         }
         match self.seconds() {
             Some(seconds) => Required::<_, 1>(seconds).serialize(serializer),
-            None => Err(ser::Error::custom("the date is too far from 1970")),
+            None => Err(ser::Error::custom(format_args!(
+                "the date is too far from 1970 for the binary form: set {SETTING}"
+            ))),
         }
     }
 }

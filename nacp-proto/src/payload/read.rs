@@ -1,6 +1,7 @@
 //! A CBOR deserializer with the conversions documented on [`Payload`](super::Payload).
 
 mod access;
+mod buffered;
 mod error;
 mod number;
 mod tagged;
@@ -24,39 +25,75 @@ use typed_array::TypedArray;
 
 type Result<T> = std::result::Result<T, PayloadReadError>;
 
+/// The name under which `serde_json::value::RawValue` writes itself as a struct, and then asks for a newtype.
+const RAW_JSON: &str = "$serde_json::private::RawValue";
+
 /// Reads one item that was scanned before, so that its depth is bounded.
-///
-/// The binary form is tried first, then the readable one. If both fail, the error is that of the pass that got further.
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
-    let mut binary = Reader::new(cbor);
-    binary.read_all().or_else(|binary_error| {
-        let mut readable = Reader {
-            is_readable: true,
-            ..Reader::new(cbor)
-        };
-        readable.read_all().map_err(|error| {
-            if readable.scanner.at() < binary.scanner.at() {
-                binary_error
-            } else {
-                error
-            }
-        })
+    let refused = buffered::refused_addresses();
+    let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
+    match binary.read_all() {
+        Ok(value) if buffered::refused_addresses() == refused => Ok(value),
+        Ok(value) => Ok(read_with_addresses(cbor).unwrap_or(value)),
+        Err(error) => read_again(cbor, error, binary.scanner.at()),
+    }
+}
+
+/// Reads a type again that the binary pass has read by discarding an address.
+#[cold]
+fn read_with_addresses<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
+    Reader::new(Scanner::new(cbor), Pass::Translating).read_all()
+}
+
+/// Runs the passes that follow the binary one, which failed at the offset `furthest`. If they fail too, the error is that of
+/// the pass that got furthest.
+#[cold]
+fn read_again<T: DeserializeOwned>(
+    cbor: &[u8],
+    mut error: PayloadReadError,
+    mut furthest: usize,
+) -> Result<T> {
+    let mut readable = Reader::new(Scanner::new(cbor), Pass::Readable);
+    match readable.read_all() {
+        Ok(value) => return Ok(value),
+        Err(_) if readable.scanner.at() < furthest => {}
+        Err(later) => (error, furthest) = (later, readable.scanner.at()),
+    }
+    let mut translating = Reader::new(Scanner::new(cbor), Pass::Translating);
+    translating.read_all().map_err(|later| {
+        if translating.has_buffered && translating.scanner.at() >= furthest {
+            buffered::with_remedy(later)
+        } else {
+            error
+        }
     })
+}
+
+/// The ways to read a payload, in the order in which they are tried.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    Binary,
+    /// Types are asked for serde's human-readable form.
+    Readable,
+    /// The binary form, with translations for [serde's buffer](buffered).
+    Translating,
 }
 
 struct Reader<'de> {
     scanner: Scanner<'de>,
-    /// Whether types are asked for serde's human-readable form.
-    is_readable: bool,
+    pass: Pass,
+    /// Whether the translating pass has met serde's buffer.
+    has_buffered: bool,
     /// The offset of the latest map key.
     key_at: Option<usize>,
 }
 
 impl<'de> Reader<'de> {
-    const fn new(cbor: &'de [u8]) -> Self {
+    const fn new(scanner: Scanner<'de>, pass: Pass) -> Self {
         Self {
-            scanner: Scanner::new(cbor),
-            is_readable: false,
+            scanner,
+            pass,
+            has_buffered: false,
             key_at: None,
         }
     }
@@ -69,7 +106,7 @@ impl<'de> Reader<'de> {
 
     /// Returns whether the next item is a map key in the readable form, where every key is a string.
     fn is_at_string_key(&self) -> bool {
-        self.is_readable
+        self.pass == Pass::Readable
             && self.key_at == Some(self.scanner.at())
             && self.peek().is_ok_and(|head| head.is(Major::Text))
     }
@@ -220,6 +257,11 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if self.pass == Pass::Translating
+            && let Some(translation) = self.translate(&visitor)
+        {
+            return translation.visit(visitor);
+        }
         let head = self.scanner.head()?;
         if head.is(Major::Tag) {
             self.any_tagged(head.argument, visitor)
@@ -307,9 +349,12 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(
         self,
-        _: &'static str,
+        name: &'static str,
         visitor: V,
     ) -> Result<V::Value> {
+        if name == RAW_JSON {
+            return self.deserialize_map(visitor);
+        }
         visitor.visit_newtype_struct(self)
     }
 
@@ -401,6 +446,6 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     fn is_human_readable(&self) -> bool {
         // JSON has no tags or byte strings. Reading a tagged date as a plain number would take its seconds for milliseconds.
         let is_json = |head: Head| !head.is(Major::Tag) && !head.is(Major::Bytes);
-        self.is_readable && self.peek().is_ok_and(is_json)
+        self.pass == Pass::Readable && self.peek().is_ok_and(is_json)
     }
 }

@@ -13,4 +13,5 @@ mod numbers;
 mod payloads;
 mod properties;
 mod registering;
+mod round_trips;
 mod support;

@@ -27,9 +27,9 @@ pub enum PayloadReadError {
 
 impl de::Error for PayloadReadError {
     fn custom<T: fmt::Display>(message: T) -> Self {
-        Self::Unfit {
-            message: message.to_string().into(),
-        }
+        let message = message.to_string().into_boxed_str();
+        super::buffered::observe(&message);
+        Self::Unfit { message }
     }
 }
 
