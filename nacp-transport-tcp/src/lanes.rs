@@ -46,19 +46,22 @@ pub(crate) struct Lanes {
     bulk: VecDeque<Chunker>,
     msg_ids: MsgIds,
     chunk_size: ChunkSize,
+    /// Whether `chunk_size` was set explicitly, so that suggestions do not change it.
+    is_chunk_size_set: bool,
     /// Whether the connection is being closed; nothing more is queued then.
     closed: bool,
 }
 
 impl Lanes {
-    pub(crate) fn new(chunk_size: ChunkSize) -> Self {
+    pub(crate) fn new(chunk_size: Option<ChunkSize>) -> Self {
         Self {
             control: BytesMut::new(),
             control_ends: Vec::new(),
             charge: Account::default().charge(0),
             bulk: VecDeque::new(),
             msg_ids: MsgIds::new(),
-            chunk_size,
+            chunk_size: chunk_size.unwrap_or_default(),
+            is_chunk_size_set: chunk_size.is_some(),
             closed: false,
         }
     }
@@ -69,6 +72,13 @@ impl Lanes {
 
     pub(crate) const fn set_chunk_size(&mut self, chunk_size: ChunkSize) {
         self.chunk_size = chunk_size;
+        self.is_chunk_size_set = true;
+    }
+
+    pub(crate) const fn suggest_chunk_size(&mut self, chunk_size: ChunkSize) {
+        if !self.is_chunk_size_set {
+            self.chunk_size = chunk_size;
+        }
     }
 
     pub(crate) const fn chunk_size(&self) -> ChunkSize {

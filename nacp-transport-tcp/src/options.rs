@@ -8,7 +8,7 @@ use crate::budget::Budget;
 #[derive(Debug, Clone)]
 pub struct Options {
     pub(crate) limits: ReassemblyLimits,
-    pub(crate) chunk_size: ChunkSize,
+    pub(crate) chunk_size: Option<ChunkSize>,
     pub(crate) connect_timeout: Duration,
     pub(crate) write_stall_timeout: Duration,
     pub(crate) flush_timeout: Duration,
@@ -26,12 +26,13 @@ impl Options {
         self
     }
 
-    /// Sets the initial maximum size of outgoing frames. Default 256 KiB.
+    /// Sets the maximum size of outgoing frames, towards every peer.
     ///
-    /// [`Sender::set_chunk_size`](crate::Sender::set_chunk_size) changes it when the peer is known.
+    /// If unset it is 256 KiB, until [`Sender::suggest_chunk_size`](crate::Sender::suggest_chunk_size)
+    /// adapts it to the peer. An app suggests 100 MiB for a foreign one.
     #[must_use]
     pub const fn chunk_size(mut self, chunk_size: ChunkSize) -> Self {
-        self.chunk_size = chunk_size;
+        self.chunk_size = Some(chunk_size);
         self
     }
 
@@ -95,7 +96,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             limits: ReassemblyLimits::default(),
-            chunk_size: ChunkSize::default(),
+            chunk_size: None,
             connect_timeout: Duration::from_secs(10),
             write_stall_timeout: Duration::from_secs(30),
             flush_timeout: Duration::from_secs(10),

@@ -14,7 +14,7 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    pub(crate) fn new(chunk_size: ChunkSize) -> Self {
+    pub(crate) fn new(chunk_size: Option<ChunkSize>) -> Self {
         Self {
             lanes: Mutex::new(Lanes::new(chunk_size)),
             accepted_control: AtomicU64::new(0),

@@ -70,6 +70,12 @@ impl Sender {
         self.handle.shared.lanes().set_chunk_size(chunk_size);
     }
 
+    /// Sets the maximum size of subsequent frames, unless [`set_chunk_size`](Self::set_chunk_size) or
+    /// [`Options::chunk_size`](crate::Options::chunk_size) has set one.
+    pub fn suggest_chunk_size(&self, chunk_size: ChunkSize) {
+        self.handle.shared.lanes().suggest_chunk_size(chunk_size);
+    }
+
     /// Closes the connection and rejects further messages. After [`Close::Flush`], reading
     /// continues until the peer closes, or for at most 1 s after the receiver is dropped.
     ///

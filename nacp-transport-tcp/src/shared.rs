@@ -47,7 +47,7 @@ impl Shared {
     pub(crate) fn new(io: Io, options: &Options) -> Self {
         let (source, sink) = io.into_split();
         Self {
-            writer: Mutex::new(Writer::new(sink, options.chunk_size)),
+            writer: Mutex::new(Writer::new(sink, options.chunk_size.unwrap_or_default())),
             outbox: Outbox::new(options.chunk_size),
             reader: Mutex::new(Reader {
                 source: Some(source),

@@ -17,6 +17,7 @@ mod compat;
 mod ending;
 mod faults;
 mod feedback;
+mod frames;
 mod gateways;
 mod groups;
 mod hand;

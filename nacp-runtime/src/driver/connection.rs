@@ -280,7 +280,7 @@ impl State {
             } => self.send(now, peer, lane, encoded, deferred),
             Transmit::Registered { peer, native } => {
                 if let Some(known) = self.peers.get(peer) {
-                    known.io.sender.set_chunk_size(if native {
+                    known.io.sender.suggest_chunk_size(if native {
                         ChunkSize::NATIVE
                     } else {
                         ChunkSize::FOREIGN

@@ -169,6 +169,26 @@ async fn frames_are_no_larger_than_the_chunk_size_of_the_moment() {
 }
 
 #[tokio::test]
+async fn a_suggested_chunk_size_applies_only_if_none_was_set() {
+    let size = |bytes| ChunkSize::new(bytes).unwrap();
+    for (options, set, expected) in [
+        (Options::default(), None, 500),
+        (Options::default().chunk_size(size(1000)), None, 1000),
+        (Options::default(), Some(size(100)), 100),
+    ] {
+        let (mut stream, far) = duplex(64 << 10);
+        let end = End::over(far, &options);
+        if let Some(size) = set {
+            end.sender.set_chunk_size(size);
+        }
+        end.sender.suggest_chunk_size(size(500));
+        end.send(&encoded(1, 2000));
+        let (header, _) = soon(next_frame(&mut stream)).await;
+        assert_eq!(header.body_len() + 32, expected);
+    }
+}
+
+#[tokio::test]
 async fn control_message_that_needs_several_frames_arrives_whole() {
     let small_chunks = Options::default().chunk_size(ChunkSize::new(64).unwrap());
     let (near, mut far) = memory_pair(64 << 10, &small_chunks);
