@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
-use nacp_proto::{AppId, AppIdError, Payload, PayloadError, ReassemblyLimits};
+use nacp_proto::{AppId, AppIdError, Form, Payload, PayloadError, ReassemblyLimits};
 use nacp_runtime::{Driver, Hub, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
@@ -130,6 +130,7 @@ pub struct Builder {
     reconnect: Reconnect,
     auth: Option<Payload>,
     exposes_auth: bool,
+    form: Form,
     stream_capacity: usize,
     jobs: nacp_jobs::Config,
     storage: Option<Arc<dyn JobStorage>>,
@@ -208,6 +209,7 @@ impl Builder {
             reconnect: Reconnect::default(),
             auth: None,
             exposes_auth: false,
+            form: Form::Binary,
             stream_capacity: 1024,
             jobs: nacp_jobs::Config::default(),
             storage: None,
@@ -335,6 +337,17 @@ impl Builder {
         self
     }
 
+    /// Sets the [`Form`] of the arguments, results, progress updates, parts, signals, events and checkpoints that this app
+    /// encodes. Default [`Form::Binary`]. With [`Form::Readable`], types behave as they do with `serde_json`.
+    ///
+    /// Apps decode both forms, except those built with 0.2.0. The two forms of an argument are different arguments for one
+    /// job key, so change the form only while no such key is unfinished or retained.
+    #[doc(alias("human_readable", "json"))]
+    pub const fn form(mut self, form: Form) -> Self {
+        self.form = form;
+        self
+    }
+
     /// Sets the reconnect policy for outbound connections. Reconnecting is enabled by default.
     pub fn reconnect(mut self, reconnect: Reconnect) -> Self {
         self.reconnect = reconnect;
@@ -449,6 +462,7 @@ impl Builder {
         options.reconnect = self.reconnect;
         options.auth = self.auth;
         options.exposes_auth = self.exposes_auth;
+        options.form = self.form;
         options.stream_capacity = self.stream_capacity;
         options.guard = Some(Box::new(name));
         let driver = Driver::start(

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use nacp_proto::{AppId, Payload, PayloadError, Signal};
+use nacp_proto::{AppId, Payload, PayloadError};
 
 use serde::Serialize;
 use subtle::ConstantTimeEq;
@@ -161,7 +161,7 @@ impl JobResponse {
     #[doc(hidden)]
     #[deprecated(note = "use `send` with `Signal::Normal`")]
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-        self.send(Signal::Normal(Payload::new(value)?)).await
+        self.send(self.input(value)?).await
     }
 }
 

@@ -94,7 +94,10 @@ macro_rules! common {
             }
 
             pub(crate) fn form(&self) -> Form {
-                Form::requested_by(self.headers())
+                match self.invocation.driver().form() {
+                    Form::Binary => Form::requested_by(self.headers()),
+                    form => form,
+                }
             }
 
             /// Returns a handle to the local app that does not keep it alive.
@@ -253,7 +256,7 @@ impl JobContext {
         state: &T,
     ) -> Result<(), CheckpointError> {
         self.invocation
-            .checkpoint(Payload::new(state)?)
+            .checkpoint(self.invocation.driver().form().encode(state)?)
             .await
             .map_err(|error| CheckpointError::Storage(error.into()))
     }

@@ -151,7 +151,7 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     pub fn request_any<R>(&self, name: &str, args: &(impl Serialize + ?Sized)) -> AnyRequest<R> {
-        self.any(RequestKind::Ability, name, Payload::new(args))
+        self.any(RequestKind::Ability, name, self.encode(args))
     }
 
     /// Runs a job on any available worker. See [`AnyRequest`] for the load-balancing rules.
@@ -168,7 +168,7 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     pub fn run_any<R>(&self, name: &str, args: &(impl Serialize + ?Sized)) -> AnyRequest<R> {
-        self.any(RequestKind::Event, name, Payload::new(args))
+        self.any(RequestKind::Event, name, self.encode(args))
     }
 
     fn any<R>(

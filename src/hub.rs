@@ -29,7 +29,7 @@ impl NApp {
         self.call_hub(
             hub,
             wire::ENQUEUE,
-            wire::enqueue(name, key, Payload::new(argument)?),
+            wire::enqueue(name, key, self.encode(argument)?),
         )
         .await
     }

@@ -341,9 +341,7 @@ impl Job {
     ///
     /// Dropping the future withdraws the signal unless it has been transmitted.
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-        self.response
-            .send(Signal::Normal(Payload::new(value)?))
-            .await
+        self.response.send(self.response.input(value)?).await
     }
 
     /// Sends every item of a stream as a [`signal`](Self::signal), in order, and completes when all are acknowledged.
@@ -552,12 +550,20 @@ impl JobResponse {
         Ok(self.call.signal(signal).await?)
     }
 
+    /// Encodes an input signal in the app's form.
+    pub(crate) fn input<T: Serialize + ?Sized>(&self, value: &T) -> Result<Signal, SendError> {
+        Ok(Signal::Normal(self.call.driver().form().encode(value)?))
+    }
+
     /// Sends every item of a stream as input, with the errors and cancel safety of [`Job::signal_all`].
     pub async fn signal_all(&self, inputs: impl Stream<Item: Serialize>) -> Result<(), SendError> {
         let mut encoded = Ok(());
         let payloads = inputs.scan((), |(), input| {
             future::ready(
-                Payload::new(&input)
+                self.call
+                    .driver()
+                    .form()
+                    .encode(&input)
                     .map_err(|error| encoded = Err(error))
                     .ok(),
             )

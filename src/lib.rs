@@ -78,7 +78,8 @@ pub use nacp_net::{
 #[cfg(feature = "tls")]
 pub use nacp_net::{Tls, TlsError};
 pub use nacp_proto::{
-    AppId, AppIdError, Decl, Entry, Headers, MessageId, Payload, PeerInfo, RequestKind, Signal,
+    AppId, AppIdError, Decl, Entry, Form, Headers, MessageId, Payload, PeerInfo, RequestKind,
+    Signal,
 };
 pub use nacp_runtime::{
     Applicant, Arrivals, ConnectError, Events, Fabric, LinkWatch, NodeEvent, Reconnect,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use nacp_bus::{Event, ListenerId, Pattern};
 use nacp_jobs::wire::JOIN;
 use nacp_link::{LinkInfo, NodeInfo, Totals, Undelivered};
-use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
+use nacp_proto::{AppId, Decl, MessageId, Payload, PayloadError, Signal, Text};
 use nacp_runtime::{Driver, now};
 use serde::Serialize;
 
@@ -68,6 +68,11 @@ impl NApp {
             driver,
             _owner: None,
         }
+    }
+
+    /// Encodes an application value in the app's form.
+    pub(crate) fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Payload, PayloadError> {
+        self.driver.form().encode(value)
     }
 
     pub(crate) const fn driver(&self) -> &Arc<Driver> {
@@ -168,7 +173,7 @@ impl NApp {
         args: &(impl Serialize + ?Sized),
     ) -> Request<R> {
         let driver = Arc::clone(&self.driver);
-        Request::new(driver, to.into_app_id(), name, Payload::new(args))
+        Request::new(driver, to.into_app_id(), name, self.encode(args))
     }
 
     /// Calls an ability of another app with an encoded payload, and returns the result undecoded.
@@ -194,7 +199,7 @@ impl NApp {
         args: &(impl Serialize + ?Sized),
     ) -> JobRequest {
         let driver = Arc::clone(&self.driver);
-        JobRequest::new(driver, to.into_app_id(), name, Payload::new(args))
+        JobRequest::new(driver, to.into_app_id(), name, self.encode(args))
     }
 
     /// Like [`run`](Self::run), with an encoded payload.
@@ -242,7 +247,7 @@ impl NApp {
     /// [`EmitError::Encode`] if the value cannot be encoded.
     #[doc(alias = "publish")]
     pub fn emit(&self, name: &str, value: &(impl Serialize + ?Sized)) -> Result<usize, EmitError> {
-        Ok(self.emit_raw(name, Payload::new(value)?))
+        Ok(self.emit_raw(name, self.encode(value)?))
     }
 
     /// Like [`emit`](Self::emit), with an encoded payload.
@@ -268,7 +273,7 @@ impl NApp {
         name: &str,
         value: &(impl Serialize + ?Sized),
     ) -> Result<usize, NotifyError> {
-        let payload = Payload::new(value)?;
+        let payload = self.encode(value)?;
         match self
             .driver
             .notify(&to.into_app_id()?, name, &payload)

@@ -1,9 +1,11 @@
 //! Listing and controlling jobs, and checking health (specification, section 15).
 
-use nacp_jobs::wire::{Control, HEALTH, JOBS, STEER};
-use nacp_proto::{MessageId, Signal};
+use std::sync::Arc;
 
-use crate::{Health, IntoAppId, JobInfo, NApp, Rejection, RequestError};
+use nacp_jobs::wire::{Control, HEALTH, JOBS, STEER};
+use nacp_proto::{MessageId, Payload, Signal};
+
+use crate::{Health, IntoAppId, JobInfo, NApp, Rejection, Request, RequestError};
 
 impl NApp {
     /// Returns the health of this app or another: whether its job store can be written.
@@ -67,6 +69,8 @@ impl NApp {
                 None => Err(Rejection::of(answer).into()),
             };
         }
-        self.request(app, STEER, &Control::new(job, signal)).await
+        // The signal is already encoded, so the app's form must not apply to it.
+        let control = Payload::new(&Control::new(job, signal));
+        Request::new(Arc::clone(self.driver()), Ok(app), STEER, control).await
     }
 }

@@ -102,6 +102,8 @@ pub struct Options {
     pub auth: Option<Payload>,
     /// Whether credentials may be sent over connections that others can read.
     pub exposes_auth: bool,
+    /// The form in which the app encodes its values.
+    pub form: nacp_proto::Form,
     /// The items that a stream buffers for its reader. Default 1024.
     pub stream_capacity: usize,
     /// A value that must live as long as the driver, such as a file lock.
@@ -121,6 +123,7 @@ impl Options {
             reconnect: Reconnect::default(),
             auth: None,
             exposes_auth: false,
+            form: nacp_proto::Form::Binary,
             stream_capacity: 1024,
             guard: None,
             listening: listeners

@@ -17,6 +17,7 @@ mod compat;
 mod ending;
 mod faults;
 mod feedback;
+mod forms;
 mod frames;
 mod gateways;
 mod groups;

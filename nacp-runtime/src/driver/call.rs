@@ -79,6 +79,11 @@ impl Driver {
 }
 
 impl Call {
+    /// Returns the driver that makes the call.
+    pub const fn driver(&self) -> &Arc<Driver> {
+        &self.driver
+    }
+
     /// Makes dropping the handle withdraw the request, unless it has been transmitted.
     pub const fn cancel_on_drop(&mut self) {
         self.cancels_on_drop = true;

@@ -12,6 +12,11 @@ use super::{Driver, State};
 use crate::links::{CAPACITY, LinkWatch, WatchQueue};
 
 impl Driver {
+    /// Returns the form in which the app encodes its values.
+    pub const fn form(&self) -> nacp_proto::Form {
+        self.options.form
+    }
+
     /// Returns the app's id.
     pub const fn app_id(&self) -> &AppId {
         &self.app
