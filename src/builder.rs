@@ -313,8 +313,8 @@ impl Builder {
         self
     }
 
-    /// Allows sending credentials over unencrypted connections to other machines. By default,
-    /// [`connect`](NApp::connect) fails instead.
+    /// Allows sending credentials and HTTP headers over unencrypted connections to other machines.
+    /// By default, [`connect`](NApp::connect) fails instead.
     pub const fn expose_auth(mut self) -> Self {
         self.exposes_auth = true;
         self

@@ -41,6 +41,24 @@ impl Connect {
         self
     }
 
+    /// Sends HTTP headers with each WebSocket handshake, including those of reconnects. Other transports ignore them.
+    ///
+    /// They count as credentials: over `ws://` beyond loopback the attempt fails with [`ConnectError::Exposed`], unless
+    /// [`expose_auth`](crate::Builder::expose_auth) is set. To replace an expired token, connect again while the link is offline.
+    ///
+    /// ```
+    /// # async fn example(app: nacp::NApp, token: &str) -> Result<(), Box<dyn std::error::Error>> {
+    /// let headers = nacp::RequestHeaders::new().with("Authorization", format!("Bearer {token}"))?;
+    /// app.connect("host@wss://example.org/nacp").http_headers(headers).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[cfg(feature = "ws")]
+    pub fn http_headers(mut self, headers: crate::RequestHeaders) -> Self {
+        self.target = self.target.map(|target| target.http_headers(headers));
+        self
+    }
+
     /// Overrides the builder's reconnect policy.
     pub fn reconnect(mut self, reconnect: Reconnect) -> Self {
         self.dial.reconnect = reconnect;

@@ -75,6 +75,8 @@ pub use nacp_net::{
     Channel, ConnectStage, Listener, MemoryTransport, OnRefused, Proof, Sockets, Stages, Target,
     TargetError, Transport, TransportError,
 };
+#[cfg(feature = "ws")]
+pub use nacp_net::{HeaderError, RequestHeaders};
 #[cfg(feature = "tls")]
 pub use nacp_net::{Tls, TlsError};
 pub use nacp_proto::{

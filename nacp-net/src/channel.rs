@@ -124,7 +124,7 @@ impl Channel {
 impl From<Connection> for Channel {
     fn from(connection: Connection) -> Self {
         let peer = connection.peer_addr();
-        let is_loopback = peer.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
+        let is_loopback = is_loopback(&connection);
         Self {
             remote: peer.map(|addr| addr.to_string()),
             proof: Proof::default(),
@@ -135,4 +135,10 @@ impl From<Connection> for Channel {
             connection,
         }
     }
+}
+
+/// Returns whether the peer is on this machine, so that the connection is private without encryption.
+pub(crate) fn is_loopback(connection: &Connection) -> bool {
+    let peer = connection.peer_addr();
+    peer.is_some_and(|addr| addr.ip().to_canonical().is_loopback())
 }

@@ -31,13 +31,16 @@ pub enum TransportError {
     /// A TLS configuration error, or an error from a custom transport.
     #[error(transparent)]
     Other(Box<dyn Error + Send + Sync>),
+    /// The target's HTTP headers would be sent unencrypted to another machine.
+    #[error("refusing to send the HTTP headers unencrypted: use `wss://` or `expose_http_headers`")]
+    Exposed,
 }
 
 impl TransportError {
     /// Returns whether retrying is futile until the configuration changes.
     pub fn is_permanent(&self) -> bool {
         match self {
-            Self::Address { .. } => true,
+            Self::Address { .. } | Self::Exposed => true,
             Self::Connect(error) => matches!(error, ConnectError::PortZero),
             Self::Io(error) => matches!(
                 error.kind(),
@@ -56,7 +59,7 @@ impl TransportError {
         match self {
             Self::Io(error) => error.get_ref()?.downcast_ref(),
             Self::Other(error) => error.downcast_ref(),
-            Self::Address { .. } | Self::Connect(_) => None,
+            Self::Address { .. } | Self::Connect(_) | Self::Exposed => None,
         }
     }
 }

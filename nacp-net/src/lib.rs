@@ -30,6 +30,8 @@ pub use error::TlsError;
 pub use error::TransportError;
 pub use headers::HttpHeaders;
 pub use memory::MemoryTransport;
+#[cfg(feature = "ws")]
+pub use nacp_transport_ws::{HeaderError, RequestHeaders};
 pub use sockets::Sockets;
 pub use stages::{ConnectStage, Stages};
 pub use target::{Target, TargetError};

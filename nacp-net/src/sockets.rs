@@ -127,9 +127,7 @@ impl Transport for Sockets {
             (Scheme::Ws | Scheme::Wss, Some(host))
                 if cfg!(feature = "tls") || !url.is_encrypted() =>
             {
-                self.web(&url)
-                    .dial(host, target.app(), options, stages)
-                    .await
+                self.web(&url).dial(host, target, options, stages).await
             }
             (scheme, _) => Err(unavailable(scheme)),
         }

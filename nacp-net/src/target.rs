@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use nacp_proto::{AppId, AppIdError};
 use nacp_transport_tcp::Address;
+#[cfg(feature = "ws")]
+use nacp_transport_ws::RequestHeaders;
 use thiserror::Error;
 
 use crate::url::Scheme;
@@ -34,6 +36,9 @@ pub struct Target {
     app: Option<AppId>,
     /// At least one; the first is dialled next.
     addresses: Vec<String>,
+    #[cfg(feature = "ws")]
+    pub(crate) http_headers: RequestHeaders,
+    pub(crate) exposes_http_headers: bool,
 }
 
 /// An error from parsing a [`Target`].
@@ -54,9 +59,16 @@ pub enum TargetError {
 impl Target {
     /// Creates a target for any app at `address`, which is not split at `@` or commas.
     pub fn at(address: impl Into<String>) -> Self {
+        Self::new(None, vec![address.into()])
+    }
+
+    const fn new(app: Option<AppId>, addresses: Vec<String>) -> Self {
         Self {
-            app: None,
-            addresses: vec![address.into()],
+            app,
+            addresses,
+            #[cfg(feature = "ws")]
+            http_headers: RequestHeaders::new(),
+            exposes_http_headers: false,
         }
     }
 
@@ -71,6 +83,25 @@ impl Target {
     #[must_use]
     pub fn expect(mut self, app: AppId) -> Self {
         self.app = Some(app);
+        self
+    }
+
+    /// Sets the HTTP headers of every WebSocket handshake with this target. Its other addresses ignore them.
+    ///
+    /// They count as credentials: dialling `ws://` beyond loopback fails with
+    /// [`TransportError::Exposed`](crate::TransportError::Exposed) before anything is sent. They are meant for the HTTP server,
+    /// so the target need not name an app.
+    #[cfg(feature = "ws")]
+    #[must_use]
+    pub fn http_headers(mut self, headers: RequestHeaders) -> Self {
+        self.http_headers = headers;
+        self
+    }
+
+    /// Allows sending the HTTP headers unencrypted to another machine. `nacp::Builder::expose_auth` does this for every target.
+    #[must_use]
+    pub const fn expose_http_headers(mut self) -> Self {
+        self.exposes_http_headers = true;
         self
     }
 
@@ -115,10 +146,8 @@ impl FromStr for Target {
                 "this address is not encrypted, unlike the others: prefix it with tls:// or tcp://"
             );
         }
-        Ok(Self {
-            app: app.map(AppId::new).transpose().map_err(TargetError::App)?,
-            addresses,
-        })
+        let app = app.map(AppId::new).transpose().map_err(TargetError::App)?;
+        Ok(Self::new(app, addresses))
     }
 }
 

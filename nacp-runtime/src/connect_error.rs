@@ -15,10 +15,10 @@ pub enum ConnectError {
     /// The connection could not be established, or closed during registration.
     #[error(transparent)]
     Transport(TransportError),
-    /// The credential would be sent unencrypted. Use `tls://` or a Unix socket, or call
-    /// `Builder::expose_auth`.
+    /// The credential or HTTP headers would be sent unencrypted. Use `tls://`, `wss://` or a Unix
+    /// socket, or call `Builder::expose_auth`.
     #[error(
-        "refusing to send the credential unencrypted: use `tls://`, a unix socket or \
+        "refusing to send the credential unencrypted: use `tls://`, `wss://`, a unix socket or \
          `expose_auth`"
     )]
     Exposed,

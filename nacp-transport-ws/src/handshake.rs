@@ -2,14 +2,14 @@ use std::io;
 
 use http::{Request, Response, StatusCode};
 use thiserror::Error;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _, join, sink};
 use tokio_tungstenite::tungstenite::Error;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
-use tokio_tungstenite::tungstenite::handshake::server;
+use tokio_tungstenite::tungstenite::handshake::{client, server};
 use tokio_tungstenite::{accept_hdr_async, client_async};
 
-use crate::WebSocket;
+use crate::{RequestHeaders, WebSocket};
 
 /// An error from a WebSocket handshake.
 #[derive(Debug, Error)]
@@ -64,15 +64,41 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
     ///
     /// Dropping the future drops the stream.
     pub async fn connect(io: S, url: &str) -> Result<Self, UpgradeError> {
+        Self::connect_with_headers(io, url, &RequestHeaders::new()).await
+    }
+
+    /// Like [`connect`](Self::connect), with additional HTTP headers. The caller must ensure that
+    /// the stream is private enough for them.
+    ///
+    /// # Errors
+    ///
+    /// [`UpgradeError`] if the URL is invalid, the server refuses, or the handshake fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the stream.
+    pub async fn connect_with_headers(
+        mut io: S,
+        url: &str,
+        headers: &RequestHeaders,
+    ) -> Result<Self, UpgradeError> {
         let is_web = url.starts_with("ws://") || url.starts_with("wss://");
         let request = url.into_client_request().ok().filter(|_| is_web);
         let no_url = || UpgradeError::Url {
             url: url.to_owned(),
         };
-        let shaking = client_async(request.ok_or_else(no_url)?, io);
-        let (shaken, _) = shaking.await.map_err(UpgradeError::new)?;
-        // Whoever accepts says nothing before he is registered with, so nothing has been read too far.
-        Ok(Self::client(shaken.into_inner()))
+        let request = request.ok_or_else(no_url)?;
+        // tungstenite logs the requests that it encodes, so it never sees the headers. It only
+        // verifies the response, and its own copy of the request is discarded.
+        let (mut encoded, _) =
+            client::generate_request(request.clone()).map_err(UpgradeError::new)?;
+        headers.append_to(&mut encoded);
+        io.write_all(&encoded).await?;
+        io.flush().await?;
+        let verifying = client_async(request, join(&mut io, sink()));
+        verifying.await.map(drop).map_err(UpgradeError::new)?;
+        // A server sends nothing before it receives a register, so nothing has been read too far.
+        Ok(Self::client(io))
     }
 
     /// Performs the server handshake. `decide` can refuse the request with an HTTP status. The

@@ -35,12 +35,14 @@
 #![warn(missing_docs)]
 
 mod handshake;
+mod headers;
 mod mask;
 mod reading;
 mod socket;
 mod writing;
 
 pub use handshake::{UpgradeError, is_same_origin, respond};
+pub use headers::{HeaderError, RequestHeaders};
 pub use http;
 pub use socket::WebSocket;
 

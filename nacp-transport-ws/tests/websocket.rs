@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{SinkExt as _, StreamExt as _};
 use nacp_proto::{FrameError, FrameHeader, MsgId};
-use nacp_transport_ws::{UpgradeError, WebSocket, http::StatusCode};
+use nacp_transport_ws::{HeaderError, RequestHeaders, UpgradeError, WebSocket, http::StatusCode};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::time::timeout;
 use tokio_tungstenite::WebSocketStream;
@@ -409,4 +409,83 @@ async fn no_data_follows_a_close_frame() {
     let mut output = Vec::new();
     theirs.get_mut().read_to_end(&mut output).await.unwrap();
     assert_eq!(output[frames.len() + 8..], *b"\x88\x02\x03\xeb");
+}
+
+/// Sends a handshake to a server that gives `response`. Returns the request and the client's error.
+async fn handshake(headers: &RequestHeaders, response: &str) -> (String, UpgradeError) {
+    // The small buffer makes the request take many writes.
+    let (ours, mut theirs) = duplex(16);
+    let serving = async {
+        let mut request = Vec::new();
+        while !request.ends_with(b"\r\n\r\n") {
+            request.push(theirs.read_u8().await.unwrap());
+        }
+        theirs.write_all(response.as_bytes()).await.unwrap();
+        theirs.read_to_end(&mut request).await.unwrap();
+        String::from_utf8(request).unwrap()
+    };
+    // Like TLS, the writer holds bytes back until it is flushed.
+    let ours = tokio::io::BufWriter::new(ours);
+    let connecting = WebSocket::connect_with_headers(ours, "ws://host:1/nacp", headers);
+    let (request, connected) = tokio::join!(serving, connecting);
+    (request, connected.map(drop).unwrap_err())
+}
+
+#[tokio::test]
+async fn headers_are_sent_once_in_order_and_as_they_are_spelled() {
+    let given = [
+        ("X-API-Key", "a: b"),
+        ("Cookie", "a=1"),
+        ("cookie", "b=2"),
+        ("Origin", "https://example.org"),
+        ("X-User", "Zoë"),
+        ("X-Empty", ""),
+    ];
+    let add = |headers: RequestHeaders, (name, value)| headers.with(name, value).unwrap();
+    let headers = given.into_iter().fold(RequestHeaders::new(), add);
+    let (request, _) = handshake(&headers, "HTTP/1.1 401 No\r\n\r\n").await;
+    let lines = request.split("\r\n");
+    let lines = lines.filter(|line| !line.starts_with("Sec-WebSocket-Key: "));
+    assert_eq!(
+        lines.collect::<Vec<_>>().join("|"),
+        "GET /nacp HTTP/1.1|Host: host:1|Connection: Upgrade|Upgrade: websocket|\
+         Sec-WebSocket-Version: 13|X-API-Key: a: b|Cookie: a=1|cookie: b=2|\
+         Origin: https://example.org|X-User: Zoë|X-Empty: ||"
+    );
+}
+
+#[tokio::test]
+async fn a_redirect_is_a_refusal_and_the_error_omits_what_the_server_echoes() {
+    let headers = RequestHeaders::new().with("X-Key", "sesame").unwrap();
+    let response = "HTTP/1.1 307 Moved\r\nLocation: /other\r\nX-Key: sesame\r\n\r\n";
+    let (request, error) = handshake(&headers, response).await;
+    assert_eq!(request.matches("GET ").count(), 1);
+    assert_eq!(format!("{error:?}"), "Refused { status: 307 }");
+}
+
+#[test]
+fn an_invalid_header_is_refused_without_showing_its_value() {
+    let error = |name, value| RequestHeaders::new().with(name, value).unwrap_err();
+    for name in ["", "X Key", "Authorization: sesame", "X\r\nY", "Schlüssel"] {
+        assert_eq!(error(name, "a"), HeaderError::Name);
+    }
+    for value in ["sesame\n", "sesame\r\nHost: other", "sesame\0", "\x7f"] {
+        let shown = format!("{:?}", error("X-Key", value));
+        assert_eq!(shown, r#"Value { name: "X-Key" }"#);
+    }
+    let reserved = "Host HOST connection Upgrade Sec-WebSocket-Key Sec-WebSocket-Protocol \
+                    Sec-WebSocket-Extensions Content-Length Transfer-Encoding Expect";
+    for name in reserved.split(' ') {
+        let shown = format!("{:?}", error(name, "sesame"));
+        assert_eq!(shown, format!("Reserved {{ name: {name:?} }}"));
+    }
+}
+
+#[test]
+fn headers_are_limited_to_64_entries_and_16_kib() {
+    let many = |count| (0..count).try_fold(RequestHeaders::new(), |all, _| all.with("X", "1"));
+    let long = |bytes: usize| RequestHeaders::new().with("X", "1".repeat(bytes - 1));
+    assert_eq!((many(64).err(), long(16 << 10).err()), (None, None));
+    assert_eq!(many(65), Err(HeaderError::TooLarge));
+    assert_eq!(long((16 << 10) + 1), Err(HeaderError::TooLarge));
 }

@@ -23,6 +23,7 @@ mod gateways;
 mod groups;
 mod hand;
 mod handlers;
+mod http_headers;
 mod isolation;
 mod items;
 mod javascript;

@@ -15,7 +15,8 @@ use crate::{OverflowPolicy, PeerId, Undelivered};
 /// What the other side must remember to know every repeat, well within its window of 4096 ids.
 const MAX_SPAN: usize = 1024;
 
-/// The span towards a foreign app. The reference implementation remembers 1024 ids for all its peers together.
+/// The span towards a foreign app. The reference implementation remembers `queueMaxCount` ids, 1024 by default, for all its peers
+/// together.
 const FOREIGN_SPAN: usize = 32;
 
 /// Behind a gateway: bytes that may be un-ACKed, or one larger message. The gateway keeps none of them

@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use nacp_link::{DialError, DialId, Origin, Settlement};
-use nacp_net::{ConnectStage, Target};
+use nacp_net::{ConnectStage, Target, TransportError};
 use nacp_proto::AppId;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -42,6 +42,9 @@ impl Driver {
         mut target: Target,
         dial: Dial,
     ) -> Result<AppId, ConnectError> {
+        if self.options.exposes_auth {
+            target = target.expose_http_headers();
+        }
         let _connecting = Connecting::new(self);
         let (mut backoff, mut logged) = (Backoff::new(Reconnect::default()), Vec::new());
         loop {
@@ -158,7 +161,7 @@ impl Driver {
                 Ok(channel) if !has_auth || channel.is_private() || driver.options.exposes_auth => {
                     return driver.attach(channel, Origin::Dialled(dial), attempt);
                 }
-                Ok(_) => ConnectError::Exposed,
+                Ok(_) | Err(TransportError::Exposed) => ConnectError::Exposed,
                 Err(fault) => ConnectError::Transport(fault),
             };
             tracing::debug!(%target, %fault, "dial failed");
