@@ -24,6 +24,7 @@ export const DEFAULT_LIMITS = Object.freeze({
   queueMaxCount: 1024,
   queueMaxBytes: 4 * 2 ** 30,
   foreignWindow: 32,
+  chunkSize: 100 << 20,
   memoryMax: 2 * 2 ** 30,
   maxMessageBytes: 2 ** 30,
   maxDeclBytes: 64 << 10,
@@ -56,6 +57,8 @@ export function resolveLimits(overrides = {}) {
     }
   }
   const limits = { ...DEFAULT_LIMITS, ...Object.fromEntries(given) };
+  // A frame is a header of 32 bytes and at least one more.
+  if (limits.chunkSize < 33) throw new RangeError("limit `chunkSize` must be at least 33");
   // Peers are told this size, so it must fit a frame header and the memory budget.
   return { ...limits, maxMessageBytes: Math.min(limits.maxMessageBytes, Math.ceil(limits.memoryMax / 2), 2 ** 32 - 1) };
 }

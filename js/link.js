@@ -14,7 +14,7 @@ import { Subscription, matches, triggersItself } from "./stream.js";
 import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
-const [CHUNK, FOREIGN_CHUNK] = [256 << 10, 100 << 20];
+const CHUNK = 256 << 10;
 
 export class Link extends Queries {
   #napp;
@@ -454,9 +454,10 @@ export class Link extends Queries {
 
   /** All that waits may go out. */
   #open(channel) {
-    // The TypeScript implementation remembers only 1024 ids for all its peers together, so a long replay would run handlers twice.
+    // The TypeScript implementation remembers one window of ids for all its peers together, so a long replay would run handlers twice.
     const window = Math.min(PROTOCOL.sendWindow, this.isNative ? Infinity : this.#napp.limits.foreignWindow);
-    this.#outbox.bind(channel, (channel.gateway ?? this).isNative ? CHUNK : FOREIGN_CHUNK, window, this.peer);
+    const chunk = Math.min((channel.gateway ?? this).isNative ? CHUNK : Infinity, this.#napp.limits.chunkSize);
+    this.#outbox.bind(channel, chunk, window, this.peer);
     this.#subscribeAgain(this.#lost.splice(0));
     if (!this.isNative) this.#setSentinel();
   }
@@ -579,7 +580,7 @@ export class Link extends Queries {
   /** Writes an encoded message ahead of the outbox. */
   writeControl(bytes) {
     if (this.#channel?.gateway) return this.#channel.gateway.writeControl(bytes);
-    for (const frame of frames(bytes, CHUNK)) this.#channel?.send(frame);
+    for (const frame of frames(bytes, Math.min(CHUNK, this.#napp.limits.chunkSize))) this.#channel?.send(frame);
     // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
     this.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
   }

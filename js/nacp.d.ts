@@ -112,6 +112,8 @@ export interface Limits {
   queueMaxBytes?: number;
   /** Unacknowledged messages towards a TypeScript (NASDK) peer; 32 by default, and 1024 at most. */
   foreignWindow?: number;
+  /** Bytes in one outgoing frame, at least 33; 100 MiB by default. Frames to a native peer never exceed 256 KiB. */
+  chunkSize?: number;
   /**
    * Estimated bytes held for all peers; 2 GiB by default. A decoded value counts 48 to 512 bytes, and a string three times its
    * length on top. A peer that holds more than remains free has its requests refused. At three quarters, the largest consumer is evicted.
@@ -154,6 +156,15 @@ export interface Warning {
   /** The key of the job that failed, and what its handler threw. */
   key?: string;
   error?: unknown;
+}
+
+export interface ConnectOptions {
+  /**
+   * Node only, with the package `ws`. Headers for each WebSocket handshake with this target, including reconnects: at most 64, and 16 KiB.
+   * Like a credential, they are sent only over `wss://` or loopback. `Host`, `Connection`, `Upgrade`, `Sec-WebSocket-*`,
+   * `Content-Length`, `Transfer-Encoding` and `Expect` are reserved. Invalid headers reject with a `TypeError`.
+   */
+  httpHeaders?: Record<string, string>;
 }
 
 export interface JoinOptions {
@@ -258,7 +269,7 @@ export class NApp<Api = unknown> {
    * `HOST:PORT` or `tls://HOST:PORT`. Without `APP@` any app is accepted, but a TypeScript (NASDK) app responds only if it is named.
    * Rejects with a `RequestError` if the peer refuses or `connectTimeout` expires.
    */
-  connect<Peer = unknown>(target: string): Promise<LinkTo<Peer>>;
+  connect<Peer = unknown>(target: string, options?: ConnectOptions): Promise<LinkTo<Peer>>;
   /**
    * Opens a link to an app through the connected gateways, and restores it until `disconnect`. Waits for the app to appear for at most
    * `timeout` (`connectTimeout` by default), and then rejects, with `no-route` if no gateway knows it.

@@ -14,7 +14,7 @@ import { Link } from "./link.js";
 import { Memory } from "./memory.js";
 import { accept, bind, register } from "./registering.js";
 import { Router } from "./router.js";
-import { dial, isLocal, listen } from "./sockets.js";
+import { checkHttpHeaders, dial, isLocal, listen } from "./sockets.js";
 import { fits, parsePeer } from "./validation.js";
 
 export { Tagged } from "./cbor.js";
@@ -138,14 +138,17 @@ export class NApp {
   }
 
   /** Gets an app online, and keeps it so: `[APP@]ADDRESS`. Resolves with its `Link`. */
-  async connect(target) {
+  async connect(target, { httpHeaders } = {}) {
     const { app: named, addresses } = parseTarget(target);
+    const headers = checkHttpHeaders(httpHeaders);
+    if (headers && addresses.some((address) => address.startsWith("ws://") && !isPrivate(address))) throw new RequestError("exposed");
     // Whoever answers at an address alone has only said who it is.
     const auth = named === undefined ? undefined : this.auth;
     if (auth !== undefined && !addresses.every(isPrivate)) throw new RequestError("exposed");
     const until = Date.now() + this.options.connectTimeout;
-    const app = named ?? (await this.#try(until, (limit) => tryEach(addresses, limit, (address, share) => this.#ask(address, share))));
-    const place = { addresses, auth };
+    const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share));
+    const app = named ?? (await this.#try(until, ask));
+    const place = { addresses, auth, headers };
     const wish = this.#wishes.get(app) ?? { link: this.link(app), calls: 0 };
     this.#wishes.set(app, wish);
     wish.calls += 1;
@@ -341,19 +344,19 @@ export class NApp {
   }
 
   /** Who answers at an address. */
-  async #ask(address, limit) {
+  async #ask({ address, headers }, limit) {
     const payload = { isGateway: false, decl: this.decl };
-    const { answer, channel } = await register(this, { address, to: "*", payload, limit });
+    const { answer, channel } = await register(this, { address, headers, to: "*", payload, limit });
     channel.close();
     return answer.from;
   }
 
-  #attempt(link, { addresses, auth }, limit) {
-    return tryEach(addresses, limit, (address, share) => this.#register(link, { address, auth }, share));
+  #attempt(link, { addresses, auth, headers }, limit) {
+    return tryEach(addresses, limit, (address, share) => this.#register(link, { address, auth, headers }, share));
   }
 
   /** Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another. */
-  async #register(link, { address, auth }, limit) {
+  async #register(link, { address, auth, headers }, limit) {
     if (link.isDirect) return false;
     if (!this.redials(link)) throw new RequestError(this.isClosed ? "terminated" : "no-route");
     const { id, app } = link;
@@ -362,7 +365,7 @@ export class NApp {
     const payload = { ...this.describe(link), auth, ...(session && { holds: [session] }) };
     const sent = () => this.dialling.add(app);
     try {
-      const { answer, early, channel } = await register(this, { address, to: app, payload, limit, sent });
+      const { answer, early, channel } = await register(this, { address, headers, to: app, payload, limit, sent });
       const { isOk, whyNotOk } = answer.meta;
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.limits.maxDeclBytes);
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.

@@ -17,7 +17,9 @@ function fromWs(name) {
 }
 
 export function dialWeb(address, security) {
-  return new (fromWs("WebSocket"))(address, clientOptions(security));
+  // Node writes one byte for each character of a header.
+  const headers = Object.entries(security.headers ?? {}).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]);
+  return new (fromWs("WebSocket"))(address, { ...clientOptions(security), headers: Object.fromEntries(headers) });
 }
 
 /** A private CA certifies apps, so the certificate of `app` is valid on any host, and that of another app on none. */

@@ -4,7 +4,7 @@ import { DecodeBudget } from "./budget.js";
 import { covers } from "./names.js";
 import { ofLargestSource } from "./collections.js";
 import { RequestError } from "./error.js";
-import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, MAX_MESSAGE, frames } from "./frames.js";
+import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "./frames.js";
 import { LimitError } from "./limits.js";
 import { isLocal } from "./sockets.js";
 import { hasEnvelope, parsePeer } from "./validation.js";
@@ -57,7 +57,7 @@ function parse(napp, bytes, budget = new DecodeBudget(napp.limits.memoryMax)) {
 }
 
 function write(napp, channel, message) {
-  for (const frame of frames(napp.encode(message), MAX_MESSAGE)) channel.send(frame);
+  for (const frame of frames(napp.encode(message), napp.limits.chunkSize)) channel.send(frame);
 }
 
 /** Returns a function that appends encoded messages to `early`, up to an estimated `max` bytes of memory. */
@@ -74,7 +74,7 @@ function buffer(early, max) {
  * Dials, sends a register, and waits for its answer. Resolves also with what came beside that. `sent` is called when the register is
  * on its way.
  */
-export function register(napp, { address, to, payload, limit, sent }) {
+export function register(napp, { address, headers, to, payload, limit, sent }) {
   return new Promise((resolve, reject) => {
     const opening = new AbortController();
     let channel;
@@ -90,7 +90,7 @@ export function register(napp, { address, to, payload, limit, sent }) {
       channel?.close();
     };
     const timer = setTimeout(fail, limit, "response-timeout");
-    napp.open(address, opening.signal, { tls: napp.tls, app: to }).then((opened) => {
+    napp.open(address, opening.signal, { tls: napp.tls, app: to, headers }).then((opened) => {
       // It may have taken too long.
       if (isOver) return opened.close();
       channel = opened;

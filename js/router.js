@@ -356,7 +356,8 @@ export class Router {
    * @param {object} message
    */
   #send({ handshakes }, message) {
-    if (handshakes.unsent < FULL) for (const frame of frames(this.#napp.encode(message), FULL)) handshakes.send(frame);
+    const chunk = Math.min(FULL, this.#napp.limits.chunkSize);
+    if (handshakes.unsent < FULL) for (const frame of frames(this.#napp.encode(message), chunk)) handshakes.send(frame);
   }
 
   /**

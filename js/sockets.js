@@ -16,6 +16,38 @@ export const LONGEST_END = 1000;
 
 const isNode = globalThis.process?.versions?.node !== undefined;
 
+const RESERVED_HEADER = /^(connection|content-length|expect|host|transfer-encoding|upgrade|sec-websocket-.*)$/i;
+/** Common servers refuse requests at about these sizes. */
+const [MAX_HEADERS, MAX_HEADER_BYTES] = [64, 16 << 10];
+
+/**
+ * Returns a copy of the HTTP headers for a WebSocket handshake, or `undefined` if there are none. Throws a `TypeError` for invalid
+ * ones, which shows neither a value nor an invalid name, because that may be a whole header line.
+ * @param {Record<string, string>} [headers]
+ * @returns {Record<string, string> | undefined}
+ */
+export function checkHttpHeaders(headers = {}) {
+  // A `Headers` or a `Map` has no properties, so nothing would be sent.
+  if (Object.prototype.toString.call(headers) !== "[object Object]") throw new TypeError("`httpHeaders` must be a plain object");
+  const entries = Object.entries(headers);
+  if (entries.length === 0) return undefined;
+  if (!isNode) throw new TypeError("a browser cannot send HTTP headers with a WebSocket: use `auth` or a cookie");
+  const names = new Set();
+  for (const [name, value] of entries) {
+    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) throw new TypeError("an HTTP header name is invalid: use letters, digits and `-`, without a colon");
+    if (RESERVED_HEADER.test(name)) throw new TypeError(`the HTTP header \`${name}\` is reserved for the WebSocket handshake`);
+    if (names.has(name.toLowerCase())) throw new TypeError(`the HTTP header \`${name}\` is given twice: join its values`);
+    if (typeof value !== "string" || /[^\t -~\x80-\uffff]/.test(value)) {
+      throw new TypeError(`the value of the HTTP header \`${name}\` must be a string without line breaks or other control characters`);
+    }
+    names.add(name.toLowerCase());
+  }
+  if (entries.length > MAX_HEADERS || new TextEncoder().encode(entries.flat().join("")).length > MAX_HEADER_BYTES) {
+    throw new TypeError(`the HTTP headers exceed ${MAX_HEADERS} entries or ${MAX_HEADER_BYTES} bytes`);
+  }
+  return Object.fromEntries(entries);
+}
+
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
 export async function dial(address, signal, security = {}) {
   if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
@@ -25,8 +57,8 @@ export async function dial(address, signal, security = {}) {
     throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
   }
   if (!isWeb) return (await import("./node.js")).dialTcp(address, signal);
-  // The standard WebSocket takes no TLS options.
-  const isStandard = globalThis.WebSocket && !(isNode && security.tls && address.startsWith("wss:"));
+  // The standard WebSocket takes neither TLS options nor headers.
+  const isStandard = globalThis.WebSocket && !security.headers && !(isNode && security.tls && address.startsWith("wss:"));
   const socket = isStandard ? new WebSocket(address) : (await import("./node.js")).dialWeb(address, security);
   signal.addEventListener("abort", () => socket.close());
   await new Promise((resolve, reject) => {
