@@ -43,9 +43,10 @@ pub(crate) struct Context {
     /// Where the credential is, never the credential itself.
     auth_file: Option<PathBuf>,
     auth_env: Option<String>,
+    pub(crate) http_headers_file: Option<PathBuf>,
     #[serde(flatten)]
     pub(crate) tls: TlsArgs,
-    /// What `auth_file` is relative to.
+    /// What the paths are relative to.
     #[serde(skip)]
     pub(crate) directory: PathBuf,
 }

@@ -2,9 +2,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use nacp::proto::AppId;
+use nacp::proto::{AppId, ChunkSize};
 
-use super::{TlsArgs, duration};
+use super::{TlsArgs, duration, size};
 use crate::target::Target;
 
 /// The heading of these options.
@@ -78,10 +78,30 @@ pub(crate) struct DialArgs {
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) auth_file: Option<PathBuf>,
 
-    /// Allow sending the credential unencrypted to another machine
+    /// Send the `Name: value` lines of this file with each WebSocket handshake, instead of NACP_HTTP_HEADERS
+    #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
+    pub(crate) http_headers_file: Option<PathBuf>,
+
+    /// Largest frame to send [default: 256KiB, and 100MiB to a TypeScript app]
+    #[arg(
+        long,
+        global = true,
+        value_name = "SIZE",
+        value_parser = chunk_size,
+        hide_short_help = true
+    )]
+    pub(crate) chunk_size: Option<ChunkSize>,
+
+    /// Allow sending the credential or HTTP headers unencrypted to another machine
     #[arg(long, global = true, hide_short_help = true)]
     pub(crate) expose_auth: bool,
 
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
+}
+
+fn chunk_size(text: &str) -> Result<ChunkSize, String> {
+    let bytes = u32::try_from(size(text)?).ok();
+    let chunk_size = bytes.and_then(|bytes| ChunkSize::new(bytes).ok());
+    chunk_size.ok_or_else(|| "expected a size from 33 bytes to 2GiB".to_owned())
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use nacp::transport::{Attempt, ConnectError as TcpError};
+use nacp::websocket::UpgradeError;
 use nacp::{ConnectError, DialError, TlsError, TransportError};
 
 use super::{Seen, stranger};
@@ -41,7 +42,7 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
         ConnectError::Target(error) => Failure::usage(error.to_string()),
         ConnectError::Exposed => {
             let message = "refusing to send the credential unencrypted";
-            Failure::usage(message).hint("use tls://HOST:PORT, or pass --expose-auth")
+            Failure::usage(message).hint("use tls:// or wss://, or pass --expose-auth")
         }
         ConnectError::Register(_) | _ => closed(),
     }
@@ -90,6 +91,13 @@ fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure
 /// There is no connection that NACP could be spoken on.
 fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     let failure = cannot_connect("unreachable", error.to_string());
+    if let TransportError::Io(error) = error
+        && let Some(UpgradeError::Refused { status }) =
+            error.get_ref().and_then(|it| it.downcast_ref())
+        && matches!(status.as_u16(), 401 | 403)
+    {
+        return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
+    }
     let is_cut = |error: &io::Error| error.kind() != io::ErrorKind::InvalidData;
     if let (TransportError::Io(error), Place::Tls(address)) = (error, &target.address)
         && is_cut(error)

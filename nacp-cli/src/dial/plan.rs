@@ -1,8 +1,9 @@
 use std::env;
 use std::time::Duration;
 
-use nacp::Tls;
-use nacp::proto::AppId;
+use nacp::proto::{AppId, ChunkSize};
+use nacp::transport::Options;
+use nacp::{RequestHeaders, Tls};
 use tokio::time::{Instant, sleep_until};
 use uuid::Uuid;
 
@@ -34,7 +35,9 @@ pub(crate) struct Plan {
     /// Of resolving and connecting.
     pub(crate) connect_timeout: Duration,
     pub(crate) auth: Option<Secret>,
+    pub(crate) http_headers: RequestHeaders,
     pub(crate) exposes_auth: bool,
+    pub(crate) chunk_size: Option<ChunkSize>,
     pub(crate) tls: Tls,
 }
 
@@ -59,6 +62,7 @@ impl Plan {
         let timeout = limit.unwrap_or(TIMEOUT);
         let connect_timeout = args.connect_timeout.or(context.connect_timeout);
         let auth = secret(args, &context)?;
+        let http_headers = http_headers(args, &context)?;
         let own = args.own.clone().or(context.own);
         let is_named = own.is_some();
         let own = own.unwrap_or(id);
@@ -73,7 +77,9 @@ impl Plan {
         tls.check(&own, target.places())?;
         Ok(Self {
             auth,
+            http_headers,
             exposes_auth: args.expose_auth,
+            chunk_size: args.chunk_size,
             tls: tls.to_tls(&own),
             target,
             own,
@@ -94,8 +100,19 @@ impl Plan {
             is_limited: false,
             connect_timeout: CONNECT_TIMEOUT,
             auth: None,
+            http_headers: RequestHeaders::new(),
             exposes_auth: false,
+            chunk_size: None,
             tls: Tls::new(),
+        }
+    }
+
+    /// Applies the plan's socket options.
+    pub(crate) const fn socket_options(&self, options: Options) -> Options {
+        let options = options.connect_timeout(self.connect_timeout);
+        match self.chunk_size {
+            Some(size) => options.chunk_size(size),
+            None => options,
         }
     }
 
@@ -126,6 +143,30 @@ fn secret(args: &DialArgs, context: &Context) -> Result<Option<Secret>, Failure>
         Ok(secret) => Ok(Some(Secret::new(secret))),
         Err(_) => context.secret(),
     }
+}
+
+/// Reads `Name: value` lines. They are secrets, so no option takes them directly, and an error shows only a line's number.
+fn http_headers(args: &DialArgs, context: &Context) -> Result<RequestHeaders, Failure> {
+    let variable = env::var("NACP_HTTP_HEADERS").ok();
+    let lines = match (
+        &args.http_headers_file,
+        variable,
+        &context.http_headers_file,
+    ) {
+        (Some(path), ..) => Secret::from_file(path)?,
+        (None, Some(lines), _) => Secret::new(lines),
+        (None, None, Some(path)) => Secret::from_file(&context.directory.join(path))?,
+        (None, None, None) => return Ok(RequestHeaders::new()),
+    };
+    let lines = (1..).zip(lines.reveal().lines());
+    let mut lines = lines.filter(|(_, line)| !line.trim().is_empty());
+    lines.try_fold(RequestHeaders::new(), |headers, (number, line)| {
+        let invalid = |why: &str| Failure::usage(format!("HTTP headers, line {number}: {why}"));
+        let header = line.split_once(':');
+        let (name, value) = header.ok_or_else(|| invalid("expected `Name: value`"))?;
+        let added = headers.with(name.trim(), value.trim());
+        added.map_err(|error| invalid(&error.to_string()))
+    })
 }
 
 /// A name that no other run has: two of one name would push each other out.

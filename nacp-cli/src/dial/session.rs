@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use nacp::proto::AppId;
 use nacp::{
-    Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, SubscribeError, Undelivered,
+    Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, RequestHeaders, SubscribeError,
+    Undelivered,
 };
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -26,6 +27,7 @@ use crate::value;
 pub(crate) struct Session {
     pub(crate) node: NApp,
     pub(crate) target: Target,
+    http_headers: RequestHeaders,
     seen: Arc<watch::Sender<Seen>>,
     timeout: Duration,
     reconnect: Reconnect,
@@ -48,7 +50,7 @@ impl Session {
         configure: impl FnOnce(Builder) -> Builder,
     ) -> Result<Self, Failure> {
         let mut builder = NApp::builder(plan.own.clone())
-            .tcp(|options| options.connect_timeout(plan.connect_timeout))
+            .tcp(|options| plan.socket_options(options))
             .config(|config| config.connect_timeout(plan.timeout))
             .response_timeout(plan.timeout)
             .reconnect(Reconnect::OFF);
@@ -66,6 +68,7 @@ impl Session {
         Ok(Self {
             node,
             target: plan.target.clone(),
+            http_headers: plan.http_headers.clone(),
             seen,
             timeout: plan.timeout,
             reconnect: Reconnect::OFF,
@@ -92,9 +95,16 @@ impl Session {
         Ok(Self {
             node: self.node.clone(),
             target,
+            http_headers: self.http_headers.clone(),
             seen,
             ..*self
         })
+    }
+
+    /// Returns the library's target for `app` at the session's addresses, with its HTTP headers.
+    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::Target {
+        let target = self.target.expecting(app);
+        target.http_headers(self.http_headers.clone())
     }
 
     /// Does one thing with the target of a plan, unless the user ends it, and says goodbye.

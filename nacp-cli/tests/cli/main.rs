@@ -15,6 +15,7 @@ mod foreign;
 mod gateway;
 mod help;
 mod history;
+mod hosts;
 mod hub_guide;
 mod input;
 mod interrupts;

@@ -9,7 +9,7 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use nacp::transport::Options;
 use nacp::websocket::{WebSocket, is_same_origin, respond};
-use nacp::{Channel, Sockets, Stages, Transport as _};
+use nacp::{Channel, Sockets, Stages, Transport as _, TransportError};
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 use tokio::io::copy_bidirectional;
@@ -46,14 +46,21 @@ struct About<'a> {
     reasons: BTreeMap<&'static str, &'static str>,
 }
 
+const EXPOSED: &str =
+    "refusing to send the credential in plain text: use tls://, wss:// or --expose-auth";
+
 /// Forbids external resources and framing.
 const POLICY: &str = "default-src 'self'; img-src data:; frame-ancestors 'none'; base-uri 'none'";
 
 impl Page {
     pub(super) fn new(plan: Plan) -> Self {
         let options = Options::default().connect_timeout(plan.connect_timeout);
+        let mut target = plan.target.expecting(plan.target.app.as_ref());
+        if plan.exposes_auth {
+            target = target.expose_http_headers();
+        }
         Self {
-            target: plan.target.expecting(plan.target.app.as_ref()),
+            target: target.http_headers(plan.http_headers.clone()),
             sockets: Sockets::new(options).tls(plan.tls.clone()),
             token: Uuid::new_v4().simple().to_string(),
             failure: Mutex::default(),
@@ -141,11 +148,12 @@ impl Page {
                 dialled = self.sockets.dial(&target, &stages).await;
             }
         }
-        let channel = dialled.map_err(|error| error.to_string())?;
-        let is_safe = self.plan.auth.is_none() || channel.is_private() || self.plan.exposes_auth;
-        is_safe.then_some(channel).ok_or_else(|| {
-            "refusing to send the credential in plain text: use tls:// or --expose-auth".to_owned()
-        })
+        let needs_privacy = self.plan.auth.is_some() && !self.plan.exposes_auth;
+        match dialled {
+            Ok(channel) if channel.is_private() || !needs_privacy => Ok(channel),
+            Ok(_) | Err(TransportError::Exposed) => Err(EXPOSED.to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Option<String>> {

@@ -36,7 +36,7 @@ pub(super) async fn resume(probe: Context<'_>, peer: &AppId) -> Result<(Stage, R
     let mut meanwhile = std::pin::pin!(meanwhile);
     let gateway = probe.link.and_then(|link| link.gateway.as_ref());
     let dialled = gateway.unwrap_or(peer);
-    let target = probe.session.target.expecting(Some(dialled));
+    let target = probe.session.expecting(Some(dialled));
     let connecting = node.connect(target).into_future();
     let back = async {
         tokio::select! {

@@ -151,7 +151,7 @@ impl Session {
         app: Option<&AppId>,
         seen: &Arc<watch::Sender<Seen>>,
     ) -> Result<AppId, ConnectError> {
-        let target = self.target.expecting(app);
+        let target = self.expecting(app);
         let (first, second) = (Arc::clone(seen), Arc::clone(seen));
         let stages = Stages::new(move |stage| first.send_modify(|seen| seen.reached(stage)))
             .on_response(move |response| second.send_modify(|seen| seen.responded(&response)));
