@@ -3,15 +3,20 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::{HandlerError, JobContext, JobStore, NApp};
+use tokio::fs::try_exists;
 use tokio::time::sleep;
 
 /// Scans the pages of a book, one after another.
 async fn scan(ctx: JobContext, pages: u32) -> Result<String, HandlerError> {
+    let book = ctx.key().unwrap_or("untitled");
     let mut done: u32 = ctx.last_checkpoint()?.unwrap_or(0);
     while done < pages {
         ctx.pause_point().await?;
-        // Simulates the work on one page.
-        sleep(Duration::from_millis(200)).await;
+        // Waits until the next page is on the scanner.
+        if !try_exists(format!("{book}.{}", done + 1)).await? {
+            sleep(Duration::from_millis(100)).await;
+            continue;
+        }
         done += 1;
         println!("page {done}");
         ctx.checkpoint(&done).await?;

@@ -12,7 +12,7 @@ async fn main() -> anyhow::Result<()> {
     reader.connect(target).keep_trying().await?;
 
     // A request with the same key joins the job or returns its result.
-    let mut job = reader.run("archive", "scan", &20).key(book).await?;
+    let mut job = reader.run("archive", "scan", &3).key(book).await?;
     while let Some(update) = job.next().await {
         println!("scanned page {}", update.decode::<u32>()?);
     }
