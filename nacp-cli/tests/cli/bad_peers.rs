@@ -15,7 +15,7 @@ fn probe(target: &str) -> (Run, Run) {
     let json = run(&["probe", target, "--timeout", "2s", "--json"]);
     assert_eq!(human.code, json.code, "{human:?} {json:?}");
     for run in [&human, &json] {
-        assert!(run.took < Duration::from_secs(3), "{run:?}");
+        assert!(run.ended_within(Duration::from_secs(3)), "{run:?}");
         assert!(!run.stderr.contains("panicked"), "{run:?}");
         assert!(run.stderr.contains("error:"), "{run:?}");
     }
@@ -233,7 +233,7 @@ fn garbage_after_a_good_register_is_a_violation_at_once() {
     });
     let run = run(&["probe", &address.to_string(), "--timeout", "20s", "--json"]);
     assert_eq!(run.code, 7, "{run:?}");
-    assert!(run.took < Duration::from_secs(10), "{run:?}");
+    assert!(run.ended_within(Duration::from_secs(10)), "{run:?}");
     let document = run.json();
     assert_eq!(document["error"]["stage"], "introduce");
     assert_eq!(document["error"]["reason"], "version-mismatch");
@@ -266,7 +266,7 @@ fn a_peer_that_resets_the_connection_at_once_loses_the_link() {
         let run = run(&["probe", &address.to_string(), "--timeout", "20s", "--json"]);
         assert_eq!(run.code, 6, "{run:?}");
         assert_eq!(run.json()["error"]["reason"], "transport-closed", "{run:?}");
-        assert!(run.took < Duration::from_secs(10), "{run:?}");
+        assert!(run.ended_within(Duration::from_secs(10)), "{run:?}");
     }
 }
 

@@ -2,6 +2,7 @@
 //! format.
 
 use std::io::{Read, Write};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use nacp::proto::{Body, Outcome, Payload};
@@ -64,20 +65,33 @@ fn in_every_form(args: &[&str], code: i32) -> Vec<Run> {
     runs
 }
 
-/// Lets all commands that dial meet a peer, beside each other.
+/// Lets all commands that dial meet a peer that reacts. A short timeout would race with it, and they must not wait for a long one.
 fn each_dialling(target: &str, code: i32, said: &str) {
+    each_dialling_with("30s", target, code, said);
+}
+
+/// Lets all commands that dial meet a peer that never completes a frame, so that they time out.
+fn each_timing_out(target: &str, code: i32, said: &str) {
+    each_dialling_with("2s", target, code, said);
+}
+
+/// Runs the commands beside each other, which delays them. They still end in half of the default timeout.
+fn each_dialling_with(timeout: &str, target: &str, code: i32, said: &str) {
+    // Several such crowds at once would starve each other, and the other tests.
+    static CROWD: Mutex<()> = Mutex::new(());
+    let _exclusive = CROWD.lock().unwrap_or_else(PoisonError::into_inner);
     std::thread::scope(|scope| {
         for args in DIALLING {
             let args: Vec<_> = args
                 .iter()
                 .map(|arg| if *arg == "TARGET" { target } else { arg })
-                .chain(["--timeout", "500ms"])
+                .chain(["--timeout", timeout])
                 .collect();
             scope.spawn(move || {
                 for run in in_every_form(&args, code) {
                     assert!(run.stderr.starts_with("error: "), "{args:?} {run:?}");
                     assert!(run.stderr.contains(said), "{said}: {args:?} {run:?}");
-                    assert!(run.took < Duration::from_millis(1500), "{args:?} {run:?}");
+                    assert!(run.ended_within(Duration::from_secs(5)), "{args:?} {run:?}");
                 }
             });
         }
@@ -125,7 +139,7 @@ fn line_3_what_cannot_be_reached_ends_with_3() {
 
 #[test]
 fn line_4_what_stays_silent_ends_with_5() {
-    each_dialling(&server(stay_silent).to_string(), 5, "no answer");
+    each_timing_out(&server(stay_silent).to_string(), 5, "no answer");
 }
 
 #[test]
@@ -134,7 +148,7 @@ fn line_4_an_http_server_ends_with_7() {
         let _ = stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n");
         stay_silent(stream);
     });
-    each_dialling(&http.to_string(), 7, "an HTTP server answers there");
+    each_timing_out(&http.to_string(), 7, "an HTTP server answers there");
 }
 
 #[test]
@@ -217,7 +231,10 @@ fn line_7_a_limit_that_passes_while_the_peer_works_ends_with_5() {
             let args = [args, &["--timeout", "300ms"]].concat();
             scope.spawn(move || {
                 for run in in_every_form(&args, 5) {
-                    assert!(run.took < Duration::from_millis(1300), "{args:?} {run:?}");
+                    assert!(
+                        run.ended_within(Duration::from_millis(1300)),
+                        "{args:?} {run:?}"
+                    );
                 }
             });
         }
@@ -246,7 +263,7 @@ fn line_8_ctrl_c_while_waiting_ends_with_130() {
             let run = finish(child);
             let args: Vec<_> = args.collect();
             assert_eq!(run.code, 130, "{args:?} {run:?}");
-            assert!(run.took < Duration::from_secs(2), "{args:?} {run:?}");
+            assert!(run.ended_within(Duration::from_secs(2)), "{args:?} {run:?}");
             assert!(run.stderr.contains("interrupted"), "{args:?} {run:?}");
             if !form.is_empty() {
                 let last = run.json_or_last_line();

@@ -184,7 +184,7 @@ fn a_job_that_falls_silent_times_out() {
     let run = run(&[&call[..], &["--timeout", "500ms"]].concat());
     assert_eq!(run.code, 5, "{run:?}");
     assert_eq!(run.stdout, "{\"left\":1}\n");
-    assert!(run.took < Duration::from_millis(2500), "{run:?}");
+    assert!(run.ended_within(Duration::from_millis(2500)), "{run:?}");
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn sub_waits_for_so_many_events_no_longer_than_its_timeout() {
     let told =
         "error: 0 of 1 events arrived within 500ms\nhint: increase --timeout to wait longer\n";
     assert!(run.stderr.contains(told), "{run:?}");
-    assert!(run.took < Duration::from_millis(1500), "{run:?}");
+    assert!(run.ended_within(Duration::from_millis(1500)), "{run:?}");
 }
 
 #[test]
@@ -490,7 +490,7 @@ fn a_job_that_does_not_answer_an_abort_is_left_by_a_second_ctrl_c_and_ends_with_
         signal(child.id(), "INT");
         let run = finish(child);
         assert_eq!(run.code, 130, "{run:?}");
-        assert!(run.took < Duration::from_secs(2), "{run:?}");
+        assert!(run.ended_within(Duration::from_secs(2)), "{run:?}");
         assert!(run.stderr.contains("aborting; press Ctrl-C again to exit"));
         if !form.is_empty() {
             assert_eq!(run.json()["exit"], 130);

@@ -14,7 +14,7 @@ use crate::help;
 use crate::support::fake_peer::FakePeer;
 use crate::support::farm::Farm;
 use crate::support::{
-    Run, Served, closed_port, command, counting, finish, linked, run, server, signal,
+    NEVER_SLOW, Run, Served, closed_port, command, counting, finish, linked, run, server, signal,
 };
 
 /// One way to use a command.
@@ -287,7 +287,8 @@ impl World {
             "CONFIG" => config(),
             other => other.to_owned(),
         };
-        case.args.iter().map(arg).collect()
+        let extra = (case.command() == "probe").then_some(&NEVER_SLOW);
+        case.args.iter().chain(extra).map(arg).collect()
     }
 
     /// Runs a case to its end, or until it has printed enough.

@@ -183,13 +183,19 @@ fn carry_out(line: &str, world: &World) -> Run {
     let (before, own) = parts(line);
     let input = before.map(|before| shell(before, &world.folder).output().unwrap().stdout);
     let mut shell = shell(&format!("exec \"$cli\" {own}"), &world.folder);
+    // An example that listens ends by timing out, because nobody connects.
+    let timeout = if own.contains("--listen") {
+        "2s"
+    } else {
+        "30s"
+    };
     shell
         .env("cli", command().get_program())
         .env("NO_COLOR", "1")
         .env("NACP_CONFIG", "/nonexistent/nacp-cli.toml")
         .env("NACP_TARGET", world.weather.address())
         .env("NACP_LISTEN", "127.0.0.1:0")
-        .env("NACP_TIMEOUT", "2s")
+        .env("NACP_TIMEOUT", timeout)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());

@@ -112,7 +112,7 @@ fn ctrl_c_while_waiting_ends_with_130_within_a_second_also_in_json() {
         signal(child.id(), "INT");
         let run = finish(child);
         assert_eq!(run.code, 130, "{run:?}");
-        assert!(run.took < Duration::from_secs(2), "{run:?}");
+        assert!(run.ended_within(Duration::from_secs(2)), "{run:?}");
         assert!(run.stderr.contains("interrupted"), "{run:?}");
         if !form.is_empty() {
             assert_eq!(run.json()["exit"], 130);
@@ -158,7 +158,7 @@ fn ctrl_c_unregisters_at_the_peer() {
     }
     let run = finish(call);
     assert_eq!(run.code, 130, "{run:?}");
-    assert!(run.took < Duration::from_secs(2), "{run:?}");
+    assert!(run.ended_within(Duration::from_secs(2)), "{run:?}");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn a_second_ctrl_c_does_not_wait_for_a_peer_that_is_silent() {
     signal(call.id(), "TERM");
     let run = finish(call);
     assert_eq!(run.code, 130, "{run:?}");
-    assert!(run.took < Duration::from_secs(2), "{run:?}");
+    assert!(run.ended_within(Duration::from_secs(2)), "{run:?}");
 }
 
 /// What the system has told to end ends within this time.
@@ -277,7 +277,10 @@ fn input_that_goes_on_is_left_after_the_timeout() {
                 .contains("standard input is still open after 300ms"),
             "{run:?}"
         );
-        assert!(run.took < Duration::from_millis(1300), "{args:?}: {run:?}");
+        assert!(
+            run.ended_within(Duration::from_millis(1300)),
+            "{args:?}: {run:?}"
+        );
     }
 }
 
@@ -323,7 +326,7 @@ fn line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
         assert_eq!(run.code, 0, "{line}: {run:?}");
         assert!(!run.stderr.contains("panicked"), "{line}: {run:?}");
         assert!(!run.stderr.contains("error:"), "{line}: {run:?}");
-        assert!(run.took < Duration::from_secs(2), "{line}: {run:?}");
+        assert!(run.ended_within(Duration::from_secs(2)), "{line}: {run:?}");
         let cause = peer.wait_for(&mut changes, LinkState::Dropped);
         assert_eq!(cause, Cause::Unregistered, "{line}");
     }

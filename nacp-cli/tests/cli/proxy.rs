@@ -130,7 +130,7 @@ fn a_job_whose_app_does_not_come_back_ends_with_6_and_a_black_hole_with_5() {
     lines.for_each(drop);
     let call = finish(call);
     assert_eq!(call.code, 6, "{call:?}");
-    assert!(call.took < Duration::from_secs(2), "{call:?}");
+    assert!(call.ended_within(Duration::from_secs(2)), "{call:?}");
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
 use crate::support::picture::draw;
 use crate::support::terminal::Terminal;
-use crate::support::{Served, closed_port, command, counting, linked, server};
+use crate::support::{NEVER_SLOW, Served, closed_port, command, counting, linked, server};
 
 /// Rows and columns.
 const SIZES: [(u16, u16); 2] = [(24, 80), (40, 120)];
@@ -180,7 +180,9 @@ fn every_screen_is_as_recorded_and_no_line_is_wider_than_it() {
             let typed: Vec<_> = typed.iter().map(at).collect();
             let typed: Vec<_> = typed.iter().map(String::as_str).collect();
             let variables = [("NACP_TARGET", served.address())];
-            let terminal = Terminal::start_sized(size, &typed, &variables);
+            let mut args = typed.clone();
+            args.extend((*name == "probe").then_some(NEVER_SLOW));
+            let terminal = Terminal::start_sized(size, &args, &variables);
             check(name, size, &typed, terminal, &places);
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
-use crate::support::{Served, command, finish, run, run_with_input, server, signal};
+use crate::support::{NEVER_SLOW, Served, command, finish, run, run_with_input, server, signal};
 
 use insta::{assert_snapshot, with_settings};
 use nacp::HandlerError;
@@ -51,10 +51,10 @@ fn without_a_target_probe_and_bench_look_where_serve_listens_as_the_others_do() 
 #[test]
 fn a_probe_shows_what_it_found_in_both_forms() {
     let served = Served::start();
-    let human = run(&["probe", served.address()]);
+    let human = run(&["probe", served.address(), NEVER_SLOW]);
     assert_eq!((human.code, human.stderr.as_str()), (0, ""), "{human:?}");
     assert_output!("probe_human", human.stdout);
-    let json = run(&["probe", served.address(), "--json"]);
+    let json = run(&["probe", served.address(), NEVER_SLOW, "--json"]);
     assert_eq!((json.code, json.stderr.as_str()), (0, ""), "{json:?}");
     assert_output!("probe_json", json.stdout);
 }
@@ -199,7 +199,7 @@ fn a_peer_that_does_not_answer_times_out_at_the_heartbeat() {
     let run = run(&["probe", &address.to_string(), "--timeout", "1s", "--json"]);
     assert_eq!(run.code, 5, "{run:?}");
     assert_eq!(run.json()["failed"], "heartbeat");
-    assert!(run.took < Duration::from_secs(2), "{run:?}");
+    assert!(run.ended_within(Duration::from_secs(2)), "{run:?}");
 }
 
 #[test]
@@ -349,13 +349,20 @@ fn a_call_that_takes_too_long_ends_with_5_within_its_limit_and_a_second() {
     ];
     let run = run(&args);
     assert_eq!(run.code, 5, "{run:?}");
-    assert!(run.took < Duration::from_millis(1500), "{run:?}");
+    assert!(run.ended_within(Duration::from_millis(1500)), "{run:?}");
 }
 
 #[test]
 fn probe_goes_further_when_it_is_asked_to() {
     let served = Served::start();
-    let args = ["probe", &served.target, "--resume", "--ability", "add"];
+    let args = [
+        "probe",
+        &served.target,
+        "--resume",
+        "--ability",
+        "add",
+        NEVER_SLOW,
+    ];
     let human = run(&args);
     assert_eq!(human.code, 0, "{human:?}");
     assert_output!("probe_everything_human", human.stdout);

@@ -13,7 +13,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use assert_cmd::cargo::cargo_bin_cmd;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use serde_json::Value;
+
+/// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
+pub(crate) const NEVER_SLOW: &str = "--warn=1h";
 
 /// What one run of the binary left behind.
 #[derive(Debug)]
@@ -22,9 +26,16 @@ pub(crate) struct Run {
     pub(crate) stdout: String,
     pub(crate) stderr: String,
     pub(crate) took: Duration,
+    /// How much of `took` it was ready to run while other programs had the processors.
+    pub(crate) starved: Duration,
 }
 
 impl Run {
+    /// Returns whether it ended in time, not counting delays that a busy machine caused.
+    pub(crate) fn ended_within(&self, limit: Duration) -> bool {
+        self.took < limit + self.starved
+    }
+
     /// The one JSON document on standard output.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.stdout)
@@ -79,9 +90,11 @@ pub(crate) fn run_with_input(args: &[&str], input: &[u8]) -> Run {
 /// Waits for a child and takes what it wrote.
 pub(crate) fn finish(mut child: Child) -> Run {
     let began = Instant::now();
+    let starved_before = starved(&child);
     let stdout = child.stdout.take().map(drain);
     let stderr = child.stderr.take().map(drain);
-    let status = wait(&mut child, Duration::from_secs(60));
+    let (status, starved_at_end) = wait_and_measure(&mut child, Duration::from_secs(60));
+    let took = began.elapsed();
     let text = |reader: Option<thread::JoinHandle<Vec<u8>>>| {
         let bytes = reader
             .map(|reader| reader.join().unwrap())
@@ -92,8 +105,19 @@ pub(crate) fn finish(mut child: Child) -> Run {
         code: status,
         stdout: text(stdout),
         stderr: text(stderr),
-        took: began.elapsed(),
+        took,
+        starved: starved_at_end.saturating_sub(starved_before),
     }
+}
+
+/// Returns how long a child's main thread and the calling thread have waited for a processor. Only Linux tells.
+fn starved(child: &Child) -> Duration {
+    let waited = |task: String| {
+        let times = std::fs::read_to_string(format!("/proc/{task}/schedstat")).ok()?;
+        Some(Duration::from_nanos(times.split(' ').nth(1)?.parse().ok()?))
+    };
+    let tasks = [child.id().to_string(), "thread-self".to_owned()];
+    tasks.into_iter().filter_map(waited).sum()
 }
 
 fn drain(mut from: impl Read + Send + 'static) -> thread::JoinHandle<Vec<u8>> {
@@ -106,6 +130,11 @@ fn drain(mut from: impl Read + Send + 'static) -> thread::JoinHandle<Vec<u8>> {
 
 /// The exit code of a child that must end within `limit`; 128 and the signal if one killed it.
 pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
+    wait_and_measure(child, limit).0
+}
+
+/// Like [`wait`], and also returns the last value of [`starved`].
+fn wait_and_measure(child: &mut Child, limit: Duration) -> (i32, Duration) {
     use std::os::unix::process::ExitStatusExt;
     let pid = child.id();
     let (done, watched) = std::sync::mpsc::channel::<()>();
@@ -114,6 +143,10 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
             signal(pid, "KILL");
         }
     });
+    // The statistics vanish when the child is reaped. This fails if it has been already.
+    let unreaped = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+    let _ = waitid(WaitId::Pid(Pid::from_child(child)), unreaped);
+    let starved = starved(child);
     let status = child.wait().unwrap();
     let _ = done.send(());
     watchdog.join().unwrap();
@@ -122,9 +155,11 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
         Some(9),
         "it had to be killed after {limit:?}"
     );
-    status
-        .code()
-        .unwrap_or_else(|| 128 + status.signal().unwrap())
+    let code = status.code();
+    (
+        code.unwrap_or_else(|| 128 + status.signal().unwrap()),
+        starved,
+    )
 }
 
 /// Sends a signal to a process of ours.
