@@ -9,6 +9,7 @@ use tokio::io::{
 };
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
 /// What happens to bytes of one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -191,6 +192,8 @@ impl Faults {
     ) {
         let mut rules = self.rules.subscribe();
         let mut buffer = vec![0; 16 << 10];
+        // A busy machine wakes each sleep late, which must not add up to a slower line.
+        let mut overslept = Duration::ZERO;
         while let Ok(count @ 1..) = from.read(&mut buffer).await {
             let released = rules.wait_for(|rules| rules.flow(number, way) != Flow::Hold);
             let Ok(ruled) = released.await.map(|rules| *rules) else {
@@ -201,7 +204,11 @@ impl Faults {
             }
             if let Some(speed) = ruled.speed {
                 let nanos = count as u64 * 1_000_000_000 / speed;
-                tokio::time::sleep(Duration::from_nanos(nanos)).await;
+                let (due, began) = (Duration::from_nanos(nanos), Instant::now());
+                if due > overslept {
+                    sleep(due - overslept).await;
+                }
+                overslept = (overslept + began.elapsed()).saturating_sub(due);
             }
             if to.write_all(&buffer[..count]).await.is_err() {
                 break;
