@@ -84,7 +84,11 @@ impl StorageBackend for SimulatedDisk {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.step()?;
-        self.bytes.lock().unwrap().resize(len as usize, 0);
+        let (mut bytes, len) = (self.bytes.lock().unwrap(), len as usize);
+        // Without optimization, `resize` would write megabytes one byte at a time.
+        let growth = vec![0; len.saturating_sub(bytes.len())];
+        bytes.extend_from_slice(&growth);
+        bytes.truncate(len);
         Ok(())
     }
 
