@@ -36,6 +36,8 @@ export class Job extends Stream {
   #confirmAbort;
   #abortConfirmed = new Promise((resolve) => (this.#confirmAbort = resolve));
   #isAnswered = false;
+  /** Whether `accepted` or `response` has been called, and so will pass a refusal on. */
+  #isAwaited = false;
   #confirmAcceptance;
   #acceptance = new Promise((resolve) => (this.#confirmAcceptance = resolve));
 
@@ -58,7 +60,7 @@ export class Job extends Stream {
     this.#options = options;
     this.#response = this.#follow(name, argument).then(
       (result) => (this.#finish(), result),
-      (error) => (this.#finish(error), Promise.reject(error)),
+      (error) => (this.#finish(error), this.#warnIfUnnoticed(name, error), Promise.reject(error)),
     );
     // Whoever does not ask for the answer need not hear that there is none.
     this.#response.catch(() => {});
@@ -125,6 +127,13 @@ export class Job extends Stream {
     if (this.#resumption) call(this.onresume, this.#resumption);
   }
 
+  /** A job that was submitted and forgotten must not vanish silently. */
+  #warnIfUnnoticed(name, error) {
+    const hasRun = error.reason === "processor-failed" && error.kind !== "not-found" && !error.payload?.isUnavailable;
+    if (this.#isAwaited || hasRun || this.state.isAccepted || this.#submission.isAborted || name === "NApp.join") return;
+    this.#link.reportUnaccepted(this.#options.key, error);
+  }
+
   /** The worker is online again; an error if it will not be, or not in time. */
   async #back(error, until) {
     if (until === Infinity) return this.#link.online();
@@ -137,11 +146,13 @@ export class Job extends Stream {
 
   /** Resolves once the job no longer depends on this caller. Without a key, or at a worker that ignores keys, that is its success. */
   async accepted() {
+    this.#isAwaited = true;
     await Promise.race([this.#acceptance, this.#response]);
   }
 
   /** The result. Rejects with a `RequestError`. The worker does not wait any more for parts of it to be read. */
   response() {
+    this.#isAwaited = true;
     this.release();
     return this.#response;
   }

@@ -215,6 +215,10 @@ export class Link extends Queries {
     this.#warn("nacp:internal:backlog:warning", "notify-dropped", limit);
   }
 
+  reportUnaccepted(key, error) {
+    this.#napp.warn({ name: "napp:internal:job:warning", reason: "not-accepted", app: this.app, key, error });
+  }
+
   /** Drops the link because the peer exceeded a limit. */
   evict(limit) {
     this.#warn("nact:peer:error", "limit-reached", limit);

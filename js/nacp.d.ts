@@ -147,13 +147,13 @@ export interface Limits {
 export interface Warning {
   /** The event name, such as `nacp:internal:backlog:warning` or `nacp:internal:ack:warning`. */
   name: string;
-  /** For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted` or `failed`. */
+  /** For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`. */
   reason: string;
   /** The peer concerned. */
   app?: string;
   /** The limit that applied. */
   limit?: string;
-  /** The key of the job that failed, and what its handler threw. */
+  /** The key of the job that failed or was not accepted, and the error. */
   key?: string;
   error?: unknown;
 }

@@ -92,7 +92,8 @@ impl<R> AnyRequest<R> {
     /// Queues the request and returns a handle for its progress, parts, signals and result. Dropping the handle lets it run.
     ///
     /// Until a worker is chosen, the job exists only in this process, [`Job::id`] is the nil UUID, and the status is
-    /// [`Waits`](crate::JobState::Waits) with the position at which it entered the queue.
+    /// [`Waits`](crate::JobState::Waits) with the position at which it entered the queue. If the app terminates before then,
+    /// the job is lost, which is logged if its handle has been dropped.
     ///
     /// ```
     /// # async fn example(app: nacp::NApp) -> Result<(), nacp::RequestError> {

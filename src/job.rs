@@ -54,7 +54,7 @@ impl JobItem {
 }
 
 /// A job request, returned by [`NApp::run`](crate::NApp::run). Resolves to a [`Job`] once the link
-/// has queued the request.
+/// has queued the request; the worker can still refuse it.
 ///
 /// # Cancel safety
 ///
@@ -208,7 +208,9 @@ impl fmt::Debug for JobRequest {
 /// ```
 ///
 /// Dropping the handle does not abort the job; its items and result are discarded. Use
-/// [`split`](Self::split) to discard only the items.
+/// [`split`](Self::split) to discard only the items. If the job is refused or may be lost, and the handle is dropped without
+/// that outcome having been read, a warning with its name, key and reason is logged. To handle it instead, wait for
+/// [`accepted`](Self::accepted) first.
 #[derive(Debug)]
 #[must_use = "dropping the job discards its items and its result"]
 pub struct Job {

@@ -439,6 +439,8 @@ impl NApp {
     /// online peers within the [response timeout](crate::Builder::response_timeout). Remaining
     /// operations then fail with `terminated`, and all sockets are closed.
     ///
+    /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits up to 2 s for their workers.
+    ///
     /// Repeated calls wait for the same shutdown. Handlers may call this method.
     ///
     /// # Cancel safety

@@ -66,6 +66,18 @@ test("a join that is replayed to a worker that restarted without a store starts 
   assert.deepEqual(session.requests().map(([, [{ mode }]]) => mode), ["join", "reattach"]);
 });
 
+test("a refusal that nobody waits for is a warning", async (t) => {
+  const { app, warnings, connect } = scenario(t);
+  const wire = await connect(native(crypto.randomUUID(), { instance: "1", wire: 2 }));
+  const [ignored, awaited, failed] = ["a", "b", "c"].map((key) => app.links.get("peer").run("film", 7, { key }));
+  const acceptance = watch(awaited.accepted());
+  for (const job of [ignored, awaited]) wire.answer(job, { error: "the queue is full" }, { isOk: false, whyNotOk: "limit-reached" });
+  wire.answer(failed, { error: "out of film" }, FAILED);
+  await settled();
+  assert.equal(acceptance.state, "limit-reached");
+  assert.deepEqual(warnings.map(({ reason, app, key, error }) => [reason, app, key, error.message]), [["not-accepted", "peer", "a", "the queue is full"]]);
+});
+
 test("an acknowledged abort is not undone by a worker restart", async (t) => {
   for (const wire of [1, 2]) {
     const session = await caller(t, { wire });

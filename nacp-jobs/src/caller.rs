@@ -2,6 +2,7 @@
 
 mod call;
 mod parts;
+mod release;
 mod settling;
 mod signals;
 mod state;
@@ -20,6 +21,7 @@ use crate::io::{Alarm, Io, Timer, backoff, is_transient};
 use crate::submission::Submission;
 use crate::wire::Status;
 use call::{Call, Holder};
+use release::Loss;
 use state::{Input, State};
 
 /// The delays between attempts to reach a worker that has no link.
@@ -66,6 +68,8 @@ pub(crate) struct Caller {
     routes: HashMap<AppId, Route>,
     due: BTreeSet<AppId>,
     notes: VecDeque<(CallId, Note)>,
+    /// The losses that have been reported to the driver, until it reads them or releases their calls.
+    unread: HashMap<CallId, Loss>,
 }
 
 impl Caller {
@@ -487,22 +491,6 @@ impl Caller {
         }
     }
 
-    /// Stops reporting on a call. Its request stays, and a dispatched or aborted call still reaches a worker.
-    pub(crate) fn release(&mut self, io: &mut Io, id: CallId) {
-        let Some(call) = self.calls.get_mut(&id) else {
-            return;
-        };
-        call.is_released = true;
-        if call.state == State::Finished {
-            self.calls.remove(&id);
-        } else if call.abort.is_some() && !call.is_dispatched {
-            call.deadline = Some(io.after(LATE_ABORT));
-            call.refresh(io, id);
-        } else if !call.state.has_request() && !call.is_dispatched {
-            self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
-        }
-    }
-
     pub(crate) fn finish(&mut self, io: &mut Io, id: CallId, outcome: Outcome) {
         let failure = match outcome {
             Outcome::Response { .. } => None,
@@ -515,6 +503,7 @@ impl Caller {
                 is_answered: failure.is_none(),
             },
         );
+        self.note_loss(id, &outcome);
         self.apply(io, id, Input::Finish);
         let Some(call) = self.calls.get_mut(&id) else {
             return;

@@ -3,6 +3,7 @@
 mod hub;
 mod reserved;
 mod routing;
+mod shutdown;
 mod startup;
 
 use std::time::{Duration, Instant};
@@ -15,13 +16,13 @@ use crate::config::Config;
 use crate::controls::Operator;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, Parts};
-use crate::effect::Outcome;
 use crate::hub::Hub;
 use crate::ids::{CallId, HandlerId, RunId};
 use crate::io::Io;
 use crate::status::{Health, JobInfo};
 use crate::submission::{Placement, Submission};
 use crate::worker::Worker;
+use shutdown::Shutdown;
 use startup::Startup;
 
 /// A [`Node`] with jobs, dispatching and membership. It performs no I/O and reads no clock.
@@ -44,6 +45,7 @@ pub struct Endpoint {
     /// Set at a gateway.
     feed: Option<Feed>,
     startup: Startup,
+    shutdown: Option<Shutdown>,
     /// Whether a machine has had an input since they were last advanced. Ability calls leave it unset.
     is_dirty: bool,
     has_terminated: bool,
@@ -65,6 +67,7 @@ impl Endpoint {
             directory: Directory::new(now),
             announcer: Announcer::default(),
             startup: Startup::default(),
+            shutdown: None,
             is_dirty: false,
             has_terminated: false,
             unsent: None,
@@ -131,14 +134,6 @@ impl Endpoint {
     pub fn handle_connecting(&mut self, now: Instant, has_begun: bool) {
         self.touch(now);
         self.startup.handle_connecting(&mut self.io, has_begun);
-    }
-
-    /// Starts no more jobs and shuts the node down gracefully, as [`Node::terminate`] does.
-    pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
-        self.touch(now);
-        self.worker.close();
-        self.with_hub(Hub::close);
-        self.io.node.terminate(now, token);
     }
 }
 
@@ -305,6 +300,9 @@ impl Endpoint {
     /// As [`Node::request`]. Nothing is left behind.
     pub fn submit(&mut self, now: Instant, submission: &Submission) -> Result<CallId, Refused> {
         self.touch(now);
+        if self.shutdown.is_some() {
+            return Err(Undelivered::Terminated.into());
+        }
         self.caller.submit(&mut self.io, submission)
     }
 
@@ -345,7 +343,12 @@ impl Endpoint {
             .respond(now, receipt, Answer::ok(Payload::empty()), None);
     }
 
-    /// Stops reporting on a call, and lets its job run.
+    /// Reports that the user has read a call's outcome, so that [`release`](Self::release) need not log it.
+    pub fn handle_outcome_read(&mut self, call: CallId) {
+        self.caller.handle_outcome_read(call);
+    }
+
+    /// Stops reporting on a call, and lets its job run. If the job is refused or may be lost, that is logged as a warning.
     pub fn release(&mut self, now: Instant, call: CallId) {
         self.touch(now);
         self.caller.release(&mut self.io, call);
@@ -353,11 +356,7 @@ impl Endpoint {
 
     /// Releases a call, and withdraws it if it has not been transmitted.
     pub fn cancel(&mut self, now: Instant, call: CallId) {
-        self.release(now, call);
-        self.caller.finish(
-            &mut self.io,
-            call,
-            Outcome::Unanswered(Undelivered::Discarded),
-        );
+        self.touch(now);
+        self.caller.cancel(&mut self.io, call);
     }
 }

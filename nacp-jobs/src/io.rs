@@ -70,6 +70,7 @@ pub(crate) enum Timer {
     Task(CallId),
     Supersede(AppId),
     Routes,
+    Shutdown,
     AttemptReport(JobId),
     HubSilent(AppId),
     Hub(HubTimer),

@@ -139,6 +139,10 @@ impl Readers {
         request: &Requested,
         is_joined: Option<bool>,
     ) -> ReaderId {
+        // The limits on keyed jobs bound one reader of each, and its caller may have dropped the handle long ago.
+        if is_joined.is_some() && self.of(job).next().is_none() {
+            io.node.set_exempt(&request.running, true);
+        }
         let id = ReaderId(io.next_id());
         let reader = Reader {
             job,
@@ -410,6 +414,10 @@ impl Readers {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
+        if reader.ending.is_some() {
+            // Its job no longer counts against a limit.
+            io.node.set_exempt(&reader.running, false);
+        }
         if !reader.send_status(io, id) {
             self.blocked.insert((reader.from.clone(), id));
         }

@@ -65,7 +65,7 @@ impl Builder {
 
     /// Limits the number of unfinished keyed jobs that one caller has started. Default 16,384.
     ///
-    /// To let a caller wait for more than that at once, also raise [`Config::max_requests`](crate::Config::max_requests).
+    /// The first request for each does not count against [`Config::max_requests`](crate::Config::max_requests).
     pub const fn max_jobs_per_caller(mut self, count: usize) -> Self {
         self.jobs.max_jobs_per_caller = count;
         self

@@ -7,6 +7,8 @@ mod database;
 #[path = "../facade/faults.rs"]
 #[expect(dead_code, reason = "shared with the facade tests")]
 mod faults;
+#[path = "../jobs/logs.rs"]
+mod logs;
 #[path = "../jobs/network.rs"]
 mod network;
 #[path = "../facade/wire.rs"]
@@ -16,6 +18,7 @@ mod wire;
 mod callers;
 #[cfg(target_os = "linux")]
 mod chaos;
+mod dropped;
 mod format;
 mod history;
 mod isolation;

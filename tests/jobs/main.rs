@@ -25,6 +25,7 @@ mod arguments;
 #[cfg(target_os = "linux")]
 mod chaos;
 mod commits;
+mod dropped;
 mod failover;
 mod handles;
 mod isolation;

@@ -34,6 +34,8 @@ pub(super) struct Call {
     pub(super) is_at_most_once: bool,
     /// Whether the driver has stopped following the call.
     pub(super) is_released: bool,
+    /// Whether the driver has also withdrawn it.
+    pub(super) is_cancelled: bool,
     /// Whether the driver has been given an outcome.
     pub(super) is_reported: bool,
     pub(super) request: Option<Outstanding>,
@@ -78,6 +80,7 @@ impl Call {
             is_dispatched,
             is_at_most_once: false,
             is_released: false,
+            is_cancelled: false,
             is_reported: false,
             request: None,
             mark: None,

@@ -40,11 +40,11 @@ impl Caller {
         };
         let is_complete = !was_sent
             || matches!(&settlement, Settlement::Answered(answered) if answered.missed == Some(0));
-        let was_unmarked = call.is_mark_refused;
+        let (was_unmarked, failure) = (call.is_mark_refused, settlement.undelivered());
         let next = if let Settlement::Answered(answered) = settlement {
             call.after_response(io, &request, answered)
         } else {
-            let reason = settlement.undelivered().unwrap_or(Undelivered::Terminated);
+            let reason = failure.unwrap_or(Undelivered::Terminated);
             let lost = Note::Lost {
                 reason,
                 was_queued: call.status.place.is_some(),
@@ -65,7 +65,8 @@ impl Caller {
             Next::Resubmit(_)
                 if call.is_released && !call.is_dispatched && call.abort.is_none() =>
             {
-                self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
+                let reason = failure.unwrap_or(Undelivered::Discarded);
+                self.finish(io, id, Outcome::Unanswered(reason));
             }
             Next::Resubmit(Duration::ZERO) => self.apply(io, id, Input::Resubmit),
             Next::Resubmit(delay) => {

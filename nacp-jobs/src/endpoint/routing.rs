@@ -71,6 +71,7 @@ impl Endpoint {
         let (dispatcher, mut parts) = self.dispatching();
         dispatcher.advance(&mut parts, members);
         self.caller.advance(&mut self.io);
+        self.advance_shutdown();
         self.is_dirty = self.caller.has_notes();
         self.io.emit(Effect::Transmit);
     }
@@ -97,6 +98,7 @@ impl Endpoint {
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),
             Timer::Routes => self.startup.update(io),
+            Timer::Shutdown => self.advance_shutdown(),
             Timer::Group(group) => self.dispatcher.handle_group_due(group),
             Timer::Task(call) => {
                 let (dispatcher, mut parts) = self.dispatching();

@@ -1,6 +1,6 @@
 //! The choice between the compact and the map envelope (specification, section 3.3).
 
-use nacp_proto::{Body, Compact, Encoded, Message};
+use nacp_proto::{Body, Compact, Encoded, Message, MessageId};
 use nacp_queue::Part;
 
 use crate::link::Link;
@@ -65,7 +65,11 @@ impl Link {
         } else {
             0
         };
-        self.served.running.len() + self.outbox.exempt().saturating_sub(deferred)
+        self.served.counted() + self.outbox.exempt().saturating_sub(deferred)
+    }
+
+    pub(crate) fn set_exempt(&mut self, request: &MessageId, is_exempt: bool) {
+        self.served.set_exempt(request, is_exempt);
     }
 
     /// Returns whether the backlog is so short that submitting it can wait for the end of the batch.

@@ -121,6 +121,7 @@ impl Link {
             items: 0,
             latest: None,
             is_listed: false,
+            is_exempt: false,
             kept: cost_of_headers(requested.options.as_deref())
                 + if is_behind {
                     requested.payload.len() as u64

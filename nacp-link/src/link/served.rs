@@ -10,6 +10,8 @@ use crate::Undelivered;
 pub(crate) struct Served {
     /// What all running requests keep.
     kept: u64,
+    /// How many of them do not count against `max_requests`.
+    exempt: usize,
     pub(crate) running: HashMap<MessageId, Running>,
     pub(crate) subscriptions: HashMap<MessageId, Subscription>,
     /// Jobs with a report that is due, each once; some have ended since.
@@ -26,6 +28,8 @@ pub(crate) struct Running {
     pub(crate) latest: Option<Box<Latest>>,
     /// Whether it is in [`Served::reports`].
     pub(crate) is_listed: bool,
+    /// Whether a limit other than `max_requests` bounds it.
+    pub(crate) is_exempt: bool,
     /// Bytes that it keeps beside what the connection counts.
     pub(crate) kept: u64,
     /// The link's epoch in which it arrived.
@@ -81,7 +85,20 @@ impl Served {
     pub(crate) fn end(&mut self, request: &MessageId) -> Option<Running> {
         let running = self.running.remove(request)?;
         self.kept -= running.kept;
+        self.exempt -= usize::from(running.is_exempt);
         Some(running)
+    }
+
+    /// Returns the running requests that count against `max_requests`.
+    pub(crate) fn counted(&self) -> usize {
+        self.running.len().saturating_sub(self.exempt)
+    }
+
+    pub(crate) fn set_exempt(&mut self, request: &MessageId, is_exempt: bool) {
+        if let Some(running) = self.running.get_mut(request) {
+            self.exempt -= usize::from(std::mem::replace(&mut running.is_exempt, is_exempt));
+            self.exempt += usize::from(is_exempt);
+        }
     }
 
     /// A job that runs for the app.
@@ -128,6 +145,7 @@ impl Served {
             .extract_if(|_, held| Some(held.epoch) != but_of);
         let mut subscriptions: Vec<_> = subscriptions.map(|(id, _)| id).collect();
         self.kept = self.running.values().map(|held| held.kept).sum();
+        self.exempt = self.running.values().filter(|held| held.is_exempt).count();
         running.sort_unstable();
         subscriptions.sort_unstable();
         (running, subscriptions)

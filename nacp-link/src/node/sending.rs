@@ -172,6 +172,15 @@ impl Node {
         self.update_or_defer(is_small);
     }
 
+    /// Exempts a running request from [`Config::max_requests`] because another limit bounds it, or counts it again. Its
+    /// memory stays accounted.
+    pub fn set_exempt(&mut self, running: &RunningId, is_exempt: bool) {
+        let link = self.links.get_mut(running.link);
+        if let Some(link) = link.filter(|link| link.is_current(running)) {
+            link.set_exempt(&running.request, is_exempt);
+        }
+    }
+
     /// Sends a progress update with backpressure. The token settles as delivered when the update is queued; if the link
     /// is offline or the policy is strict, when a transport accepts it.
     ///

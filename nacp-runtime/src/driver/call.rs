@@ -176,12 +176,21 @@ impl Drop for Call {
         self.driver.drive(|state, now| {
             state.calls.remove(&self.id);
             state.consume_parts(now, self.inbox.close());
+            if self.inbox.status.lock().is_outcome_taken() {
+                state.endpoint.handle_outcome_read(self.id);
+            }
             if self.cancels_on_drop {
                 state.endpoint.cancel(now, self.id);
             } else {
                 state.endpoint.release(now, self.id);
             }
         });
+    }
+}
+
+impl CallStatus {
+    fn is_outcome_taken(&self) -> bool {
+        self.state == JobState::Ended && self.outcome.is_none()
     }
 }
 

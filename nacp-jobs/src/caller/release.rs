@@ -1,0 +1,154 @@
+//! Calls that nobody follows any more. Their jobs still run, and a loss is logged (specification, 15.3.13).
+
+use nacp_link::Undelivered;
+use nacp_proto::{AppId, Outcome as Verdict, Payload, Text};
+
+use super::call::Call;
+use super::state::State;
+use super::{Caller, LATE_ABORT};
+use crate::effect::Outcome;
+use crate::failure::{Failure, FailureClass};
+use crate::ids::CallId;
+use crate::io::Io;
+use crate::wire;
+
+/// A job that was refused, or that no worker is known to finish.
+#[derive(Debug)]
+pub(super) struct Loss {
+    name: Text,
+    key: Option<Text>,
+    worker: Option<AppId>,
+    reason: String,
+}
+
+impl Loss {
+    fn log(&self) {
+        let (key, worker) = (self.key.as_deref(), self.worker.as_ref().map(AppId::as_str));
+        tracing::warn!(job = %self.name, key, worker, reason = self.reason, "a job whose handle was dropped is refused or may be lost");
+    }
+}
+
+impl Caller {
+    /// Stops reporting on a call. Its request stays, and a dispatched or aborted call still reaches a worker.
+    pub(crate) fn release(&mut self, io: &mut Io, id: CallId) {
+        if let Some(loss) = self.unread.remove(&id) {
+            loss.log();
+        }
+        let Some(call) = self.calls.get_mut(&id) else {
+            return;
+        };
+        call.is_released = true;
+        if call.state == State::Finished {
+            self.calls.remove(&id);
+        } else if call.is_dispatched {
+            // It stays with the dispatcher.
+        } else if call.abort.is_some() {
+            call.deadline = Some(io.after(LATE_ABORT));
+            call.refresh(io, id);
+        } else if call.state.has_request() {
+            // It is never resubmitted, and may stay queued at a hub for days.
+            call.submission.request.payload = Payload::empty();
+        } else {
+            self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
+        }
+    }
+
+    /// Releases a call, and withdraws it if it has not been transmitted.
+    pub(crate) fn cancel(&mut self, io: &mut Io, id: CallId) {
+        self.handle_outcome_read(id);
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.is_cancelled = true;
+        }
+        self.release(io, id);
+        self.finish(io, id, Outcome::Unanswered(Undelivered::Discarded));
+    }
+
+    pub(crate) fn handle_outcome_read(&mut self, id: CallId) {
+        self.unread.remove(&id);
+    }
+
+    /// Logs the loss that an outcome means, now or when the call is released without it having been read.
+    pub(super) fn note_loss(&mut self, id: CallId, outcome: &Outcome) {
+        let Some(call) = self.calls.get(&id) else {
+            return;
+        };
+        match call.loss(outcome) {
+            Some(loss) if call.is_released => loss.log(),
+            // Whoever terminates an app while holding a handle expects it to fail.
+            Some(loss) if *outcome != Outcome::Unanswered(Undelivered::Terminated) => {
+                self.unread.insert(id, loss);
+            }
+            Some(_) | None => {}
+        }
+    }
+
+    /// Returns whether a worker has yet to accept or refuse a keyed job that has been released.
+    pub(crate) fn has_unconfirmed(&self, io: &Io) -> bool {
+        // The newest calls are the last to be confirmed.
+        self.calls.values().rev().any(|call| {
+            let is_foreign = || io.is_online(call.worker()) && io.wire(call.worker()) == 0;
+            call.state == State::Sent
+                && call.is_released
+                && call.has_key()
+                && call.is_to_run()
+                && !is_foreign()
+        })
+    }
+}
+
+impl Call {
+    /// Returns whether the user expects this call to get a job run.
+    fn is_to_run(&self) -> bool {
+        self.abort.is_none() && !self.is_cancelled && self.submission.request.target != wire::JOIN
+    }
+
+    fn loss(&self, outcome: &Outcome) -> Option<Loss> {
+        // The worker has logged the failure before a retry, which a released call does not make.
+        if !self.is_to_run() || self.is_reported || (self.retry > 0 && !self.is_dispatched) {
+            return None;
+        }
+        let reason = match outcome {
+            Outcome::Response {
+                outcome: Verdict::NotOk { why },
+                payload,
+                is_joined: None,
+                ..
+            } => refusal(why.as_deref(), payload)?,
+            Outcome::Response { .. } => return None,
+            Outcome::Unanswered(reason) if self.survives(*reason) => return None,
+            Outcome::Unanswered(reason) => reason.to_string(),
+            Outcome::NoWorker => "no worker is available".to_owned(),
+        };
+        Some(Loss {
+            name: self.submission.request.target.clone(),
+            key: self.submission.request.key.clone(),
+            worker: (!self.is_dispatched).then(|| self.worker().clone()),
+            reason,
+        })
+    }
+
+    /// Returns whether the job continues although its request has ended.
+    fn survives(&self, reason: Undelivered) -> bool {
+        let is_own_doing = matches!(reason, Undelivered::Terminated | Undelivered::Timeout);
+        self.holder
+            .as_ref()
+            .is_some_and(|holder| holder.is_stored || is_own_doing)
+    }
+}
+
+/// Describes an error response, unless the job has run and its worker has logged the failure.
+fn refusal(why: Option<&str>, payload: &Payload) -> Option<String> {
+    let failure = Failure::read(payload);
+    let is_refused = match FailureClass::of(why, payload) {
+        FailureClass::Refused | FailureClass::NotFound | FailureClass::Expired => {
+            !failure.is(nacp_link::ANSWER_LOST)
+        }
+        FailureClass::Failed | FailureClass::Panicked | FailureClass::Aborted => {
+            failure.is_unavailable
+        }
+    };
+    is_refused.then(|| match failure.error {
+        error if error.is_empty() => why.unwrap_or_default().to_owned(),
+        error => error,
+    })
+}

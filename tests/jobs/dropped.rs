@@ -1,0 +1,63 @@
+//! Invariant 1: a job whose handle is dropped is not lost silently.
+
+use crate::cluster::{Cluster, Outcome, dispatch, pass, result, submit};
+use crate::logs::{assert_logged, count_logged};
+use crate::work::work;
+
+in_each_topology! {
+    a_refusal_that_nobody_reads_is_logged,
+    a_job_that_is_lost_with_its_worker_is_logged,
+    a_job_that_never_leaves_the_dispatcher_is_logged,
+}
+
+const LOST: &str = "handle was dropped";
+
+async fn a_refusal_that_nobody_reads_is_logged(cluster: &mut Cluster) -> Outcome {
+    cluster
+        .worker_with("a", |builder| builder.max_jobs_per_caller(1))
+        .await;
+    let caller = cluster.caller("caller").await;
+    drop(submit(&caller, work(1, 5)).await);
+    drop(submit(&caller, work(2, 5)).await);
+    let unread = submit(&caller, work(3, 5)).await;
+    assert_fails!(result(submit(&caller, work(4, 5)).await).await, Refused);
+    drop(unread);
+    drop(caller.run("a", "unknown", &()).await?);
+    pass(10.0).await;
+    assert_logged(&[LOST, "key-2", "max_jobs_per_caller"]);
+    assert_logged(&[LOST, "key-3", "max_jobs_per_caller"]);
+    assert_logged(&[LOST, "unknown"]);
+    assert_eq!(count_logged(LOST), 3);
+    assert_eq!(cluster.runs.completed(), [1]);
+    Ok(())
+}
+
+async fn a_job_that_is_lost_with_its_worker_is_logged(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.caller("caller").await;
+    for (id, has_stores, logged) in [(1, true, 0), (2, false, 1)] {
+        cluster.has_stores = has_stores;
+        cluster.worker("a").await;
+        submit(&caller, work(id, 5)).await.accepted().await?;
+        cluster.restart("a").await;
+        pass(10.0).await;
+        assert_eq!(count_logged(LOST), logged);
+        cluster.crash("a").await;
+    }
+    assert_logged(&[LOST, "key-2"]);
+    assert_eq!(cluster.runs.completed(), [1]);
+    Ok(())
+}
+
+async fn a_job_that_never_leaves_the_dispatcher_is_logged(cluster: &mut Cluster) -> Outcome {
+    cluster.worker_with("a", |builder| builder.at_most(1)).await;
+    let caller = cluster.caller("caller").await;
+    dispatch(&caller, work(1, 5)).accepted().await?;
+    drop(dispatch(&caller, work(2, 5)));
+    // Dropping the future withdraws the job on purpose.
+    let withdrawn = caller.run_any::<u32>("work", &work(3, 5)).into_future();
+    assert_eq!(futures_util::FutureExt::now_or_never(withdrawn), None);
+    caller.terminate().await;
+    assert_logged(&[LOST, "key-2", "terminated"]);
+    assert_eq!(count_logged(LOST), 1);
+    Ok(())
+}
