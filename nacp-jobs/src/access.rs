@@ -23,6 +23,10 @@ fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
     }
 }
 
+pub(crate) fn may_run(io: &Io, app: &AppId, name: &str) -> bool {
+    app == io.node.app_id() || io.node.may(app, Wish::Run(name))
+}
+
 /// Decides for an app that names a job by its key.
 pub(crate) fn allows_by_key(
     io: &Io,
@@ -31,7 +35,7 @@ pub(crate) fn allows_by_key(
     key: &JobKey,
     owner: Option<&AppId>,
 ) -> bool {
-    let may_run = || app == io.node.app_id() || io.node.may(app, Wish::Run(&key.name));
+    let may_run = || may_run(io, app, &key.name);
     match ruling(
         io,
         app,

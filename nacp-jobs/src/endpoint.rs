@@ -9,7 +9,7 @@ mod startup;
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Node, Refused, RunningId, Token, Undelivered};
-use nacp_proto::{Decl, MessageId, Payload, Signal, Text};
+use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 
 use crate::caller::Caller;
 use crate::config::Config;
@@ -293,7 +293,7 @@ impl Endpoint {
 
 /// The caller. Each call must be [released](Self::release) or [cancelled](Self::cancel), before or after it finishes.
 impl Endpoint {
-    /// Submits a job to the worker that its request names.
+    /// Submits a job to the worker that its request names. That may be this app if its hub owns the name.
     ///
     /// # Errors
     ///
@@ -330,6 +330,25 @@ impl Endpoint {
         self.caller.signal(&mut self.io, call, signal, token)
     }
 
+    /// Signals one request, as [`Node::signal`] does. It may be a request to this app's own hub.
+    ///
+    /// # Errors
+    ///
+    /// As [`Node::signal`].
+    pub fn signal_request(
+        &mut self,
+        now: Instant,
+        to: &AppId,
+        request: &MessageId,
+        signal: &Signal,
+        token: Token,
+    ) -> Result<MessageId, Refused> {
+        self.io.now = self.io.now.max(now);
+        let sent = self.io.signal(to, request, signal, token);
+        self.is_dirty |= self.io.has_local_events();
+        sent
+    }
+
     /// Stops waiting for a signal, and withdraws it if it has not been transmitted. An abort stays in effect.
     pub fn cancel_signal(&mut self, now: Instant, call: CallId, token: Token) {
         self.touch(now);
@@ -338,9 +357,9 @@ impl Endpoint {
 
     /// Lets the handler that sent a part continue.
     pub fn consume_part(&mut self, now: Instant, receipt: &RunningId) {
-        self.io
-            .node
-            .respond(now, receipt, Answer::ok(Payload::empty()), None);
+        self.io.now = self.io.now.max(now);
+        self.io.respond(receipt, Answer::ok(Payload::empty()));
+        self.is_dirty |= self.io.has_local_events();
     }
 
     /// Reports that the user has read a call's outcome, so that [`release`](Self::release) need not log it.

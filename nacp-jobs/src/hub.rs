@@ -30,6 +30,7 @@ use crate::directory::Directory;
 use crate::history::JobStage;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{Alarm, HubPurpose, HubTimer, Io, Purpose, Timer};
+use crate::keyed::Keyed;
 use crate::mailbox::Mailbox;
 use crate::readers::Readers;
 use attempts::Attempt;
@@ -39,6 +40,9 @@ use record::Meta;
 use store::Store;
 use table::Table;
 use workers::Workers;
+
+/// The hub's own app may have a request and a status open for each job, and at least so many messages.
+const MIN_OWN_REQUESTS: usize = 16_384;
 
 /// What follows a commit.
 #[derive(Debug)]
@@ -113,6 +117,9 @@ impl Hub {
             hub.restore(io, id, job);
         }
         hub.evict();
+        let names = hub.table.queues.keys().cloned().collect();
+        let capacity = hub.config.max_jobs.saturating_mul(2).max(MIN_OWN_REQUESTS);
+        io.open_loopback(names, Keyed::name_of, capacity);
         hub
     }
 
@@ -141,6 +148,7 @@ impl Hub {
     /// Changes no more jobs. Their attempts continue, for the next hub to re-attach.
     pub(crate) fn close(&mut self, io: &mut Io) {
         self.is_closed = true;
+        io.close_loopback();
         for id in self.controls.jobs() {
             self.complete_controls(io, id);
         }

@@ -1,5 +1,7 @@
 //! What the state machines act on: the node, the clock, timers and the effect queue.
 
+mod loopback;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -12,6 +14,7 @@ use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text
 use crate::effect::Effect;
 use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId};
 use crate::wire;
+use loopback::Loopback;
 
 /// Set in the tokens that the endpoint issues, and clear in the driver's.
 const INTERNAL: u64 = 1 << 63;
@@ -118,6 +121,8 @@ pub(crate) struct Io {
     effects: VecDeque<Effect>,
     timers: BTreeSet<(Instant, Timer)>,
     purposes: HashMap<Token, Purpose>,
+    /// Set at a hub.
+    loopback: Option<Box<Loopback>>,
     last_id: u64,
     has_warned_of_offers: bool,
 }
@@ -130,6 +135,7 @@ impl Io {
             effects: VecDeque::new(),
             timers: BTreeSet::new(),
             purposes: HashMap::new(),
+            loopback: None,
             last_id: 0,
             has_warned_of_offers: false,
         }
@@ -207,8 +213,17 @@ impl Io {
         purpose: Purpose,
         send: impl FnOnce(&mut Node, Instant, Token) -> Result<T, Refused>,
     ) -> Result<(T, Token), Refused> {
+        self.send_routed(purpose, |io, token| send(&mut io.node, io.now, token))
+    }
+
+    /// As [`send`](Self::send), for a message that may be addressed to this app.
+    pub(crate) fn send_routed<T>(
+        &mut self,
+        purpose: Purpose,
+        send: impl FnOnce(&mut Self, Token) -> Result<T, Refused>,
+    ) -> Result<(T, Token), Refused> {
         let token = self.token(purpose);
-        let sent = send(&mut self.node, self.now, token);
+        let sent = send(self, token);
         if sent.is_err() {
             self.take(token);
         }
@@ -268,14 +283,8 @@ impl Io {
         )
     }
 
-    /// Stops waiting for a message, and withdraws it if it has not been transmitted.
-    pub(crate) fn abandon(&mut self, to: &AppId, (id, token): &Outstanding) {
-        self.take(*token);
-        self.node.abandon(self.now, to, id);
-    }
-
     pub(crate) fn respond(&mut self, request: &RunningId, answer: Answer) {
-        self.node.respond(self.now, request, answer, None);
+        self.respond_awaited(request, answer, None);
     }
 
     /// Returns whether an app may be given work that it declares. `is_confined`: the user has chosen the workers.
@@ -296,12 +305,16 @@ impl Io {
     }
 
     pub(crate) fn is_online(&self, app: &AppId) -> bool {
-        self.node.link_state(app) == Some(LinkState::Online)
+        self.node.link_state(app) == Some(LinkState::Online) || self.is_local(app)
     }
 
     /// Returns an app's `wire` version; 0 if it is foreign or not known yet.
     pub(crate) fn wire(&self, app: &AppId) -> u64 {
-        self.node.native_of(app).map_or(0, |native| native.wire)
+        match self.node.native_of(app) {
+            Some(native) => native.wire,
+            None if self.is_local(app) => wire::MARKED,
+            None => 0,
+        }
     }
 
     pub(crate) fn instance(&self, app: &AppId) -> Option<Instance> {

@@ -88,8 +88,8 @@ impl Reader {
         }
         self.status.next_part = announce;
         let payload = encode(&self.status);
-        let sent = io.send(Purpose::Status(id), |node, now, token| {
-            node.tell(now, &self.running, (Tell::State, &payload), Some(token))
+        let sent = io.send_routed(Purpose::Status(id), |io, token| {
+            io.tell(&self.running, (Tell::State, &payload), token)
         });
         if sent == Err(Refused::Full) {
             return false;
@@ -107,9 +107,11 @@ impl Reader {
         if self.is_keyed() && !io.is_online(&self.from) {
             return Err(Refused::Full);
         }
-        io.send(Purpose::Item(id), |node, now, token| match item.number {
-            Some(_) => node.tell(now, &self.running, (Tell::Part, &item.payload), Some(token)),
-            None => node.process(now, &self.running, &item.payload, Some(token)),
+        io.send_routed(Purpose::Item(id), |io, token| match item.number {
+            Some(_) => io.tell(&self.running, (Tell::Part, &item.payload), token),
+            None => io
+                .node
+                .process(io.now, &self.running, &item.payload, Some(token)),
         })?;
         self.is_item_in_flight = true;
         self.next_part = item
@@ -186,7 +188,7 @@ impl Readers {
         token: Option<Token>,
     ) {
         if let Some(reader) = self.detach(id, Undelivered::Discarded) {
-            io.node.respond(io.now, &reader.running, answer, token);
+            io.respond_awaited(&reader.running, answer, token);
         }
     }
 
@@ -208,8 +210,7 @@ impl Readers {
 
     pub(crate) fn progress(&self, io: &mut Io, job: JobId, update: &Payload) {
         for (_, reader) in self.of(job) {
-            // This fails only if the request has been cancelled.
-            let _ = io.node.progress(io.now, &reader.running, update);
+            io.progress(&reader.running, update);
         }
     }
 
@@ -261,8 +262,7 @@ impl Readers {
         };
         let is_lagging = reader.is_keyed() && !io.is_online(&reader.from);
         if is_lagging && item.number.is_none() {
-            // This fails only if the request has been cancelled.
-            let _ = io.node.progress(io.now, &reader.running, &item.payload);
+            io.progress(&reader.running, &item.payload);
             return;
         }
         let account = io.node.account_of(&reader.from).filter(|_| is_lagging);

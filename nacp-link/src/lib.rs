@@ -127,6 +127,7 @@ mod ids;
 mod info;
 mod legacy_wire;
 mod link;
+mod local;
 mod members;
 mod node;
 mod out;

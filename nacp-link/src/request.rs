@@ -23,7 +23,7 @@ pub struct Request {
 }
 
 impl Request {
-    fn options(&self) -> Option<Box<RequestOptions>> {
+    pub(crate) fn options(&self) -> Option<Box<RequestOptions>> {
         if self.key.is_none() && self.limit.is_none() && self.headers.is_empty() {
             return None;
         }

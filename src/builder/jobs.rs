@@ -23,6 +23,8 @@ impl Builder {
     /// it or to its gateway. When a worker is lost, another resumes from the last [checkpoint](crate::JobContext::checkpoint).
     /// Beyond loopback, [`Allowed::offer`](crate::Allowed::offer) must name the workers.
     ///
+    /// This app can be a caller too: it addresses the hub's jobs to its own id, and needs no permission.
+    ///
     /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. All hubs of a
     /// storage must have the same app id. See also [`NApp::fenced`](crate::NApp::fenced).
     ///

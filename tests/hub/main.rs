@@ -19,6 +19,7 @@ mod callers;
 #[cfg(target_os = "linux")]
 mod chaos;
 mod dropped;
+mod embedded;
 mod format;
 mod history;
 mod isolation;

@@ -155,9 +155,7 @@ impl Call {
             request.payload =
                 wire::encode(&std::mem::replace(&mut request.target, wire::JOIN.into()));
         }
-        let sent = io.send(Purpose::Call(id), |node, now, token| {
-            node.request(now, &request, token)
-        })?;
+        let sent = io.send_routed(Purpose::Call(id), |io, token| io.request(&request, token))?;
         if self.is_at_most_once {
             io.node.set_at_most_once(&request.to, &sent.0);
         }

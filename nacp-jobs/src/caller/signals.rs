@@ -58,9 +58,9 @@ impl Signals {
     ) -> Result<(), Refused> {
         while let Some(entry) = self.waiting.first_entry() {
             let (sequence, pending) = (*entry.key(), entry.get());
-            let sent = io.send(
+            let sent = io.send_routed(
                 Purpose::Signal(call, sequence, pending.token),
-                |node, now, token| node.signal(now, to, request, &pending.signal, Some(token)),
+                |io, token| io.signal(to, request, &pending.signal, token),
             );
             match sent {
                 Ok(message) => {

@@ -48,8 +48,19 @@ impl Endpoint {
         self.is_dirty |= self.io.next_deadline().is_some_and(|at| at <= now);
     }
 
+    pub(super) fn route_local(&mut self, now: Instant) {
+        while let Some(event) = self.io.poll_local_event() {
+            if is_for_driver(&event) {
+                self.io.emit(Effect::Node(event));
+            } else {
+                self.route(now, event);
+            }
+        }
+    }
+
     fn advance(&mut self, now: Instant) {
         self.touch(now);
+        self.route_local(now);
         if self
             .io
             .next_deadline()
@@ -72,7 +83,7 @@ impl Endpoint {
         dispatcher.advance(&mut parts, members);
         self.caller.advance(&mut self.io);
         self.advance_shutdown();
-        self.is_dirty = self.caller.has_notes();
+        self.is_dirty = self.caller.has_notes() || self.io.has_local_events();
         self.io.emit(Effect::Transmit);
     }
 

@@ -24,6 +24,7 @@ impl Endpoint {
     /// does. It first waits up to 2 s for workers to accept or refuse the keyed jobs that have been [released](Self::release).
     pub fn terminate(&mut self, now: Instant, token: Option<Token>) {
         self.touch(now);
+        self.route_local(now);
         self.worker.close();
         self.with_hub(Hub::close);
         let shutdown = self.shutdown.get_or_insert_with(|| Shutdown {

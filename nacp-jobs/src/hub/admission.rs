@@ -162,8 +162,7 @@ impl Hub {
                     found.map(|(_, job)| &job.record.from),
                 )
             } else {
-                io.node
-                    .may(origin.from, nacp_link::Wish::Run(&keyed.key.name))
+                access::may_run(io, origin.from, &keyed.key.name)
                     && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
                     && found.is_none_or(|(_, job)| job.record.from == *origin.from)
             };

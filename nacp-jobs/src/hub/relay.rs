@@ -35,8 +35,7 @@ impl Hub {
         let attempt = self.attempts.get(&id);
         let progress = attempt.and_then(|attempt| attempt.progress.as_ref());
         if let Some(update) = progress.or_else(|| self.table.get(id)?.record.progress()) {
-            // This fails only if the request has been cancelled.
-            let _ = io.node.progress(io.now, request, update);
+            io.progress(request, update);
         }
         if let Some(part) = attempt.and_then(|attempt| attempt.parts.front()) {
             self.readers.offer(io, reader, &part.item);

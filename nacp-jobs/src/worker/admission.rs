@@ -149,8 +149,7 @@ impl Worker {
         let may_control = job.allows(io, &request.from, JobAction::Control, true);
         self.readers.set_read_only(reader, !may_control);
         if let Some(progress) = job.progress() {
-            // This fails only if the request has been cancelled.
-            let _ = io.node.progress(io.now, &request.running, progress);
+            io.progress(&request.running, progress);
         }
         if let Some(item) = job
             .run()

@@ -7,12 +7,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use nacp_jobs::{CallId, JobState, Outcome, Placement, Submission};
-use nacp_link::{RunningId, Undelivered};
-use nacp_proto::Signal;
+use nacp_link::{Refused, RunningId, Undelivered};
+use nacp_proto::{AppId, MessageId, Signal};
 
 use super::{Driver, State};
 use crate::inbox::{CallStatus, Inbox, Item};
-use crate::waiters::delivered;
+use crate::waiters::{Pending, delivered};
 
 /// A submitted job, or a dispatched ability call. Dropping it lets the job run.
 #[derive(Debug)]
@@ -195,6 +195,22 @@ impl CallStatus {
 }
 
 impl State {
+    /// Sends a signal whose token settles only if the endpoint accepts it.
+    pub(super) fn signal_request(
+        &mut self,
+        now: Instant,
+        to: &AppId,
+        request: &MessageId,
+        signal: &Signal,
+    ) -> Result<(MessageId, Pending), Refused> {
+        let pending = self.waiters.insert(None);
+        let id = self
+            .endpoint
+            .signal_request(now, to, request, signal, pending.token)
+            .inspect_err(|_| drop(self.waiters.remove(pending.token)))?;
+        Ok((id, pending))
+    }
+
     pub(super) fn consume_parts(
         &mut self,
         now: Instant,

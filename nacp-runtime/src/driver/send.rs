@@ -40,7 +40,7 @@ impl Driver {
         signal: &Signal,
     ) -> Result<(), Undelivered> {
         let sending = self.send(to, |state, now| {
-            state.send_awaited(|node, token| node.signal(now, to, request, signal, Some(token)))
+            state.signal_request(now, to, request, signal)
         });
         let sent = sending.await?;
         delivered(&self.settle_or_abandon(to, sent).await)

@@ -101,9 +101,7 @@ impl Window<'_> {
         let (worker, request) = self.call.status().request.ok_or(Undelivered::Discarded)?;
         let sending = self.call.driver.send(&worker, |state, now| {
             while let Some(&(ref signal, bytes)) = self.unsent.front() {
-                let (id, pending) = state.send_awaited(|node, token| {
-                    node.signal(now, &worker, &request, signal, Some(token))
-                })?;
+                let (id, pending) = state.signal_request(now, &worker, &request, signal)?;
                 let message = Some((worker.clone(), id));
                 self.sent.push_back(Sent {
                     pending,
