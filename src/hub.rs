@@ -55,7 +55,8 @@ impl NApp {
             .await
     }
 
-    /// Queues a failed or aborted job again, from its last checkpoint or from the start. Any other job is refused.
+    /// Queues a failed or aborted job again, from its last checkpoint or from the start. Any other job is refused, as is one
+    /// whose abort [discarded](crate::Job::abort) its argument or its result.
     pub async fn retry_job(
         &self,
         hub: impl IntoAppId,

@@ -10,6 +10,7 @@ mod control;
 mod index;
 mod leases;
 mod lifecycle;
+mod oversized;
 mod queries;
 mod record;
 mod relay;
@@ -21,7 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, Event, Requested, Settlement, Token, Undelivered};
+use nacp_link::{Answer, Event, Requested, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Payload, RequestKind, Text};
 
 use crate::clock::WallClock;
@@ -54,6 +55,8 @@ enum Commit {
     /// With the stage that the job had been given, which an abort can still change.
     Finish(JobId, JobStage, Answer),
     Respond(Operator, Answer),
+    /// With the report that has brought it.
+    Checkpoint(JobId, RunningId),
     /// An operator starts to wait for a pause or, if `true`, an abort.
     Control(JobId, Operator, bool),
     /// An attempt key that a worker may forget, with the job name if the attempt may still be running.
@@ -302,11 +305,15 @@ impl Hub {
                     self.handle_finish_committed(io, id, stage, &answer)
                 }
                 Commit::Respond(operator, answer) => operator.respond(io, answer),
+                Commit::Checkpoint(id, report) => io.respond(&report, self.checkpoint_answer(id)),
                 Commit::Control(id, operator, is_abort) => {
                     self.await_control(io, id, operator, is_abort)
                 }
                 Commit::Release(worker, key, running) => self.workers.release(worker, key, running),
             }
+        }
+        for id in self.store.blocking_jobs() {
+            self.discard_oversized(io, id);
         }
         self.abandon_store(io);
     }

@@ -13,6 +13,9 @@ use crate::record::{FIELDS, Field, entry_key};
 
 pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
+/// A value of at most so many bytes is no more likely to fail a write than the record of an abort.
+const SMALL: usize = 1024;
+
 /// What happens to a job once a batch is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Waiter {
@@ -103,6 +106,19 @@ impl Journal {
         matches!(self.phase, Phase::Ready) && !self.next.waiters.is_empty() && !self.is_urgent()
     }
 
+    /// Returns the tokens of a job's checkpoints that wait for the next write, which no longer confirms them.
+    pub(crate) fn take_checkpoints(&mut self, job: JobId) -> Vec<Token> {
+        let mut tokens = Vec::new();
+        self.next.waiters.retain(|waiter| match *waiter {
+            (id, Waiter::Checkpoint(token)) if id == job => {
+                tokens.push(token);
+                false
+            }
+            _ => true,
+        });
+        tokens
+    }
+
     /// Waits for the changes made so far, of which there must be at least one.
     pub(crate) fn wait(&mut self, job: JobId, waiter: Waiter) {
         self.after_commit((job, waiter));
@@ -128,6 +144,19 @@ impl<W> Journal<W> {
             Phase::Writing(batch) => batch.changes.get(key),
             Phase::Ready | Phase::Backoff => None,
         })
+    }
+
+    /// Returns whether writes are failing, and the size of an entry's new value may be the cause.
+    pub(crate) fn is_blocked_by(&self, key: &[u8]) -> bool {
+        self.error.is_some()
+            && matches!(self.uncommitted(key), Some(Some(value)) if value.len() > SMALL)
+    }
+
+    /// Returns the entries of the next write by which it [is blocked](Self::is_blocked_by).
+    pub(crate) fn blocking(&self) -> impl Iterator<Item = &[u8]> {
+        let keys = self.error.iter().flat_map(|_| self.next.changes.keys());
+        keys.map(Vec::as_slice)
+            .filter(|key| self.is_blocked_by(key))
     }
 
     pub(crate) fn error(&self) -> Option<&str> {

@@ -9,6 +9,7 @@ mod attempts;
 mod control;
 mod index;
 mod job;
+mod oversized;
 mod persistence;
 mod retention;
 mod runs;

@@ -18,6 +18,8 @@ pub(crate) enum Mode {
     Down,
     /// Writes are committed, and then fail.
     LosesReplies,
+    /// A write with a value of more than 4 KiB fails.
+    NearlyFull,
 }
 
 #[derive(Clone, Default)]
@@ -93,6 +95,10 @@ impl JobStorage for Handle {
             .wait_for(|mode| *mode != Mode::Stalled)
             .await?;
         let mut entries = self.entries()?;
+        let mut values = changes.iter().flat_map(|(_, value)| value);
+        if mode == Mode::NearlyFull && values.any(|value| value.len() > 4096) {
+            return Err("disk full".into());
+        }
         for (key, value) in changes {
             match value {
                 Some(value) => entries.insert(key, value),

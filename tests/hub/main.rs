@@ -26,4 +26,5 @@ mod isolation;
 mod leases;
 mod limits;
 mod outages;
+mod oversized;
 mod retries;

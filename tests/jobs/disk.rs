@@ -13,6 +13,8 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct State {
     pub(crate) entries: BTreeMap<Vec<u8>, Vec<u8>>,
     pub(crate) is_full: bool,
+    /// A write with a longer value fails.
+    pub(crate) max_value: Option<usize>,
     pub(crate) latency: Duration,
     pub(crate) commits: usize,
     pub(crate) failed_writes: Vec<Instant>,
@@ -64,7 +66,12 @@ impl JobStorage for Mount {
             return std::future::pending().await;
         }
         let mut state = self.disk.state();
-        if state.is_full {
+        let longest = changes
+            .iter()
+            .flat_map(|(_, value)| value)
+            .map(Vec::len)
+            .max();
+        if state.is_full || state.max_value.is_some_and(|max| longest > Some(max)) {
             state.failed_writes.push(Instant::now());
             return Err("disk full".into());
         }

@@ -30,6 +30,7 @@ mod failover;
 mod handles;
 mod isolation;
 mod outcomes;
+mod oversized;
 mod parts;
 mod quarantine;
 mod queueing;

@@ -84,6 +84,11 @@ impl Hub {
             return;
         };
         let (record, has_attempt) = (&mut job.record, self.attempts.contains_key(&id));
+        if signal == Signal::Abort && record.stage == JobStage::Succeeded {
+            // The success stands, unless it cannot be stored.
+            record.is_aborted = true;
+            return self.discard_oversized(io, id);
+        }
         // A failure that is being committed can still be aborted, so that no retry revives the job.
         let is_over = record.stage.is_finished()
             && !(signal == Signal::Abort && record.stage == JobStage::Failed);
@@ -95,6 +100,7 @@ impl Hub {
                 record.is_aborted = true;
                 self.store.save(id, record);
                 self.store.after_commit(Commit::Abort(id));
+                self.discard_oversized(io, id);
                 if !has_attempt {
                     return self.finish(io, id, JobStage::Aborted, failure::aborted());
                 }
@@ -227,7 +233,9 @@ impl Hub {
         if !self.allows(io, app, JobAction::Control, id) {
             return operator.respond(io, failure::forbidden());
         }
-        if let Err(refusal) = self.check_store() {
+        if let Err(refusal) = self.check_store()
+            && !(signal == Signal::Abort && self.has_oversized(id))
+        {
             return operator.respond(io, refusal);
         }
         let commit = match signal {

@@ -149,6 +149,11 @@ impl Hub {
                 job.stage()
             )));
         }
+        if record.size(Field::Argument) == 0 {
+            return Err(Answer::rejected(
+                "the job's argument is no longer stored: submit the job again",
+            ));
+        }
         self.check_capacity(
             &record.from,
             &record.name,

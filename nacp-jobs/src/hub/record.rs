@@ -73,6 +73,12 @@ impl Field {
     pub(super) fn key(self, job: JobId) -> Vec<u8> {
         [VALUES, &job.0.to_be_bytes(), &[self as u8]].concat()
     }
+
+    /// Returns the job that a value's key belongs to.
+    pub(super) fn job_of(key: &[u8]) -> Option<JobId> {
+        let number = key.strip_prefix(VALUES)?.first_chunk()?;
+        Some(JobId(u64::from_be_bytes(*number)))
+    }
 }
 
 pub(super) fn record_key(job: JobId) -> Vec<u8> {

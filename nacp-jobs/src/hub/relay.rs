@@ -208,6 +208,7 @@ impl Hub {
             let fits = self
                 .config
                 .check_size("checkpoint", checkpoint.as_ref().map_or(0, Payload::len));
+            let has_checkpoint = checkpoint.is_some() && fits.is_ok();
             if report.sequence > record.reports {
                 record.reports = report.sequence;
                 if let Some(log) = attempt.log.as_mut().filter(|_| !report.log.is_empty()) {
@@ -216,12 +217,17 @@ impl Hub {
                     self.store
                         .set(id, record, Field::Log, Some(wire::encode(log)));
                 }
-                if checkpoint.is_some() && fits.is_ok() {
+                if has_checkpoint {
                     (record.parts, record.losses) = (report.parts, 0);
                     self.store.set(id, record, Field::Checkpoint, checkpoint);
                 }
                 attempt.is_progress_unsaved = false;
                 self.store.save(id, record);
+            }
+            if has_checkpoint {
+                let commit = Commit::Checkpoint(id, request.running.clone());
+                self.store.after_commit(commit);
+                return Ok(());
             }
             answer = fits.map_or_else(
                 |error| Failure::new(error).answer("limit-reached"),

@@ -67,6 +67,15 @@ impl<C, R> Store<C, R> {
         self.journal.error().is_some()
     }
 
+    pub(super) fn is_blocked_by(&self, id: JobId, field: Field) -> bool {
+        self.journal.is_blocked_by(&field.key(id))
+    }
+
+    /// Returns the jobs with a value whose size may be why writes are failing.
+    pub(super) fn blocking_jobs(&self) -> Vec<JobId> {
+        self.journal.blocking().filter_map(Field::job_of).collect()
+    }
+
     pub(super) fn is_busy(&self) -> bool {
         self.error().is_none() && !(self.journal.is_idle() && self.reads.is_empty())
     }

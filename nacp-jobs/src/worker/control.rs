@@ -51,8 +51,12 @@ impl Worker {
             .answer
             .as_ref()
             .is_some_and(|answer| answer.result().is_some());
+        if is_abort && has_succeeded {
+            job.is_abort_deferred = true;
+            return self.discard_oversized(io, id);
+        }
         let is_ignored = match is_abort {
-            true => has_succeeded || job.is_aborted(),
+            true => job.is_aborted(),
             false => job.state == State::Committing || job.is_unreadable(),
         };
         if is_ignored {
@@ -78,6 +82,7 @@ impl Worker {
             self.store_header(id);
             self.store(id, |journal, _, _| journal.wait(id, Waiter::Abort));
             self.apply(io, id, Input::Abort);
+            self.discard_oversized(io, id);
         } else if let Some(wants_pause) = wants_pause {
             self.set_paused(io, id, wants_pause);
         }

@@ -37,6 +37,8 @@ pub(super) struct Job {
     pub(super) is_accepted: bool,
     pub(super) is_restored: bool,
     pub(super) is_abort_committed: bool,
+    /// Whether an abort has arrived after the success. It applies only if that cannot be stored.
+    pub(super) is_abort_deferred: bool,
     pub(super) wants_pause: bool,
     /// The queue position as last refreshed.
     pub(super) place: u64,
@@ -84,6 +86,7 @@ impl Job {
             is_accepted: true,
             is_restored: false,
             is_abort_committed: false,
+            is_abort_deferred: false,
             wants_pause: record.is_paused,
             place: 0,
             detail: None,

@@ -254,7 +254,8 @@ impl Worker {
             .journal
             .as_mut()
             .map(|journal| journal.failed(io, error, Timer::StoreRetry));
-        for (id, waiter) in waiters.unwrap_or_default() {
+        let waiters = waiters.unwrap_or_default();
+        for &(id, waiter) in &waiters {
             let state = self.jobs.get(&id).map(|job| job.state);
             match waiter {
                 Waiter::Accept => {
@@ -271,6 +272,9 @@ impl Worker {
                     self.store(id, |journal, _, _| journal.wait(id, waiter));
                 }
             }
+        }
+        for (id, _) in waiters {
+            self.discard_oversized(io, id);
         }
         if self.phase == Phase::Terminated {
             self.abandon_store(io);

@@ -200,7 +200,8 @@ impl Worker {
             let until = self.clock.micros(io.after(self.config.keep_results));
             let mut outcome = outcome(job, &answer, verdict, until);
             // Its callers have not learned of an abort that a crash interrupted.
-            outcome.summary.is_reported &= from.has_run() || !job.is_abort_committed;
+            outcome.summary.is_reported &=
+                from.has_run() || from == State::Committing || !job.is_abort_committed;
             job.detail().outcome = Some(Box::new(outcome));
             self.store_outcome(id);
         }

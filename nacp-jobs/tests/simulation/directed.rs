@@ -7,11 +7,12 @@ mod workers;
 
 use std::time::Duration;
 
-use nacp_jobs::Config;
+use nacp_jobs::{Config, HubConfig};
 
 use crate::history::{Fact, Reply};
 use crate::scenario::{
-    Action, CALLERS, Call, Cluster, Command, Faults, Host, JOBS, KEYS, Scenario, WORKERS, Work,
+    Action, CALLERS, Call, Cluster, Command, Faults, HUBS, Host, HubSetup, JOBS, KEYS, Scenario,
+    WORKERS, Work,
 };
 use crate::world::World;
 
@@ -44,6 +45,20 @@ fn cluster(workers: usize) -> Scenario {
         calls: Vec::new(),
         actions: Vec::new(),
     }
+}
+
+/// Returns two callers, a hub and one worker.
+fn with_hub() -> Scenario {
+    let mut scenario = cluster(1);
+    let mut config = HubConfig::new(JOBS);
+    config.keep_results = scenario.cluster.config.keep_results;
+    scenario.cluster.hub = Some(HubSetup {
+        hosts: &HUBS[..1],
+        config,
+        plain: None,
+    });
+    (scenario.cluster.stored, scenario.cluster.heartbeat) = (&[], Some(5000));
+    scenario
 }
 
 /// Returns a keyed job of four steps of 100 ms, each with a checkpoint.

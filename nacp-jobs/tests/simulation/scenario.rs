@@ -114,6 +114,8 @@ pub(crate) enum Quirk {
     DeclinesOnce,
     IgnoresInterrupts,
     RespondsEarly,
+    /// Returns a result that no disk takes.
+    Oversized,
     /// Crashes the process after its first step.
     Poison,
 }

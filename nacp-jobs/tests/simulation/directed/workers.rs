@@ -193,3 +193,30 @@ fn an_abort_reaches_a_stored_job_that_waits_for_its_handler() {
         );
     }
 }
+
+#[test]
+fn an_abort_frees_a_store_that_cannot_take_the_result() {
+    // While the handler runs, as its result is written, and after that has failed.
+    for at in [300, 500, 501, 502, 3000] {
+        for mut scenario in [cluster(1), super::with_hub()] {
+            let worker = scenario.cluster.hubs().first().copied().or(Some(WORKER));
+            scenario.works[0].quirk = Some(Quirk::Oversized);
+            scenario.works.push(work(1));
+            scenario.submit(100, Call { worker, ..direct() });
+            scenario.at(at, CALLER, Action::Call(0, Command::Abort));
+            scenario.submit(
+                9000,
+                Call {
+                    work: 1,
+                    worker,
+                    ..direct()
+                },
+            );
+            let world = scenario.run();
+            assert_eq!(
+                [world.reply(0), world.reply(1)],
+                [Reply::error("aborted"), world.result(1)]
+            );
+        }
+    }
+}

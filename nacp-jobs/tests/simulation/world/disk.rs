@@ -10,6 +10,9 @@ use crate::history::Fact;
 use crate::scenario::{Boundary, DAMAGED, HUBS, Host, app_of};
 use crate::stored::{self, ARGUMENT, Entries, RESULT};
 
+/// A write with a longer value fails.
+pub(super) const MAX_VALUE: usize = 100_000;
+
 #[derive(Default)]
 pub(super) struct Disk {
     pub(super) entries: Entries,
@@ -41,9 +44,11 @@ impl Process {
             .crash
             .take_if(|(skip, ..)| std::mem::replace(skip, skip.saturating_sub(1)) == 0);
         self.exit = crash.map(|(_, boundary, downtime)| (downtime, Some(boundary)));
+        let mut values = changes.iter().flat_map(|(_, value)| value);
+        let fits = values.all(|value| value.len() <= MAX_VALUE);
         let (boundary, is_ok) = (
             crash.map(|(_, boundary, _)| boundary),
-            disk.failing_until <= at,
+            disk.failing_until <= at && fits,
         );
         if (is_ok || disk.is_ambiguous) && boundary != Some(Boundary::BeforeCommit) {
             env.commit(app_of(self.host), changes);

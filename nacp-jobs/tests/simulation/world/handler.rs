@@ -8,6 +8,7 @@ use nacp_proto::{MessageId, Payload, Signal};
 
 use super::Env;
 use super::calls::{argument, call_of};
+use super::disk::MAX_VALUE;
 use super::process::{Input, Process, Waiter};
 use crate::history::{End, Fact};
 use crate::scenario::{ABILITY, Quirk, Work};
@@ -254,9 +255,14 @@ impl Process {
                 self.endpoint.respond(now, id, number(name as u64), token);
             }
             Operation::Return(end) => {
-                self.runs.remove(&id);
+                let answer = match self.runs.remove(&id).unwrap().work.quirk {
+                    Some(Quirk::Oversized) => {
+                        Answer::ok(Payload::new(&"x".repeat(MAX_VALUE)).unwrap())
+                    }
+                    _ => answer(name, end),
+                };
                 env.record(self.host, Fact::Ended { run: name, end });
-                self.endpoint.handle_returned(now, id, answer(name, end));
+                self.endpoint.handle_returned(now, id, answer);
             }
             Operation::Crash => self.exit = Some((100, None)),
         }
