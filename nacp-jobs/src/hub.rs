@@ -34,6 +34,7 @@ use crate::io::{Alarm, HubPurpose, HubTimer, Io, Purpose, Timer};
 use crate::keyed::Keyed;
 use crate::mailbox::Mailbox;
 use crate::readers::Readers;
+use crate::uptime::Uptime;
 use attempts::Attempt;
 pub use config::{HubConfig, HubJob};
 pub use index::{HubIndex, HubStoreError};
@@ -83,6 +84,7 @@ enum Read {
 pub(crate) struct Hub {
     config: HubConfig,
     clock: WallClock,
+    uptime: Uptime,
     store: Store<Commit, Read>,
     table: Table,
     attempts: BTreeMap<JobId, Attempt>,
@@ -101,7 +103,15 @@ pub(crate) struct Hub {
 impl Hub {
     pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, index: HubIndex) -> Self {
         let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
+        let finished = index
+            .jobs
+            .iter()
+            .filter(|(_, job)| job.stage().is_finished());
+        let outcomes = finished.map(|(_, job)| (job.record.boot, job.record.at.unwrap_or(0)));
+        let has_outcomes = outcomes.clone().next().is_some();
+        let ledger = meta.uptime.clone().unwrap_or_default();
         let mut hub = Self {
+            uptime: Uptime::new(io.now, config.keep_results, ledger, outcomes),
             clock: WallClock::new(io.now, unix),
             store: Store::new(meta),
             table: Table::new(&config.jobs),
@@ -120,6 +130,9 @@ impl Hub {
             hub.restore(io, id, job);
         }
         hub.evict();
+        if has_outcomes {
+            hub.schedule_uptime(io);
+        }
         let names = hub.table.queues.keys().cloned().collect();
         let capacity = hub.config.max_jobs.saturating_mul(2).max(MIN_OWN_REQUESTS);
         io.open_loopback(names, Keyed::name_of, capacity);
@@ -277,6 +290,7 @@ impl Hub {
         match timer {
             _ if self.is_closed => {}
             HubTimer::Tick => self.handle_tick(io, directory),
+            HubTimer::Uptime => self.save_uptime(io),
             HubTimer::Deadline => self.handle_deadlines(io),
             HubTimer::Worker(app) => {
                 if let Some(worker) = self.workers.change(&app) {

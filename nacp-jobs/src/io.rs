@@ -59,6 +59,7 @@ pub(crate) enum Purpose {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     Retention,
+    Uptime,
     StoreRetry,
     StoreLinger,
     Positions(HandlerId),
@@ -95,6 +96,7 @@ pub(crate) enum HubPurpose {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum HubTimer {
     Tick,
+    Uptime,
     /// A retry delay, an attempt timeout or a retention period ends.
     Deadline,
     Worker(AppId),

@@ -29,6 +29,7 @@ mod status;
 mod submission;
 #[cfg(test)]
 mod table;
+mod uptime;
 pub mod wire;
 mod worker;
 

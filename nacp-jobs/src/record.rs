@@ -5,6 +5,9 @@
 //!
 //! Format 1 has no version number, and stores a success as `Argument`, `Result` and `Until`. Format 2 adds keys to
 //! [`Header`] and stores every outcome as `Summary` and `Result`. Both are read; format 2 is written.
+//!
+//! While outcomes from before a restart are retained, the entry [`UPTIME`] holds a [`Ledger`]. Releases up to 0.2.1 ignore it
+//! and [`Summary::boot`].
 
 use std::collections::BTreeMap;
 
@@ -14,8 +17,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
 use crate::ids::JobKey;
+use crate::uptime::Ledger;
 
 pub(crate) const FORMAT: u32 = 2;
+
+/// The key of the one entry that belongs to no job.
+pub(crate) const UPTIME: &[u8] = b"uptime";
 
 /// Precedes the scope at the end of an entry key. UTF-8 never contains it, so no idempotency key can imitate a scope.
 const SCOPE: u8 = 0xff;
@@ -92,6 +99,13 @@ pub(crate) struct Summary {
     pub(crate) is_reported: bool,
     pub(crate) parts: u64,
     pub(crate) checkpoint_parts: u64,
+    /// The boot of the worker in which the job finished.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) boot: u32,
+}
+
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 #[derive(Debug)]
@@ -154,6 +168,17 @@ fn parse_key(bytes: &[u8]) -> Option<(JobKey, u8)> {
     ))
 }
 
+/// Takes the ledger out of the contents of a store. A damaged one is read as empty, which only extends retention.
+pub(crate) fn take_ledger(entries: &mut Vec<(Vec<u8>, Vec<u8>)>) -> Option<Ledger> {
+    let index = entries.iter().position(|(key, _)| key == UPTIME)?;
+    let value = Payload::from_received(entries.swap_remove(index).1).ok();
+    Some(
+        value
+            .and_then(|value| value.decode().ok())
+            .unwrap_or_default(),
+    )
+}
+
 /// Decodes the contents of a store, oldest job first.
 pub(crate) fn read(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Vec<(JobKey, Record)> {
     let mut jobs = BTreeMap::<JobKey, Fields>::new();
@@ -169,9 +194,9 @@ pub(crate) fn read(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Vec<(JobKey, Record)> {
         |(key, fields): (_, Fields)| (key, fields.record().unwrap_or_else(Record::Unreadable));
     let mut records: Vec<_> = jobs.into_iter().map(decode).collect();
     records.sort_by_key(|(_, record)| match record {
-        Record::Unfinished(job) => job.header.since,
-        Record::Finished(job) => job.summary.until,
-        Record::Unreadable(_) => 0,
+        Record::Unfinished(job) => (0, job.header.since),
+        Record::Finished(job) => (job.summary.boot, job.summary.until),
+        Record::Unreadable(_) => (0, 0),
     });
     records
 }
@@ -203,6 +228,7 @@ impl Fields {
                 is_reported: false,
                 parts: 0,
                 checkpoint_parts: 0,
+                boot: 0,
             },
             None => versioned(&self.required(Field::Summary)?)?,
         };

@@ -7,6 +7,7 @@ mod admission;
 mod attempt;
 mod attempts;
 mod control;
+mod expiry;
 mod index;
 mod job;
 mod oversized;
@@ -34,6 +35,7 @@ use crate::journal::Journal;
 use crate::mailbox::Interrupted;
 use crate::pool::Pool;
 use crate::readers::Readers;
+use crate::uptime::{Ledger, Uptime};
 use attempts::Hubs;
 use index::KeyIndex;
 use job::Job;
@@ -75,6 +77,10 @@ pub(crate) struct Worker {
     hubs: Hubs,
     retention: Retention,
     retention_alarm: Alarm,
+    uptime: Uptime,
+    uptime_alarm: Alarm,
+    /// Whether the store may hold a ledger.
+    has_ledger: bool,
     /// When a commit last started a handler, unless a write has begun since.
     started_at: Option<Instant>,
     journal: Option<Journal>,
@@ -84,6 +90,9 @@ pub(crate) struct Worker {
 impl Worker {
     pub(crate) fn new(config: Config, now: Instant, unix: Duration) -> Self {
         Self {
+            uptime: Uptime::new(now, config.keep_results, Ledger::default(), []),
+            uptime_alarm: Alarm::default(),
+            has_ledger: false,
             config,
             phase: Phase::Serving,
             clock: WallClock::new(now, unix),

@@ -39,7 +39,8 @@ impl Builder {
     /// Sets how long the outcome of a keyed job is retained. Default 10 minutes.
     ///
     /// A caller that returns later gets [`RequestError::Expired`](crate::RequestError::Expired). After a restart, stored
-    /// outcomes can be joined for another full period.
+    /// outcomes can be joined for another full period. That one counts only the time for which the worker runs, and further
+    /// restarts do not renew it.
     pub const fn keep_results(mut self, time: Duration) -> Self {
         self.jobs.keep_results = time;
         self

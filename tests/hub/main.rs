@@ -27,4 +27,5 @@ mod leases;
 mod limits;
 mod outages;
 mod oversized;
+mod retention;
 mod retries;

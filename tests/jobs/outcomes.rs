@@ -15,6 +15,8 @@ in_each_topology! {
     an_explicit_run_starts_again_once_the_failure_was_reported,
     a_retry_resumes_from_the_checkpoint_only_on_request,
     retention_lasts_one_period_after_a_wall_clock_step,
+    outcomes_expire_although_the_worker_crashes_more_often,
+    graceful_restarts_lose_no_retention_time_and_downtime_counts_for_nothing,
 }
 
 async fn sleep_past_retention(cluster: &Cluster, job: Job) {
@@ -146,5 +148,45 @@ async fn retention_lasts_one_period_after_a_wall_clock_step(cluster: &mut Cluste
         assert_fails!(join(&caller, id).await, NotFound);
         assert_eq!(cluster.disk("a").state().entries.len(), 0);
     }
+    Ok(())
+}
+
+async fn outcomes_expire_although_the_worker_crashes_more_often(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.pair().await;
+    for id in 0..20 {
+        assert_eq!(result(submit(&caller, work(id, 0)).await).await, Ok(id));
+        cluster.restart("a").await;
+        pass(119.0).await;
+        if let Some(oldest) = id.checked_sub(4) {
+            assert_eq!(join(&caller, oldest).await, Ok(oldest));
+        }
+        // A crash loses up to a fifth of the time since the start.
+        if let Some(expired) = id.checked_sub(7) {
+            assert_fails!(join(&caller, expired).await, NotFound);
+        }
+    }
+    pass(600.0).await;
+    assert_eq!(cluster.disk("a").state().entries.len(), 0);
+    Ok(())
+}
+
+async fn graceful_restarts_lose_no_retention_time_and_downtime_counts_for_nothing(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let caller = cluster.pair().await;
+    result(submit(&caller, work(1, 0)).await).await?;
+    for _ in 0..2 {
+        cluster.drain("a").await;
+        pass(700.0).await;
+        cluster.worker("a").await;
+        pass(250.0).await;
+    }
+    cluster.drain("a").await;
+    cluster.worker("a").await;
+    pass(99.0).await;
+    assert_eq!(join(&caller, 1).await, Ok(1));
+    pass(2.0).await;
+    assert_fails!(join(&caller, 1).await, NotFound);
+    assert_eq!(cluster.disk("a").state().entries.len(), 0);
     Ok(())
 }

@@ -91,6 +91,7 @@ impl Endpoint {
         let io = &mut self.io;
         match timer {
             Timer::Retention => self.worker.expire(io),
+            Timer::Uptime => self.worker.save_uptime(io),
             Timer::StoreLinger => self.worker.flush(io),
             Timer::StoreRetry => self.worker.handle_store_retry(),
             Timer::Positions(handler) => self.worker.handle_positions_due(handler),

@@ -26,6 +26,9 @@ impl Endpoint {
         self.touch(now);
         self.route_local(now);
         self.worker.close();
+        if !self.has_terminated {
+            self.worker.save_uptime(&mut self.io);
+        }
         self.with_hub(Hub::close);
         let shutdown = self.shutdown.get_or_insert_with(|| Shutdown {
             tokens: Vec::new(),

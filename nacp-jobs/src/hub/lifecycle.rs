@@ -53,7 +53,8 @@ impl Hub {
                 self.after(
                     io,
                     keep.saturating_sub(Duration::from_millis(age))
-                        .max(keep.min(RESTART_GRACE)),
+                        .max(RESTART_GRACE)
+                        .min(self.uptime.remaining(record.boot)),
                 ),
             )
         } else if record.stage == JobStage::Delayed {
@@ -75,6 +76,18 @@ impl Hub {
         };
         self.restore_attempt(id, record);
         self.table.insert(id, job, deadline);
+    }
+
+    pub(super) fn schedule_uptime(&self, io: &mut Io) {
+        if let Some(at) = self.uptime.next_save(io.now) {
+            io.wake_after(at - io.now, Timer::Hub(HubTimer::Uptime));
+        }
+    }
+
+    pub(super) fn save_uptime(&mut self, io: &mut Io) {
+        self.store.meta.uptime = Some(self.uptime.ledger(io.now));
+        self.store.save_meta();
+        self.schedule_uptime(io);
     }
 
     /// Moves an unfinished job to another such stage, and stores its record.
@@ -184,7 +197,7 @@ impl Hub {
             job.stage()
         };
         let record = &mut job.record;
-        (record.stage, record.at) = (stage, Some(now));
+        (record.stage, record.at, record.boot) = (stage, Some(now), self.uptime.boot);
         record.error = answer.why().zip(error_text(&answer)).map(|(why, text)| {
             Box::new(Error {
                 why: Text::new(why),

@@ -16,7 +16,8 @@ use crate::digest::Digest;
 use crate::history::{AttemptInfo, JobStage};
 use crate::ids::{JobId, JobKey};
 use crate::log::Log;
-use crate::record::SubmissionId;
+use crate::record::{SubmissionId, is_default};
+use crate::uptime::Ledger;
 
 pub(super) const FORMAT: u32 = 1;
 pub(super) const META: &[u8] = b"HM";
@@ -30,6 +31,9 @@ pub(super) struct Meta {
     /// Distinguishes the attempt keys of different stores.
     id: Text,
     pub(super) last_job: u64,
+    /// Releases up to 0.2.1 drop it and [`Record::boot`], which only extends retention.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) uptime: Option<Ledger>,
 }
 
 impl Meta {
@@ -39,6 +43,7 @@ impl Meta {
             format: FORMAT,
             id: format!("{id:012x}").into(),
             last_job: 0,
+            uptime: None,
         }
     }
 
@@ -134,6 +139,9 @@ pub(super) struct Record {
     pub(super) total_parts: u64,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) error: Option<Box<Error>>,
+    /// The boot of the hub in which the job last finished.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) boot: u32,
 }
 
 /// Why a job failed or was aborted.
@@ -171,6 +179,7 @@ impl Record {
             is_aborted: false,
             total_parts: 0,
             error: None,
+            boot: 0,
         }
     }
 
@@ -201,10 +210,6 @@ impl Record {
     pub(super) fn set_submission(&mut self, submission: SubmissionId) {
         self.submission = (submission != (self.id.clone(), 0)).then(|| Box::new(submission));
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 pub(super) fn answer(why: Option<Text>, result: Option<Payload>) -> Answer {

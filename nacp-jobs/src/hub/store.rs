@@ -86,7 +86,7 @@ impl<C, R> Store<C, R> {
         JobId(self.meta.last_job)
     }
 
-    fn save_meta(&mut self) {
+    pub(super) fn save_meta(&mut self) {
         self.journal.put(META.to_vec(), Some(encode(&self.meta)));
     }
 

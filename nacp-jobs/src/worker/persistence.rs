@@ -1,4 +1,4 @@
-//! Storing, restoring and retaining jobs (specification, 15.4).
+//! Storing and restoring jobs (specification, 15.4).
 
 use std::time::Duration;
 
@@ -6,10 +6,8 @@ use nacp_link::Undelivered;
 use nacp_proto::{Headers, MessageId, Payload};
 
 use super::job::Job;
-use super::retention::Retained;
 use super::state::{Input, State};
 use super::{Phase, Worker};
-use crate::clock::WallClock;
 use crate::digest::Digest;
 use crate::effect::{Change, Effect};
 use crate::failure::Failure;
@@ -25,18 +23,18 @@ const MAX_STARTS: u32 = 5;
 /// How long the acceptance of queued jobs waits to share a write with the outcome of a job that has just started.
 const LINGER: Duration = Duration::from_millis(1);
 
-/// A larger step of the wall clock, in microseconds, is corrected in the stored outcomes.
-const MAX_CLOCK_STEP: u64 = 10_000_000;
-
 pub(super) const fn is_crashing(job: &Job) -> bool {
     job.header.starts >= MAX_STARTS
 }
 
 impl Worker {
     /// Takes over the contents of a store. Returns whether any job is unfinished.
-    pub(crate) fn restore(&mut self, io: &mut Io, entries: Vec<(Vec<u8>, Vec<u8>)>) -> bool {
+    pub(crate) fn restore(&mut self, io: &mut Io, mut entries: Vec<(Vec<u8>, Vec<u8>)>) -> bool {
         self.journal = Some(Journal::default());
-        for (key, record) in record::read(entries) {
+        let ledger = record::take_ledger(&mut entries);
+        let (has_ledger, records) = (ledger.is_some(), record::read(entries));
+        self.restore_uptime(io, ledger.unwrap_or_default(), &records);
+        for (key, record) in records {
             match record {
                 Record::Unfinished(record) => self.restore_job(io, key, record),
                 Record::Finished(record) => {
@@ -53,6 +51,7 @@ impl Worker {
                 }
             }
         }
+        self.count_uptime(io, has_ledger);
         self.resume_restored(io);
         for job in self
             .jobs
@@ -297,81 +296,6 @@ impl Worker {
             journal.end_backoff();
         }
     }
-
-    /// Retains an outcome, which answers unmarked requests for the time `fresh`.
-    pub(super) fn retain(
-        &mut self,
-        io: &mut Io,
-        key: JobKey,
-        record: Finished,
-        fresh: Duration,
-    ) -> JobId {
-        let (id, expires) = (JobId(io.next_id()), io.after(self.config.keep_results));
-        let fresh_until = io.after(fresh).min(expires);
-        self.retention.insert(Retained {
-            id,
-            key,
-            record,
-            fresh_until,
-            expires,
-        });
-        while let Some((evicted, limit)) = self.retention.excess(&self.config) {
-            if let Some(JobKey { name, key, .. }) = self.forget(evicted) {
-                tracing::warn!(job = %name, key = key.as_str(), limit, "evicted a retained outcome early");
-            }
-        }
-        self.expire(io);
-        id
-    }
-
-    pub(crate) fn expire(&mut self, io: &mut Io) {
-        while let Some(oldest) = self
-            .retention
-            .oldest()
-            .filter(|oldest| oldest.expires <= io.now)
-        {
-            self.forget(oldest.id);
-        }
-        let next = self.retention.oldest().map(|oldest| oldest.expires);
-        io.set(&mut self.retention_alarm, Timer::Retention, next);
-    }
-
-    fn forget(&mut self, id: JobId) -> Option<JobKey> {
-        let key = self.retention.remove(id)?.key;
-        if self.by_key.find(&self.jobs, &key).is_none() {
-            self.store_discarded(&key);
-        }
-        Some(key)
-    }
-
-    /// Notes that a caller has acknowledged a failure.
-    pub(crate) fn handle_reported(&mut self, id: JobId) {
-        if let Some(outcome) = self.retention.get_mut(id)
-            && !std::mem::replace(&mut outcome.record.summary.is_reported, true)
-            && self.by_key.find(&self.jobs, &outcome.key).is_none()
-            && let Some(journal) = &mut self.journal
-        {
-            write_summary(journal, outcome);
-        }
-    }
-
-    pub(crate) fn set_wall_clock(&mut self, io: &Io, unix: Duration) {
-        let clock = WallClock::new(io.now, unix);
-        if clock.micros(io.now).abs_diff(self.clock.micros(io.now)) <= MAX_CLOCK_STEP {
-            return;
-        }
-        self.clock = clock;
-        for outcome in self.retention.iter_mut() {
-            outcome.record.summary.until = clock.micros(outcome.fresh_until);
-            if let Some(journal) = self
-                .journal
-                .as_mut()
-                .filter(|_| self.by_key.find(&self.jobs, &outcome.key).is_none())
-            {
-                write_summary(journal, outcome);
-            }
-        }
-    }
 }
 
 fn write_outcome(journal: &mut Journal, key: &JobKey, outcome: &Finished) {
@@ -379,14 +303,4 @@ fn write_outcome(journal: &mut Journal, key: &JobKey, outcome: &Finished) {
     journal.set(key, Field::Summary, Some(encode(&outcome.summary)));
     journal.set(key, Field::Result, Some(outcome.payload.clone()));
     journal.set(key, Field::Checkpoint, outcome.checkpoint.clone());
-}
-
-fn write_summary(journal: &mut Journal, outcome: &Retained) {
-    journal.set(
-        &outcome.key,
-        Field::Summary,
-        Some(encode(&outcome.record.summary)),
-    );
-    // The format 1 entry would take precedence.
-    journal.set(&outcome.key, Field::Until, None);
 }

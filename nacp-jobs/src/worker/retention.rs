@@ -18,7 +18,7 @@ const TOMBSTONES: usize = 16_384;
 
 #[derive(Debug)]
 pub(super) struct Retained {
-    /// Issued when the outcome is retained. All are retained equally long, so this is also the order of expiry.
+    /// Issued when the outcome is retained, or restored in the order of its boot. This is also the order of expiry.
     pub(super) id: JobId,
     pub(super) key: JobKey,
     pub(super) record: Finished,

@@ -198,7 +198,7 @@ impl Worker {
         }
         if job.key.is_some() {
             let until = self.clock.micros(io.after(self.config.keep_results));
-            let mut outcome = outcome(job, &answer, verdict, until);
+            let mut outcome = outcome(job, &answer, verdict, until, self.uptime.boot);
             // Its callers have not learned of an abort that a crash interrupted.
             outcome.summary.is_reported &=
                 from.has_run() || from == State::Committing || !job.is_abort_committed;
@@ -319,7 +319,7 @@ impl Worker {
     }
 }
 
-fn outcome(job: &mut Job, answer: &Answer, verdict: Verdict, until: u64) -> Finished {
+fn outcome(job: &mut Job, answer: &Answer, verdict: Verdict, until: u64, boot: u32) -> Finished {
     let marked = job.header.submission.as_deref().cloned();
     Finished {
         summary: Summary {
@@ -333,6 +333,7 @@ fn outcome(job: &mut Job, answer: &Answer, verdict: Verdict, until: u64) -> Fini
             is_reported: verdict == Verdict::Aborted,
             parts: job.detail().next_part,
             checkpoint_parts: job.header.parts,
+            boot,
         },
         payload: detached(answer.payload()),
         checkpoint: job

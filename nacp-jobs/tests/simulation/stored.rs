@@ -14,6 +14,8 @@ pub(crate) const ARGUMENT: u8 = 1;
 pub(crate) const CHECKPOINT: u8 = 2;
 pub(crate) const RESULT: u8 = 3;
 pub(crate) const SUMMARY: u8 = 7;
+/// The key of the one entry that belongs to no job.
+pub(crate) const UPTIME: &[u8] = b"uptime";
 
 /// What a store holds under one key.
 #[derive(Debug, Clone, PartialEq, Eq)]

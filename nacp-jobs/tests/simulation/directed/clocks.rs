@@ -1,6 +1,6 @@
 //! Retention and queue order when the wall clock steps (specification, 15.4.6).
 
-use super::{WORKER, cluster, direct, join, work};
+use super::{WORKER, cluster, direct, join, with_hub, work};
 use crate::history::Reply;
 use crate::scenario::{Action, Call};
 
@@ -41,6 +41,30 @@ fn after_a_step_during_downtime_an_outcome_can_be_joined_for_one_period() {
             [world.reply(1), world.reply(2)],
             [world.result(0), Reply::error("not-found")]
         );
+    }
+}
+
+#[test]
+fn an_outcome_expires_after_one_period_of_running_time_between_crashes() {
+    for seconds in [0, DAY, -DAY] {
+        for mut scenario in [cluster(1), with_hub()] {
+            let owner = scenario.cluster.hubs().first().copied().unwrap_or(WORKER);
+            let worker = Some(owner);
+            scenario.submit(100, Call { worker, ..direct() });
+            // Each boot lasts 5.5 s, of which 5 s are saved. The fifth has nothing left of the 20 s.
+            for boot in 0..5 {
+                let at = 1000 + boot * 10_000;
+                scenario.at(at, owner, Action::Crash { time: 4500 });
+                scenario.at(at + 1, owner, Action::StepClock { seconds });
+                scenario.submit(at + 9000, Call { worker, ..join() });
+            }
+            let world = scenario.run();
+            assert_eq!(
+                [world.reply(4), world.reply(5)],
+                [world.result(0), Reply::error("not-found")],
+                "{owner} {seconds}"
+            );
+        }
     }
 }
 

@@ -175,6 +175,7 @@ fn a_truncated_or_missing_entry_quarantines_only_its_own_job() {
                     "field {} with length {len:?}",
                     key[0]
                 );
+                world.store(WORKER).remove(crate::stored::UPTIME);
                 assert_eq!(*world.store(WORKER), damaged);
             }
         }

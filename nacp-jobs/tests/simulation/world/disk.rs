@@ -8,7 +8,7 @@ use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::history::Fact;
 use crate::scenario::{Boundary, DAMAGED, HUBS, Host, app_of};
-use crate::stored::{self, ARGUMENT, Entries, RESULT};
+use crate::stored::{self, ARGUMENT, Entries, RESULT, UPTIME};
 
 /// A write with a longer value fails.
 pub(super) const MAX_VALUE: usize = 100_000;
@@ -95,6 +95,7 @@ impl Env {
         }
         let jobs: BTreeSet<_> = changes
             .iter()
+            .filter(|(key, _)| key != UPTIME)
             .map(|(key, _)| stored::parse_key(key))
             .collect();
         for (name, key) in jobs.into_iter().filter(|(_, key)| *key != DAMAGED) {
@@ -112,7 +113,7 @@ impl Env {
         };
         if entries
             .keys()
-            .any(|key| stored::parse_key(key).1 == DAMAGED)
+            .any(|key| key != UPTIME && stored::parse_key(key).1 == DAMAGED)
         {
             return false;
         }
