@@ -176,12 +176,14 @@ export class Job extends Stream {
   }
 
   async abort() {
-    if (!this.#options.key || this.hasEnded) return this.#steer("abort");
+    const { key } = this.#options;
+    // A hub stores a job without a key too.
+    if (this.hasEnded || (!key && !this.#submission.isStored)) return this.#steer("abort");
     this.#submission.isAborted = true;
     const ended = this.#response.catch((error) => {
       if (!this.#isAnswered) throw error;
     });
-    const confirmed = this.#signals.send("abort").then(() => this.#submission.isStored && this.#abortConfirmed, () => ended);
+    const confirmed = this.#steer("abort").then(() => this.#submission.isStored && this.#abortConfirmed, () => ended);
     await Promise.race([confirmed, ended]);
   }
 

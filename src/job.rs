@@ -392,12 +392,16 @@ impl Job {
     /// If the worker's or hub's store is failing, the abort discards the job's uncommitted argument, checkpoint or result if
     /// that exceeds 1 KiB. A value that does not fit therefore blocks the store only until its job is aborted.
     ///
-    /// A job from [`run_any`](crate::NApp::run_any) waits only for the [failover delay](crate::Builder::failover_delay). A
-    /// worker that is unreachable for longer keeps running it until it returns.
+    /// A job from [`run_any`](crate::NApp::run_any) waits only for the [failover delay](crate::Builder::failover_delay), and
+    /// only for workers that this app has seen with the job.
     ///
     /// # Errors
     ///
     /// [`SendError`] if the abort was not delivered or not permitted.
+    ///
+    /// [`Undelivered::AbortPending`] if the failover delay has passed and the worker may still run the job. The handle's
+    /// response is [`RequestError::Aborted`], and this app stops the run when the worker returns, but forgets to if it ends
+    /// first. For a keyed job, call `abort` again to wait up to 120 s for the worker to confirm it.
     ///
     /// # Cancel safety
     ///

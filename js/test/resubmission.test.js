@@ -176,3 +176,13 @@ test("gaps are unknown with a worker that does not number its parts", async (t) 
   const { job } = await caller(t, { wire: 1 });
   assert.deepEqual([job.missedParts, job.repeatedParts], [undefined, undefined]);
 });
+
+test("the abort of a hub's job without a key completes when it is committed", async (t) => {
+  const session = await caller(t, { key: undefined, status: { isStored: true } });
+  const abort = watch(session.job.abort());
+  await session.ackSignals();
+  assert.deepEqual([session.signals(), abort.state], [["abort"], "pending"]);
+  session.report({ isStored: true, isAborted: true });
+  await settled();
+  assert.equal(abort.state, "resolved");
+});

@@ -141,9 +141,12 @@ impl Caller {
 
     /// Unassigns a call for failover. Returns whether a request was outstanding.
     pub(crate) fn recall(&mut self, io: &mut Io, id: CallId) -> bool {
-        let Some(call) = self.calls.get(&id) else {
+        let Some(call) = self.calls.get_mut(&id) else {
             return false;
         };
+        if call.first.is_some() {
+            call.leave_behind(call.worker().clone());
+        }
         if let Some((request, _)) = &call.request
             && !call.has_key()
             && call.submission.request.kind == RequestKind::Event
@@ -156,6 +159,13 @@ impl Caller {
         let had_request = call.state.has_request();
         self.apply(io, id, Input::Recall);
         had_request
+    }
+
+    /// Notes that the worker whose job an unassigned call was about to join has been given up.
+    pub(crate) fn leave_behind(&mut self, id: CallId, worker: &AppId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.leave_behind(worker.clone());
+        }
     }
 
     pub(crate) fn has_notes(&self) -> bool {
@@ -417,6 +427,9 @@ impl Caller {
             return call.refresh(io, id);
         }
 
+        if call.abort.is_none() {
+            call.left_behind.clear();
+        }
         call.holder = Some(Box::new(Holder {
             app: call.worker().clone(),
             is_stored: call.status.is_stored,
@@ -471,6 +484,9 @@ impl Caller {
         } else if call.state == State::Unassigned {
             self.note(id, Note::Aborted);
         } else if call.state == State::Finished {
+            if let Some(worker) = call.left_behind.last() {
+                call.submission.request.to = worker.clone();
+            }
             (call.deadline, call.away_deadline) = (Some(io.after(LATE_ABORT)), None);
             self.apply(io, id, Input::Reopen);
         } else {
@@ -521,7 +537,9 @@ impl Caller {
         call.emit(io, Effect::Finished { call: id, outcome });
         (call.is_reported, call.is_dispatched) = (true, false);
         // A keyed job that was given up may still run, so its handle can still abort it.
-        if failure.is_none() || !call.has_key() || call.first.is_none() || call.is_released {
+        let is_pending = call.abort.is_some() && !call.left_behind.is_empty();
+        let may_run = is_pending || (failure.is_some() && call.first.is_some());
+        if !may_run || !call.has_key() || call.is_released {
             self.calls.remove(&id);
         }
     }

@@ -324,6 +324,9 @@ impl Endpoint {
 
     /// Signals a job, whichever request or worker it has now or gets later. The token settles on delivery.
     ///
+    /// An abort of a stored job settles when it is committed. A dispatched one fails with [`Undelivered::AbortPending`] if a
+    /// worker that may run the job stays unreachable for the failover delay; repeating it waits for that worker.
+    ///
     /// Returns `false`, and does not settle the token, if the call has finished.
     pub fn signal(&mut self, now: Instant, call: CallId, signal: Signal, token: Token) -> bool {
         self.touch(now);

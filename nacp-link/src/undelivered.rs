@@ -45,6 +45,8 @@ reasons! {
     Poisoned = "poisoned",
     /// Its request or subscription has already ended.
     Discarded = "discarded",
+    /// It is an abort that has not reached a worker which may still run the job. Only this process remembers it.
+    AbortPending = "abort-pending",
 }
 
 /// Why a send was not queued. Its token never settles.

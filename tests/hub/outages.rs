@@ -7,6 +7,7 @@ use crate::database::Mode;
 
 in_each_topology! {
     nothing_is_confirmed_before_it_is_committed,
+    the_abort_of_a_job_without_a_key_waits_for_its_commit,
     a_failing_store_refuses_new_jobs_and_loses_nothing,
     writes_whose_replies_were_lost_take_effect_once_across_a_restart,
     workers_continue_without_the_hub_and_checkpoints_wait,
@@ -37,6 +38,20 @@ async fn nothing_is_confirmed_before_it_is_committed(cluster: &mut Cluster) -> O
     cluster.hub().await;
     assert_eq!(result(job).await?, "done");
     assert_eq!(cluster.ends("k").await, [AttemptEnd::Succeeded]);
+    Ok(())
+}
+
+async fn the_abort_of_a_job_without_a_key_waits_for_its_commit(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    let named = caller.run("hub", "work", "named").await?;
+    for job in [named, caller.run_any::<()>("work", "any").start()?] {
+        within(5, job.accepted()).await?;
+        cluster.database.set(Mode::Stalled);
+        let mut abort = Box::pin(job.abort());
+        waits(60, &mut abort).await;
+        cluster.database.set(Mode::Healthy);
+        within(1, abort).await?;
+    }
     Ok(())
 }
 

@@ -2,22 +2,27 @@
 
 use std::pin::pin;
 
-use nacp::{Job, JobState};
+use nacp::{Job, JobState, NApp, SendError, Undelivered};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Outcome, join, pass, result, secs, submit};
+use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, secs, submit};
 use crate::work::{key, work};
 
 in_each_topology! {
     an_abort_during_the_retry_pause_is_final,
     an_abort_10_ms_after_a_restart_is_final,
     an_abort_waits_for_an_unreachable_worker,
+    an_abort_that_has_not_reached_the_holder_is_pending,
+    a_repeated_abort_waits_for_the_holder_and_is_durable,
+    an_abort_after_a_failover_is_confirmed_by_the_new_holder,
     a_completed_abort_survives_an_immediate_crash,
     a_pause_waits_for_the_restarted_worker,
     another_callers_resubmission_does_not_revive_an_aborted_job,
     an_explicit_run_after_an_abort_starts_again,
     timeout_and_max_away_withdraw_an_unsent_request,
 }
+
+const PENDING: Result<(), SendError> = Err(SendError::Undelivered(Undelivered::AbortPending));
 
 async fn assert_stays_aborted(cluster: &Cluster, job: Job) {
     let started = cluster.runs.started();
@@ -71,6 +76,63 @@ async fn an_abort_waits_for_an_unreachable_worker(cluster: &mut Cluster) -> Outc
         cluster.worker("a").await;
         abort.await?;
     }
+    assert_stays_aborted(cluster, job).await;
+    Ok(())
+}
+
+/// A dispatcher that has lost its only peer assumes that it is cut off itself, and does not fail over.
+async fn dispatcher(cluster: &mut Cluster) -> NApp {
+    cluster.custom_worker("idle", |builder, _| builder).await;
+    cluster.pair().await
+}
+
+async fn an_abort_that_has_not_reached_the_holder_is_pending(cluster: &mut Cluster) -> Outcome {
+    let caller = dispatcher(cluster).await;
+    let keyed = dispatch(&caller, work(1, 60));
+    let idempotent = caller.run_any::<u32>("work", &work(2, 60)).idempotent();
+    let idempotent = idempotent.start()?;
+    let aborted_later = dispatch(&caller, work(3, 60));
+    pass(5.0).await;
+    cluster.network.isolate("a");
+    pass(0.1).await;
+    let joining = dispatch(&caller, work(3, 60));
+    let (first, second, third) = tokio::join!(keyed.abort(), idempotent.abort(), joining.abort());
+    assert_eq!(
+        [first, second, third, aborted_later.abort().await],
+        [PENDING; 4]
+    );
+    assert_fails!(result(keyed).await, Aborted);
+    cluster.network.heal("a");
+    pass(100.0).await;
+    assert_eq!(cluster.runs.completed(), [0_u32; 0]);
+    Ok(())
+}
+
+async fn a_repeated_abort_waits_for_the_holder_and_is_durable(cluster: &mut Cluster) -> Outcome {
+    let job = dispatch(&dispatcher(cluster).await, work(1, 60));
+    job.accepted().await?;
+    cluster.crash("a").await;
+    assert_eq!(job.abort().await, PENDING);
+    let mut abort = pin!(job.abort());
+    assert!(timeout(secs(60), &mut abort).await.is_err());
+    cluster.worker("a").await;
+    abort.await?;
+    cluster.crash("caller").await;
+    cluster.restart("a").await;
+    assert_fails!(join(&cluster.caller("caller").await, 1).await, Aborted);
+    Ok(())
+}
+
+async fn an_abort_after_a_failover_is_confirmed_by_the_new_holder(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let job = dispatch(&cluster.pair().await, work(1, 60));
+    job.accepted().await?;
+    cluster.worker("b").await;
+    cluster.crash("a").await;
+    pass(10.0).await;
+    assert_eq!(cluster.runs.workers(), ["a", "b"]);
+    job.abort().await?;
     assert_stays_aborted(cluster, job).await;
     Ok(())
 }

@@ -149,6 +149,13 @@ pub(super) const TRAFFIC: &[Known] = &[
         advice: "respond to each request only once",
     },
     Known {
+        word: "abort-pending",
+        met: Met::Send,
+        meaning: "A dispatcher's abort has not reached a worker that may still run the job.",
+        heals: "When that worker returns, unless the dispatcher has restarted.",
+        advice: "abort the job again once its worker is reachable",
+    },
+    Known {
         word: "pending-overflow",
         met: Met::Report,
         meaning: "Too many messages are unacknowledged, so the oldest was evicted.",

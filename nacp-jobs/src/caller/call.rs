@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use nacp_link::{Refused, Request, Token};
+use nacp_link::{Refused, Request, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Payload, Signal};
 
 use super::parts::PartCursor;
@@ -60,6 +60,8 @@ pub(super) struct Call {
     shown: (JobState, bool),
     /// Set for good by an abort, with the tokens that wait for it to take effect.
     pub(super) abort: Option<Vec<Token>>,
+    /// The workers that may still run the job, although the call has left them and no other has taken it over.
+    pub(super) left_behind: Vec<AppId>,
     pub(super) signals: Signals,
     pub(super) parts: PartCursor,
     pub(super) deadline: Option<Instant>,
@@ -95,6 +97,7 @@ impl Call {
             status: Status::default(),
             shown: (JobState::Runs, false),
             abort: None,
+            left_behind: Vec::new(),
             signals: Signals::default(),
             parts: PartCursor::default(),
             away_deadline: None,
@@ -164,6 +167,9 @@ impl Call {
         self.status = Status::default();
         if self.abort.is_some() {
             self.signals.push(io, Signal::Abort, None);
+        } else if !self.has_key() {
+            // No acceptance will follow.
+            self.left_behind.clear();
         }
         self.emit(
             io,
@@ -247,14 +253,31 @@ impl Call {
 
     /// Returns whether the abort would hold even if this caller ended now.
     const fn is_abort_final(&self) -> bool {
-        let may_be_stored = self.has_key()
-            && self.wire >= wire::MARKED
-            && (self.status.is_stored || !self.status.is_accepted);
+        // A hub stores jobs without a key too.
+        let may_be_stored = self.status.is_stored
+            || (self.has_key() && self.wire >= wire::MARKED && !self.status.is_accepted);
         self.state.has_request()
             && (self.status.is_aborted || (self.signals.is_abort_delivered() && !may_be_stored))
     }
 
-    pub(super) fn settle_abort(&mut self, io: &mut Io, result: Result<(), nacp_link::Undelivered>) {
+    pub(super) fn leave_behind(&mut self, worker: AppId) {
+        if !self.left_behind.contains(&worker) {
+            self.left_behind.push(worker);
+        }
+    }
+
+    /// Notes that the current worker has answered for the job, and so is not left behind.
+    pub(super) fn reach_worker(&mut self) {
+        self.left_behind
+            .retain(|worker| *worker != self.submission.request.to);
+    }
+
+    /// A success is reported as pending while a run that was left behind does not know of the abort.
+    pub(super) fn settle_abort(&mut self, io: &mut Io, mut result: Result<(), Undelivered>) {
+        let is_reached = |worker: &AppId| self.state.has_request() && worker == self.worker();
+        if result.is_ok() && !self.left_behind.iter().all(is_reached) {
+            result = Err(Undelivered::AbortPending);
+        }
         for token in self.abort.as_mut().map(std::mem::take).unwrap_or_default() {
             io.settle(token, result);
         }

@@ -42,7 +42,11 @@ impl Caller {
             || matches!(&settlement, Settlement::Answered(answered) if answered.missed == Some(0));
         let (was_unmarked, failure) = (call.is_mark_refused, settlement.undelivered());
         let next = if let Settlement::Answered(answered) = settlement {
-            call.after_response(io, &request, answered)
+            let next = call.after_response(io, &request, answered);
+            if !matches!(next, Next::Unassign(Note::Unavailable) | Next::Resubmit(_)) {
+                call.reach_worker();
+            }
+            next
         } else {
             let reason = failure.unwrap_or(Undelivered::Terminated);
             let lost = Note::Lost {
@@ -175,7 +179,9 @@ impl Call {
         let is_first = self.first.as_ref() == Some(request) && self.mark.is_none();
         self.void(request);
         if self.is_dispatched {
-            self.holder = None;
+            if let Some(holder) = self.holder.take().filter(|holder| holder.is_stored) {
+                self.leave_behind(holder.app);
+            }
             Some(Next::Unassign(Note::Unavailable))
         } else {
             (self.has_key() && !is_first).then_some(Next::Resubmit(UNAVAILABLE_DELAY))

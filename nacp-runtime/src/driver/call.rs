@@ -144,7 +144,9 @@ impl Call {
     ///
     /// Returns why the signal was not acknowledged.
     pub async fn signal(&self, signal: Signal) -> Result<(), Undelivered> {
-        if !self.is_single_request {
+        // A hub accepts a job without a key, and only the endpoint learns when it has stored the abort.
+        let is_stored_abort = signal == Signal::Abort && self.inbox.status.lock().is_accepted;
+        if !self.is_single_request || is_stored_abort {
             let pending = self.driver.drive(|state, now| {
                 let pending = state.waiters.insert(None);
                 if state

@@ -132,6 +132,7 @@ impl Group {
                     .clone()
                     .into_iter()
                     .for_each(|id| self.fail_over(cx, id, &app));
+                self.give_up_joining(cx, &app);
             }
         }
         // Its queue is emptied by the next rebalancing, which may have to wait for the directory.
@@ -152,6 +153,17 @@ impl Group {
             return self.fail(cx, id, Outcome::Unanswered(Undelivered::PeerGone));
         }
         self.enqueue(cx, id);
+    }
+
+    /// Notes that the calls which wait to join a job of this worker will not reach it.
+    fn give_up_joining(&mut self, cx: &mut Context<'_>, app: &AppId) {
+        let calls = (app.clone(), CallId(0))..=(app.clone(), CallId(u64::MAX));
+        for (_, id) in self.joining.range(calls) {
+            cx.caller.leave_behind(*id, app);
+            if let Some(task) = self.tasks.get_mut(id).filter(|_| cx.caller.is_aborted(*id)) {
+                task.attempts.add(app, Attempt::LeftBehind);
+            }
+        }
     }
 
     /// Counts the loss of a worker. Returns whether that was the task's last attempt.

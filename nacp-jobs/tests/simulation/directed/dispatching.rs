@@ -153,6 +153,24 @@ fn an_abort_goes_to_the_running_job_although_an_old_failure_is_located_first() {
 }
 
 #[test]
+fn an_abort_is_confirmed_only_once_the_absent_holder_has_stored_it() {
+    let mut scenario = cluster(2);
+    scenario.works[0].step_time = 5000;
+    let mut call = dispatched();
+    call.placement.any_slot = true;
+    scenario.submit(4000, call);
+    scenario.at(5000, WORKER, Action::Crash { time: 5000 });
+    for at in [5100, 9000] {
+        scenario.at(at, CALLER, Action::Call(0, Command::Abort));
+    }
+    let world = scenario.run();
+    assert_eq!(world.finished(0), (8003, Reply::error("aborted")));
+    let confirmed = world.history().iter();
+    let confirmed = confirmed.filter(|entry| entry.fact == Fact::AbortConfirmed { call: 0 });
+    assert!(confirmed.map(|entry| entry.at > 10_000).eq([true]));
+}
+
+#[test]
 fn an_aborted_call_that_meets_a_removed_handler_ends_as_aborted() {
     let mut scenario = cluster(1);
     scenario.works[0].key = None;

@@ -20,7 +20,7 @@ impl Oracle<'_> {
     /// Once `abort` has succeeded, the call's job has been interrupted and does not start.
     fn check_confirmed(&self, entry: &Entry, index: usize) {
         let call = self.scenario.calls[index];
-        // A failover leaves a run behind, which stops only when its worker is reachable again.
+        // A failover leaves a run behind, which stops only when its worker is reachable again. Then the next worker confirms.
         let may_be_left_behind = call.worker.is_none()
             && match self.work(index).key {
                 Some(_) => self.scenario.faults == Faults::Severe,
@@ -47,7 +47,10 @@ impl Oracle<'_> {
                         Fact::Link(_, LinkState::Offline | LinkState::Dropped)
                     )
             });
-            if (may_be_left_behind && was_lost) || self.was_refused(run) {
+            let has_moved = self.before(entry).any(|sent| {
+                matches!(sent.fact, Fact::Sent { call, worker } if call == index && worker != run.start.host)
+            });
+            if (may_be_left_behind && was_lost && has_moved) || self.was_refused(run) {
                 continue;
             }
             let is_interrupted = self.before(entry).any(|earlier| matches!(earlier.fact, Fact::Interrupted { run: name, .. } if name == run.start.seq));
