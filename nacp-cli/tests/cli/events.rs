@@ -12,6 +12,7 @@ use nacp::{HandlerError, JobContext};
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
+use crate::support::relay::Relay;
 use crate::support::terminal::Terminal;
 use crate::support::{Served, command, finish, run, server, signal};
 
@@ -365,9 +366,10 @@ fn sub_says_that_it_is_forgotten_where_the_peer_is_the_same_instance() {
 #[test]
 fn sub_tells_a_pattern_that_is_refused_after_a_restart_and_goes_on_with_the_others() {
     let first = NativePeer::start("narrow", |builder| builder);
-    let address = first.address();
+    let relay = Relay::to(first.address());
+    let target = format!("narrow@{}", relay.address);
     let mut sub = command();
-    sub.args(["sub", "-t", &first.target(), "job:done", "job:later"]);
+    sub.args(["sub", "-t", &target, "job:done", "job:later"]);
     let mut child = sub
         .args(["-n", "1", "--idle", "30s", "--json"])
         .spawn()
@@ -380,12 +382,12 @@ fn sub_tells_a_pattern_that_is_refused_after_a_restart_and_goes_on_with_the_othe
         }
     };
     told("listening at narrow");
-    first.node.terminate_now();
-    drop(first);
     let second = NativePeer::start("narrow", |builder| {
-        let builder = builder.listen(&address);
         builder.config(|config| config.max_subscriptions(1))
     });
+    relay.redirect(second.address());
+    first.node.terminate_now();
+    drop(first);
     let ended = "job:later has ended: narrow refused the resubscription: limit-reached";
     assert_eq!(told(" has ended"), format!("error: {ended}"));
     assert_eq!(second.node.emit("job:done", &7).unwrap(), 1);

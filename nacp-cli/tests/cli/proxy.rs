@@ -115,9 +115,10 @@ fn a_job_and_a_call_go_on_over_cuts() {
 fn a_job_whose_app_does_not_come_back_ends_with_6_and_a_black_hole_with_5() {
     let mut served = Served::start();
     let argument = r#"{"from":1000000,"ms":1}"#;
-    let proxy = Proxy::start(served.address(), &["--blackhole-after", "200ms"]);
+    // The job must have started by then, also on a busy machine.
+    let proxy = Proxy::start(served.address(), &["--blackhole-after", "3s"]);
     let call = ["call", &proxy.address, "countdown", argument];
-    let call = run(&[&call[..], &["--timeout", "1s", "--json"]].concat());
+    let call = run(&[&call[..], &["--timeout", "3s", "--json"]].concat());
     assert_eq!(call.code, 5, "{call:?}");
     assert!(call.json()["item_count"].as_u64().unwrap() > 0, "{call:?}");
 

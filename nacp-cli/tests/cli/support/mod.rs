@@ -4,6 +4,7 @@ pub(crate) mod fake_peer;
 pub(crate) mod farm;
 pub(crate) mod native;
 pub(crate) mod picture;
+pub(crate) mod relay;
 pub(crate) mod terminal;
 
 use std::io::{BufRead, BufReader, Read, Write};
