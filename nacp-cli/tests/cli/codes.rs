@@ -134,7 +134,8 @@ fn line_2_what_cannot_be_read_ends_with_2() {
 #[test]
 fn line_3_what_cannot_be_reached_ends_with_3() {
     each_dialling(&closed_port().to_string(), 3, "refused");
-    each_dialling("no-such-host.invalid:7420", 3, "resolve");
+    // The resolver may lose a query and take seconds to repeat it. Timing out there has the same exit code.
+    each_dialling_with("2s", "no-such-host.invalid:7420", 3, "resolve");
 }
 
 #[test]
