@@ -190,7 +190,7 @@ impl Caller {
         }
         if from.has_request() && !to.has_request() {
             if let Some(request) = call.request.take() {
-                io.abandon(call.worker(), &request);
+                io.abandon_call(call.worker(), &request);
                 call.progress_gap = Some(true);
             }
             call.signals.orphan(io);

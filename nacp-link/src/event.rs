@@ -50,6 +50,12 @@ pub enum Event {
         /// The reason.
         reason: Undelivered,
     },
+    /// The caller of an ability has stopped waiting. The request stays open until [`Node::respond`](crate::Node::respond).
+    #[non_exhaustive]
+    Abandoned {
+        /// The request.
+        running: RunningId,
+    },
     /// A progress update of a job that we requested.
     Process {
         /// The request.

@@ -18,6 +18,7 @@ mod streams;
 mod suspicion;
 
 // What it does.
+mod abandoning;
 mod beating;
 mod compact;
 mod incoming;
@@ -44,6 +45,7 @@ use nacp_queue::{Caps, Load, Outbox, Part, Received};
 
 use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::legacy_wire::LegacySession;
+use crate::link::abandoning::Abandoned;
 use crate::link::calls::Calls;
 use crate::link::early::Early;
 use crate::link::heartbeat::Heartbeat;
@@ -140,6 +142,8 @@ pub(crate) struct Link {
     /// Counts the app's restarts: a new instance may reuse the id of a cancelled request.
     generation: u32,
     calls: Calls,
+    /// `Some` while a notice of dropped calls is unanswered.
+    abandoned: Option<Box<Abandoned>>,
     streams: Streams,
     served: Served,
     received: Received<MessageId>,
@@ -195,6 +199,7 @@ impl Link {
             is_congested: false,
             generation: 0,
             calls: Calls::default(),
+            abandoned: None,
             streams: Streams::default(),
             served: Served::default(),
             received: Received::new(dedup_window),

@@ -63,6 +63,8 @@ pub(crate) struct Out {
     is_ending: bool,
     pub(crate) reports_unsent: bool,
     pub(crate) has_fast_path: bool,
+    /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
+    pub(crate) refuses_calls: bool,
     pub(crate) arena: Arena,
     pub(crate) timers: Timers,
     pub(crate) totals: Totals,
@@ -92,6 +94,7 @@ impl Out {
             is_ending: false,
             reports_unsent: false,
             has_fast_path: false,
+            refuses_calls: false,
             arena: Arena::default(),
             timers: Timers::default(),
             totals: Totals::default(),

@@ -155,6 +155,12 @@ impl Io {
         }
     }
 
+    /// As [`abandon`](Self::abandon), and lets an ability's handler know.
+    pub(crate) fn abandon_call(&mut self, to: &AppId, request: &super::Outstanding) {
+        self.node.abandon_call(self.now, to, &request.0);
+        self.abandon(to, request);
+    }
+
     /// As [`Node::progress`](nacp_link::Node::progress), which fails only if the request has been cancelled.
     pub(crate) fn progress(&mut self, running: &RunningId, update: &Payload) {
         let Some((request, loopback)) = running.as_local().zip(self.loopback.as_mut()) else {

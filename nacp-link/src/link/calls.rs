@@ -31,6 +31,8 @@ pub(crate) enum Called {
     /// Ends this subscription.
     Unsubscribe(MessageId),
     Unregister,
+    /// A notice of dropped calls.
+    Abandon,
 }
 
 impl Calls {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::exposure;
 
+use crate::link::abandoning::ABANDON;
 use crate::link::calls::Called;
 use crate::link::sending::process_name;
 use crate::link::served::{Running, Subscription};
@@ -89,14 +90,13 @@ impl Link {
 
     fn handle_request(&mut self, requested: Requested, out: &mut Out) {
         let (id, kind) = (&requested.id, requested.kind);
-        let is_one_too_many = self.open_requests(out) >= self.config.max_requests;
-        if is_one_too_many || self.is_over() {
+        let target = requested.target.as_deref().unwrap_or_default();
+        // It is what frees a caller that is at its limit.
+        if kind == RequestKind::Ability && target == ABANDON {
+            return self.handle_abandon(requested, out);
+        }
+        if let Some(error) = self.unavailability(kind, target, out) {
             out.totals.count(Reason::ProcessorRejected);
-            let error = if is_one_too_many {
-                "too many open requests from this caller: retry later or raise max_requests"
-            } else {
-                "too much memory is held for this caller: retry later or raise memory_max"
-            };
             let (outcome, payload) = Answer::unavailable(error).into_parts();
             let response = Response {
                 outcome,
@@ -109,7 +109,7 @@ impl Link {
             // A repeat that is no longer among the ids remembered.
             return;
         }
-        let wish = Wish::of(kind, requested.target.as_deref().unwrap_or_default());
+        let wish = Wish::of(kind, target);
         if !wish.is_none_or(|wish| self.may(wish)) {
             out.totals.count(Reason::Forbidden);
             return self.refuse(id.clone(), Some(kind), Reason::Forbidden, out);
@@ -137,6 +137,20 @@ impl Link {
         match Tell::of(requested.target.as_deref()) {
             Some(what) => self.handle_told(what, requested, out),
             None => out.tell(Event::Request(requested)),
+        }
+    }
+
+    /// Returns why a request cannot be served now.
+    fn unavailability(&self, kind: RequestKind, target: &str, out: &Out) -> Option<&'static str> {
+        if self.open_requests(out) >= self.config.max_requests {
+            Some("too many open requests from this caller: retry later or raise max_requests")
+        } else if self.is_over() {
+            Some("too much memory is held for this caller: retry later or raise memory_max")
+        } else if out.refuses_calls && kind == RequestKind::Ability && !target.starts_with("NApp.")
+        {
+            Some("the app is shutting down and accepts no more calls")
+        } else {
+            None
         }
     }
 
@@ -295,6 +309,7 @@ impl Link {
             Called::Subscribe => self.subscribe_answered(&response, out),
             Called::Unsubscribe(of) => self.streams.end_confirmed(&of),
             Called::Unregister => return true,
+            Called::Abandon => self.send_abandoned(out),
         }
         out.settle(
             call.token,

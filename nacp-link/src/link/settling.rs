@@ -208,6 +208,9 @@ impl Link {
         if let Called::Subscribe = call.what {
             self.end_stream(id, StreamEnd::Undelivered(reason), out);
         }
+        if let Called::Abandon = call.what {
+            self.abandoned = None;
+        }
         if let Called::Unsubscribe(of) = &call.what {
             // If the subscription survives, its next event triggers another unsubscribe.
             self.streams.end_confirmed(of);

@@ -3,6 +3,12 @@
 use super::*;
 
 impl Node {
+    /// Refuses new ability calls from now on, as unavailable, so that the running ones can finish before a shutdown. Jobs and
+    /// the protocol's own `NApp.` abilities are not affected.
+    pub const fn refuse_calls(&mut self) {
+        self.out.refuses_calls = true;
+    }
+
     /// Unregisters from an app after the messages already queued, and cancels any connection attempt. New sends fail
     /// with `peer-gone`. The token settles as delivered when the link is dropped: on the response, after the response
     /// timeout, or at once if the link is offline or unknown.

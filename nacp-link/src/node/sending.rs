@@ -76,11 +76,21 @@ impl Node {
 
     /// Cancels a request or signal like a timeout, but without settling its token. Unknown ids are ignored.
     pub fn abandon(&mut self, now: Instant, to: &AppId, id: &MessageId) {
+        self.with_link(now, to, |link, out| link.abandon(id, out));
+    }
+
+    /// As [`abandon`](Self::abandon). If it is an ability call that has been transmitted, a native app also gets
+    /// [`Event::Abandoned`](crate::Event::Abandoned) (specification, section 8.4).
+    pub fn abandon_call(&mut self, now: Instant, to: &AppId, id: &MessageId) {
+        self.with_link(now, to, |link, out| link.abandon_call(id, out));
+    }
+
+    fn with_link(&mut self, now: Instant, to: &AppId, change: impl FnOnce(&mut Link, &mut Out)) {
         self.out.set_now(now);
         if let Some(key) = self.by_app.get(to).copied()
             && let Some(link) = self.links.get_mut(key)
         {
-            link.abandon(id, &mut self.out);
+            change(link, &mut self.out);
             self.update_touched();
         }
     }

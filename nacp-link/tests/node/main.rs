@@ -10,6 +10,7 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod abandoning;
 mod acks;
 mod behind;
 mod callers;

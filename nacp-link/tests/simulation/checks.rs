@@ -31,6 +31,8 @@ pub(crate) struct Sent {
     /// How it ended, in a few words.
     pub(crate) outcome: Option<String>,
     handled: Vec<Life>,
+    /// Whether its handler has learnt that the caller dropped it.
+    pub(crate) is_drop_known: bool,
 }
 
 /// What items come from.
@@ -142,6 +144,16 @@ impl Checks {
             self.fail("handled again after its answer", &text);
         } else if is_late {
             self.fail("out of order", &text);
+        }
+    }
+
+    pub(crate) fn told_of_drop(&mut self, number: usize) {
+        let sent = &mut self.sent[number];
+        sent.is_drop_known = true;
+        let is_ability = matches!(sent.kind, Kind::Request { items: 0, .. });
+        if !is_ability || sent.outcome.as_deref() != Some("abandoned") {
+            let text = format!("#{number} {sent:?}");
+            self.fail("a wanted request is reported as dropped", &text);
         }
     }
 
@@ -299,6 +311,7 @@ impl Sent {
             token,
             outcome: None,
             handled: Vec::new(),
+            is_drop_known: false,
         }
     }
 }

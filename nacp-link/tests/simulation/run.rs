@@ -76,6 +76,8 @@ pub(crate) struct Run {
     pub(super) flaps: HashMap<(Host, Host), u32>,
     /// The name and the next number of each remote subscription.
     hits: HashMap<SubscriptionId, (usize, u64)>,
+    /// The number of each request that reached a handler.
+    served: HashMap<(Life, RunningId), usize>,
     neighbour: Option<Neighbour>,
 }
 
@@ -99,6 +101,7 @@ impl Run {
             dead: HashSet::new(),
             flaps: HashMap::new(),
             hits: HashMap::new(),
+            served: HashMap::new(),
             neighbour: plan
                 .neighbour
                 .map(|visits| Neighbour::new(plan.seed, visits)),
@@ -197,6 +200,11 @@ impl Run {
                 self.check_limits(host, &requested.from);
                 self.serve(host, requested);
             }
+            Event::Abandoned { running, .. } => {
+                if let Some(number) = self.served.get(&(life, running)) {
+                    self.checks.told_of_drop(*number);
+                }
+            }
             Event::Process {
                 token,
                 payload,
@@ -280,6 +288,10 @@ impl Run {
             Some(Kind::Request { work, items }) => (work, items),
             _ => (Duration::ZERO, 0),
         };
+        if let Some(number) = number {
+            let request = (self.lives[host], requested.running.clone());
+            self.served.insert(request, number);
+        }
         let pause = work / u32::try_from(items + 1).unwrap();
         let work = Work {
             host,
@@ -626,7 +638,7 @@ impl Run {
         }
     }
 
-    fn abandon(&mut self, from: Host) {
+    pub(super) fn abandon(&mut self, from: Host) {
         let site = &mut self.world.sites[from];
         let life = self.lives[from];
         let mut open = self.checks.sent.iter_mut().filter(|sent| {
@@ -643,7 +655,7 @@ impl Run {
         }) {
             sent.outcome = Some("abandoned".to_owned());
             let (now, to) = (self.world.now(), app(name(sent.to)));
-            self.world.node(from).abandon(now, &to, &request);
+            self.world.node(from).abandon_call(now, &to, &request);
         }
     }
 }

@@ -28,12 +28,31 @@ impl Run {
         if let Some(text) = self.checks.unsettled() {
             self.checks.fail("never settled", &text);
         }
+        self.check_dropped_calls();
         let before = self.sent();
         self.run_until(self.world.at() + 3 * HEARTBEAT);
         if self.checks.failure.is_none() {
             self.check_quiet(before);
             self.check_rest();
             self.check_restart();
+        }
+    }
+
+    /// Whatever became of earlier notices, a handler learns that its call was dropped.
+    fn check_dropped_calls(&mut self) {
+        let (first, pairs) = (self.checks.sent.len(), self.pairs());
+        for &pair in &pairs {
+            self.request(pair, (secs(25), 0), None, "work", 0);
+        }
+        self.world.run();
+        self.run_until(self.world.at() + secs(10));
+        pairs.iter().for_each(|(from, _)| self.abandon(*from));
+        self.world.run();
+        self.run_until(self.world.at() + secs(30));
+        let mut dropped = self.checks.sent[first..].iter();
+        if let Some(sent) = dropped.find(|sent| !sent.is_drop_known) {
+            let text = format!("{sent:?}");
+            self.checks.fail("a dropped call goes unnoticed", &text);
         }
     }
 
@@ -50,8 +69,9 @@ impl Run {
         self.step(Step::Restart { host, down, how });
         let delay = self.plan.line.delay;
         let phases = [
+            // On a slow line the notice can wait behind a heartbeat's messages.
             (
-                ms(500) + 4 * delay,
+                ms(500) + 8 * delay,
                 LinkState::Online,
                 "a crash goes unnoticed",
             ),
