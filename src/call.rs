@@ -227,7 +227,7 @@ impl fmt::Display for Rejection {
 /// # Cancel safety
 ///
 /// Dropping the future cancels the call: an untransmitted request is withdrawn, and a response is ignored. A transmitted
-/// request may still be handled, once.
+/// request may still be handled, once; a native peer's handler [learns of it](crate::AbilityContext::given_up).
 #[must_use = "requests do nothing unless awaited"]
 pub struct Request<R> {
     stage: Stage,

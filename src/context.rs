@@ -131,8 +131,11 @@ macro_rules! common {
                 self.invocation.deadline().map(Instant::from_std)
             }
 
-            /// Waits until the request is abandoned: its deadline has passed or the handler is
-            /// interrupted.
+            /// Waits until the request is abandoned: its deadline has passed, the caller has dropped an
+            /// ability call, or the handler is interrupted. The handler is not stopped, and its request counts
+            /// against [`max_requests`](crate::Config::max_requests) until it returns.
+            ///
+            /// Foreign callers and releases up to 0.2.1 do not report a dropped call.
             ///
             /// # Cancel safety
             ///
@@ -300,8 +303,11 @@ impl JobContext {
         self.invocation.next_signal().await
     }
 
-    /// Waits for a resume if a pause was requested, and otherwise returns immediately. While it
-    /// waits, callers see the job as [paused](crate::JobState::Paused).
+    /// Waits for a resume if a pause was requested. While it waits, callers see the job as
+    /// [paused](crate::JobState::Paused).
+    ///
+    /// About once a millisecond it also yields, so that I/O, timers and other tasks run even if jobs
+    /// that compute occupy every thread. Other calls only read the clock.
     ///
     /// # Errors
     ///

@@ -40,6 +40,9 @@ use crate::{
 /// Clones refer to the same app. Dropping the last handle calls
 /// [`terminate_now`](Self::terminate_now). Handles from a handler's context do not keep the app
 /// alive.
+///
+/// The app's tasks run on the runtime that started it. When that runtime shuts down, the app terminates, and
+/// its operations fail with `terminated`.
 #[derive(Clone)]
 pub struct NApp {
     driver: Arc<Driver>,
@@ -441,6 +444,9 @@ impl NApp {
     ///
     /// If keyed jobs whose handles were dropped are still unconfirmed, it first waits up to 2 s for their workers.
     ///
+    /// It then releases its job store and its generated name, so that a successor can open them. Stored and
+    /// [limited](crate::Builder::at_most) jobs have 10 s to stop first; one that runs longer keeps both until it returns.
+    ///
     /// Repeated calls wait for the same shutdown. Handlers may call this method.
     ///
     /// # Cancel safety
@@ -451,17 +457,21 @@ impl NApp {
         self.driver.terminate().await;
     }
 
-    /// Stops starting jobs, waits up to `limit` for running ones, then
-    /// [terminates](Self::terminate). Use it to replace a worker.
+    /// Waits up to `limit` for running jobs and ability calls, then [terminates](Self::terminate).
+    /// Use it to replace a worker or a server.
+    ///
+    /// No more jobs start. Ability calls are served until the jobs have ended; later ones are refused, and
+    /// [`request_any`](Self::request_any) takes them elsewhere. Running calls are not interrupted, so a long poll
+    /// lasts until `limit`. A handler that calls this does not wait for its own ability call.
     ///
     /// [Stored](crate::Builder::jobs) jobs are interrupted and may write a final checkpoint. They
     /// resume at the next start, along with those stored during the drain.
     ///
     /// # Cancel safety
     ///
-    /// Once polled, no more jobs start. Dropping the future before they finish skips termination.
+    /// Once polled, no more jobs start. Dropping the future skips termination, and calls may stay refused.
     pub async fn drain(&self, limit: Duration) {
-        self.driver.drain(limit).await;
+        self.driver.drain_all(limit).await;
         self.terminate().await;
     }
 

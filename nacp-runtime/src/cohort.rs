@@ -9,10 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
+use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::task::AtomicWaker;
 
-use crate::sequencer::Sequencer;
+use crate::scheduler::Scheduler;
 
 /// Each member has one bit in [`Woken`].
 pub(crate) const MAX_MEMBERS: usize = u64::BITS as usize;
@@ -23,19 +24,21 @@ pub(crate) type Member<K, T> = (K, BoxFuture<'static, T>);
 /// Polls `members` until they finish or the cohort is dissolved, and passes their outputs to `deliver` in batches.
 /// Returns the members that the caller must continue. One that is being polled at that moment keeps the cohort's task.
 ///
-/// The runtime must have several workers, and the futures must catch their own panics. Not cancel safe.
+/// The futures must catch their own panics. Not cancel safe.
 pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
-    sequencer: &Sequencer,
+    scheduler: &Scheduler,
     members: Vec<Member<K, T>>,
     deliver: impl Fn(Vec<(K, T)>) + Send + Sync + 'static,
 ) -> Vec<Member<K, T>> {
     debug_assert!(members.len() <= MAX_MEMBERS);
     let cohort = Arc::new(Cohort::new(members, deliver));
-    sequencer
-        .run_briefly(Arc::clone(&cohort).poll_members())
-        .await;
-    if cohort.lock().is_polling {
-        sequencer.report_blocked();
+    if let Some(watchdog) = scheduler.watchdog() {
+        let (watching, mut polling) = (
+            Arc::clone(watchdog),
+            Arc::clone(&cohort).poll_members().boxed(),
+        );
+        let watched = poll_fn(move |cx| watching.watch(|| polling.as_mut().poll(cx)));
+        watchdog.briefly(scheduler.spawn(watched)).await;
     }
     cohort.dissolve().collect()
 }
@@ -53,7 +56,6 @@ struct State<K, T> {
     outputs: Vec<(K, T)>,
     /// Where the next round begins.
     first: usize,
-    is_polling: bool,
 }
 
 /// Separate from the members, which may store their wakers and would otherwise form a reference cycle.
@@ -84,7 +86,6 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
                 outputs: Vec::with_capacity(members.len()),
                 slots: members.into_iter().map(Some).collect(),
                 first: 0,
-                is_polling: false,
             }),
             woken,
             deliver,
@@ -123,13 +124,11 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
             let Some((key, mut future)) = state.slots.get_mut(index).and_then(Option::take) else {
                 continue;
             };
-            state.is_polling = true;
             drop(state);
             let poll = future
                 .as_mut()
                 .poll(&mut Context::from_waker(&self.wakers[index]));
             state = self.lock();
-            state.is_polling = false;
             match (poll, state.slots.get_mut(index)) {
                 (Poll::Ready(output), _) => state.outputs.push((key, output)),
                 (Poll::Pending, Some(slot)) => *slot = Some((key, future)),
@@ -167,7 +166,6 @@ mod tests {
     use std::sync::mpsc;
     use std::time::Duration;
 
-    use futures_util::FutureExt as _;
     use tokio::runtime::Handle;
     use tokio::sync::oneshot;
 
@@ -223,8 +221,8 @@ mod tests {
     async fn waiting_members_are_returned_and_the_task_ends() {
         let (sent, batches) = mpsc::channel();
         let members = (0..MAX_MEMBERS).map(|key| (key, std::future::pending::<()>().boxed()));
-        let sequencer = Sequencer::new(Handle::current());
-        let rest = run(&sequencer, members.collect(), move |batch| {
+        let scheduler = Scheduler::new(Handle::current());
+        let rest = run(&scheduler, members.collect(), move |batch| {
             sent.send(batch).unwrap()
         })
         .await;

@@ -16,6 +16,7 @@ mod dial;
 mod effects;
 mod emit;
 mod fabric;
+mod handler;
 mod handlers;
 mod hub;
 mod inspect;
@@ -27,6 +28,7 @@ mod revoke;
 mod send;
 mod serve;
 mod shutdown;
+mod start;
 mod store;
 mod subscribe;
 mod timer;
@@ -38,6 +40,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
+use futures_util::FutureExt as _;
 use hashbrown::HashMap;
 use nacp_bus::EventBus;
 use nacp_jobs::{CallId, Endpoint, RunId};
@@ -59,24 +62,28 @@ use crate::lingering::Lingering;
 use crate::links::WatchQueue;
 use crate::notices::Notices;
 use crate::peer::Peer;
+use crate::per_caller::PerCaller;
 use crate::policy::RegisterPolicy;
 use crate::reconnect::Reconnect;
 use crate::refusals::Refusals;
 use crate::remotes::Remotes;
 use crate::reservations::Reservations;
-use crate::run::Run;
-use crate::sequencer::Sequencer;
+use crate::run::{Run, RunAddress};
+use crate::scheduler::Scheduler;
 use crate::wait_queue::WaitQueues;
 use crate::waiters::Waiters;
 pub use call::Call;
 use deferred::Deferred;
 use dial::Reconnector;
 pub use fabric::{Arrivals, Fabric};
+pub use handler::Handler;
 use handlers::Handlers;
-pub use handlers::{Handler, Registration};
+pub use handlers::Registration;
 pub use hub::Hub;
 pub use invocation::Invocation;
 pub use request::QueuedRequest;
+use shutdown::{Held, RuntimeGuard};
+use start::Queue;
 pub use subscribe::EventStream;
 use subscribe::Subscribed;
 
@@ -106,7 +113,7 @@ pub struct Options {
     pub form: nacp_proto::Form,
     /// The items that a stream buffers for its reader. Default 1024.
     pub stream_capacity: usize,
-    /// A value that must live as long as the driver, such as a file lock.
+    /// A value that is dropped once the driver has terminated, such as a file lock.
     pub guard: Option<Box<dyn Any + Send + Sync>>,
     listening: Vec<(String, Option<SocketAddr>)>,
 }
@@ -134,7 +141,7 @@ impl Options {
     }
 }
 
-/// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate).
+/// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate), or its runtime shuts down.
 pub struct Driver {
     state: Mutex<State>,
     app: AppId,
@@ -144,15 +151,19 @@ pub struct Driver {
     /// The number of subscriptions that remote apps hold here.
     remotes: Arc<AtomicUsize>,
     refusals: Refusals,
-    sequencer: Sequencer,
+    held: Mutex<Held>,
     #[cfg(feature = "metrics")]
     published: metrics::Published,
     timer: Notify,
     members_changed: Notify,
-    runtime: Handle,
+    /// Notified after every input while the app drains.
+    calls_changed: Notify,
+    scheduler: Scheduler,
     /// The tasks that end with the node.
     tasks: TaskTracker,
     ended: CancellationToken,
+    /// Cancelled when no handler is waited for any more, because they have returned or the runtime has dropped them.
+    released: CancellationToken,
 }
 
 /// What the lock guards.
@@ -171,7 +182,10 @@ struct State {
     jobs: HashMap<RunId, Arc<Run>>,
     /// The responses to local control commands, until their futures read them.
     controlled: HashMap<Token, Arc<std::sync::OnceLock<Answer>>>,
-    reservations: Reservations,
+    queues: PerCaller<Queue>,
+    reservations: Reservations<Queue>,
+    /// Set once the app drains, to the calls whose handlers wait for that.
+    draining: Option<Vec<RunAddress>>,
     remotes: Remotes,
     watches: Vec<Weak<WatchQueue>>,
     notices: Notices,
@@ -198,7 +212,7 @@ impl Driver {
     pub fn start(
         mut endpoint: Endpoint,
         handlers: Vec<Registration>,
-        options: Options,
+        mut options: Options,
     ) -> Arc<Self> {
         endpoint.node_mut().enable_fast_path();
         let (notices, pending_notices) = Notices::new();
@@ -221,7 +235,9 @@ impl Driver {
                 abilities: HashMap::new(),
                 jobs: HashMap::new(),
                 controlled: HashMap::new(),
+                queues: PerCaller::default(),
                 reservations: Reservations::default(),
+                draining: None,
                 remotes: Remotes::new(&remotes),
                 watches: Vec::new(),
                 notices,
@@ -230,26 +246,31 @@ impl Driver {
                 gathering: None,
                 bus_version: None,
             }),
+            held: Mutex::new(Held::take_from(&mut options)),
             options,
             bus: EventBus::new(),
             remotes,
             refusals: Refusals::default(),
-            sequencer: Sequencer::new(Handle::current()),
             #[cfg(feature = "metrics")]
             published: metrics::Published::default(),
             timer: Notify::new(),
             members_changed: Notify::new(),
-            runtime: Handle::current(),
+            calls_changed: Notify::new(),
+            scheduler: Scheduler::new(Handle::current()),
             tasks: TaskTracker::new(),
             ended: CancellationToken::new(),
+            released: CancellationToken::new(),
         });
         driver.spawn(timer::run(Arc::clone(&driver)));
-        driver.spawn(timer::cover_blocked_worker(Arc::clone(&driver)));
+        if let Some(watchdog) = driver.scheduler.watchdog().cloned() {
+            driver.spawn(timer::cover_blocked_worker(Arc::clone(&driver), watchdog));
+        }
         #[cfg(feature = "metrics")]
         driver.spawn(metrics::publish(Arc::clone(&driver)));
+        driver.spawn_tracked(emit::publish_notices(Arc::clone(&driver), pending_notices));
         driver
-            .tasks
-            .spawn(emit::publish_notices(Arc::clone(&driver), pending_notices));
+            .scheduler
+            .spawn(RuntimeGuard::new(&driver).release_at_end());
         if let Some(fabric) = &driver.options.fabric {
             fabric.join(driver.instance, Arrivals::new(&driver));
         }
@@ -258,10 +279,12 @@ impl Driver {
 
     /// Spawns a task that is cancelled when the node ends.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn_on(
-            self.ended.clone().run_until_cancelled_owned(task),
-            &self.runtime,
-        );
+        self.spawn_tracked(self.ended.clone().run_until_cancelled_owned(task).map(drop));
+    }
+
+    /// Spawns a task that termination waits for.
+    fn spawn_tracked(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.scheduler.spawn_wakeable(self.tasks.track_future(task));
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -280,10 +303,12 @@ impl Driver {
         state
     }
 
-    /// Feeds the endpoint and executes the effects.
+    /// Feeds the endpoint and executes the effects, for a caller that may compute afterwards.
     fn drive<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
         // A caller outside the runtime must not depend on a task being scheduled.
-        self.drive_with(tokio::task::try_id().is_some(), input)
+        let may_batch = tokio::task::try_id().is_some();
+        self.scheduler
+            .hand_off(|| self.drive_with(may_batch, input))
     }
 
     fn drive_with<R>(
@@ -300,6 +325,14 @@ impl Driver {
 
     /// As [`drive`](Self::drive) for a send, which only queues its message while another task gathers for that app.
     fn drive_send<R>(
+        self: &Arc<Self>,
+        to: &AppId,
+        input: impl FnOnce(&mut State, Instant) -> R,
+    ) -> R {
+        self.scheduler.hand_off(|| self.send_or_queue(to, input))
+    }
+
+    fn send_or_queue<R>(
         self: &Arc<Self>,
         to: &AppId,
         input: impl FnOnce(&mut State, Instant) -> R,
@@ -338,11 +371,13 @@ impl Driver {
         state.unsent += 1;
         let is_full = state.unsent > MAX_UNSENT;
         drop(state);
-        if is_full {
-            self.drive_with(false, |_, _| {});
-        } else {
-            self.timer.notify_one();
-        }
+        self.scheduler.hand_off(|| {
+            if is_full {
+                self.drive_with(false, |_, _| {});
+            } else {
+                self.timer.notify_one();
+            }
+        });
         result
     }
 

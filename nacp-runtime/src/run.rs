@@ -1,5 +1,6 @@
 //! What a running handler shares with the driver.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -19,7 +20,16 @@ pub(crate) struct Run {
     pub(crate) headers: Headers,
     pub(crate) owner: Owner,
     has_responded: AtomicBool,
+    is_slow: AtomicBool,
     pub(crate) input: Watched<Input>,
+}
+
+/// Identifies a run while it exists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RunAddress(usize);
+
+thread_local! {
+    static POLLED: Cell<Option<RunAddress>> = const { Cell::new(None) };
 }
 
 /// Where a handler's response goes.
@@ -41,6 +51,10 @@ pub(crate) struct Job {
 #[derive(Debug, Default)]
 pub(crate) struct Input {
     pub(crate) interrupted: Option<Interrupted>,
+    /// The caller has dropped the call.
+    pub(crate) is_abandoned: bool,
+    /// When a job last let I/O run, or started.
+    pub(crate) yielded_at: Option<Instant>,
     pub(crate) is_paused: bool,
     /// Counts resumes, so that a pause which follows one at once is recognised as new.
     pub(crate) resumes: u64,
@@ -66,6 +80,7 @@ impl Run {
                 .unwrap_or_default(),
             owner: Owner::Node(request.running),
             has_responded: AtomicBool::new(false),
+            is_slow: AtomicBool::new(false),
             input: Watched::new(Input::default()),
         };
         (run, request.payload)
@@ -87,12 +102,39 @@ impl Run {
                 checkpoint: start.checkpoint,
             })),
             has_responded: AtomicBool::new(false),
+            is_slow: AtomicBool::new(false),
             input: Watched::new(Input {
                 mailbox: start.mailbox,
                 ..Input::default()
             }),
         };
         (run, start.argument)
+    }
+
+    pub(crate) fn address(&self) -> RunAddress {
+        RunAddress(std::ptr::from_ref(self).addr())
+    }
+
+    /// Returns the run whose handler this thread is polling.
+    pub(crate) fn current() -> Option<RunAddress> {
+        POLLED.get()
+    }
+
+    /// Polls this run's handler, which must not panic.
+    pub(crate) fn enter<T>(&self, poll: impl FnOnce() -> T) -> T {
+        let outer = POLLED.replace(Some(self.address()));
+        let output = poll();
+        POLLED.set(outer);
+        output
+    }
+
+    /// Returns whether one of the handler's polls has been slow.
+    pub(crate) fn is_slow(&self) -> bool {
+        self.is_slow.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_slow(&self) {
+        self.is_slow.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn job(&self) -> Option<&Job> {

@@ -18,6 +18,7 @@ use tokio::process::{Child, Command};
 use crate::proxy::Proxy;
 use crate::support::{Heard, Outcome, app, quick, sees, target, until, within};
 
+mod dropped;
 mod keyed;
 
 /// Which app it is, and how the two meet.

@@ -96,7 +96,8 @@ async fn calls_that_were_given_up_on_a_dead_line_leave_what_is_out_and_no_more()
     });
     futures_util::future::join_all(tasks).await;
     let left = client.info();
-    assert_eq!((left.backlog.count, left.calls), (0, 0));
+    // The one call is the notice that names the first of them.
+    assert_eq!((left.backlog.count, left.calls), (0, 1));
     let out = left.in_flight.count + left.ack_pending.count;
     assert_eq!(out, QUEUE, "the window of records that may be out");
     Ok(())

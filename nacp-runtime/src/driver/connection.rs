@@ -1,9 +1,7 @@
 //! The reader and writer tasks of a connection.
 
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::task::Poll;
 use std::time::{Duration, Instant};
 use std::vec::Drain;
 
@@ -19,6 +17,7 @@ use crate::attempt::Attempt;
 use crate::clock::now;
 use crate::peer::{Order, Peer, PeerIo};
 use crate::queue::{PATIENCE, Pace};
+use crate::scheduler::give_way;
 
 /// How many messages are handled before their answers are written: the other side is to have the first while we make the
 /// next.
@@ -94,9 +93,9 @@ impl Driver {
         };
         // Lent, for each async function keeps a copy of what it is given.
         let reading = async move { reader.run(&mut receiver).await };
-        self.tasks.spawn_on(reading, &self.runtime);
+        self.spawn_tracked(reading);
         let writing = write(Arc::clone(self), peer, io, writer);
-        self.tasks.spawn_on(writing, &self.runtime);
+        self.spawn_tracked(writing);
     }
 }
 
@@ -198,10 +197,6 @@ impl Reader {
             self.driver.finish(&mut deferred);
             deferred.recycle();
             self.wait_for_readers(&tight).await;
-            if may_block {
-                // With this thread the runtime would lose sight of all sockets: another one is to look.
-                give_way().await;
-            }
             if messages.len() == 0 {
                 return;
             }
@@ -255,19 +250,6 @@ impl Reader {
             }
         }
     }
-}
-
-/// Yields once. Unlike with tokio's `yield_now`, another thread can steal this task meanwhile.
-async fn give_way() {
-    let mut has_waited = false;
-    let waiting = std::future::poll_fn(|cx| {
-        if std::mem::replace(&mut has_waited, true) {
-            return Poll::Ready(());
-        }
-        cx.waker().wake_by_ref();
-        Poll::Pending
-    });
-    pin!(waiting).await;
 }
 
 impl State {

@@ -5,17 +5,16 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::task::Waker;
 
-use nacp_link::{Answer, PeerId, Settlement};
-use nacp_proto::{Accepted, Close, Encoded, Instance, Payload};
+use nacp_link::{PeerId, Settlement};
+use nacp_proto::{Accepted, Close, Encoded, Instance};
 use tokio::sync::oneshot;
 
 use super::Driver;
-use super::handlers::SharedHandler;
+use super::start::Queue;
 use crate::inbox::Inbox;
 use crate::peer::PeerIo;
 use crate::queue::{Pace, Pushed};
 use crate::run::Run;
-use crate::sequencer::Ticket;
 use crate::wait_queue::WaitQueue;
 
 /// Rounds of writing after which a new task takes over, so that no caller writes for others indefinitely.
@@ -27,7 +26,8 @@ pub(super) struct Deferred {
     pub(super) closes: Vec<(Arc<PeerIo>, Close)>,
     /// Messages for other gateways.
     pub(super) carried: Vec<(Option<Instance>, Encoded)>,
-    pub(super) starts: Vec<Launch>,
+    /// Callers' queues that need a visitor.
+    pub(super) queues: Vec<Arc<Queue>>,
     pub(super) wakes: Vec<Wake>,
     /// Streams that are filled faster than they are read.
     pub(super) congested: Vec<Arc<Pace>>,
@@ -42,14 +42,6 @@ const MAX_REUSED: usize = 256;
 thread_local! {
     /// Kept for each thread rather than each connection, because most connections are idle.
     static SPARE: Cell<Option<Box<Deferred>>> = const { Cell::new(None) };
-}
-
-/// A handler to start.
-pub(super) struct Launch {
-    pub(super) run: Arc<Run>,
-    pub(super) argument: Payload,
-    /// The handler with its place in the start order, or the response if there is none.
-    pub(super) handler: Result<(SharedHandler, Ticket), Box<Answer>>,
 }
 
 pub(super) enum Wake {
@@ -82,7 +74,7 @@ impl Deferred {
             self.flushes.capacity(),
             self.closes.capacity(),
             self.carried.capacity(),
-            self.starts.capacity(),
+            self.queues.capacity(),
             self.wakes.capacity(),
         ];
         if capacities.iter().all(|capacity| *capacity <= MAX_REUSED) {
@@ -95,6 +87,17 @@ impl Deferred {
     pub(super) fn flush(&mut self, peer: PeerId, io: &Arc<PeerIo>) {
         if self.flushes.last().is_none_or(|(last, _)| *last != peer) {
             self.flushes.push((peer, Arc::clone(io)));
+        }
+    }
+
+    /// Checks only the last entry, as [`flush`](Self::flush) does.
+    pub(super) fn visit(&mut self, queue: Arc<Queue>) {
+        if self
+            .queues
+            .last()
+            .is_none_or(|last| !Arc::ptr_eq(last, &queue))
+        {
+            self.queues.push(queue);
         }
     }
 
@@ -126,7 +129,7 @@ impl Deferred {
         self.flushes.is_empty()
             && self.closes.is_empty()
             && self.carried.is_empty()
-            && self.starts.is_empty()
+            && self.queues.is_empty()
             && self.wakes.is_empty()
     }
 }
@@ -138,15 +141,14 @@ impl Driver {
                 return;
             }
             deferred.wake_all(self);
-            deferred
-                .starts
-                .drain(..)
-                .for_each(|launch| self.spawn_handler(launch));
+            if !deferred.queues.is_empty() {
+                self.spawn_visitor(deferred);
+            }
             self.write(deferred);
         }
         if !deferred.is_empty() {
             let (driver, mut deferred) = (Arc::clone(self), std::mem::take(deferred));
-            self.runtime
+            self.scheduler
                 .spawn(async move { driver.finish(&mut deferred) });
         }
     }

@@ -212,7 +212,7 @@ impl State {
             backoff: Backoff::new(attempt.reconnect),
         });
         let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
-        let _task = AbortOnDropHandle::new(driver.tasks.spawn_on(task, &driver.runtime));
+        let _task = AbortOnDropHandle::new(driver.scheduler.spawn(driver.tasks.track_future(task)));
         self.reconnectors.insert(
             app.clone(),
             Reconnector {

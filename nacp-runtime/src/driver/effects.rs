@@ -10,7 +10,6 @@ use nacp_proto::AppId;
 use super::deferred::{Deferred, Wake};
 use super::{Driver, State};
 use crate::inbox::{CallStatus, Item};
-use crate::reservations::Reservations;
 use crate::run::Run;
 
 impl State {
@@ -33,6 +32,9 @@ impl State {
             if is_drained {
                 break;
             }
+        }
+        if self.draining.is_some() {
+            driver.calls_changed.notify_waiters();
         }
         let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().is_busy(*peer);
         deferred.may_batch = deferred.may_batch && deferred.flushes.iter().any(is_busy);
@@ -66,9 +68,13 @@ impl State {
             Event::Settled { token, settlement } => {
                 self.settle(token, settlement, driver, deferred)
             }
-            Event::Request(request) => deferred
-                .starts
-                .push(self.launch_request(now, request, driver)),
+            Event::Request(request) => self.launch_request(now, request, deferred),
+            Event::Abandoned { running, .. } => {
+                if let Some(run) = self.abilities.get(&running) {
+                    run.input.lock().is_abandoned = true;
+                    deferred.wakes.push(Wake::Handler(Arc::clone(run)));
+                }
+            }
             Event::Cancelled { running, reason } => {
                 interrupt(
                     self.abilities.remove(&running),
@@ -134,11 +140,8 @@ impl State {
             Effect::Write(changes) => driver.spawn_write(changes),
             Effect::HubWrite(changes) => driver.spawn_hub_write(changes),
             Effect::HubRead(keys) => driver.spawn_hub_read(keys),
-            Effect::Starting(caller) => {
-                let ticket = driver.sequencer.ticket(&caller);
-                self.reservations.push(now, caller, ticket);
-            }
-            Effect::Start(start) => deferred.starts.push(self.launch_job(*start, driver)),
+            Effect::Starting(caller) => self.reserve_start(now, &caller),
+            Effect::Start(start) => self.launch_job(*start, deferred),
             Effect::Signal {
                 request,
                 run,
@@ -276,7 +279,9 @@ impl State {
 
     fn handle_terminated(&mut self, driver: &Driver, deferred: &mut Deferred) {
         self.reconnectors.clear();
-        self.reservations = Reservations::default();
+        while let Some(deadline) = self.reservations.next_deadline() {
+            self.expire_reservations(deadline, deferred);
+        }
         self.notices.end();
         for watch in self.watches.drain(..).filter_map(|watch| watch.upgrade()) {
             deferred.wake(watch.end(()));

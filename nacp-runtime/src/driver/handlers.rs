@@ -1,43 +1,16 @@
 //! The registered handlers.
 
-use std::any::Any;
 use std::fmt;
-use std::future::poll_fn;
-use std::panic::AssertUnwindSafe;
-use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use hashbrown::HashMap;
 use nacp_jobs::{Endpoint, Failure, HandlerId};
 use nacp_link::Answer;
 use nacp_proto::{Decl, Entry, Payload, RequestKind, Text};
 
-use super::invocation::Invocation;
+use super::handler::{Handler, Missing, Sequential, SharedHandler, Timed};
 use super::{Driver, Hub};
-use crate::clock::now;
-
-/// A longer first poll delays the requests behind it.
-const SLOW_POLL: Duration = Duration::from_micros(200);
-
-/// A handler with longer polls after its first gains more from running in parallel than from sharing a task.
-const HEAVY_POLL: Duration = Duration::from_micros(20);
-
-/// For how many requests a slow poll counts. A preempted thread looks slow too, so this is short.
-const SLOW_REQUESTS: u32 = 64;
-
-/// Serves an ability or runs a job.
-pub trait Handler: Send + Sync + 'static {
-    /// Handles one request. A panic becomes an error response.
-    fn call(
-        &self,
-        invocation: Invocation,
-        argument: Payload,
-    ) -> impl Future<Output = Answer> + Send;
-}
 
 /// A handler with its entry in the declaration.
 #[non_exhaustive]
@@ -46,6 +19,8 @@ pub struct Registration {
     pub kind: RequestKind,
     /// Its name, description and concurrency limit.
     pub entry: Entry,
+    /// Whether each of a caller's requests waits until its previous one has returned. Default `false`.
+    pub is_sequential: bool,
     handler: SharedHandler,
 }
 
@@ -55,11 +30,8 @@ impl Registration {
         Self {
             kind,
             entry,
-            handler: Arc::new(Timed {
-                handler,
-                slow_requests: AtomicU32::new(1),
-                heavy_requests: AtomicU32::new(1),
-            }),
+            is_sequential: false,
+            handler: Arc::new(Timed::new(handler)),
         }
     }
 
@@ -75,96 +47,6 @@ impl fmt::Debug for Registration {
             .field("entry", &self.entry)
             .finish_non_exhaustive()
     }
-}
-
-pub(super) type SharedHandler = Arc<dyn DynHandler>;
-
-pub(super) trait DynHandler: Send + Sync {
-    /// Runs no user code until the future is polled.
-    fn start(
-        self: Arc<Self>,
-        invocation: Invocation,
-        argument: Payload,
-    ) -> BoxFuture<'static, Answer>;
-
-    /// Returns whether recent first polls were short enough to be batched.
-    fn is_fast(&self) -> bool;
-
-    /// Returns whether recent later polls were short enough to share a task.
-    fn is_light(&self) -> bool;
-}
-
-struct Timed<H> {
-    handler: H,
-    /// How many more requests get a task of their own from the start.
-    slow_requests: AtomicU32,
-    /// How many more requests get a task of their own after their first poll.
-    heavy_requests: AtomicU32,
-}
-
-impl<H: Handler> DynHandler for Timed<H> {
-    fn start(
-        self: Arc<Self>,
-        invocation: Invocation,
-        argument: Payload,
-    ) -> BoxFuture<'static, Answer> {
-        Box::pin(async move {
-            #[cfg(feature = "metrics")]
-            let measured = invocation.clone();
-            let (began, mut is_first) = (now(), true);
-            let mut call = pin!(
-                AssertUnwindSafe(async { self.handler.call(invocation, argument).await })
-                    .catch_unwind()
-            );
-            let caught = poll_fn(|cx| {
-                let since = if is_first { began } else { now() };
-                let poll = call.as_mut().poll(cx);
-                let took = now().saturating_duration_since(since);
-                if std::mem::take(&mut is_first) {
-                    note_poll(&self.slow_requests, took > SLOW_POLL);
-                } else if took > HEAVY_POLL || poll.is_ready() {
-                    note_poll(&self.heavy_requests, took > HEAVY_POLL);
-                }
-                poll
-            });
-            let answer = caught.await.unwrap_or_else(|panic| panicked(&*panic));
-            #[cfg(feature = "metrics")]
-            measured
-                .driver()
-                .record_handler(&measured.run, began, &answer);
-            answer
-        })
-    }
-
-    fn is_fast(&self) -> bool {
-        self.slow_requests.load(Relaxed) == 0
-    }
-
-    fn is_light(&self) -> bool {
-        self.heavy_requests.load(Relaxed) == 0
-    }
-}
-
-fn note_poll(slow_requests: &AtomicU32, is_slow: bool) {
-    if is_slow {
-        slow_requests.store(SLOW_REQUESTS, Relaxed);
-    } else {
-        // This fails at zero, which is the usual case.
-        let _ = slow_requests.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
-    }
-}
-
-fn panicked(panic: &(dyn Any + Send)) -> Answer {
-    let owned = || panic.downcast_ref::<String>().map(String::as_str);
-    let text = panic
-        .downcast_ref::<&str>()
-        .copied()
-        .or_else(owned)
-        .unwrap_or("no message");
-    tracing::error!(message = %text, "a handler panicked");
-    Failure::new(format!("the handler panicked: {text}"))
-        .of_kind(Failure::PANICKED)
-        .failed()
 }
 
 #[derive(Default)]
@@ -187,8 +69,12 @@ impl Handlers {
             let Registration {
                 kind,
                 entry,
-                handler,
+                is_sequential,
+                mut handler,
             } = registration;
+            if is_sequential {
+                handler = Arc::new(Sequential::new(handler));
+            }
             let limit = entry
                 .at_most
                 .map(|limit| usize::try_from(limit).unwrap_or(usize::MAX));
@@ -225,8 +111,12 @@ impl Handlers {
         }
     }
 
-    /// Returns the response to a request for a handler that does not exist.
-    pub(super) fn not_found(&self, kind: RequestKind, name: &str) -> Answer {
+    /// Returns a handler that responds that there is none.
+    pub(super) fn not_found(&self, kind: RequestKind, name: &str) -> SharedHandler {
+        Arc::new(Missing(self.refusal(kind, name)))
+    }
+
+    fn refusal(&self, kind: RequestKind, name: &str) -> Answer {
         let (noun, other, hint) = match kind {
             RequestKind::Event if self.decl.events.is_empty() => {
                 return Answer::not_ok("no-processor", Payload::empty());

@@ -104,9 +104,6 @@ impl Driver {
                 driver.fence();
             }
         });
-        let driver = Arc::clone(self);
-        self.runtime
-            .spawn(async move { driver.complete_shutdown().await });
     }
 
     /// Waits until another hub has taken over the store, and this node has ended. Cancel safe.
@@ -144,7 +141,7 @@ impl Driver {
 
     pub(super) fn spawn_hub_write(self: &Arc<Self>, changes: Vec<Change>) {
         let driver = Arc::clone(self);
-        self.runtime.spawn(async move {
+        self.scheduler.spawn(async move {
             let written =
                 guarded(async { driver.hub()?.storage()?.write(to_bytes(changes)).await }).await;
             let error = written.err().map(|error| driver.handle_store_error(&error));
@@ -158,7 +155,7 @@ impl Driver {
 
     pub(super) fn spawn_hub_read(self: &Arc<Self>, keys: Vec<Vec<u8>>) {
         let driver = Arc::clone(self);
-        self.runtime.spawn(async move {
+        self.scheduler.spawn(async move {
             let read = guarded(async { driver.hub()?.storage()?.get(keys).await }).await;
             let read = read.map_err(|error| driver.handle_store_error(&error));
             driver.drive(|state, now| state.endpoint.handle_hub_read(now, read));

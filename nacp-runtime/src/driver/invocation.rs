@@ -1,7 +1,7 @@
 //! A handler's view of its request.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use nacp_jobs::{Endpoint, Interrupted, RunId};
@@ -10,8 +10,12 @@ use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 use tokio::time::timeout_at;
 
 use super::Driver;
+use crate::clock::now;
 use crate::run::{Owner, Run};
 use crate::waiters::delivered;
+
+/// How long a job may compute before a pause point lets I/O and timers run. Doing so takes a few microseconds.
+const YIELD_INTERVAL: Duration = Duration::from_millis(1);
 
 /// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
 ///
@@ -99,11 +103,15 @@ impl Invocation {
         self.run.input.wait_for(|input| input.interrupted).await
     }
 
-    /// Waits until the handler should stop or the deadline has passed. Cancel safe.
+    /// Waits until the handler should stop, the caller has dropped the call, or the deadline has passed. Cancel safe.
     pub async fn abandoned(&self) {
+        let unwanted = self
+            .run
+            .input
+            .wait_for(|input| (input.is_abandoned || input.interrupted.is_some()).then_some(()));
         match self.deadline() {
-            Some(deadline) => drop(timeout_at(deadline.into(), self.interrupted()).await),
-            None => drop(self.interrupted().await),
+            Some(deadline) => drop(timeout_at(deadline.into(), unwanted).await),
+            None => unwanted.await,
         }
     }
 
@@ -249,12 +257,13 @@ impl Invocation {
         next.await
     }
 
-    /// Waits while the job is paused. Cancel safe.
+    /// Waits while the job is paused, and lets I/O and timers run about once a millisecond. Cancel safe.
     ///
     /// # Errors
     ///
     /// Fails if the handler should stop.
     pub async fn pause_point(&self) -> Result<(), Interrupted> {
+        self.yield_if_due().await;
         let pause = || {
             let input = self.run.input.lock();
             input
@@ -272,5 +281,13 @@ impl Invocation {
                 .await;
         }
         Ok(())
+    }
+
+    async fn yield_if_due(&self) {
+        let yielded_at = self.run.input.lock().yielded_at;
+        if yielded_at.is_some_and(|at| now().saturating_duration_since(at) >= YIELD_INTERVAL) {
+            self.driver.scheduler.yield_to_io().await;
+            self.run.input.lock().yielded_at = Some(now());
+        }
     }
 }

@@ -66,7 +66,7 @@ impl Drop for QueuedRequest {
     fn drop(&mut self) {
         self.driver
             .cancel_unsettled(&self.pending, |endpoint, now, _| {
-                endpoint.node_mut().abandon(now, &self.to, &self.id)
+                endpoint.node_mut().abandon_call(now, &self.to, &self.id)
             });
     }
 }

@@ -135,7 +135,7 @@ impl Driver {
         (id, pending): (MessageId, Pending),
     ) -> impl Future<Output = Settlement> {
         self.settle_or_cancel(pending, move |endpoint, now, _| {
-            endpoint.node_mut().abandon(now, to, &id)
+            endpoint.node_mut().abandon_call(now, to, &id)
         })
     }
 

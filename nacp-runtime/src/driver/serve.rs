@@ -1,30 +1,32 @@
-//! Starts handlers, and passes on what they return.
+//! Queues requests for their handlers, continues those that await, and passes on what they return.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Instant;
 
+use futures_util::future::BoxFuture;
 use nacp_jobs::{Interrupted, Start};
 use nacp_link::{Answer, Requested, Undelivered, Wish};
-use nacp_proto::{Payload, RequestKind};
+use nacp_proto::{AppId, Payload, RequestKind};
 
-use super::deferred::{Deferred, Launch};
+use super::deferred::Deferred;
 use super::effects::interrupt;
-use super::invocation::Invocation;
+use super::handler::SharedHandler;
+use super::start::{Launch, Started};
 use super::{Driver, State};
 use crate::clock::wall_clock;
-use crate::cohort::{self, MAX_MEMBERS, Member};
+use crate::cohort::{self, Member};
 use crate::run::{Owner, Run};
-use crate::sequencer::Started;
 
-// Tickets are taken under the lock, so their order is the delivery order, even across connections.
+// Requests are queued under the lock, so their order is the delivery order, even across connections.
 impl State {
     /// The request is for an ability, or for a job that does not exist.
     pub(super) fn launch_request(
         &mut self,
         now: Instant,
         request: Requested,
-        driver: &Driver,
-    ) -> Launch {
+        deferred: &mut Deferred,
+    ) {
         let name = request
             .target
             .as_deref()
@@ -33,39 +35,47 @@ impl State {
             name.and_then(|name| self.handlers.ability(name)),
             request.running.clone(),
         );
-        let (run, argument) = Run::of_request(request, now);
-        let run = Arc::new(run);
-        self.abilities.insert(running, Arc::clone(&run));
-        let handler = handler.map(|handler| (handler, driver.sequencer.ticket(&run.from)));
-        Launch {
-            handler: handler.ok_or_else(|| self.not_found(&run)),
-            run,
-            argument,
+        let launch = self.launch(Run::of_request(request, now), handler);
+        self.abilities.insert(running, Arc::clone(&launch.run));
+        let queue = self.queues.get(&launch.run.from);
+        queue.push(Some(launch));
+        deferred.visit(queue);
+    }
+
+    pub(super) fn launch_job(&mut self, start: Start, deferred: &mut Deferred) {
+        let queue = self.queues.get(&start.from);
+        let has_place = start.key.is_some() && self.reservations.take(&queue);
+        let (id, handler) = (start.run, self.handlers.job(start.handler));
+        let launch = self.launch(Run::of_job(start), handler);
+        self.jobs.insert(id, Arc::clone(&launch.run));
+        if has_place {
+            queue.fill(Some(launch));
+        } else {
+            queue.push(Some(launch));
+        }
+        deferred.visit(queue);
+    }
+
+    /// Keeps the place of a job that starts once it is stored.
+    pub(super) fn reserve_start(&mut self, now: Instant, caller: &AppId) {
+        let queue = self.queues.get(caller);
+        queue.push(None);
+        self.reservations.push(now, queue);
+    }
+
+    pub(super) fn expire_reservations(&mut self, now: Instant, deferred: &mut Deferred) {
+        while let Some(queue) = self.reservations.pop_expired(now) {
+            queue.fill(None);
+            deferred.visit(queue);
         }
     }
 
-    pub(super) fn launch_job(&mut self, start: Start, driver: &Driver) -> Launch {
-        let reserved = start
-            .key
-            .as_ref()
-            .and_then(|_| self.reservations.take(&start.from));
-        let ticket = reserved.unwrap_or_else(|| driver.sequencer.ticket(&start.from));
-        let (id, handler) = (
-            start.run,
-            self.handlers.job(start.handler).zip(Some(ticket)),
-        );
-        let (run, argument) = Run::of_job(start);
-        let run = Arc::new(run);
-        self.jobs.insert(id, Arc::clone(&run));
+    fn launch(&self, (run, argument): (Run, Payload), handler: Option<SharedHandler>) -> Launch {
         Launch {
-            handler: handler.ok_or_else(|| self.not_found(&run)),
-            run,
+            handler: handler.unwrap_or_else(|| self.handlers.not_found(run.kind, &run.name)),
+            run: Arc::new(run),
             argument,
         }
-    }
-
-    fn not_found(&self, run: &Run) -> Box<Answer> {
-        Box::new(self.handlers.not_found(run.kind, &run.name))
     }
 
     fn handle_returned(&mut self, now: Instant, run: &Run, answer: Answer) {
@@ -87,56 +97,23 @@ impl State {
 }
 
 impl Driver {
-    /// Starts the leading handlers that are usually fast, and responds together to those that finish in their first
-    /// poll. The others stay in `deferred` and get a task each. Returns whether there are any.
-    pub(super) async fn serve(self: &Arc<Self>, deferred: &mut Deferred) -> bool {
-        if deferred.starts.is_empty() {
-            return false;
+    /// Responds together for the handlers that finished in their first poll, and gives the others tasks.
+    pub(super) fn continue_started(self: &Arc<Self>, started: Started, deferred: &mut Deferred) {
+        let Started {
+            finished,
+            mut light,
+            others,
+        } = started;
+        if light.len() > 1 && self.scheduler.watchdog().is_some() {
+            self.spawn_cohort(std::mem::take(&mut light));
         }
-        let is_fast = |launch: &&Launch| {
-            launch
-                .handler
-                .as_ref()
-                .map_or(true, |(handler, _)| handler.is_fast())
-        };
-        let fast = deferred.starts.iter().take_while(is_fast).count();
-        let may_share = fast > 1 && self.sequencer.is_parallel();
-        let (mut answers, mut cohort) = (Vec::with_capacity(fast), Vec::new());
-        let (mut runs, mut batch) = (Vec::with_capacity(fast), Vec::with_capacity(fast));
-        for Launch {
-            run,
-            argument,
-            handler,
-        } in deferred.starts.drain(..fast)
-        {
-            match handler {
-                Ok((handler, ticket)) => {
-                    let shares = may_share && run.job().is_none() && handler.is_light();
-                    batch.push((ticket, handler.start(Invocation::new(self, &run), argument)));
-                    runs.push((run, shares));
-                }
-                Err(answer) => answers.push((run, *answer)),
-            }
+        light
+            .into_iter()
+            .chain(others)
+            .for_each(|member| self.spawn_rest(member));
+        if !finished.is_empty() {
+            self.respond_all(finished, deferred);
         }
-        for ((run, shares), started) in runs.into_iter().zip(self.sequencer.start_all(batch).await)
-        {
-            match started {
-                Started::Finished(answer) => answers.push((run, answer)),
-                Started::Unfinished(handling) if shares && cohort.len() < MAX_MEMBERS => {
-                    cohort.push((run, handling))
-                }
-                Started::Unfinished(handling) => self.spawn_rest(handling, run),
-            }
-        }
-        if cohort.len() > 1 {
-            self.spawn_cohort(cohort);
-        } else if let Some((run, handling)) = cohort.pop() {
-            self.spawn_rest(handling, run);
-        }
-        if !answers.is_empty() {
-            self.respond_all(answers, deferred);
-        }
-        !deferred.starts.is_empty()
     }
 
     fn respond_all(
@@ -165,52 +142,44 @@ impl Driver {
             responder.finish(&mut deferred);
             deferred.recycle();
         };
-        self.runtime.spawn(async move {
-            for (run, handling) in cohort::run(&driver.sequencer, members, respond).await {
-                driver.spawn_rest(handling, run);
+        self.scheduler.spawn(async move {
+            for member in cohort::run(&driver.scheduler, members, respond).await {
+                driver.spawn_rest(member);
             }
         });
     }
 
-    pub(super) fn spawn_handler(
-        self: &Arc<Self>,
-        Launch {
-            run,
-            argument,
-            handler,
-        }: Launch,
-    ) {
-        match handler {
-            Ok((handler, ticket)) => self.spawn_rest(
-                ticket.start(handler.start(Invocation::new(self, &run), argument)),
-                run,
-            ),
-            Err(answer) => self.handle_returned(&run, *answer),
-        }
-    }
-
-    fn spawn_rest(
-        self: &Arc<Self>,
-        handling: impl Future<Output = Answer> + Send + 'static,
-        run: Arc<Run>,
-    ) {
+    fn spawn_rest(self: &Arc<Self>, (run, handling): Member<Arc<Run>, Answer>) {
         let driver = Arc::clone(self);
-        self.runtime.spawn(async move {
-            if driver.respond_or_gather(&run, handling.await) {
-                tokio::task::yield_now().await;
-                driver.drive_with(false, |state, _| state.gathering = None);
-            }
-        });
+        self.scheduler
+            .spawn(async move { driver.complete(&run, handling).await });
+    }
+
+    /// Runs a handler to its end on the current task, and responds.
+    pub(super) async fn complete(
+        self: &Arc<Self>,
+        run: &Run,
+        mut handling: BoxFuture<'static, Answer>,
+    ) {
+        let answer = poll_fn(|cx| self.scheduler.watch(|| handling.as_mut().poll(cx))).await;
+        if self.respond_or_gather(run, answer) {
+            tokio::task::yield_now().await;
+            self.drive_with(false, |state, _| state.gathering = None);
+        }
     }
 
     /// Queues a response. Returns `true` if other abilities may be about to finish, and the caller must send for them all.
     fn respond_or_gather(self: &Arc<Self>, run: &Run, answer: Answer) -> bool {
-        if run.job().is_some() {
-            self.handle_returned(run, answer);
+        self.claim_response(run, &answer);
+        // Yielding would put this response behind the next slow poll.
+        let is_slow = run.is_slow();
+        if is_slow || run.job().is_some() {
+            self.drive_with(!is_slow, |state, now| {
+                state.handle_returned(now, run, answer)
+            });
             return false;
         }
-        self.claim_response(run, &answer);
-        self.drive_send(&run.from, |state, now| {
+        self.send_or_queue(&run.from, |state, now| {
             state.handle_returned(now, run, answer);
             let gathers = state.gathering.is_none() && !state.abilities.is_empty();
             if gathers {
@@ -218,11 +187,6 @@ impl Driver {
             }
             gathers
         })
-    }
-
-    fn handle_returned(self: &Arc<Self>, run: &Run, answer: Answer) {
-        self.claim_response(run, &answer);
-        self.drive(|state, now| state.handle_returned(now, run, answer));
     }
 
     /// Publishes a run's first response on the bus. Returns `false` for a later one.
@@ -264,6 +228,6 @@ impl Driver {
                 &mut deferred,
             );
         }
-        self.finish(&mut deferred);
+        self.scheduler.hand_off(|| self.finish(&mut deferred));
     }
 }

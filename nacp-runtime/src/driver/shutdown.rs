@@ -1,14 +1,17 @@
 //! Disconnecting, draining and terminating. Each of these takes effect once its future is polled.
 
-use std::sync::Arc;
+use std::any::Any;
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use nacp_link::Undelivered;
 use nacp_proto::AppId;
+use nacp_store::JobStorage;
 use tokio::time::timeout;
 
-use super::Driver;
+use super::{Driver, Options, State};
 use crate::clock::wall_clock;
+use crate::run::Run;
 
 /// How long interrupted handlers have for a last checkpoint after the links have closed.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,10 +30,34 @@ impl Driver {
         leaving.await
     }
 
-    /// Starts no more jobs, interrupts the stored ones, and waits at most `limit` for all handlers.
+    /// Starts no more jobs, interrupts the stored ones, and waits at most `limit` for all jobs.
     pub async fn drain(self: &Arc<Self>, limit: Duration) {
         self.drive(|state, now| state.endpoint.drain(now));
-        self.wait_idle(limit).await;
+        self.within(limit, self.idle()).await;
+    }
+
+    /// As [`drain`](Self::drain), and then refuses new ability calls and waits for the running ones, all within `limit`.
+    ///
+    /// If an ability's handler calls this, it does not wait for that call.
+    pub async fn drain_all(self: &Arc<Self>, limit: Duration) {
+        let own = Run::current();
+        self.drive(|state, now| {
+            state.draining.get_or_insert_default().extend(own);
+            state.endpoint.drain(now);
+        });
+        let drained = async {
+            // Until the jobs have ended, they may need this app's abilities.
+            self.idle().await;
+            self.lock().node().refuse_calls();
+            loop {
+                let changed = self.calls_changed.notified();
+                if !self.lock().has_calls_to_drain() {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        self.within(limit, drained).await;
     }
 
     /// Shuts down gracefully, and waits until the tasks have ended.
@@ -41,15 +68,11 @@ impl Driver {
             state.endpoint.terminate(now, Some(token));
         });
         ending.settled().await;
-        self.complete_shutdown().await;
-    }
-
-    /// Waits until the node, its tasks and its writes have ended.
-    pub(super) async fn complete_shutdown(self: &Arc<Self>) {
         self.tasks.wait().await;
-        self.wait_idle(HANDLER_TIMEOUT).await;
-        if let Some(hub) = &self.options.hub {
-            hub.release_storage();
+        let is_idle = self.within(HANDLER_TIMEOUT, self.idle()).await;
+        self.release_hub();
+        if is_idle {
+            self.release();
         }
     }
 
@@ -58,10 +81,90 @@ impl Driver {
         self.drive(|state, now| state.node().terminate_now(now));
     }
 
-    async fn wait_idle(self: &Arc<Self>, limit: Duration) {
+    /// Waits until no job runs that may still write, and nothing remains to be written.
+    async fn idle(self: &Arc<Self>) {
         let mut idle = self.begin(|state, now, token| state.endpoint.wait_idle(now, token));
-        if timeout(limit, idle.settled()).await.is_err() {
-            tracing::debug!(?limit, "shutting down with jobs still running");
+        idle.settled().await;
+    }
+
+    /// Waits for handlers. Returns `false` if they are still running after `limit`.
+    async fn within(&self, limit: Duration, handlers: impl Future<Output = ()>) -> bool {
+        let waiting = self.released.run_until_cancelled(handlers);
+        let has_ended = timeout(limit, waiting).await.is_ok();
+        if !has_ended {
+            tracing::debug!(?limit, "shutting down with handlers still running");
         }
+        has_ended
+    }
+
+    pub(super) fn held(&self) -> MutexGuard<'_, Held> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn release_hub(&self) {
+        if let Some(hub) = &self.options.hub {
+            hub.release_storage();
+        }
+    }
+
+    /// Drops under the lock, so that a concurrent call also returns only when the files are closed.
+    fn release(&self) {
+        *self.held() = Held::default();
+    }
+}
+
+impl State {
+    fn has_calls_to_drain(&self) -> bool {
+        let waiting = self.draining.as_deref().unwrap_or_default();
+        let mut running = self.abilities.values();
+        running.any(|run| !waiting.contains(&run.address()))
+    }
+}
+
+/// What a successor needs, and so must not stay locked by the handles and handlers that outlive the node.
+#[derive(Default)]
+pub(super) struct Held {
+    pub(super) storage: Option<Arc<dyn JobStorage>>,
+    _guard: Option<Box<dyn Any + Send + Sync>>,
+}
+
+impl Held {
+    pub(super) fn take_from(options: &mut Options) -> Self {
+        Self {
+            storage: options.storage.take(),
+            _guard: options.guard.take(),
+        }
+    }
+}
+
+/// Owned by a task, so that it is dropped when the runtime shuts down. It then terminates the node, which nothing would drive.
+pub(super) struct RuntimeGuard(Arc<Driver>);
+
+impl RuntimeGuard {
+    pub(super) fn new(driver: &Arc<Driver>) -> Self {
+        Self(Arc::clone(driver))
+    }
+
+    /// Waits until the node, its tasks and its writes have ended. The drop that follows releases the stores.
+    pub(super) async fn release_at_end(self) {
+        self.0.tasks.wait().await;
+        let has_ended = self.0.within(HANDLER_TIMEOUT, self.0.idle()).await;
+        if !has_ended {
+            // A standby need not wait for a handler, but a worker's successor would run its job a second time.
+            self.0.release_hub();
+            self.0.idle().await;
+        }
+    }
+}
+
+impl Drop for RuntimeGuard {
+    fn drop(&mut self) {
+        if !self.0.ended.is_cancelled() {
+            tracing::debug!(app = %self.0.app, "terminating, because the runtime has shut down");
+            self.0.terminate_now();
+        }
+        self.0.release_hub();
+        self.0.release();
+        self.0.released.cancel();
     }
 }

@@ -19,7 +19,7 @@ impl Driver {
     /// The task outlives the node, because interrupted handlers may still write a checkpoint.
     pub(super) fn spawn_write(self: &Arc<Self>, changes: Vec<Change>) {
         let driver = Arc::clone(self);
-        self.runtime.spawn(async move {
+        self.scheduler.spawn(async move {
             let mut written = guarded(driver.store(changes)).await;
             while written.is_ok()
                 && let Some(changes) = driver.next_write()
@@ -43,11 +43,8 @@ impl Driver {
     }
 
     async fn store(&self, changes: Vec<Change>) -> Result<(), StorageError> {
-        let storage = self
-            .options
-            .storage
-            .as_ref()
-            .ok_or("no storage is configured")?;
+        let storage = self.held().storage.clone();
+        let storage = storage.ok_or("no storage is configured, or the app has terminated")?;
         storage.write(to_bytes(changes)).await
     }
 }

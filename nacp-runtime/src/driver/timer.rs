@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
+use super::Driver;
 use super::deferred::Deferred;
-use super::{Driver, State};
+use crate::clock::now;
+use crate::watchdog::Watchdog;
 
 /// The last part of a long sleep is slept apart: a process that was stopped meanwhile wakes past its deadlines, which
 /// may judge the other side, and reads what lies in its sockets first.
@@ -34,27 +36,38 @@ pub(super) async fn run(driver: Arc<Driver>) {
         tokio::select! {
             biased;
             () = driver.timer.notified() => driver.drive_with(false, |_, _| {}),
-            () = sleeping => driver.drive_with(false, State::handle_timeout),
+            () = sleeping => {
+                let mut deferred = Deferred::reuse(false);
+                handle_timeout(&driver, &mut deferred);
+                deferred.recycle();
+            }
         }
     }
 }
 
-/// Fires timers and flushes connections while a handler blocks, in case their tasks are stuck on its thread.
-pub(super) async fn cover_blocked_worker(driver: Arc<Driver>) {
+/// Does what may be stuck on the thread of a handler that blocks: its caller's queue, timers and writes.
+pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watchdog>) {
     loop {
-        driver.sequencer.blocked().await;
+        watchdog.blocked().await;
         let mut deferred = Deferred::default();
-        for (id, peer) in &driver.lock().peers {
+        let mut state = driver.lock();
+        state.gathering = None;
+        for (id, peer) in &state.peers {
             deferred.flush(id, &peer.io);
         }
-        driver.feed(&mut deferred, State::handle_timeout);
-        driver.finish(&mut deferred);
+        let queues = state.queues.values();
+        let stuck = queues.filter(|queue| queue.overtake(watchdog.ticks()));
+        deferred.queues.extend(stuck.cloned());
+        drop(state);
+        handle_timeout(&driver, &mut deferred);
     }
 }
 
-impl State {
-    fn handle_timeout(&mut self, now: std::time::Instant) {
-        self.reservations.expire(now);
-        self.endpoint.handle_timeout(now);
-    }
+fn handle_timeout(driver: &Arc<Driver>, deferred: &mut Deferred) {
+    let (mut state, now) = (driver.lock_for_input(), now());
+    state.expire_reservations(now, deferred);
+    state.endpoint.handle_timeout(now);
+    state.drain(now, driver, deferred);
+    drop(state);
+    driver.finish(deferred);
 }

@@ -1,0 +1,120 @@
+//! Keeps user code that computes from holding up the driver's tasks on tokio.
+//!
+//! Tokio puts the task that a worker thread woke or spawned last into that thread's LIFO slot, from which no other thread
+//! can steal it. It polls I/O and timers only when a thread is idle, or once in dozens of polls. Both assume short polls.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+use crate::watchdog::Watchdog;
+
+thread_local! {
+    /// Whether this thread has woken or spawned a driver task.
+    static HAS_WOKEN: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The runtime of a driver.
+#[derive(Debug)]
+pub(crate) struct Scheduler {
+    runtime: Handle,
+    /// `None` with a single worker thread, which no other thread can stand in for.
+    watchdog: Option<Arc<Watchdog>>,
+}
+
+impl Scheduler {
+    pub(crate) fn new(runtime: Handle) -> Self {
+        Self {
+            watchdog: (runtime.metrics().num_workers() > 1).then(Arc::default),
+            runtime,
+        }
+    }
+
+    /// Returns the watchdog if the runtime has several worker threads.
+    pub(crate) const fn watchdog(&self) -> Option<&Arc<Watchdog>> {
+        self.watchdog.as_ref()
+    }
+
+    pub(crate) fn spawn<T: Send + 'static>(
+        &self,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> JoinHandle<T> {
+        HAS_WOKEN.set(true);
+        self.runtime.spawn(task)
+    }
+
+    /// Spawns a task that user code may wake, so that [`hand_off`](Self::hand_off) notices when it does.
+    pub(crate) fn spawn_wakeable(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let (mut task, mut noting) = (Box::pin(task), None);
+        let is_parallel = self.watchdog.is_some();
+        self.spawn(poll_fn(move |cx| {
+            if !is_parallel {
+                return task.as_mut().poll(cx);
+            }
+            // A task's waker never changes.
+            let waker = noting.get_or_insert_with(|| Arc::new(Noting(cx.waker().clone())).into());
+            task.as_mut().poll(&mut Context::from_waker(waker))
+        }));
+    }
+
+    /// Runs `work` ahead of user code that may keep this thread, and lets other threads take the driver tasks that it wakes.
+    #[inline]
+    pub(crate) fn hand_off<T>(&self, work: impl FnOnce() -> T) -> T {
+        let outer = HAS_WOKEN.replace(false);
+        let output = work();
+        if HAS_WOKEN.replace(outer) && self.watchdog.is_some() && tokio::task::try_id().is_some() {
+            // This moves the slot's task to the queue, and unparks an idle worker.
+            self.runtime.spawn(async {});
+        }
+        output
+    }
+
+    /// Runs one poll of user code, which must not panic.
+    #[inline]
+    pub(crate) fn watch<T>(&self, poll: impl FnOnce() -> T) -> T {
+        match &self.watchdog {
+            Some(watchdog) => watchdog.watch(poll),
+            None => poll(),
+        }
+    }
+
+    /// Lets I/O, timers and the tasks that they wake run first, and leaves an idle worker, if any, in charge of them.
+    pub(crate) async fn yield_to_io(&self) {
+        match &self.watchdog {
+            // Only this thread would resume the task, and it may begin a long poll first.
+            Some(watchdog) => watchdog.briefly(tokio::task::yield_now()).await,
+            None => tokio::task::yield_now().await,
+        }
+        give_way().await;
+    }
+}
+
+struct Noting(Waker);
+
+impl Wake for Noting {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        HAS_WOKEN.set(true);
+        self.0.wake_by_ref();
+    }
+}
+
+/// Moves to the back of this thread's queue, from which another thread can steal the task, and unparks an idle worker.
+pub(crate) async fn give_way() {
+    let mut has_waited = false;
+    poll_fn(|cx| {
+        if std::mem::replace(&mut has_waited, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}

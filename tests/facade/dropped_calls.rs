@@ -1,0 +1,116 @@
+//! A handler learns that its caller has dropped the call (specification, section 8.4).
+
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use nacp::{AbilityContext, Builder, HandlerError, MemoryTransport, NApp};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use crate::support::{Net, Outcome, target, within};
+
+#[derive(Debug, PartialEq)]
+enum Poll {
+    Started,
+    GivenUp { is_interrupted: bool },
+}
+
+const GIVEN_UP: Poll = Poll::GivenUp {
+    is_interrupted: false,
+};
+
+/// A caller, and a server whose long poll reports what happens to it.
+struct Pair {
+    caller: NApp,
+    polls: UnboundedReceiver<Poll>,
+    _apps: Vec<NApp>,
+}
+
+impl Pair {
+    async fn new(has_gateway: bool, build: fn(Builder) -> Builder) -> Self {
+        let net = Net::Memory(MemoryTransport::new());
+        let (report, polls) = unbounded_channel();
+        let poll = async |report: UnboundedSender<Poll>, ctx: AbilityContext, (): ()| {
+            report.send(Poll::Started)?;
+            ctx.given_up().await;
+            tokio::task::yield_now().await;
+            let is_interrupted = ctx.check().is_err();
+            Ok::<_, HandlerError>(report.send(Poll::GivenUp { is_interrupted })?)
+        };
+        let server = build(net.server("server")).ability("poll", (report, poll));
+        let mut apps = vec![server.start().await.unwrap()];
+        if has_gateway {
+            let gateway = net.server("gateway").gateway().start().await.unwrap();
+            apps[0].connect(target(&gateway)).await.unwrap();
+            apps.insert(0, gateway);
+        }
+        let caller = net.node("caller").start().await.unwrap();
+        caller.connect(target(&apps[0])).await.unwrap();
+        Self {
+            caller,
+            polls,
+            _apps: apps,
+        }
+    }
+
+    /// Drops a call once its handler has started.
+    async fn drop_call(&mut self, call: impl Future<Output: std::fmt::Debug>) {
+        tokio::select! {
+            ended = call => panic!("the call ended: {ended:?}"),
+            poll = self.polls.recv() => assert_eq!(poll, Some(Poll::Started)),
+        }
+        assert_eq!(within("given_up", self.polls.recv()).await, Some(GIVEN_UP));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_learns_of_a_dropped_call_and_is_not_cut_off() {
+    for has_gateway in [false, true] {
+        let mut pair = Pair::new(has_gateway, |server| server).await;
+        let call = pair.caller.request::<()>("server", "poll", &());
+        pair.drop_call(call).await;
+        let call = pair.caller.request::<()>("server", "poll", &());
+        pair.drop_call(call.timeout(Duration::from_secs(3600)))
+            .await;
+        let call = pair.caller.request_any::<()>("poll", &());
+        pair.drop_call(call.into_future()).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_notice_that_arrives_before_the_handler_starts_is_not_lost() {
+    let mut pair = Pair::new(false, |server| server).await;
+    let call = pair.caller.request::<()>("server", "poll", &());
+    assert_eq!(call.now_or_never(), None);
+    assert_eq!(pair.polls.recv().await, Some(Poll::Started));
+    assert_eq!(within("given_up", pair.polls.recv()).await, Some(GIVEN_UP));
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropped_long_polls_do_not_lock_the_caller_out() {
+    let limited = |server: Builder| server.config(|config| config.max_requests(8));
+    let mut pair = Pair::new(false, limited).await;
+    for _ in 0..100 {
+        let call = pair.caller.request::<()>("server", "poll", &());
+        pair.drop_call(call).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_caller_at_its_limit_can_still_drop_its_calls() -> Outcome {
+    let limited = |server: Builder| server.config(|config| config.max_requests(600));
+    let mut pair = Pair::new(false, limited).await;
+    let mut calls = Vec::new();
+    for _ in 0..600 {
+        let mut call = pair.caller.request::<()>("server", "poll", &());
+        assert_eq!((&mut call).now_or_never(), None);
+        assert_eq!(pair.polls.recv().await, Some(Poll::Started));
+        calls.push(call);
+    }
+    drop(calls);
+    for _ in 0..600 {
+        assert_eq!(within("given_up", pair.polls.recv()).await, Some(GIVEN_UP));
+    }
+    let call = pair.caller.request::<()>("server", "poll", &());
+    pair.drop_call(call).await;
+    Ok(())
+}
