@@ -25,18 +25,32 @@ use crate::{IntoAppId, Job, NApp, RequestError};
 ///
 /// # Cancel safety
 ///
-/// Dropping the future withdraws the request unless it has been transmitted.
+/// Dropping the future withdraws the request unless it has been transmitted. An ability's handler then
+/// [learns of it](crate::AbilityContext::given_up).
 #[must_use = "requests do nothing unless awaited"]
-pub struct AnyRequest<R> {
+pub struct AnyRequest<R, J = Job> {
     driver: Arc<Driver>,
     request: Result<nacp_link::Request, RequestError>,
     limit: Option<Duration>,
     placement: Placement,
     among: Option<AppId>,
-    result: PhantomData<fn() -> R>,
+    result: PhantomData<fn() -> (R, J)>,
 }
 
 impl<R> AnyRequest<R> {
+    pub(crate) fn typed<J>(self) -> AnyRequest<R, J> {
+        AnyRequest {
+            driver: self.driver,
+            request: self.request,
+            limit: self.limit,
+            placement: self.placement,
+            among: self.among,
+            result: PhantomData,
+        }
+    }
+}
+
+impl<R, J> AnyRequest<R, J> {
     /// Limits the total time, including the wait for a worker. By default there is no limit.
     pub const fn timeout(mut self, limit: Duration) -> Self {
         self.limit = Some(limit);
@@ -109,8 +123,11 @@ impl<R> AnyRequest<R> {
     /// # Errors
     ///
     /// Fails if the argument, the key or the headers are invalid.
-    pub fn start(self) -> Result<Job, RequestError> {
-        self.dispatch().map(Job::new)
+    pub fn start(self) -> Result<J, RequestError>
+    where
+        J: From<Job>,
+    {
+        self.dispatch().map(|call| Job::new(call).into())
     }
 
     fn dispatch(self) -> Result<Call, RequestError> {
@@ -124,7 +141,7 @@ impl<R> AnyRequest<R> {
     }
 }
 
-impl<R: DeserializeOwned + 'static> IntoFuture for AnyRequest<R> {
+impl<R: DeserializeOwned + 'static, J: 'static> IntoFuture for AnyRequest<R, J> {
     type Output = Result<R, RequestError>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
@@ -139,7 +156,7 @@ impl<R: DeserializeOwned + 'static> IntoFuture for AnyRequest<R> {
     }
 }
 
-impl<R> fmt::Debug for AnyRequest<R> {
+impl<R, J> fmt::Debug for AnyRequest<R, J> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AnyRequest").finish_non_exhaustive()
     }

@@ -13,23 +13,27 @@ use crate::{AbilityContext, JobContext, Rejection};
 ///
 /// # Start order
 ///
-/// One caller's handlers, abilities and jobs alike, are first polled in the order in which the requests arrive,
-/// which is send order unless a gateway dropped a request and it was retransmitted. Each handler runs until it
-/// first yields before the next one starts. There are three exceptions:
+/// One caller's handlers, abilities and jobs alike, start in the order in which the requests arrive, which is send order
+/// unless a gateway dropped a request and it was retransmitted. A short handler runs until it first yields before the next
+/// one starts. There are four exceptions:
 ///
-/// - A handler that blocks its thread delays the next start by about 50 ms at most.
+/// - A handler that has repeatedly been slow does not delay the next start: in 4 of its last 32 requests, or in its first 3,
+///   it ran for over 200 µs before it first yielded. Its requests run in parallel, so their first statements can race.
+/// - Any other handler that blocks its thread delays the next start by about 50 ms at most.
 /// - A job that takes more than 50 ms to store is overtaken by requests that are not stored.
 /// - A job that is paused, or queued by [`at_most`](crate::Builder::at_most), does not delay later requests.
 ///
-/// # Blocking
+/// Use [`sequential`](crate::Builder::sequential) where one request must end before the next begins.
 ///
-/// Move blocking or CPU-heavy work to [`spawn_blocking`](tokio::task::spawn_blocking), which also lets one
-/// caller's requests compute in parallel. If a handler blocks before it first yields, ACKs and heartbeats do not
-/// wait for it: another worker thread takes over the connection within about 10 ms. Both bounds require a runtime
-/// with a free worker thread.
+/// # Computing and blocking
 ///
-/// Short ability calls that arrive together share a task for about 10 ms at most, even if one of them blocks. However, tokio
-/// cannot move a task that one of them has just woken off a blocked thread, unless the handler uses `block_in_place`.
+/// A handler may compute or block. While the runtime has a free worker thread, that thread takes over the app's I/O and timers
+/// within about 10 ms. Otherwise they wait until a handler yields, so call [`pause_point`](JobContext::pause_point)
+/// regularly, and move a step that can take seconds to [`spawn_blocking`](tokio::task::spawn_blocking) or
+/// [`block_in_place`](tokio::task::block_in_place). Peers disconnect an app that is silent for their ACK timeout.
+///
+/// Short ability calls that arrive together share a task for about 10 ms at most, even if one of them blocks. Tokio cannot
+/// move one of your own tasks that a handler has just woken off its thread, unless the handler uses `block_in_place`.
 #[async_trait]
 pub trait AbilityHandler: Send + Sync + 'static {
     /// Handles one request.

@@ -54,6 +54,16 @@ macro_rules! handlers_of {
                 self.with(|handlers| handlers.insert_ability(entry, handler))
             }
 
+            /// Registers the handler of an [`Ability`](crate::Ability), as [`ability`](Self::ability) does. Its argument and
+            /// result must have the contract's types.
+            pub fn serve<Shape, A, R>(
+                self,
+                ability: crate::Ability<A, R>,
+                closure: impl IntoAbility<Shape, Argument = A, Output = R>,
+            ) -> Self {
+                self.ability(ability.name(), closure)
+            }
+
             /// Registers an ability whose closure takes and returns encoded payloads.
             pub fn ability_raw<F, Fut>(self, name: &str, closure: F) -> Self
             where
@@ -74,6 +84,18 @@ macro_rules! handlers_of {
                 let mut entry = entry(name);
                 closure.declare(&mut entry);
                 let handler = Box::new(closure.into_job());
+                self.with(|handlers| handlers.insert_job(entry, handler))
+            }
+
+            /// Registers the handler of a [`JobType`](crate::JobType); see [`IntoTypedJob`](crate::IntoTypedJob).
+            pub fn serve_job<A, R, P>(
+                self,
+                job: crate::JobType<A, R, P>,
+                closure: impl crate::IntoTypedJob<A, R, P>,
+            ) -> Self {
+                let mut entry = entry(job.name());
+                closure.declare(&mut entry);
+                let handler = Box::new(closure.into_untyped().into_job());
                 self.with(|handlers| handlers.insert_job(entry, handler))
             }
 
@@ -101,10 +123,21 @@ macro_rules! handlers_of {
             ///
             /// Further requests wait in FIFO order, and callers can [watch](crate::Job::watch)
             /// their queue position. [`run_any`](crate::NApp::run_any) uses workers with a free
-            /// slot.
+            /// slot. Abilities have no such limit: after one, this logs a warning.
             #[doc(alias = "concurrency")]
             pub fn at_most(self, runs: usize) -> Self {
                 self.with(|handlers| handlers.set_limit(runs))
+            }
+
+            /// Makes the most recently registered handler take each caller's requests one after another, in send order: each
+            /// waits until the previous one has returned, however long that computes, awaits or is paused.
+            ///
+            /// Other callers and other handlers are not delayed. A waiting job counts as running, and its handler is skipped
+            /// if it is interrupted meanwhile. A hub is one caller. The handler must not wait for a later request of its
+            /// caller to itself, which would never start.
+            #[doc(alias("ordered", "serial"))]
+            pub fn sequential(self) -> Self {
+                self.with(Handlers::set_sequential)
             }
         }
     };
@@ -146,12 +179,30 @@ impl Handlers {
     }
 
     pub(crate) fn set_limit(&mut self, runs: usize) {
-        if let Some(job) = self
-            .registrations
-            .iter_mut()
-            .rfind(|handler| handler.kind == RequestKind::Event)
-        {
-            job.entry.at_most = Some(runs.max(1) as u64);
+        let is_job = |handler: &Registration| handler.kind == RequestKind::Event;
+        let ability = self.registrations.last().filter(|last| !is_job(last));
+        let ability = ability.map(|ability| ability.entry.name.clone());
+        let ability = ability.as_deref();
+        let Some(job) = self.registrations.iter_mut().rfind(|job| is_job(job)) else {
+            return tracing::warn!(
+                ability,
+                "`at_most` limits only jobs, and is ignored: call it directly after `job`"
+            );
+        };
+        if ability.is_some() {
+            tracing::warn!(
+                ability,
+                job = job.entry.name.as_str(),
+                "`at_most` limits only jobs, and applies to an earlier one: call it directly after `job`"
+            );
+        }
+        job.entry.at_most = Some(runs.max(1) as u64);
+    }
+
+    pub(crate) fn set_sequential(&mut self) {
+        match self.registrations.last_mut() {
+            Some(handler) => handler.is_sequential = true,
+            None => tracing::warn!("`sequential` is ignored: call it after registering a handler"),
         }
     }
 

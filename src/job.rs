@@ -1,12 +1,13 @@
 use std::fmt;
 use std::future::poll_fn;
+use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_core::Stream;
-use futures_util::{StreamExt as _, future};
+use futures_util::{StreamExt as _, TryFutureExt as _, future};
 use nacp_jobs::{Outcome, Submission};
 use nacp_link::Undelivered;
 use nacp_proto::{
@@ -55,12 +56,13 @@ impl JobItem {
 
 /// A job request, returned by [`NApp::run`](crate::NApp::run). Resolves to a [`Job`] once the link
 /// has queued the request; the worker can still refuse it.
+/// From a [`JobType`](crate::JobType), `J` is a [`TypedJob`](crate::TypedJob).
 ///
 /// # Cancel safety
 ///
 /// If the future is dropped before it completes, the request is not sent.
 #[must_use = "requests do nothing unless awaited"]
-pub struct JobRequest {
+pub struct JobRequest<J = Job> {
     driver: Arc<Driver>,
     request: Result<nacp_link::Request, RequestError>,
     retries: u32,
@@ -68,6 +70,7 @@ pub struct JobRequest {
     resumes: bool,
     max_away: Option<Duration>,
     skips_repeats: bool,
+    handle: PhantomData<fn() -> J>,
 }
 
 impl JobRequest {
@@ -85,9 +88,25 @@ impl JobRequest {
             resumes: false,
             max_away: None,
             skips_repeats: false,
+            handle: PhantomData,
         }
     }
 
+    pub(crate) fn typed<J>(self) -> JobRequest<J> {
+        JobRequest {
+            driver: self.driver,
+            request: self.request,
+            retries: self.retries,
+            retry_delay: self.retry_delay,
+            resumes: self.resumes,
+            max_away: self.max_away,
+            skips_repeats: self.skips_repeats,
+            handle: PhantomData,
+        }
+    }
+}
+
+impl<J> JobRequest<J> {
     /// Sets an idempotency key of 1 to 256 bytes.
     ///
     /// A request to the same app with the same job name and key joins the running job or gets its
@@ -163,16 +182,16 @@ impl JobRequest {
     }
 }
 
-impl IntoFuture for JobRequest {
-    type Output = Result<Job, RequestError>;
+impl<J: From<Job> + 'static> IntoFuture for JobRequest<J> {
+    type Output = Result<J, RequestError>;
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.send())
+        Box::pin(self.send().map_ok(J::from))
     }
 }
 
-impl fmt::Debug for JobRequest {
+impl<J> fmt::Debug for JobRequest<J> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JobRequest").finish_non_exhaustive()
     }

@@ -8,6 +8,7 @@
 //! | --- | --- | --- |
 //! | Call a function (an *ability*) | [`Builder::ability`] | [`NApp::request`] |
 //! | Run a job with progress and signals | [`Builder::job`] | [`NApp::run`] |
+//! | Have the compiler check names and types | [`Builder::serve`], [`Builder::serve_job`] | [`Ability`], [`JobType`], [`EventType`] |
 //! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`JobRequest::key`] |
 //! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::run`], [`NApp::enqueue`] |
 //! | Balance load across workers | [`Builder::at_most`] | [`NApp::run_any`] |
@@ -32,6 +33,7 @@ mod closures;
 mod compat;
 mod connect;
 mod context;
+mod contract;
 mod emit;
 mod grants;
 mod group;
@@ -52,6 +54,7 @@ mod schema;
 mod send;
 mod store;
 mod subscription;
+mod typed;
 
 pub use nacp_bus as bus;
 pub use nacp_link as link;
@@ -96,7 +99,7 @@ pub use nacp_store::{JobStore, OpenError, OpenErrorKind};
 pub use address::IntoAppId;
 pub use builder::{Builder, StartError};
 pub use call::{RawRequest, Rejection, Request, RequestError};
-pub use closures::{IntoAbility, IntoJob, With};
+pub use closures::{IntoAbility, IntoJob, IntoTypedJob, With};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
 pub use compat::{
@@ -105,6 +108,7 @@ pub use compat::{
 };
 pub use connect::Connect;
 pub use context::{AbilityContext, JobContext};
+pub use contract::{Ability, EventType, JobType};
 pub use emit::{EmitError, ListenError, NotifyError};
 pub use grants::{Allowed, Grants};
 pub use group::AnyRequest;
@@ -121,11 +125,20 @@ pub use schemars;
 pub use send::SendError;
 pub use store::CheckpointError;
 pub use subscription::{Notification, SubscribeError, Subscription};
+pub use typed::{TypedContext, TypedItem, TypedJob, TypedNotification, TypedSubscription};
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/assistants.md")]
 struct Guide;
 
 #[cfg(doctest)]
+#[doc = include_str!("../docs/guide/handlers.md")]
+struct HandlerGuide;
+
+#[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;
+
+#[cfg(doctest)]
+#[doc = include_str!("../tests/contracts/misuse.md")]
+struct BrokenContracts;

@@ -4,7 +4,7 @@ use nacp_proto::{Entry, Text};
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 
-use crate::{AbilityHandler, IntoAbility, IntoJob, JobHandler, With};
+use crate::{AbilityHandler, IntoAbility, IntoJob, IntoTypedJob, JobContext, JobHandler, With};
 
 /// A handler that declares JSON Schemas, returned by [`with_schema`].
 #[derive(Debug, Clone)]
@@ -72,5 +72,20 @@ where
 
     fn into_job(self) -> impl JobHandler {
         self.0.into_job()
+    }
+}
+
+impl<H, A, R, P> IntoTypedJob<A, R, P> for WithSchema<H>
+where
+    H: IntoTypedJob<A, R, P>,
+    A: JsonSchema,
+    R: JsonSchema,
+{
+    fn into_untyped(self) -> impl IntoJob<(JobContext, A), Argument = A, Output = R> {
+        self.0.into_untyped()
+    }
+
+    fn declare(&self, entry: &mut Entry) {
+        describe::<A, R>(entry);
     }
 }

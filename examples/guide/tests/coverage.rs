@@ -105,7 +105,9 @@ fn every_rust_block_has_a_runner() {
         .flat_map(|line| line.split("--bin ").skip(1))
         .filter_map(|rest| rest.split([' ', '"']).next());
     let programs: String = names
-        .map(|name| compact(&read(format!("examples/guide/src/bin/{name}.rs"))))
+        .map(|name| format!("bin/{name}"))
+        .chain(["lib".to_owned()])
+        .map(|file| compact(&read(format!("examples/guide/src/{file}.rs"))))
         .collect();
     for (page, text) in &pages {
         let package = page

@@ -2,6 +2,7 @@ use std::env;
 
 use anyhow::Context as _;
 use nacp::{HandlerError, NApp};
+use nacp_guide::GREET;
 
 async fn greet(name: String) -> Result<String, HandlerError> {
     if name.is_empty() {
@@ -15,7 +16,7 @@ async fn main() -> anyhow::Result<()> {
     let address = env::args().nth(1).context("missing listen address")?;
     let greeter = NApp::builder("greeter")
         .listen(address)
-        .ability("greet", greet)
+        .serve(GREET, greet)
         .start()
         .await?;
     println!("greeter listens on {}", greeter.listen_addresses()[0]);

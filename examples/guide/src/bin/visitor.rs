@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::NApp;
+use nacp_guide::GREET;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -12,8 +13,8 @@ async fn main() -> anyhow::Result<()> {
     let visitor = NApp::builder("visitor").start().await?;
     visitor.connect(target).await?;
 
-    let greeting = visitor
-        .request::<String>("greeter", "greet", &name)
+    let greeting = GREET
+        .request(&visitor, "greeter", &name)
         .timeout(Duration::from_secs(5));
     match greeting.await {
         Ok(greeting) => println!("{greeting}"),

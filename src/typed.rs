@@ -1,0 +1,151 @@
+//! The contexts, handles and streams of [contracts](crate::JobType). Each dereferences to its untyped counterpart.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::Deref;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures_core::Stream;
+use nacp_proto::{PayloadError, PayloadReadError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::{Job, JobContext, JobItem, Notification, RequestError, SendError, Subscription};
+
+macro_rules! typed {
+    ($(#[$doc:meta])* $typed:ident<$($type:ident),+>($untyped:ty)) => {
+        $(#[$doc])*
+        pub struct $typed<$($type),+> {
+            untyped: $untyped,
+            types: PhantomData<fn($($type),+)>,
+        }
+
+        impl<$($type),+> $typed<$($type),+> {
+            /// Discards the types.
+            pub fn into_untyped(self) -> $untyped {
+                self.untyped
+            }
+        }
+
+        impl<$($type),+> From<$untyped> for $typed<$($type),+> {
+            fn from(untyped: $untyped) -> Self {
+                Self { untyped, types: PhantomData }
+            }
+        }
+
+        impl<$($type),+> Deref for $typed<$($type),+> {
+            type Target = $untyped;
+
+            fn deref(&self) -> &$untyped {
+                &self.untyped
+            }
+        }
+
+        impl<$($type),+> fmt::Debug for $typed<$($type),+> {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                self.untyped.fmt(f)
+            }
+        }
+    };
+}
+
+typed! {
+    /// A [`JobContext`] whose progress updates and partial results are of type `P`.
+    TypedContext<P>(JobContext)
+}
+typed! {
+    /// A [`Job`] with the result `R`, and progress updates and partial results of type `P`.
+    #[must_use = "dropping the job discards its items and its result"]
+    TypedJob<R, P>(Job)
+}
+typed! {
+    /// A [`JobItem`] of type `P`.
+    TypedItem<P>(JobItem)
+}
+typed! {
+    /// A [`Subscription`] to events of type `T`. Dropping it unsubscribes.
+    #[must_use = "dropping the subscription ends it"]
+    TypedSubscription<T>(Subscription)
+}
+typed! {
+    /// A [`Notification`] of type `T`.
+    TypedNotification<T>(Notification)
+}
+
+impl<P> Clone for TypedContext<P> {
+    fn clone(&self) -> Self {
+        self.untyped.clone().into()
+    }
+}
+
+/// Each method has the errors and the cancel safety of the one that it links to.
+impl<P: Serialize> TypedContext<P> {
+    /// Sends a progress update without waiting, as [`JobContext::progress`] does.
+    pub fn progress(&self, update: &P) -> Result<(), PayloadError> {
+        self.untyped.progress(update)
+    }
+
+    /// Sends a progress update with backpressure, as [`JobContext::progress_and_wait`] does.
+    pub async fn progress_and_wait(&self, update: &P) -> Result<(), SendError> {
+        self.untyped.progress_and_wait(update).await
+    }
+
+    /// Sends a partial result, as [`JobContext::part`] does.
+    pub async fn part(&self, part: &P) -> Result<(), SendError> {
+        self.untyped.part(part).await
+    }
+}
+
+impl<R, P> TypedJob<R, P> {
+    /// Receives the next progress update or partial result, or `None` once the job has ended. Cancel safe.
+    pub async fn next(&mut self) -> Option<TypedItem<P>> {
+        self.untyped.next().await.map(Into::into)
+    }
+}
+
+impl<R: DeserializeOwned, P> TypedJob<R, P> {
+    /// Waits for the result, with the errors of [`Job::response`]. Cancel safe.
+    pub async fn response(&mut self) -> Result<R, RequestError> {
+        self.untyped.response().await
+    }
+}
+
+impl<R, P> Stream for TypedJob<R, P> {
+    type Item = TypedItem<P>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let item = Pin::new(&mut self.untyped).poll_next(cx);
+        item.map(|item| item.map(Into::into))
+    }
+}
+
+impl<P: DeserializeOwned> TypedItem<P> {
+    /// Deserializes the value. Fails if the worker has sent another type.
+    pub fn decode(&self) -> Result<P, PayloadReadError> {
+        self.untyped.decode()
+    }
+}
+
+impl<T> TypedSubscription<T> {
+    /// Receives the next event, or `None` once the subscription has [ended](Subscription::ended). Cancel safe.
+    pub async fn next(&mut self) -> Option<TypedNotification<T>> {
+        self.untyped.next().await.map(Into::into)
+    }
+}
+
+impl<T> Stream for TypedSubscription<T> {
+    type Item = TypedNotification<T>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let event = Pin::new(&mut self.untyped).poll_next(cx);
+        event.map(|event| event.map(Into::into))
+    }
+}
+
+impl<T: DeserializeOwned> TypedNotification<T> {
+    /// Deserializes the value. Fails if the publisher has sent another type.
+    pub fn decode(&self) -> Result<T, PayloadReadError> {
+        self.untyped.decode()
+    }
+}
