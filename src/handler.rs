@@ -17,9 +17,9 @@ use crate::{AbilityContext, JobContext, Rejection};
 /// unless a gateway dropped a request and it was retransmitted. A short handler runs until it first yields before the next
 /// one starts. There are four exceptions:
 ///
-/// - A handler that has repeatedly been slow does not delay the next start: in 4 of its last 32 requests, or in its first 3,
+/// - A handler that has repeatedly been slow does not delay the next start: in 4 of its last 32 requests,
 ///   it ran for over 200 µs before it first yielded. Its requests run in parallel, so their first statements can race.
-/// - Any other handler that blocks its thread delays the next start by about 50 ms at most.
+/// - Any other handler that blocks its thread delays the next start by about 50 ms at most, if a worker thread is free.
 /// - A job that takes more than 50 ms to store is overtaken by requests that are not stored.
 /// - A job that is paused, or queued by [`at_most`](crate::Builder::at_most), does not delay later requests.
 ///
@@ -29,7 +29,7 @@ use crate::{AbilityContext, JobContext, Rejection};
 ///
 /// A handler may compute or block. While the runtime has a free worker thread, that thread takes over the app's I/O and timers
 /// within about 10 ms. Otherwise they wait until a handler yields, so call [`pause_point`](JobContext::pause_point)
-/// regularly, and move a step that can take seconds to [`spawn_blocking`](tokio::task::spawn_blocking) or
+/// regularly in a job, and move a step that can take seconds to [`spawn_blocking`](tokio::task::spawn_blocking) or
 /// [`block_in_place`](tokio::task::block_in_place). Peers disconnect an app that is silent for their ACK timeout.
 ///
 /// Short ability calls that arrive together share a task for about 10 ms at most, even if one of them blocks. Tokio cannot

@@ -132,9 +132,9 @@ macro_rules! handlers_of {
             /// Makes the most recently registered handler take each caller's requests one after another, in send order: each
             /// waits until the previous one has returned, however long that computes, awaits or is paused.
             ///
-            /// Other callers and other handlers are not delayed. A waiting job counts as running, and its handler is skipped
-            /// if it is interrupted meanwhile. A hub is one caller. The handler must not wait for a later request of its
-            /// caller to itself, which would never start.
+            /// Other callers and other handlers do not wait, except that a waiting job counts as running, and so takes a slot
+            /// of [`at_most`](Self::at_most). A hub is one caller. A request that is interrupted while it waits is skipped.
+            /// The handler must not wait for a later request of its caller to itself, which would never start.
             #[doc(alias("ordered", "serial"))]
             pub fn sequential(self) -> Self {
                 self.with(Handlers::set_sequential)

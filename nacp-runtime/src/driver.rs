@@ -68,7 +68,7 @@ use crate::reconnect::Reconnect;
 use crate::refusals::Refusals;
 use crate::remotes::Remotes;
 use crate::reservations::Reservations;
-use crate::run::{Run, RunAddress};
+use crate::run::Run;
 use crate::scheduler::Scheduler;
 use crate::wait_queue::WaitQueues;
 use crate::waiters::Waiters;
@@ -185,7 +185,7 @@ struct State {
     queues: PerCaller<Queue>,
     reservations: Reservations<Queue>,
     /// Set once the app drains, to the calls whose handlers wait for that.
-    draining: Option<Vec<RunAddress>>,
+    draining: Option<Vec<Arc<Run>>>,
     remotes: Remotes,
     watches: Vec<Weak<WatchQueue>>,
     notices: Notices,

@@ -1,13 +1,15 @@
-//! What a handler's recent polls say about its next one.
+//! How long handlers run without yielding, and what that says about their next poll.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 /// A longer poll delays the work behind it by more than moving that to another thread would.
 pub(crate) const SLOW_POLL: Duration = Duration::from_micros(200);
 
 /// A handler is slow once so many of its last 32 first polls were. A preempted thread looks slow too, but rarely this often.
 const REPEATEDLY: u32 = 4;
+
+const NEVER_POLLED: u64 = 1 << u32::BITS;
 
 /// A handler with longer polls after its first gains more from running in parallel than from sharing a task.
 const HEAVY_POLL: Duration = Duration::from_micros(20);
@@ -28,8 +30,8 @@ pub(crate) enum Pace {
 /// Concurrent updates may be lost, which only delays a change of pace.
 #[derive(Debug)]
 pub(crate) struct Polls {
-    /// One bit for each first poll, set if it was slow. The newest is the lowest.
-    slow: AtomicU32,
+    /// One bit for each of the last 32 first polls, set if it was slow. The newest is the lowest.
+    slow: AtomicU64,
     /// How many more requests get a task of their own after their first poll.
     heavy_requests: AtomicU32,
 }
@@ -37,7 +39,7 @@ pub(crate) struct Polls {
 impl Polls {
     pub(crate) const fn new() -> Self {
         Self {
-            slow: AtomicU32::new(1),
+            slow: AtomicU64::new(NEVER_POLLED),
             heavy_requests: AtomicU32::new(1),
         }
     }
@@ -45,6 +47,7 @@ impl Polls {
     pub(crate) fn pace(&self) -> Pace {
         match self.slow.load(Relaxed) {
             0 => Pace::Short,
+            NEVER_POLLED => Pace::Unknown,
             slow if slow.count_ones() >= REPEATEDLY => Pace::Slow,
             slow if slow & 1 == 1 => Pace::Unknown,
             _ => Pace::Short,
@@ -58,7 +61,7 @@ impl Polls {
 
     pub(crate) fn note_first(&self, took: Duration) {
         let before = self.slow.load(Relaxed);
-        let after = before << 1 | u32::from(took > SLOW_POLL);
+        let after = u64::from((before as u32) << 1 | u32::from(took > SLOW_POLL));
         if after != before {
             self.slow.store(after, Relaxed);
         }
@@ -73,6 +76,38 @@ impl Polls {
                 .heavy_requests
                 .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         }
+    }
+}
+
+/// How long a job may compute before a pause point lets I/O and timers run. Doing so takes a few microseconds.
+const TIME_SLICE: Duration = Duration::from_millis(1);
+
+/// The pause points that count as a slice while the clock is paused, as in tests. It is tokio's budget for one poll.
+const PAUSED_SLICE: u32 = 128;
+
+/// The time since a job started, or last yielded at a pause point.
+#[derive(Debug)]
+pub(crate) struct TimeSlice {
+    began: Instant,
+    timeless_checks: u32,
+}
+
+impl TimeSlice {
+    pub(crate) const fn new(began: Instant) -> Self {
+        Self {
+            began,
+            timeless_checks: 0,
+        }
+    }
+
+    /// Returns whether the job should yield, and if so begins the next slice.
+    pub(crate) fn is_used_up(&mut self, now: Instant) -> bool {
+        self.timeless_checks += u32::from(now == self.began);
+        let is_used_up = now >= self.began + TIME_SLICE || self.timeless_checks >= PAUSED_SLICE;
+        if is_used_up {
+            *self = Self::new(now);
+        }
+        is_used_up
     }
 }
 
@@ -91,9 +126,9 @@ mod tests {
 
     #[test]
     fn only_repeated_slowness_relaxes_the_order() {
-        assert_eq!(["", "S", "SS"].map(pace_after), [Pace::Unknown; 3]);
-        assert_eq!([".", "S.", "S.S."].map(pace_after), [Pace::Short; 3]);
-        assert_eq!(pace_after("SSS"), Pace::Slow);
+        assert_eq!(["", "S", "SSS"].map(pace_after), [Pace::Unknown; 3]);
+        assert_eq!([".", "S.", "S.S.S."].map(pace_after), [Pace::Short; 3]);
+        assert_eq!(pace_after("SSSS"), Pace::Slow);
         assert_eq!(pace_after(&"S.......".repeat(10)), Pace::Slow);
     }
 

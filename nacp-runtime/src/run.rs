@@ -8,6 +8,7 @@ use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
 use nacp_link::{Requested, RunningId};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
+use crate::pace::TimeSlice;
 use crate::watched::Watched;
 
 #[derive(Debug)]
@@ -21,15 +22,13 @@ pub(crate) struct Run {
     pub(crate) owner: Owner,
     has_responded: AtomicBool,
     is_slow: AtomicBool,
+    wants_yield: AtomicBool,
     pub(crate) input: Watched<Input>,
 }
 
-/// Identifies a run while it exists.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RunAddress(usize);
-
 thread_local! {
-    static POLLED: Cell<Option<RunAddress>> = const { Cell::new(None) };
+    /// The run whose handler this thread is polling. It is only compared.
+    static POLLED: Cell<*const Run> = const { Cell::new(std::ptr::null()) };
 }
 
 /// Where a handler's response goes.
@@ -53,8 +52,8 @@ pub(crate) struct Input {
     pub(crate) interrupted: Option<Interrupted>,
     /// The caller has dropped the call.
     pub(crate) is_abandoned: bool,
-    /// When a job last let I/O run, or started.
-    pub(crate) yielded_at: Option<Instant>,
+    /// `None` for an ability.
+    pub(crate) slice: Option<TimeSlice>,
     pub(crate) is_paused: bool,
     /// Counts resumes, so that a pause which follows one at once is recognised as new.
     pub(crate) resumes: u64,
@@ -81,6 +80,7 @@ impl Run {
             owner: Owner::Node(request.running),
             has_responded: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
+            wants_yield: AtomicBool::new(false),
             input: Watched::new(Input::default()),
         };
         (run, request.payload)
@@ -103,6 +103,7 @@ impl Run {
             })),
             has_responded: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
+            wants_yield: AtomicBool::new(false),
             input: Watched::new(Input {
                 mailbox: start.mailbox,
                 ..Input::default()
@@ -111,18 +112,14 @@ impl Run {
         (run, start.argument)
     }
 
-    pub(crate) fn address(&self) -> RunAddress {
-        RunAddress(std::ptr::from_ref(self).addr())
-    }
-
-    /// Returns the run whose handler this thread is polling.
-    pub(crate) fn current() -> Option<RunAddress> {
-        POLLED.get()
+    /// Returns whether this thread is polling this run's handler.
+    pub(crate) fn is_current(&self) -> bool {
+        std::ptr::eq(POLLED.get(), self)
     }
 
     /// Polls this run's handler, which must not panic.
     pub(crate) fn enter<T>(&self, poll: impl FnOnce() -> T) -> T {
-        let outer = POLLED.replace(Some(self.address()));
+        let outer = POLLED.replace(self);
         let output = poll();
         POLLED.set(outer);
         output
@@ -135,6 +132,15 @@ impl Run {
 
     pub(crate) fn set_slow(&self) {
         self.is_slow.store(true, Ordering::Relaxed);
+    }
+
+    /// Asks the handler's task to let I/O run before its next poll.
+    pub(crate) fn request_yield(&self) {
+        self.wants_yield.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_yield_request(&self) -> bool {
+        self.wants_yield.load(Ordering::Relaxed) && self.wants_yield.swap(false, Ordering::Relaxed)
     }
 
     pub(crate) fn job(&self) -> Option<&Job> {

@@ -82,13 +82,18 @@ impl Scheduler {
         }
     }
 
-    /// Lets I/O, timers and the tasks that they wake run first, and leaves an idle worker, if any, in charge of them.
-    pub(crate) async fn yield_to_io(&self) {
+    /// Lets this thread's other tasks run, and then poll I/O and timers.
+    pub(crate) async fn yield_now(&self) {
         match &self.watchdog {
             // Only this thread would resume the task, and it may begin a long poll first.
             Some(watchdog) => watchdog.briefly(tokio::task::yield_now()).await,
             None => tokio::task::yield_now().await,
         }
+    }
+
+    /// Lets I/O, timers and the tasks that they wake run first, and leaves an idle worker, if any, in charge of them.
+    pub(crate) async fn yield_to_io(&self) {
+        self.yield_now().await;
         give_way().await;
     }
 }

@@ -4,10 +4,12 @@
     reason = "sleeping occupies a thread as computing does, however many cores there are"
 )]
 
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, mpsc};
+use std::task::{Context, Wake};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
 use nacp::{Builder, HandlerError, HubConfig, JobContext, JobQuery, JobStore, NApp, RequestError};
 use tokio::runtime::Runtime;
@@ -285,6 +287,66 @@ async fn a_pause_point_lets_io_and_timers_run_on_a_single_thread() -> Outcome {
     let caller = NApp::builder("caller").start().await?;
     caller.connect(target(&worker)).await?;
     abort_busy_jobs(&caller, 1).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_point_yields_although_the_clock_is_paused() -> Outcome {
+    let spin = async |ctx: JobContext, (): ()| {
+        ctx.progress(&())?;
+        for _ in 0..1_000_000 {
+            ctx.pause_point().await?;
+        }
+        Ok::<_, HandlerError>(())
+    };
+    let net = Net::Memory(nacp::MemoryTransport::new());
+    let worker = net.server("worker").job("work", spin).start().await?;
+    let caller = net.node("caller").start().await?;
+    caller.connect(target(&worker)).await?;
+    let mut job = caller.run("worker", "work", &()).await?;
+    job.next().await.unwrap();
+    job.abort().await?;
+    let outcome = job.response::<()>().await;
+    assert!(matches!(outcome, Err(RequestError::Aborted(_))));
+    Ok(())
+}
+
+#[derive(Default)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, SeqCst);
+    }
+}
+
+#[tokio::test]
+async fn a_pause_point_completes_under_an_executor_that_the_handler_nests() -> Outcome {
+    let work = async |ctx: JobContext, (): ()| {
+        std::thread::sleep(2 * MS);
+        let woken = Arc::new(Woken::default());
+        let waker = Arc::clone(&woken).into();
+        let mut point = std::pin::pin!(ctx.pause_point());
+        while point
+            .poll_unpin(&mut Context::from_waker(&waker))
+            .is_pending()
+        {
+            if !woken.0.swap(false, SeqCst) {
+                return Ok(false);
+            }
+        }
+        Ok::<_, HandlerError>(true)
+    };
+    let worker = worker().job("work", work).start().await?;
+    let caller = NApp::builder("caller").start().await?;
+    caller.connect(target(&worker)).await?;
+    assert!(
+        caller
+            .run("worker", "work", &())
+            .await?
+            .response::<bool>()
+            .await?
+    );
+    Ok(())
 }
 
 #[tokio::test]

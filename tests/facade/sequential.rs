@@ -8,7 +8,7 @@ use nacp::{HandlerError, Handlers, JobContext, MemoryTransport, NApp, RequestErr
 use tokio::time::sleep;
 
 use crate::isolation::passed_in_own_process;
-use crate::support::{Clock, Heard, Net, Outcome, target, within};
+use crate::support::{Clock, Heard, Net, Outcome, target, under_way, within};
 
 async fn caller_of(net: &Net, name: &str, server: &NApp) -> NApp {
     let caller = net.node(name).start().await.unwrap();
@@ -81,6 +81,34 @@ async fn a_job_that_is_aborted_before_its_turn_does_not_run() -> Outcome {
     assert_eq!((clock.ms() / 100, started.all()), (5, vec![1]));
     assert_eq!(try_join(first.response(), third.response()).await?, (1, 3));
     assert_eq!((clock.ms() / 100, started.all()), (20, vec![1, 3]));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_wait_at_termination_do_not_run() -> Outcome {
+    let (net, started) = (Net::Memory(MemoryTransport::new()), Heard::default());
+    let job = async |started: Heard, ctx: JobContext, n: u32| {
+        started.push(n);
+        Err::<(), _>(ctx.interrupted().await)
+    };
+    let ability = async |started: Heard, ctx: nacp::AbilityContext, n: u32| {
+        started.push(n);
+        Err::<(), _>(ctx.interrupted().await)
+    };
+    let server = net.server("server");
+    let server = server.job("job", (started.clone(), job)).sequential();
+    let server = server.ability("call", (started.clone(), ability));
+    let server = server.sequential().start().await?;
+    let caller = caller_of(&net, "caller", &server).await;
+    for n in [1, 2, 3] {
+        drop(caller.run("server", "job", &n).await?);
+        under_way(caller.request::<()>("server", "call", &(10 * n)));
+    }
+    let clock = Clock::start();
+    clock.reach(1.0).await;
+    server.terminate().await;
+    clock.reach(2.0).await;
+    assert_eq!(started.all(), [1, 10]);
     Ok(())
 }
 

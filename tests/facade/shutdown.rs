@@ -92,6 +92,21 @@ async fn a_handler_that_drains_its_app_does_not_wait_for_itself() -> Outcome {
 }
 
 #[tokio::test(start_paused = true)]
+async fn load_balanced_calls_move_away_from_an_app_that_drains() -> Outcome {
+    let net = memory();
+    let (server, caller) = pair(&net, |server| server).await;
+    let other = net.server("other").ability("wait", wait).start().await?;
+    caller.connect(target(&other)).await?;
+    let running = under_way(caller.request::<u32>("server", "wait", &1000));
+    let clock = Clock::start();
+    clock.reach(0.1).await;
+    let calls = (0..10).map(|_| caller.request_any::<u32>("wait", &100).into_future());
+    let (_, results) = join(server.drain(10_000 * MS), try_join_all(calls)).await;
+    assert_eq!((results?, running.await??), (vec![100; 10], 1000));
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn terminating_ends_every_drain_that_waits() -> Outcome {
     let (server, caller) = pair(&memory(), |server| server).await;
     let clock = Clock::start();

@@ -15,7 +15,7 @@ use tokio::task::coop::unconstrained;
 
 use super::invocation::Invocation;
 use crate::clock::now;
-use crate::pace::{Pace, Polls, SLOW_POLL};
+use crate::pace::{Pace, Polls, SLOW_POLL, TimeSlice};
 use crate::per_caller::PerCaller;
 
 /// Serves an ability or runs a job.
@@ -70,7 +70,7 @@ impl<H: Handler> DynHandler for Timed<H> {
             let driver = Arc::clone(invocation.driver());
             let (run, began, mut is_first) = (Arc::clone(&invocation.run), now(), true);
             if run.job().is_some() {
-                run.input.lock().yielded_at = Some(began);
+                run.input.lock().slice = Some(TimeSlice::new(began));
             }
             let mut call = pin!(
                 AssertUnwindSafe(async { self.handler.call(invocation, argument).await })
@@ -135,10 +135,8 @@ impl DynHandler for Sequential {
         Box::pin(async move {
             tokio::select! {
                 biased;
+                reason = invocation.interrupted() => return Failure::new(reason.to_string()).failed(),
                 () = &mut turn => {}
-                reason = invocation.interrupted(), if invocation.run.job().is_some() => {
-                    return Failure::new(reason.to_string()).failed();
-                }
             }
             // `turn` holds the guard until this future ends.
             Arc::clone(&self.handler).start(invocation, argument).await

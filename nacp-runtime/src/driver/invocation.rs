@@ -1,7 +1,7 @@
 //! A handler's view of its request.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use nacp_jobs::{Endpoint, Interrupted, RunId};
@@ -11,11 +11,10 @@ use tokio::time::timeout_at;
 
 use super::Driver;
 use crate::clock::now;
+use crate::pace::TimeSlice;
 use crate::run::{Owner, Run};
+use crate::scheduler::give_way;
 use crate::waiters::delivered;
-
-/// How long a job may compute before a pause point lets I/O and timers run. Doing so takes a few microseconds.
-const YIELD_INTERVAL: Duration = Duration::from_millis(1);
 
 /// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
 ///
@@ -284,10 +283,21 @@ impl Invocation {
     }
 
     async fn yield_if_due(&self) {
-        let yielded_at = self.run.input.lock().yielded_at;
-        if yielded_at.is_some_and(|at| now().saturating_duration_since(at) >= YIELD_INTERVAL) {
-            self.driver.scheduler.yield_to_io().await;
-            self.run.input.lock().yielded_at = Some(now());
+        let is_due = {
+            let input = &mut *self.run.input.lock();
+            let slice = input.slice.as_mut().filter(|_| input.interrupted.is_none());
+            slice.is_some_and(|slice| slice.is_used_up(now()))
+        };
+        if !is_due {
+            return;
         }
+        if self.run.is_current() {
+            // Tokio's own yield would never end under an executor that the handler has nested in its poll.
+            self.run.request_yield();
+            give_way().await;
+        } else {
+            self.driver.scheduler.yield_to_io().await;
+        }
+        self.run.input.lock().slice = Some(TimeSlice::new(now()));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
@@ -161,9 +162,22 @@ impl Driver {
         run: &Run,
         mut handling: BoxFuture<'static, Answer>,
     ) {
-        let answer = poll_fn(|cx| self.scheduler.watch(|| handling.as_mut().poll(cx))).await;
+        let mut poll = |cx: &mut Context<'_>| {
+            if run.take_yield_request() {
+                return Poll::Ready(None);
+            }
+            self.scheduler
+                .watch(|| handling.as_mut().poll(cx))
+                .map(Some)
+        };
+        let answer = loop {
+            match poll_fn(&mut poll).await {
+                Some(answer) => break answer,
+                None => self.scheduler.yield_to_io().await,
+            }
+        };
         if self.respond_or_gather(run, answer) {
-            tokio::task::yield_now().await;
+            self.scheduler.yield_now().await;
             self.drive_with(false, |state, _| state.gathering = None);
         }
     }

@@ -11,7 +11,6 @@ use tokio::time::timeout;
 
 use super::{Driver, Options, State};
 use crate::clock::wall_clock;
-use crate::run::Run;
 
 /// How long interrupted handlers have for a last checkpoint after the links have closed.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,9 +39,9 @@ impl Driver {
     ///
     /// If an ability's handler calls this, it does not wait for that call.
     pub async fn drain_all(self: &Arc<Self>, limit: Duration) {
-        let own = Run::current();
         self.drive(|state, now| {
-            state.draining.get_or_insert_default().extend(own);
+            let own = state.abilities.values().find(|run| run.is_current());
+            state.draining.get_or_insert_default().extend(own.cloned());
             state.endpoint.drain(now);
         });
         let drained = async {
@@ -117,7 +116,7 @@ impl State {
     fn has_calls_to_drain(&self) -> bool {
         let waiting = self.draining.as_deref().unwrap_or_default();
         let mut running = self.abilities.values();
-        running.any(|run| !waiting.contains(&run.address()))
+        running.any(|run| !waiting.iter().any(|own| Arc::ptr_eq(own, run)))
     }
 }
 

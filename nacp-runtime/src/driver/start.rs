@@ -151,9 +151,17 @@ impl Driver {
         // Responding may add queues, which are left to `finish`.
         for index in 0..count {
             let queue = Arc::clone(&deferred.queues[index]);
-            let (started, has_more) = self.visit(&queue, queue.lock());
-            self.continue_started(started, deferred);
-            may_block |= has_more;
+            let mut visit = || {
+                let (started, has_more) = self.visit(&queue, queue.lock());
+                self.continue_started(started, deferred);
+                may_block |= has_more;
+            };
+            if index + 1 < count {
+                // The next caller's handlers follow on this thread.
+                self.scheduler.hand_off(visit);
+            } else {
+                visit();
+            }
         }
         deferred.queues.drain(..count);
         may_block

@@ -50,8 +50,7 @@ pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watc
     loop {
         watchdog.blocked().await;
         let mut deferred = Deferred::default();
-        let mut state = driver.lock();
-        state.gathering = None;
+        let state = driver.lock();
         for (id, peer) in &state.peers {
             deferred.flush(id, &peer.io);
         }
