@@ -50,9 +50,6 @@ pub enum Form {
     Readable,
 }
 
-/// How errors name the setting that selects the readable form.
-pub(crate) const SETTING: &str = "`Builder::form(Form::Readable)`";
-
 const HEADER: &str = "nacp-form";
 const READABLE: &str = "readable";
 

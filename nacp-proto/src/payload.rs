@@ -28,6 +28,9 @@ pub use read::PayloadReadError;
 use buffer::Buffer;
 use cbor::Cbor;
 
+/// How errors name the setting that selects the readable form.
+const SETTING: &str = "`Builder::form(Form::Readable)`";
+
 /// A larger payload is not read a second time.
 const MAX_REPAIRED: usize = 64 << 10;
 

@@ -29,6 +29,7 @@ mod send;
 mod serve;
 mod shutdown;
 mod start;
+mod start_queue;
 mod store;
 mod subscribe;
 mod timer;
@@ -83,7 +84,7 @@ pub use hub::Hub;
 pub use invocation::Invocation;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
-use start::Queue;
+use start_queue::Queue;
 pub use subscribe::EventStream;
 use subscribe::Subscribed;
 

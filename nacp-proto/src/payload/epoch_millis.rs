@@ -1,7 +1,7 @@
 use ciborium::tag::Required;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-use crate::form::SETTING;
+use super::SETTING;
 
 /// A Unix timestamp in milliseconds, which corresponds to a JavaScript `Date`.
 ///

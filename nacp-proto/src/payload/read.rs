@@ -30,10 +30,10 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 
 /// Reads one item that was scanned before, so that its depth is bounded.
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
-    let refused = buffered::refused_addresses();
+    let refused = error::refused_addresses();
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
     match binary.read_all() {
-        Ok(value) if buffered::refused_addresses() == refused => Ok(value),
+        Ok(value) if error::refused_addresses() == refused => Ok(value),
         Ok(value) => Ok(read_with_addresses(cbor).unwrap_or(value)),
         Err(error) => read_again(cbor, error, binary.scanner.at()),
     }

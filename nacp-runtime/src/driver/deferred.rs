@@ -10,7 +10,7 @@ use nacp_proto::{Accepted, Close, Encoded, Instance};
 use tokio::sync::oneshot;
 
 use super::Driver;
-use super::start::Queue;
+use super::start_queue::Queue;
 use crate::inbox::Inbox;
 use crate::peer::PeerIo;
 use crate::queue::{Pace, Pushed};

@@ -13,7 +13,7 @@ use nacp_proto::{AppId, Payload, RequestKind};
 use super::deferred::Deferred;
 use super::effects::interrupt;
 use super::handler::SharedHandler;
-use super::start::{Launch, Started};
+use super::start_queue::{Launch, Started};
 use super::{Driver, State};
 use crate::clock::wall_clock;
 use crate::cohort::{self, Member};

@@ -5,113 +5,17 @@
 //! *starter* task, which lets I/O run first. Before a slow handler, the starter spawns its own successor and does not hold
 //! the queue, so such handlers run in parallel.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use futures_util::FutureExt as _;
-use futures_util::future::BoxFuture;
 use nacp_link::Answer;
-use nacp_proto::Payload;
 
 use super::Driver;
 use super::deferred::Deferred;
-use super::handler::SharedHandler;
-use super::invocation::Invocation;
+use super::start_queue::{Queue, Started, State};
 use crate::cohort::{MAX_MEMBERS, Member};
 use crate::pace::Pace;
 use crate::run::Run;
-use crate::watchdog::SECOND_REPORT_TICKS;
-
-/// A handler to start.
-pub(super) struct Launch {
-    pub(super) run: Arc<Run>,
-    pub(super) argument: Payload,
-    pub(super) handler: SharedHandler,
-}
-
-/// Handlers that have had their first poll.
-#[derive(Default)]
-pub(super) struct Started {
-    pub(super) finished: Vec<(Arc<Run>, Answer)>,
-    /// Abilities that may share a task.
-    pub(super) light: Vec<Member<Arc<Run>, Answer>>,
-    pub(super) others: Vec<Member<Arc<Run>, Answer>>,
-}
-
-/// One caller's requests that have not started. The node's limits on requests and jobs bound it.
-#[derive(Default)]
-pub(super) struct Queue(Mutex<State>);
-
-#[derive(Default)]
-struct State {
-    /// `None` is a reserved place.
-    waiting: VecDeque<Option<Launch>>,
-    /// The number of the first poll that the front waits for, and the watchdog's tick when it began.
-    hold: Option<(u64, u64)>,
-    polls: u64,
-    /// The starter tasks that have yet to look at the front.
-    starters: usize,
-    /// Kept here so that it can be taken from a visitor that blocks.
-    started: Started,
-}
-
-impl Queue {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Appends a request, or with `None` reserves a place.
-    pub(super) fn push(&self, launch: Option<Launch>) {
-        self.lock().waiting.push_back(launch);
-    }
-
-    /// Fills the first reserved place, or with `None` removes it.
-    pub(super) fn fill(&self, launch: Option<Launch>) {
-        let waiting = &mut self.lock().waiting;
-        match waiting.iter().position(Option::is_none) {
-            Some(place) if launch.is_some() => waiting[place] = launch,
-            Some(place) => drop(waiting.remove(place)),
-            None => waiting.extend(launch.map(Some)),
-        }
-    }
-
-    /// Releases a hold that has lasted too long. Returns whether the queue needs a visitor.
-    pub(super) fn overtake(&self, tick: u64) -> bool {
-        let mut state = self.lock();
-        state
-            .hold
-            .take_if(|(_, since)| tick >= *since + SECOND_REPORT_TICKS);
-        let Started {
-            finished,
-            light,
-            others,
-        } = &state.started;
-        state.front().is_some() || finished.len() + light.len() + others.len() > 0
-    }
-}
-
-impl State {
-    /// Returns the pace of the request that may start now.
-    fn front(&self) -> Option<Pace> {
-        let launch = self.waiting.front()?.as_ref()?;
-        self.hold.is_none().then(|| launch.handler.pace())
-    }
-
-    /// Takes the front. Its future is made under the queue's lock, where a sequential handler takes its turn.
-    fn pop(&mut self, driver: &Arc<Driver>) -> Option<(Member<Arc<Run>, Answer>, bool)> {
-        let Launch {
-            run,
-            argument,
-            handler,
-        } = self.waiting.pop_front()??;
-        if self.waiting.is_empty() {
-            self.waiting.shrink_to(MAX_MEMBERS);
-        }
-        let is_light = run.job().is_none() && handler.is_light();
-        let handling = handler.start(Invocation::new(driver, &run), argument);
-        Some(((run, handling), is_light))
-    }
-}
 
 impl Driver {
     /// Visits the queues in `deferred` for a connection's reader, which then writes once for all their handlers. With several
@@ -195,33 +99,16 @@ impl Driver {
         let Some(((run, mut handling), is_light)) = state.pop(self) else {
             return state;
         };
-        state.polls += 1;
-        let tick = self.scheduler.watchdog().map_or(0, |dog| dog.ticks());
-        let hold = Some((state.polls, tick));
-        state.hold = hold;
+        let hold = state.hold(self.scheduler.watchdog().map_or(0, |dog| dog.ticks()));
         drop(state);
-        let polled = self
-            .scheduler
-            .watch(|| match (&mut handling).now_or_never() {
-                Some(answer) => Ok(answer),
-                None => Err(handling),
-            });
+        // A finished future is dropped before the queue is locked again.
+        let poll = || (&mut handling).now_or_never().ok_or(handling);
+        let polled = self.scheduler.watch(poll);
         let mut state = queue.lock();
-        if state.hold == hold {
-            state.hold = None;
-        }
-        let State {
-            started, waiting, ..
-        } = &mut *state;
+        state.release(hold);
         match polled {
-            Ok(answer) => {
-                started.finished.reserve(waiting.len().min(MAX_MEMBERS) + 1);
-                started.finished.push((run, answer));
-            }
-            Err(handling) if is_light && started.light.len() < MAX_MEMBERS => {
-                started.light.push((run, handling));
-            }
-            Err(handling) => started.others.push((run, handling)),
+            Ok(answer) => state.push_finished(run, answer),
+            Err(handling) => state.push_unfinished((run, handling), is_light),
         }
         state
     }
@@ -240,18 +127,15 @@ impl Driver {
     }
 
     /// Does a starter's work. Returns a slow handler, which the caller must poll at once.
-    fn start_front(
-        self: &Arc<Self>,
-        queue: &Arc<Queue>,
-    ) -> Option<(Arc<Run>, BoxFuture<'static, Answer>)> {
+    fn start_front(self: &Arc<Self>, queue: &Arc<Queue>) -> Option<Member<Arc<Run>, Answer>> {
         let mut state = queue.lock();
         // Waking a thread can cost this one its core, so it precedes the choice of the request.
-        while state.front() == Some(Pace::Slow) && state.starters == 1 && state.waiting.len() > 1 {
+        while state.front() == Some(Pace::Slow) && state.starters == 1 && !state.is_front_last() {
             self.scheduler.hand_off(|| self.spawn_starter(queue, state));
             state = queue.lock();
         }
         state.starters -= 1;
-        if state.front()? == Pace::Slow && (state.starters > 0 || state.waiting.len() == 1) {
+        if state.front()? == Pace::Slow && (state.starters > 0 || state.is_front_last()) {
             return Some(state.pop(self)?.0);
         }
         let (started, _) = self.visit(queue, self.poll_front(queue, state));

@@ -4,37 +4,15 @@
 //! type with two forms is therefore written in the binary one but read in the readable one. The forms that their bytes identify
 //! are translated on the way into the buffer. For the others, the error says what the sender has to do.
 
-use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 
 use serde::de::{self, DeserializeOwned, Expected, Visitor};
 
 use super::{Pass, PayloadReadError, Reader, Result};
-use crate::form::SETTING;
-use crate::payload::EpochMillis;
+use crate::payload::{EpochMillis, SETTING};
 
 /// How serde's buffer describes itself, which is the only way to recognise it.
 const BUFFER: &str = "any value";
-
-thread_local! {
-    /// Counts the binary addresses that the buffer has refused. A flattened `Option` or an untagged enum discards that error and
-    /// continues with `None` or another variant, and serde gives the code that creates an error no access to the reader.
-    static REFUSED_ADDRESSES: Cell<u32> = const { Cell::new(0) };
-}
-
-/// Returns a number that changes whenever the buffer refuses an address on this thread.
-#[inline]
-pub(super) fn refused_addresses() -> u32 {
-    REFUSED_ADDRESSES.get()
-}
-
-/// Observes each error message as it is created.
-pub(super) fn observe(message: &str) {
-    let expected = message.strip_prefix("invalid type: map, expected ");
-    if matches!(expected, Some("IP address" | "socket address")) {
-        REFUSED_ADDRESSES.set(refused_addresses().wrapping_add(1));
-    }
-}
 
 /// The readable form of a binary value.
 pub(super) enum Translation {

@@ -1,3 +1,4 @@
+use std::cell::Cell;
 use std::fmt;
 
 use serde::de::{self, Unexpected};
@@ -28,8 +29,28 @@ pub enum PayloadReadError {
 impl de::Error for PayloadReadError {
     fn custom<T: fmt::Display>(message: T) -> Self {
         let message = message.to_string().into_boxed_str();
-        super::buffered::observe(&message);
+        observe(&message);
         Self::Unfit { message }
+    }
+}
+
+thread_local! {
+    /// Counts the binary addresses that serde's buffer has refused. A flattened `Option` or an untagged enum discards that error and
+    /// continues with `None` or another variant, and serde gives the code that creates an error no access to the reader.
+    static REFUSED_ADDRESSES: Cell<u32> = const { Cell::new(0) };
+}
+
+/// Returns a number that changes whenever the buffer refuses an address on this thread.
+#[inline]
+pub(super) fn refused_addresses() -> u32 {
+    REFUSED_ADDRESSES.get()
+}
+
+/// Observes each error message as it is created.
+fn observe(message: &str) {
+    let expected = message.strip_prefix("invalid type: map, expected ");
+    if matches!(expected, Some("IP address" | "socket address")) {
+        REFUSED_ADDRESSES.set(refused_addresses().wrapping_add(1));
     }
 }
 
