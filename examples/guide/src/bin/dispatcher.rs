@@ -21,6 +21,8 @@ async fn main() -> anyhow::Result<()> {
         println!("{} to go", squares.len());
     }
     println!("the sum is {sum}");
+
+    tokio::signal::ctrl_c().await?;
     app.terminate().await;
     Ok(())
 }

@@ -13,8 +13,13 @@ async fn main() -> anyhow::Result<()> {
     phone.connect(gateway).await?;
 
     let mut readings = phone.subscribe("thermostat", "temperature:*").await?;
+    let mut shown = None;
     while let Some(reading) = readings.next().await {
         let degrees: u32 = reading.decode()?;
+        // The thermostat repeats its reading until the new setting arrives.
+        if shown.replace(degrees) == Some(degrees) {
+            continue;
+        }
         println!("{}: {degrees} °C", reading.name);
         if degrees == 21 {
             break;
