@@ -1,13 +1,10 @@
 //! The two serde representations of a value, and how a request chooses between them.
 
-mod readable;
-
 use castaway::cast;
 use serde::Serialize;
 
+use crate::payload::Readable;
 use crate::{Headers, Payload, PayloadError};
-
-pub(crate) use readable::Readable;
 
 /// The representation of types that serde encodes differently for binary and for text formats.
 ///

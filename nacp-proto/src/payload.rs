@@ -3,6 +3,7 @@ mod cbor;
 mod epoch_millis;
 mod portable;
 mod read;
+mod readable;
 mod rewrite;
 mod wide_integer;
 
@@ -17,13 +18,13 @@ use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 
 use crate::{
-    form::Readable,
     scan::{Head, MAX_DEPTH, Major, ScanError, Scanner},
     write,
 };
 
 pub use epoch_millis::EpochMillis;
 pub use read::PayloadReadError;
+pub(crate) use readable::Readable;
 
 use buffer::Buffer;
 use cbor::Cbor;
