@@ -509,9 +509,14 @@ pub(crate) fn read(encoded: &Encoded) -> Option<Message> {
     Message::decode(&encoded.to_bytes()).ok()?.into_message()
 }
 
+/// A response without a consumer follows every timeout and dropped call, which the caller knows of.
+fn is_routine(kind: MessageReport) -> bool {
+    [MessageReport::GatewaySuccess, MessageReport::ResponseError].contains(&kind)
+}
+
 /// Whether a subscriber of `tracing` may want a report.
 fn is_traced(kind: MessageReport) -> bool {
-    if kind == MessageReport::GatewaySuccess {
+    if is_routine(kind) {
         tracing::enabled!(tracing::Level::DEBUG)
     } else {
         tracing::enabled!(tracing::Level::WARN)
@@ -520,7 +525,7 @@ fn is_traced(kind: MessageReport) -> bool {
 
 fn trace(kind: MessageReport, envelope: &Envelope, reason: Reason) {
     let Envelope { id, from, to, .. } = envelope;
-    if kind == MessageReport::GatewaySuccess {
+    if is_routine(kind) {
         tracing::debug!(%id, %from, %to, %reason, "{}", kind.as_str());
     } else {
         tracing::warn!(%id, %from, %to, %reason, "{}", kind.as_str());

@@ -6,7 +6,8 @@ use futures_util::FutureExt as _;
 use nacp::{AbilityContext, Builder, HandlerError, MemoryTransport, NApp};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::support::{Net, Outcome, target, within};
+use crate::isolation::{capture_warnings, passed_in_own_process};
+use crate::support::{Net, Outcome, reported, target, within};
 
 #[derive(Debug, PartialEq)]
 enum Poll {
@@ -83,6 +84,26 @@ async fn a_notice_that_arrives_before_the_handler_starts_is_not_lost() {
     assert_eq!(call.now_or_never(), None);
     assert_eq!(pair.polls.recv().await, Some(Poll::Started));
     assert_eq!(within("given_up", pair.polls.recv()).await, Some(GIVEN_UP));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_response_to_a_dropped_call_is_no_warning() -> Outcome {
+    if passed_in_own_process() {
+        return Ok(());
+    }
+    let warnings = capture_warnings();
+    let mut pair = Pair::new(false, |server| server).await;
+    let mut events = pair.caller.events();
+    let call = pair.caller.request::<()>("server", "poll", &());
+    pair.drop_call(call).await;
+    reported(
+        &mut events,
+        "nacp:internal:response:error",
+        "has-no-consumer",
+    )
+    .await;
+    assert_eq!(warnings(), [""; 0]);
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]

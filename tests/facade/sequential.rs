@@ -1,13 +1,12 @@
 //! The options that follow a handler: `sequential` and `at_most`.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{try_join, try_join_all};
 use nacp::{HandlerError, Handlers, JobContext, MemoryTransport, NApp, RequestError};
 use tokio::time::sleep;
 
-use crate::isolation::passed_in_own_process;
+use crate::isolation::{capture_warnings, passed_in_own_process};
 use crate::support::{Clock, Heard, Net, Outcome, target, under_way, within};
 
 async fn caller_of(net: &Net, name: &str, server: &NApp) -> NApp {
@@ -113,14 +112,11 @@ async fn requests_that_wait_at_termination_do_not_run() -> Outcome {
 }
 
 #[test]
-fn an_option_that_misses_its_handler_is_logged() -> Outcome {
+fn an_option_that_misses_its_handler_is_logged() {
     if passed_in_own_process() {
-        return Ok(());
+        return;
     }
-    let log = tempfile::NamedTempFile::new()?;
-    let subscriber = tracing_subscriber::fmt().with_writer(Arc::new(log.reopen()?));
-    let subscriber = subscriber.without_time().with_target(false);
-    subscriber.with_ansi(false).init();
+    let warnings = capture_warnings();
     let ability = async |(): ()| Ok::<_, HandlerError>(());
     let job = async |_: JobContext, (): ()| Ok::<_, HandlerError>(());
     let none = Handlers::default;
@@ -129,7 +125,7 @@ fn an_option_that_misses_its_handler_is_logged() -> Outcome {
     drop(none().job("render", job).ability("add", ability).at_most(2));
     drop(none().at_most(2).sequential());
     assert_eq!(
-        Vec::from_iter(std::fs::read_to_string(log.path())?.lines()),
+        warnings(),
         [
             r#" WARN `at_most` limits only jobs, and is ignored: call it directly after `job` ability="add""#,
             r#" WARN `at_most` limits only jobs, and applies to an earlier one: call it directly after `job` ability="add" job="render""#,
@@ -137,5 +133,4 @@ fn an_option_that_misses_its_handler_is_logged() -> Outcome {
             " WARN `sequential` is ignored: call it after registering a handler",
         ]
     );
-    Ok(())
 }
