@@ -6,8 +6,8 @@ use futures_util::FutureExt as _;
 use nacp::{AbilityContext, Builder, HandlerError, MemoryTransport, NApp};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use crate::isolation::{capture_warnings, passed_in_own_process};
-use crate::support::{Net, Outcome, reported, target, within};
+use crate::isolation::passed_in_own_process;
+use crate::support::{Net, Outcome, capture_warnings, reported, target, within};
 
 #[derive(Debug, PartialEq)]
 enum Poll {

@@ -1,8 +1,7 @@
 //! A process of its own for a test that depends on process-wide state: memory, file descriptors or `tracing` callsites.
 
 use std::process::Command;
-use std::sync::Arc;
-use std::{env, fs, thread};
+use std::{env, thread};
 
 const IS_ISOLATED: &str = "NACP_TEST_IS_ISOLATED";
 
@@ -27,20 +26,4 @@ pub(crate) fn passed_in_own_process() -> bool {
         "{stdout}{stderr}"
     );
     true
-}
-
-/// Captures the warnings of this process from now on. The result returns their lines.
-pub(crate) fn capture_warnings() -> impl Fn() -> Vec<String> {
-    let log = tempfile::NamedTempFile::new().unwrap();
-    tracing_subscriber::fmt()
-        .with_writer(Arc::new(log.reopen().unwrap()))
-        .with_max_level(tracing::Level::WARN)
-        .without_time()
-        .with_target(false)
-        .with_ansi(false)
-        .init();
-    move || {
-        let text = fs::read_to_string(log.path()).unwrap();
-        text.lines().map(str::to_owned).collect()
-    }
 }

@@ -6,8 +6,8 @@ use futures_util::future::{try_join, try_join_all};
 use nacp::{HandlerError, Handlers, JobContext, MemoryTransport, NApp, RequestError};
 use tokio::time::sleep;
 
-use crate::isolation::{capture_warnings, passed_in_own_process};
-use crate::support::{Clock, Heard, Net, Outcome, target, under_way, within};
+use crate::isolation::passed_in_own_process;
+use crate::support::{Clock, Heard, Net, Outcome, capture_warnings, target, under_way, within};
 
 async fn caller_of(net: &Net, name: &str, server: &NApp) -> NApp {
     let caller = net.node(name).start().await.unwrap();

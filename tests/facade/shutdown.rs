@@ -165,11 +165,14 @@ fn an_app_that_outlives_its_runtime_fails_with_terminated() -> Outcome {
             client
         });
         let earlier = client.request::<u32>("server", "wait", &60_000);
-        let earlier = lasting.block_on(async { under_way(earlier) }.map(Some));
+        let earlier = {
+            let _context = lasting.enter();
+            under_way(earlier)
+        };
         drop(first);
         lasting.block_on(within("the errors", async {
             let terminated = Err(RequestError::Undelivered(Undelivered::Terminated));
-            assert_eq!(earlier.unwrap().await.unwrap(), terminated);
+            assert_eq!(earlier.await.unwrap(), terminated);
             assert_eq!(client.request("server", "wait", &1).await, terminated);
             let connected = client.connect(target(&server)).await;
             assert!(

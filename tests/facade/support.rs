@@ -353,6 +353,22 @@ pub(crate) fn reason_of(event: &NodeEvent) -> Option<String> {
     event.value.decode::<Reason>().ok()?.reason
 }
 
+/// Captures the warnings of this process from now on. The result returns their lines.
+pub(crate) fn capture_warnings() -> impl Fn() -> Vec<String> {
+    let log = tempfile::NamedTempFile::new().unwrap();
+    tracing_subscriber::fmt()
+        .with_writer(Arc::new(log.reopen().unwrap()))
+        .with_max_level(tracing::Level::WARN)
+        .without_time()
+        .with_target(false)
+        .with_ansi(false)
+        .init();
+    move || {
+        let text = std::fs::read_to_string(log.path()).unwrap();
+        text.lines().map(str::to_owned).collect()
+    }
+}
+
 /// Memory of this process that is in use.
 pub(crate) fn resident_bytes() -> usize {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
