@@ -6,7 +6,7 @@
 //!
 //! A connection's reader task handles a batch, yields to the tasks that it woke, and writes once for all of them. Any other
 //! sender writes at once if the connection is idle, and otherwise leaves that to its writer task, so that more can be
-//! batched. Bus events and progress, which no future waits for, are sent by the timer task.
+//! batched. Bus events and progress, which no future waits for, are sent by the flush task.
 
 mod accept;
 mod call;
@@ -39,7 +39,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use hashbrown::HashMap;
@@ -88,8 +88,11 @@ use start_queue::Queue;
 pub use subscribe::EventStream;
 use subscribe::Subscribed;
 
-/// Events that may wait for the timer task. The emitter of the next one sends them itself.
+/// Events that may wait for the flush task. The emitter of the next one sends them itself.
 const MAX_UNSENT: usize = 1024;
+
+/// After this long the timer task sends them, in case the flush task waits for an emitter that computes.
+const MAX_FLUSH_DELAY: Duration = Duration::from_millis(1);
 
 /// The dependencies and settings of a [`Driver`].
 #[non_exhaustive]
@@ -156,6 +159,7 @@ pub struct Driver {
     #[cfg(feature = "metrics")]
     published: metrics::Published,
     timer: Notify,
+    flush: Notify,
     members_changed: Notify,
     /// Notified after every input while the app drains.
     calls_changed: Notify,
@@ -193,6 +197,7 @@ struct State {
     /// When the timer task wakes next.
     armed: Option<Instant>,
     unsent: usize,
+    flush_due: Option<Instant>,
     /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint.
     gathering: Option<AppId>,
     bus_version: Option<u64>,
@@ -244,6 +249,7 @@ impl Driver {
                 notices,
                 armed: None,
                 unsent: 0,
+                flush_due: None,
                 gathering: None,
                 bus_version: None,
             }),
@@ -255,6 +261,7 @@ impl Driver {
             #[cfg(feature = "metrics")]
             published: metrics::Published::default(),
             timer: Notify::new(),
+            flush: Notify::new(),
             members_changed: Notify::new(),
             calls_changed: Notify::new(),
             scheduler: Scheduler::new(Handle::current()),
@@ -263,6 +270,7 @@ impl Driver {
             released: CancellationToken::new(),
         });
         driver.spawn(timer::run(Arc::clone(&driver)));
+        driver.spawn(timer::flush(Arc::clone(&driver)));
         if let Some(watchdog) = driver.scheduler.watchdog().cloned() {
             driver.spawn(timer::cover_blocked_worker(Arc::clone(&driver), watchdog));
         }
@@ -365,20 +373,27 @@ impl Driver {
         (result, Some(deferred))
     }
 
-    /// Feeds the endpoint, and leaves the effects to the timer task, which batches them with later ones.
+    /// Feeds the endpoint, and leaves the effects to the flush task, which batches them with later ones.
     fn drive_later<R>(self: &Arc<Self>, input: impl FnOnce(&mut State, Instant) -> R) -> R {
-        let mut state = self.lock_for_input();
-        let result = input(&mut state, now());
+        let (mut state, now) = (self.lock_for_input(), now());
+        let result = input(&mut state, now);
         state.unsent += 1;
-        let is_full = state.unsent > MAX_UNSENT;
+        let unsent = state.unsent;
+        let needs_timer = self.scheduler.watchdog().is_some() && state.flush_due.is_none();
+        if needs_timer {
+            state.flush_due = Some(now + MAX_FLUSH_DELAY);
+        }
         drop(state);
-        self.scheduler.hand_off(|| {
-            if is_full {
-                self.drive_with(false, |_, _| {});
-            } else {
-                self.timer.notify_one();
-            }
-        });
+        if needs_timer {
+            self.scheduler.hand_off(|| self.timer.notify_one());
+        }
+        if unsent > MAX_UNSENT {
+            self.scheduler
+                .hand_off(|| self.drive_with(false, |_, _| {}));
+        } else if unsent == 1 {
+            // It runs when the caller yields. On another thread it would send smaller batches and contend for the lock.
+            self.flush.notify_one();
+        }
         result
     }
 

@@ -142,7 +142,7 @@ impl Driver {
             }
             deferred.wake_all(self);
             if !deferred.queues.is_empty() {
-                self.spawn_visitor(deferred);
+                self.spawn_visitor(std::mem::take(&mut deferred.queues), None);
             }
             self.write(deferred);
         }

@@ -50,6 +50,7 @@ impl State {
             .poll_timeout()
             .into_iter()
             .chain(self.reservations.next_deadline())
+            .chain(self.flush_due)
             .min()
     }
 

@@ -5,17 +5,25 @@
 //! *starter* task, which lets I/O run first. Before a slow handler, the starter spawns its own successor and does not hold
 //! the queue, so such handlers run in parallel.
 
+use std::ops::BitOr;
 use std::sync::{Arc, MutexGuard};
 
 use futures_util::FutureExt as _;
 use nacp_link::Answer;
+use tokio::sync::oneshot;
 
 use super::Driver;
 use super::deferred::Deferred;
-use super::start_queue::{Queue, Started, State};
+use super::start_queue::{Queue, State};
 use crate::cohort::{MAX_MEMBERS, Member};
 use crate::pace::Pace;
 use crate::run::Run;
+
+/// The queues that a visitor has been to.
+pub(super) struct Visited {
+    queues: Vec<Arc<Queue>>,
+    may_block: bool,
+}
 
 impl Driver {
     /// Visits the queues in `deferred` for a connection's reader, which then writes once for all their handlers. With several
@@ -24,70 +32,93 @@ impl Driver {
         if deferred.queues.is_empty() {
             return false;
         }
-        let Some(watchdog) = self.scheduler.watchdog() else {
-            return self.visit_all(deferred);
+        let mut queues = std::mem::take(&mut deferred.queues);
+        let may_block = if let Some(watchdog) = self.scheduler.watchdog() {
+            // Tokio runs a newly spawned task next on the same worker, so this wakes no other thread.
+            let (reader, mut visitor) = oneshot::channel();
+            self.spawn_visitor(queues, Some(reader));
+            let mut visited = None;
+            let waiting = (&mut visitor).map(|sent| visited = sent.ok());
+            watchdog.briefly(waiting).await;
+            visitor.close();
+            let Some(visited) = visited.or_else(|| visitor.try_recv().ok()) else {
+                return true;
+            };
+            queues = visited.queues;
+            visited.may_block
+        } else {
+            self.visit_all(&queues)
         };
-        let mut may_block = true;
-        // Tokio runs a newly spawned task next on the same worker, so this wakes no other thread.
-        let visitor = self.spawn_visitor(deferred);
-        let visited = visitor.map(|visited| may_block = visited.unwrap_or(true));
-        watchdog.briefly(visited).await;
+        self.collect(queues, deferred);
         may_block
     }
 
+    /// The visitor responds itself unless `reader` still waits for it.
     pub(super) fn spawn_visitor(
         self: &Arc<Self>,
-        deferred: &mut Deferred,
-    ) -> tokio::task::JoinHandle<bool> {
-        let (driver, queues) = (Arc::clone(self), std::mem::take(&mut deferred.queues));
+        queues: Vec<Arc<Queue>>,
+        reader: Option<oneshot::Sender<Visited>>,
+    ) {
+        let driver = Arc::clone(self);
         self.scheduler.spawn(async move {
-            let mut deferred = Deferred::reuse(false);
-            deferred.queues = queues;
-            let may_block = driver.visit_all(&mut deferred);
-            driver.finish(&mut deferred);
-            deferred.recycle();
-            may_block
-        })
-    }
-
-    fn visit_all(self: &Arc<Self>, deferred: &mut Deferred) -> bool {
-        let (count, mut may_block) = (deferred.queues.len(), false);
-        // Responding may add queues, which are left to `finish`.
-        for index in 0..count {
-            let queue = Arc::clone(&deferred.queues[index]);
-            let mut visit = || {
-                let (started, has_more) = self.visit(&queue, queue.lock());
-                self.continue_started(started, deferred);
-                may_block |= has_more;
+            let may_block = driver.visit_all(&queues);
+            let visited = Visited { queues, may_block };
+            let unclaimed = match reader {
+                Some(reader) => reader.send(visited).err(),
+                None => Some(visited),
             };
-            if index + 1 < count {
-                // The next caller's handlers follow on this thread.
-                self.scheduler.hand_off(visit);
-            } else {
-                visit();
+            if let Some(visited) = unclaimed {
+                driver.collect_and_finish(visited.queues);
             }
-        }
-        deferred.queues.drain(..count);
-        may_block
+        });
     }
 
-    /// Starts the short handlers at the front. Returns what has started, and whether a starter will continue.
+    /// Returns whether a starter will continue in any of the queues.
+    fn visit_all(self: &Arc<Self>, queues: &[Arc<Queue>]) -> bool {
+        let visit = |queue: &Arc<Queue>| self.visit(queue, queue.lock());
+        let Some((last, earlier)) = queues.split_last() else {
+            return false;
+        };
+        // The next caller's handlers follow on this thread.
+        let visit_earlier = |queue| self.scheduler.hand_off(|| visit(queue));
+        earlier.iter().map(visit_earlier).fold(false, BitOr::bitor) | visit(last)
+    }
+
+    /// Starts the short handlers at the front. Returns whether a starter will continue.
     fn visit<'a>(
         self: &Arc<Self>,
         queue: &'a Arc<Queue>,
         mut state: MutexGuard<'a, State>,
-    ) -> (Started, bool) {
+    ) -> bool {
         for _ in 0..MAX_MEMBERS {
             if state.front() != Some(Pace::Short) {
                 break;
             }
             state = self.poll_front(queue, state);
         }
-        let (started, has_more) = (std::mem::take(&mut state.started), state.front().is_some());
+        let has_more = state.front().is_some();
         if has_more && state.starters == 0 {
             self.spawn_starter(queue, state);
         }
-        (started, has_more)
+        has_more
+    }
+
+    /// Continues what has started in the queues.
+    fn collect(self: &Arc<Self>, mut queues: Vec<Arc<Queue>>, deferred: &mut Deferred) {
+        for queue in queues.drain(..) {
+            let started = std::mem::take(&mut queue.lock().started);
+            self.continue_started(started, deferred);
+        }
+        if deferred.queues.capacity() == 0 {
+            deferred.queues = queues;
+        }
+    }
+
+    fn collect_and_finish(self: &Arc<Self>, queues: Vec<Arc<Queue>>) {
+        let mut deferred = Deferred::reuse(false);
+        self.collect(queues, &mut deferred);
+        self.finish(&mut deferred);
+        deferred.recycle();
     }
 
     /// Polls the front once, and holds the queue meanwhile.
@@ -138,11 +169,8 @@ impl Driver {
         if state.front()? == Pace::Slow && (state.starters > 0 || state.is_front_last()) {
             return Some(state.pop(self)?.0);
         }
-        let (started, _) = self.visit(queue, self.poll_front(queue, state));
-        let mut deferred = Deferred::reuse(false);
-        self.continue_started(started, &mut deferred);
-        self.finish(&mut deferred);
-        deferred.recycle();
+        self.visit(queue, self.poll_front(queue, state));
+        self.collect_and_finish(vec![Arc::clone(queue)]);
         None
     }
 }

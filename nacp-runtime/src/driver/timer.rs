@@ -1,4 +1,4 @@
-//! The one timer task of a driver.
+//! The tasks that drive the endpoint when no connection or caller does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::watchdog::Watchdog;
 /// may judge the other side, and reads what lies in its sockets first.
 const READING: Duration = Duration::from_millis(20);
 
-/// The node's own task: calls it when its next deadline is due, and sends what was left to it.
+/// The node's own task: calls it when its next deadline is due.
 pub(super) async fn run(driver: Arc<Driver>) {
     loop {
         let due = {
@@ -35,13 +35,21 @@ pub(super) async fn run(driver: Arc<Driver>) {
         };
         tokio::select! {
             biased;
-            () = driver.timer.notified() => driver.drive_with(false, |_, _| {}),
+            () = driver.timer.notified() => {}
             () = sleeping => {
                 let mut deferred = Deferred::reuse(false);
                 handle_timeout(&driver, &mut deferred);
                 deferred.recycle();
             }
         }
+    }
+}
+
+/// Sends the events and progress updates that were left to it.
+pub(super) async fn flush(driver: Arc<Driver>) {
+    loop {
+        driver.flush.notified().await;
+        driver.drive_with(false, |_, _| {});
     }
 }
 
@@ -64,6 +72,7 @@ pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watc
 
 fn handle_timeout(driver: &Arc<Driver>, deferred: &mut Deferred) {
     let (mut state, now) = (driver.lock_for_input(), now());
+    state.flush_due.take_if(|due| *due <= now);
     state.expire_reservations(now, deferred);
     state.endpoint.handle_timeout(now);
     state.drain(now, driver, deferred);
