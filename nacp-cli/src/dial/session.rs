@@ -170,6 +170,8 @@ impl Session {
         deadline: Instant,
         call: impl Future<Output = Result<T, RequestError>>,
     ) -> Result<T, Failure> {
+        // Dropping the call sends a notice, which would count as unacknowledged below.
+        let call = std::pin::pin!(call);
         tokio::select! {
             biased;
             answered = timeout_at(deadline, call) => match answered {
