@@ -89,7 +89,7 @@ fn each_kind_of_broken_link_is_detected() {
         "[absolute](/README.md)",
         "[hosted](https://example.org/nacp/blob/main/README.md)",
         "[reference][undefined]",
-        "[test]: tests/survival.rs \"missing\"",
+        "[test]: tests/facade/survival.rs \"missing\"",
     ] {
         assert_eq!(
             broken_links(&root().join("README.md"), text).len(),

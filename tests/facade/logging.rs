@@ -1,8 +1,5 @@
 //! Each report is logged once through `tracing`, at its level (specification, section 13).
 
-#[path = "facade/isolation.rs"]
-mod isolation;
-
 use std::fmt::{self, Write as _};
 use std::future::IntoFuture as _;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,6 +7,8 @@ use std::time::Duration;
 
 use nacp::{AppId, ConnectError, MemoryTransport, NApp, RequestError, Secrets};
 use tokio::time::timeout;
+
+use crate::isolation;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};

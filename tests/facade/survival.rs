@@ -1,8 +1,4 @@
 //! The example that people copy, killed again and again: the work ends, and its result is right.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test that fails in its set-up has failed"
-)]
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};

@@ -1,10 +1,6 @@
 //! A thousand cycles of a link's life leave nothing behind.
 //!
 //! In a process of its own, for it counts descriptors and memory.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test that fails in its set-up has failed"
-)]
 
 use std::net::Shutdown;
 use std::sync::{Arc, Mutex};
@@ -143,6 +139,9 @@ async fn cycle(n: u32) -> Outcome {
 
 #[test]
 fn a_thousand_cycles_leave_no_task_no_descriptor_and_no_memory_behind() -> Outcome {
+    if crate::isolation::passed_in_own_process() {
+        return Ok(());
+    }
     let runtime = Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()

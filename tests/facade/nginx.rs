@@ -89,7 +89,7 @@ impl Site {
 }
 
 fn config(listen: SocketAddr, upstream: SocketAddr) -> Result<String> {
-    let mut blocks = include_str!("../docs/guide/proxy.md").split("```");
+    let mut blocks = include_str!("../../docs/guide/proxy.md").split("```");
     let location = blocks
         .find_map(|block| block.strip_prefix("nginx"))
         .context("no nginx block")?;
