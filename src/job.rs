@@ -408,7 +408,7 @@ impl Job {
     /// Aborts the job; no retry or automatic resubmission revives it. Waits for an unreachable worker, and for a stored
     /// job until the abort is durable.
     ///
-    /// If the worker's or hub's store is failing, the abort discards the job's uncommitted argument, checkpoint or result if
+    /// If the worker's or hub's store keeps failing, the abort discards the job's uncommitted argument, checkpoint or result if
     /// that exceeds 1 KiB. A value that does not fit therefore blocks the store only until its job is aborted.
     ///
     /// A job from [`run_any`](crate::NApp::run_any) waits only for the [failover delay](crate::Builder::failover_delay), and

@@ -16,6 +16,7 @@ use crate::config::Config;
 use crate::controls::Operator;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, Parts};
+use crate::effect::Outcome;
 use crate::hub::Hub;
 use crate::ids::{CallId, HandlerId, RunId};
 use crate::io::Io;
@@ -318,14 +319,18 @@ impl Endpoint {
         let call = dispatcher.submit(&mut parts, submission, placement);
         if self.has_terminated {
             self.caller.handle_terminated(&mut self.io);
+        } else if self.shutdown.is_some() {
+            let refused = Outcome::Unanswered(Undelivered::Terminated);
+            self.caller.finish(&mut self.io, call, refused);
         }
         call
     }
 
     /// Signals a job, whichever request or worker it has now or gets later. The token settles on delivery.
     ///
-    /// An abort of a stored job settles when it is committed. A dispatched one fails with [`Undelivered::AbortPending`] if a
-    /// worker that may run the job stays unreachable for the failover delay; repeating it waits for that worker.
+    /// An abort of a stored job settles when it is committed; without a key, only if it follows the acceptance. A dispatched one
+    /// fails with [`Undelivered::AbortPending`] if a worker that may run the job stays unreachable for the failover delay;
+    /// repeating it waits for that worker.
     ///
     /// Returns `false`, and does not settle the token, if the call has finished.
     pub fn signal(&mut self, now: Instant, call: CallId, signal: Signal, token: Token) -> bool {

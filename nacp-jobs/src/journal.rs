@@ -16,6 +16,9 @@ pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Durat
 /// A value of at most so many bytes is no more likely to fail a write than the record of an abort.
 const SMALL: usize = 1024;
 
+/// Fewer consecutive failures, which span less than 350 ms, may be a reconnect and are no reason to discard a value.
+const PERSISTENT_FAILURES: u32 = 4;
+
 /// What happens to a job once a batch is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Waiter {
@@ -146,9 +149,9 @@ impl<W> Journal<W> {
         })
     }
 
-    /// Returns whether writes are failing, and the size of an entry's new value may be the cause.
+    /// Returns whether writes keep failing, and the size of an entry's new value may be the cause.
     pub(crate) fn is_blocked_by(&self, key: &[u8]) -> bool {
-        self.error.is_some()
+        self.failures >= PERSISTENT_FAILURES
             && matches!(self.uncommitted(key), Some(Some(value)) if value.len() > SMALL)
     }
 

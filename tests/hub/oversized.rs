@@ -8,6 +8,7 @@ use crate::database::Mode;
 in_each_topology! {
     an_abort_discards_a_result_that_the_store_cannot_take,
     an_abort_that_precedes_the_failed_write_frees_the_hub_too,
+    a_brief_outage_during_an_abort_does_not_cost_the_result,
     an_abort_discards_a_checkpoint_without_confirming_it,
     an_operator_can_abort_a_job_whose_argument_the_store_cannot_take,
 }
@@ -60,6 +61,19 @@ async fn an_abort_that_precedes_the_failed_write_frees_the_hub_too(
     }
     assert_fails!(result(job).await, Aborted);
     assert_freed(cluster, &caller).await
+}
+
+async fn a_brief_outage_during_an_abort_does_not_cost_the_result(cluster: &mut Cluster) -> Outcome {
+    let (_caller, job, attempt) = cluster.running().await;
+    cluster.database.set(Mode::Stalled);
+    attempt.succeed(&large());
+    pass(1).await;
+    waits(1, &mut Box::pin(job.abort())).await;
+    cluster.database.set(Mode::Down);
+    tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+    cluster.database.set(Mode::Healthy);
+    assert_eq!(result(job).await?, large());
+    Ok(())
 }
 
 async fn an_abort_discards_a_checkpoint_without_confirming_it(cluster: &mut Cluster) -> Outcome {

@@ -67,7 +67,7 @@ async fn an_abort_that_precedes_the_failed_write_frees_the_worker_too(
         let (caller, job) = start(cluster, false).await;
         cluster.disk("a").state().latency = secs(1);
         pass(delay).await;
-        tokio::time::timeout(secs(6), job.abort()).await??;
+        tokio::time::timeout(secs(10), job.abort()).await??;
         assert_fails!(result(job).await, Aborted);
         assert_freed(cluster, &caller).await?;
         cluster.crash("a").await;
