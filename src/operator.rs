@@ -16,7 +16,7 @@ impl NApp {
     ///
     /// # Cancel safety
     ///
-    /// As for [`Request`](crate::Request).
+    /// As for [`Request`].
     pub async fn health(&self, app: impl IntoAppId) -> Result<Health, RequestError> {
         let app = app.into_app_id()?;
         if app == *self.app_id() {
@@ -34,7 +34,7 @@ impl NApp {
     ///
     /// # Cancel safety
     ///
-    /// As for every [`Request`](crate::Request).
+    /// As for every [`Request`].
     pub async fn jobs(&self, app: impl IntoAppId) -> Result<Vec<JobInfo>, RequestError> {
         let app = app.into_app_id()?;
         if app == *self.app_id() {
@@ -53,7 +53,7 @@ impl NApp {
     ///
     /// # Cancel safety
     ///
-    /// As for every [`Request`](crate::Request).
+    /// As for every [`Request`].
     #[doc(alias = "control")]
     pub async fn steer(
         &self,

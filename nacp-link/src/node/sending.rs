@@ -80,7 +80,7 @@ impl Node {
     }
 
     /// As [`abandon`](Self::abandon). If it is an ability call that has been transmitted, a native app also gets
-    /// [`Event::Abandoned`](crate::Event::Abandoned) (specification, section 8.4).
+    /// [`Event::Abandoned`] (specification, section 8.4).
     pub fn abandon_call(&mut self, now: Instant, to: &AppId, id: &MessageId) {
         self.with_link(now, to, |link, out| link.abandon_call(id, out));
     }
