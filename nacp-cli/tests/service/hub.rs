@@ -219,7 +219,16 @@ async fn lease_and_max_losses_take_effect() {
         async |hub, caller| {
             let worker = hub.admit(worker("worker")).await.unwrap();
             submit(caller, "k", "hang").await.unwrap();
-            history_until(caller, |jobs| !jobs[0].attempts.is_empty()).await;
+            // The hub lists an attempt before it sends it, and one that it has not sent is no loss.
+            let mut clock = interval(Duration::from_millis(20));
+            let running = async {
+                while worker.jobs("worker").await.unwrap().is_empty()
+                    && !history(caller).await[0].stage.is_finished()
+                {
+                    clock.tick().await;
+                }
+            };
+            timeout(DEADLINE, running).await.unwrap();
             worker.terminate_now();
             // Less than the default lease.
             let ends = timeout(Duration::from_secs(20), attempt_ends(caller)).await;
