@@ -24,6 +24,7 @@ mod compact;
 mod incoming;
 mod joining;
 mod overflow;
+mod probes;
 mod progress;
 mod sending;
 mod session;
@@ -51,6 +52,7 @@ use crate::link::early::Early;
 use crate::link::heartbeat::Heartbeat;
 use crate::link::introduction::Introduction;
 use crate::link::joining::Joining;
+use crate::link::probes::Probes;
 use crate::link::sentinel::Sentinel;
 use crate::link::served::Served;
 use crate::link::streams::Streams;
@@ -148,6 +150,7 @@ pub(crate) struct Link {
     served: Served,
     received: Received<MessageId>,
     heartbeat: Heartbeat,
+    probes: Option<Box<Probes>>,
     introduction: Introduction,
     sentinel: Sentinel,
     /// Advances when everything received so far is known to come from the app's present or an earlier session.
@@ -165,6 +168,8 @@ pub(crate) struct Link {
     /// Of the longest id that it has sent, in bytes.
     longest_id: u64,
     messages_in: u64,
+    /// Counts what else has arrived: parts of messages, and messages for other apps.
+    other_input: u64,
     messages_out: u64,
     replayed: u64,
     alarm: Alarm,
@@ -204,6 +209,7 @@ impl Link {
             served: Served::default(),
             received: Received::new(dedup_window),
             heartbeat: Heartbeat::default(),
+            probes: None,
             introduction: Introduction::default(),
             sentinel: Sentinel::default(),
             epoch: 0,
@@ -215,6 +221,7 @@ impl Link {
             declared: 0,
             longest_id: 0,
             messages_in: 0,
+            other_input: 0,
             messages_out: 0,
             replayed: 0,
             alarm: Alarm::of(Timer::Link(key)),
@@ -359,6 +366,7 @@ impl Link {
         self.look_again = None;
         self.introduction.rest();
         self.heartbeat.start(first_heartbeat);
+        self.probes = None;
         self.check_sentinel(out);
         self.repeat_reports();
         if lifecycle::next(self.state, Cause::Registered).is_some() {

@@ -5,6 +5,7 @@ mod ending;
 mod fabric;
 mod gateway;
 mod links;
+mod liveness;
 mod memory;
 mod presence;
 mod receiving;
@@ -261,6 +262,11 @@ impl Node {
         self.config.may(app, wish)
     }
 
+    /// Returns whether a policy authenticates registers.
+    pub fn has_policy(&self) -> bool {
+        self.config.admittance == crate::Admittance::Ask
+    }
+
     /// Selects the reports to produce. Initially there are none.
     pub const fn set_interest(&mut self, interest: Interest) {
         self.out.set_interest(interest);
@@ -366,7 +372,7 @@ impl Node {
         };
         // What a gateway brings of others says nothing of this app.
         let peer = link.own_peer().and_then(|peer| self.peers.get(peer));
-        if is_late || peer.is_some_and(|peer| peer.is_receiving(&self.out)) {
+        if is_late || peer.is_some_and(|peer| peer.is_receiving(self.out.now())) {
             return link.look_again(&self.out);
         }
         if cause == Cause::AckTimeout {
@@ -387,7 +393,7 @@ impl Node {
     }
 
     /// Is the connection of this app alive? That is known within `takeover_probe`.
-    fn probe(&mut self, key: LinkKey) {
+    fn challenge(&mut self, key: LinkKey) {
         let (link, limit) = (self.links.get(key), self.config.takeover_probe);
         let is_probed = link.is_none_or(|link| link.own_peer().is_none() || link.is_probing());
         if !is_probed && !limit.is_zero() {

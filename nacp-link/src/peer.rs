@@ -558,8 +558,8 @@ impl Peer {
     }
 
     /// Whether an unfinished message keeps coming.
-    pub(crate) fn is_receiving(&self, out: &Out) -> bool {
+    pub(crate) fn is_receiving(&self, now: Instant) -> bool {
         self.progress
-            .is_some_and(|at| out.now().saturating_duration_since(at) < LATELY)
+            .is_some_and(|at| now.saturating_duration_since(at) < LATELY)
     }
 }

@@ -34,6 +34,12 @@ pub trait Rights: Send + Sync {
     fn key_scope(&self, _app: &AppId, _job: &str) -> Option<Text> {
         None
     }
+
+    /// Returns the entry of a permission table that applies to an app: its id, or a prefix such as `ci/*`. Apps with the same
+    /// principal share one part of the retained outcomes. The default is `None`.
+    fn principal(&self, _app: &AppId) -> Option<AppId> {
+        None
+    }
 }
 
 /// What an app does to a job.

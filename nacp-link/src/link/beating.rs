@@ -25,16 +25,19 @@ pub(crate) enum BeatDue {
     Waits,
 }
 
+pub(super) fn heartbeat(out: &Out) -> Body {
+    Body::Request {
+        kind: RequestKind::Ability,
+        target: Some(Text::from_static(HEARTBEAT)),
+        payload: out.heartbeat(),
+        options: None,
+    }
+}
+
 impl Link {
     /// Sends a heartbeat. With a `limit`, it is a probe that must be answered within that time.
     pub(crate) fn beat(&mut self, limit: Option<Duration>, peer: &mut Peer, out: &mut Out) {
-        let body = Body::Request {
-            kind: RequestKind::Ability,
-            target: Some(Text::from_static(HEARTBEAT)),
-            payload: out.heartbeat(),
-            options: None,
-        };
-        let id = peer.beat(self.key, &self.app, body, out);
+        let id = peer.beat(self.key, &self.app, heartbeat(out), out);
         let interval = self.config.heartbeat_interval;
         self.heartbeat.sent(out.now(), id, interval, limit);
         self.set_alarm(out);

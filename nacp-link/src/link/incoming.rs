@@ -35,6 +35,14 @@ impl Link {
         self.messages_in += 1;
     }
 
+    pub(crate) const fn count_other_input(&mut self) {
+        self.other_input += 1;
+    }
+
+    pub(crate) const fn activity(&self) -> u64 {
+        self.messages_in + self.other_input
+    }
+
     /// Whether the app asks and does not take the answers: what it asks now is not even acknowledged, so
     /// that it comes again.
     pub(crate) fn is_flooded(&self) -> bool {
@@ -340,6 +348,9 @@ impl Link {
         message: &Message,
         out: &mut Out,
     ) {
+        if self.probe_answered(&response.parent_id) {
+            return;
+        }
         let is_granted = response.outcome.is_ok()
             && response.kind.is_none()
             && response.payload.decode::<Granted>().is_ok();

@@ -62,6 +62,7 @@ impl Link {
     pub(crate) fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if out::is_aside(id) {
             self.heartbeat.acked(id);
+            self.probe_acked(id);
             return true;
         }
         self.acknowledged(id, out)

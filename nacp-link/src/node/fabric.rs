@@ -288,7 +288,7 @@ impl Node {
         };
         let own = link.native().map(|native| native.instance.0);
         let is_same = own.is_some() && own == instance;
-        self.probe(key);
+        self.challenge(key);
         if !is_same && gateway.0 < self.instance.0 {
             self.ask_whether_alive(peer, app, gateway);
         }
@@ -304,7 +304,7 @@ impl Node {
                 if self.config.takeover_probe.is_zero() {
                     self.tell_alive(key);
                 } else {
-                    self.probe(key);
+                    self.challenge(key);
                 }
             }
             _ => self.say(

@@ -120,7 +120,7 @@ impl Node {
             link.introduction().sent(self.out.now(), id, by)
         });
         if let Some(gateway) = unanswered {
-            self.probe(gateway);
+            self.challenge(gateway);
         }
     }
 
@@ -208,7 +208,7 @@ impl Node {
         };
         if link.own_peer().is_some() {
             // The app has a connection here. Does it not know?
-            self.probe(key);
+            self.challenge(key);
         } else if link.introduction().unanswered_by().is_some() {
             self.accept_introduction(introduced);
         } else {
@@ -367,6 +367,9 @@ impl Node {
     pub(super) fn relay(&mut self, peer: PeerId, source: LinkKey, inbound: Inbound) {
         let Inbound { bytes, decoded } = inbound;
         let message_type = decoded.message_type();
+        if let Some(link) = self.links.get_mut(source) {
+            link.count_other_input();
+        }
         if !self.config.is_gateway || message_type == Some(MessageType::Register) {
             return self.drop_relayed(Some(peer), &decoded);
         }

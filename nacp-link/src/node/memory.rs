@@ -105,6 +105,11 @@ impl Memory {
 }
 
 impl Node {
+    /// Returns the effective [`Config::memory_max`], in bytes.
+    pub fn memory_max(&self) -> u64 {
+        self.config.memory_limit()
+    }
+
     /// Returns the account that is charged for memory held for a connection.
     pub fn account(&self, peer: PeerId) -> Option<&Account> {
         self.peers.get(peer).map(|peer| peer.account())

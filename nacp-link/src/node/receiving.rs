@@ -35,6 +35,11 @@ impl Node {
             && !self.config.legacy.ignores_progress
         {
             peer.progressed(&self.out);
+            if let Stage::Bound(key) = peer.stage()
+                && let Some(link) = self.links.get_mut(*key)
+            {
+                link.count_other_input();
+            }
             self.update_touched();
         }
     }

@@ -258,7 +258,7 @@ impl Node {
             self.out.register_warning(link.app(), Reason::TakeoverProbe);
             link.claim(peer);
         }
-        self.probe(key);
+        self.challenge(key);
     }
 
     /// The older connection has answered.

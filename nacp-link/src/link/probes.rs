@@ -1,0 +1,65 @@
+//! Heartbeats that the user asks for. They have no timeout (specification, section 4.7).
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use nacp_proto::MessageId;
+
+use crate::link::Link;
+use crate::link::beating::heartbeat;
+use crate::out::Out;
+use crate::peer::Peer;
+
+/// The most probes whose response is still recognised.
+const MAX_OPEN: usize = 64;
+
+/// The probes that have no response yet.
+#[derive(Debug, Default)]
+pub(super) struct Probes {
+    open: VecDeque<MessageId>,
+    /// When the newest was sent, until it is acknowledged.
+    waits_since: Option<Instant>,
+}
+
+impl Link {
+    /// Sends a probe, unless the last one may still be answered promptly.
+    pub(crate) fn probe(&mut self, peer: &mut Peer, out: &mut Out) {
+        let probes = self.probes.get_or_insert_default();
+        // A gateway may have dropped the last one, and an incoming message may be delaying its ACK.
+        let is_recent =
+            |since| out.now().saturating_duration_since(since) < self.config.ack_timeout;
+        if probes.waits_since.is_some_and(is_recent) && !peer.is_receiving(out.now()) {
+            return;
+        }
+        if probes.open.len() == MAX_OPEN {
+            probes.open.pop_front();
+        }
+        let id = peer.send_control(&self.app, heartbeat(out), out);
+        probes.open.push_back(id);
+        probes.waits_since = Some(out.now());
+    }
+
+    pub(super) fn probe_acked(&mut self, id: &MessageId) {
+        if let Some(probes) = &mut self.probes
+            && probes.open.back() == Some(id)
+        {
+            probes.waits_since = None;
+        }
+    }
+
+    /// Handles a response. Returns `false` if it answers no probe.
+    pub(super) fn probe_answered(&mut self, id: &MessageId) -> bool {
+        let Some(probes) = &mut self.probes else {
+            return false;
+        };
+        let Some(at) = probes.open.iter().position(|open| open == id) else {
+            return false;
+        };
+        // Responses keep their order, so earlier ones are lost.
+        probes.open.drain(..=at);
+        if probes.open.is_empty() {
+            self.probes = None;
+        }
+        true
+    }
+}
