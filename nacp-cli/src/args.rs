@@ -301,6 +301,15 @@ impl Command {
         }
     }
 
+    /// Returns whether other programs depend on it, so that its readers must not hold it up.
+    pub(crate) const fn is_service(&self) -> bool {
+        self.is_stream()
+            && matches!(
+                self,
+                Self::Gateway(_) | Self::Hub(_) | Self::Serve(_) | Self::Work(_) | Self::Mcp(_)
+            )
+    }
+
     /// Whether its results have the form of a table.
     pub(crate) const fn has_table(&self) -> bool {
         matches!(

@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer, de};
 use crate::args::{TlsArgs, duration};
 use crate::escape::escaped;
 use crate::failure::Failure;
+use crate::service::from_toml;
 use crate::target::Target;
 
 pub(crate) use secret::Secret;
@@ -62,13 +63,8 @@ impl Context {
             return Self::find(File::default(), name, Path::new("the config file"));
         };
         let file = match text::read(&path) {
-            Ok(text) => toml::from_str(&text).map_err(|error| {
-                Failure::usage(format!(
-                    "{}: {}",
-                    path.display(),
-                    error.to_string().trim_end()
-                ))
-            })?,
+            Ok(text) => from_toml(&text)
+                .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => File::default(),
             Err(error) => {
                 return Err(Failure::local(

@@ -5,6 +5,7 @@ use nacp::{StartError, TransportError};
 use serde::Serialize;
 
 use crate::exit::Exit;
+use crate::password::masked;
 use crate::reasons::{self, Met};
 
 /// Why a command did not do what it was asked for: a sentence for people, a word for scripts, and
@@ -59,7 +60,7 @@ impl Failure {
             is_told: false,
             stage,
             reason,
-            message: message.into(),
+            message: masked(message.into()),
             payload: None,
             explained: None,
             hint,
@@ -78,7 +79,7 @@ impl Failure {
 
     #[must_use]
     pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
+        self.hint = Some(masked(hint.into()));
         self
     }
 

@@ -14,7 +14,7 @@ use tracing_subscriber::layer::{Context, Filter, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::args::{Command, GlobalArgs};
-use crate::output::Notes;
+use crate::output::{LogWriter, Notes};
 
 /// Peers can cause warnings at will, so each kind is limited to `BURST` per `WINDOW`.
 const BURST: u32 = 20;
@@ -41,7 +41,7 @@ pub(crate) fn init(global: &GlobalArgs, command: &Command) {
         Err(_) => (EnvFilter::new(filter), global.verbose > 1),
     };
     let log = tracing_subscriber::fmt::layer()
-        .with_writer(std::io::stderr)
+        .with_writer(|| LogWriter)
         .with_target(global.verbose > 0)
         .with_ansi(is_coloured(global))
         .log_internal_errors(false)

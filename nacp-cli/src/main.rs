@@ -12,12 +12,14 @@ mod failure;
 mod http;
 mod input;
 mod interrupt;
+mod job_key;
 mod keys;
 mod latency;
 mod log;
 mod meter;
 mod missed;
 mod output;
+mod password;
 mod reasons;
 mod run;
 #[cfg(test)]

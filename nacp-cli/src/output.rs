@@ -2,6 +2,7 @@
 //! error.
 
 mod format;
+mod spool;
 mod style;
 mod table;
 mod wrap;
@@ -15,10 +16,12 @@ use terminal_size::{Height, Width, terminal_size_of};
 use textwrap::core::display_width;
 
 pub(crate) use format::Format;
+use spool::{Spool, Stream};
 pub(crate) use style::Tone;
 pub(crate) use table::{hung, table};
 use wrap::wrapped;
 
+use crate::cleanup::Cleanup;
 use crate::escape::harmless;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -29,6 +32,8 @@ pub(crate) struct Output {
     stdout: AutoStream<Stdout>,
     notes: Notes,
     format: Format,
+    /// Flushes the spool at a forced exit.
+    flusher: Option<Cleanup>,
 }
 
 /// Where everything else goes.
@@ -71,7 +76,27 @@ impl Output {
                 no_progress: quiet,
             },
             format,
+            flusher: None,
         }
+    }
+
+    /// From now on, queues both streams of this process, so that writing never blocks or fails. For services.
+    pub(crate) fn spool(&mut self) -> io::Result<()> {
+        let spool = Spool::start(self.notes.color)?;
+        self.flusher = Some(Cleanup::new(move || drop(spool.flush())));
+        Ok(())
+    }
+
+    /// Waits briefly for queued lines to be written.
+    ///
+    /// # Errors
+    ///
+    /// The error of the last queued write to standard output.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        if let Some(flusher) = self.flusher.take() {
+            flusher.cancel();
+        }
+        Spool::get().map_or(Ok(()), Spool::flush)
     }
 
     /// Shows nothing that moves.
@@ -123,7 +148,12 @@ impl Output {
     /// One line, whatever the format. Nothing in it takes hold of a terminal but our own colours: in
     /// the strings of a JSON text, other control characters than those it escapes are escaped, too.
     pub(crate) fn plain(&mut self, line: impl fmt::Display) -> io::Result<()> {
-        writeln!(self.stdout, "{}", harmless(line.to_string()))?;
+        let line = harmless(format!("{line}\n"));
+        if let Some(spool) = Spool::get() {
+            spool.push(Stream::Stdout, line);
+            return Ok(());
+        }
+        self.stdout.write_all(line.as_bytes())?;
         self.stdout.flush()
     }
 
@@ -246,17 +276,37 @@ impl Notes {
         }
     }
 
-    fn line(self, line: impl fmt::Display) {
+    /// Prints a line, even with `--quiet`.
+    pub(crate) fn line(self, line: impl fmt::Display) {
         self.hung("", &line.to_string());
     }
 
     /// Writes wrapped text to standard error. Write errors cannot be reported, so they are ignored.
     fn hung(self, before: &str, text: &str) {
-        let mut stderr = AutoStream::new(io::stderr().lock(), self.color);
         let room = columns(terminal_size_of(io::stderr())).saturating_sub(display_width(before));
-        for line in hung(before, text, room) {
-            let _ = writeln!(stderr, "{line}");
+        let text = hung(before, text, room).join("\n") + "\n";
+        match Spool::get() {
+            Some(spool) => spool.push(Stream::Stderr, text),
+            None => drop(AutoStream::new(io::stderr(), self.color).write_all(text.as_bytes())),
         }
+    }
+}
+
+/// Standard error, for a logger that writes whole lines.
+#[derive(Debug)]
+pub(crate) struct LogWriter;
+
+impl Write for LogWriter {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        match Spool::get() {
+            Some(spool) => spool.push(Stream::Stderr, lines.to_vec()),
+            None => io::stderr().write_all(lines)?,
+        }
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
     }
 }
 

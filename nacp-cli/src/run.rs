@@ -1,3 +1,5 @@
+use std::io::ErrorKind;
+
 use clap::CommandFactory;
 use nacp::Signal;
 use tokio::runtime::{Builder, Runtime};
@@ -23,6 +25,11 @@ pub(crate) fn run(args: Args) -> u8 {
     let Some(command) = command else {
         return usage::written(Args::command().print_help()).number();
     };
+    if command.is_service()
+        && let Err(error) = output.spool()
+    {
+        return usage::written(Err(error)).number();
+    }
     crate::log::init(&global, &command);
     let name = command.name();
     let has_identity =
@@ -43,10 +50,17 @@ pub(crate) fn run(args: Args) -> u8 {
     } else {
         carry_out(command, &mut output)
     };
-    match result {
+    let code = match result {
         Ok(()) => Exit::Fine.number(),
         Err(Stop::Status(number)) => number,
         Err(stop) => ended(name, stop, &mut output).number(),
+    };
+    match output.flush() {
+        // The spool has already printed the error.
+        Err(error) if code == Exit::Fine.number() && error.kind() != ErrorKind::BrokenPipe => {
+            Exit::Local.number()
+        }
+        Ok(()) | Err(_) => code,
     }
 }
 

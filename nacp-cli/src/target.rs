@@ -9,6 +9,7 @@ use nacp::transport::{Address, AddressError};
 use thiserror::Error;
 
 use crate::escape::escaped;
+use crate::password::is_database_address;
 
 /// Where an app can be reached.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +38,9 @@ impl Place {
         text: &str,
         parse: fn(&str) -> Result<SocketUrl, TransportError>,
     ) -> Result<Self, TargetError> {
+        if is_database_address(text) {
+            return Err(TargetError::Database);
+        }
         let (scheme, rest) = text.split_once("://").unwrap_or(("", text));
         if ["http", "https"].contains(&scheme.to_ascii_lowercase().as_str()) {
             return Err(TargetError::Http);
@@ -120,6 +124,8 @@ pub(crate) enum TargetError {
     PortAlone(Box<str>),
     #[error("the HTTP transport is not supported: use HOST:PORT, tls://, ws://, wss:// or unix:")]
     Http,
+    #[error("expected an app's address, not a connection string")]
+    Database,
     #[error("only plain TCP is supported here: write HOST:PORT")]
     NotTcp,
     #[error(
@@ -134,6 +140,10 @@ impl FromStr for Target {
     type Err = TargetError;
 
     fn from_str(text: &str) -> Result<Self, TargetError> {
+        // The credentials would become the app's id, which messages show.
+        if is_database_address(text) {
+            return Err(TargetError::Database);
+        }
         let text = text.strip_prefix("*@").unwrap_or(text);
         let target = match text.parse::<nacp::Target>() {
             Ok(target) => target,

@@ -1,5 +1,5 @@
 use std::env;
-use std::io;
+use std::io::{self, Write};
 
 use anstream::ColorChoice;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -8,6 +8,7 @@ use crate::cmd;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, Output};
+use crate::password::masked;
 
 /// Shows the help or version that was asked for, or what is wrong with the arguments; the exit code.
 pub(crate) fn answer(mut error: clap::Error) -> u8 {
@@ -23,7 +24,12 @@ pub(crate) fn answer(mut error: clap::Error) -> u8 {
         error.insert(ContextKind::SuggestedArg, instead);
     }
     let is_wrong = error.use_stderr();
-    let printed = error.print();
+    let printed = if is_wrong {
+        let text = masked(error.render().ansi().to_string());
+        anstream::stderr().write_all(text.as_bytes())
+    } else {
+        error.print()
+    };
     if !is_wrong {
         return written(printed).number();
     }
@@ -97,7 +103,7 @@ fn sentence(error: &clap::Error) -> String {
     if error.kind() == ErrorKind::MissingSubcommand {
         return "a command is missing".to_owned();
     }
-    let rendered = error.render().to_string();
+    let rendered = masked(error.render().to_string());
     let sentence = rendered.split("\n\n").next().unwrap_or_default();
     let sentence = sentence.trim_start_matches("error: ");
     sentence.split_whitespace().collect::<Vec<_>>().join(" ")

@@ -26,6 +26,9 @@ A job with an idempotency key outlives its callers. A call with the same key
 joins it or returns its result; the argument must match or be omitted. Ctrl-C
 leaves such a job running, and `nacp-cli abort KEY` ends it.
 
+At a hub, a job without --job-key gets a generated key, so the call survives a
+restart of the hub. If the call fails and the job may exist, it prints that key.
+
 Values that JSON lacks are read and printed as {"$bytes":"00ff"},
 {"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}."#;
 

@@ -2,6 +2,7 @@
 
 mod items;
 mod job;
+mod reminder;
 
 use std::time::Instant;
 
@@ -9,7 +10,6 @@ use nacp::Payload;
 use nacp::proto::AppId;
 use nacp::proto::Form;
 use serde::Serialize;
-use uuid::Uuid;
 
 use crate::args::{CallArgs, Words};
 use crate::argument::argument;
@@ -19,10 +19,12 @@ use crate::escape::escaped;
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
+use crate::job_key;
 use crate::latency::millis;
-use crate::output::Output;
+use crate::output::{Notes, Output};
 use crate::value;
 use items::Items;
+use reminder::KeyReminder;
 
 #[derive(Serialize)]
 struct Called<'a> {
@@ -30,13 +32,18 @@ struct Called<'a> {
     kind: &'static str,
     app: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    key: Option<&'a str>,
+    key: Option<String>,
+    /// Whether this call has started the keyed job, if the app reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created: Option<bool>,
     /// Present for a job.
     #[serde(flatten)]
     items: Option<Items>,
     #[serde(skip_serializing_if = "Option::is_none")]
     result: Option<serde_json::Value>,
     took_ms: f64,
+    #[serde(skip)]
+    reminder: KeyReminder,
 }
 
 /// The request to send.
@@ -45,11 +52,21 @@ pub(super) struct Call<'a> {
     name: &'a str,
     payload: Payload,
     is_job: bool,
-    /// The job's idempotency key.
-    key: Option<&'a str>,
+    key: Key<'a>,
     /// Whether to join the job with this key regardless of its argument, without starting one.
     only_joins: bool,
     mode: Mode,
+}
+
+/// The job's idempotency key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Key<'a> {
+    None,
+    /// Other callers may use it too.
+    Given(&'a str),
+    Generated(String),
+    /// The hub derives one.
+    Derived,
 }
 
 /// What is printed of a job.
@@ -69,7 +86,7 @@ impl<'a> Call<'a> {
             name,
             payload: Payload::empty(),
             is_job: true,
-            key: Some(key),
+            key: Key::Given(key),
             only_joins: true,
             mode: Mode::Result,
         }
@@ -87,15 +104,23 @@ impl<'a> Call<'a> {
         output: &mut Output,
         interrupt: &Interrupt,
     ) -> Result<bool, Stop> {
-        let (began, mut called) = (Instant::now(), self.document());
+        let (began, mut called) = (Instant::now(), self.document(output.notes()));
         called.app = Some(peer.as_str().to_owned());
-        let items = called.items.insert(Items::default());
         let request = Self {
-            key: alias.or(self.key),
+            key: alias.map_or_else(|| self.key.clone(), Key::Given),
             payload: Payload::empty(),
             ..*self
         };
-        let response = job::run(&request, peer, session, plan, items, output, interrupt).await;
+        let response = job::run(
+            &request,
+            peer,
+            session,
+            plan,
+            &mut called,
+            output,
+            interrupt,
+        )
+        .await;
         if response.as_ref().is_err_and(is_unknown) {
             return Ok(false);
         }
@@ -104,15 +129,20 @@ impl<'a> Call<'a> {
             .map(|()| true)
     }
 
-    fn document(&self) -> Called<'a> {
+    fn document(&self, notes: Notes) -> Called<'a> {
         Called {
             name: self.name,
             kind: "ability",
             app: None,
-            key: self.key,
+            key: match self.key {
+                Key::Given(key) => Some(key.to_owned()),
+                Key::None | Key::Generated(_) | Key::Derived => None,
+            },
+            created: None,
             items: None,
             result: None,
             took_ms: 0.0,
+            reminder: KeyReminder::new(notes),
         }
     }
 }
@@ -130,14 +160,15 @@ pub(crate) async fn run(
     let session = session.reconnecting();
     let name = words.name;
     let began = Instant::now();
-    let generated = args
-        .detach
-        .then(|| format!("{:016x}", Uuid::new_v4().as_u64_pair().1));
-    let key = args.job_key.as_deref().or(generated.as_deref());
+    let key = match &args.job_key {
+        Some(key) => Key::Given(key),
+        None if args.detach => Key::Generated(job_key::generate()),
+        None => Key::None,
+    };
     let mut call = Call {
         name,
         payload,
-        is_job: args.job || key.is_some(),
+        is_job: args.job || key != Key::None,
         key,
         mode: if args.detach {
             Mode::Detach
@@ -146,8 +177,8 @@ pub(crate) async fn run(
         },
         only_joins: args.job_key.is_some() && words.data.is_none(),
     };
-    let mut called = call.document();
     let notes = output.notes();
+    let mut called = call.document(notes);
     let mut answered = tokio::select! {
         biased;
         never = session.tell_cuts(notes) => match never {},
@@ -182,16 +213,24 @@ async fn carry_out(
     let link = session.node.link(&peer);
     if link.is_some_and(|link| link.is_native) {
         if call.only_joins {
-            let items = called.items.insert(Items::default());
-            let joined = job::run(call, &peer, session, plan, items, output, interrupt).await;
+            let joined = job::run(call, &peer, session, plan, called, output, interrupt).await;
             if !joined.as_ref().is_err_and(is_unknown) {
                 return joined;
             }
         }
         // Only native apps have schemas. If the app withholds them, the argument is sent unchecked.
         let asked = session.answer("call", deadline, session.node.introduce(&peer));
-        // An interrupt here is reported by the next guard, before the request is sent.
-        if let Ok(decl) = interrupt.guard("call", asked).await {
+        let needs_key = async {
+            call.is_job
+                && call.key == Key::None
+                && job_key::is_needed(&session.node, &peer, deadline).await
+        };
+        let asked = async { Ok::<_, Failure>(tokio::join!(asked, needs_key)) };
+        let (decl, needs_key) = interrupt.guard("call", asked).await?;
+        if needs_key {
+            call.key = Key::Generated(job_key::generate());
+        }
+        if let Ok(decl) = decl {
             let entries = if call.is_job {
                 &decl.events
             } else {
@@ -207,16 +246,25 @@ async fn carry_out(
         return Err(Failure::new(Exit::SaidNo, "call", "foreign", message)
             .hint("omit --detach, or call the job through a hub")
             .into());
-    } else if call.key.take().is_some() {
-        called.key = None;
+    } else if call.key != Key::None {
+        (call.key, called.key) = (Key::None, None);
         output.notes().warning(format_args!(
             "{peer} ignores job keys: this call starts a new job, which cannot be joined later"
         ));
     }
     call.only_joins = false;
     if call.is_job {
-        let items = called.items.insert(Items::default());
-        return job::run(call, &peer, session, plan, items, output, interrupt).await;
+        let ended = job::run(call, &peer, session, plan, called, output, interrupt).await;
+        // Permissions may restrict keys, and still allow a job without one.
+        let is_key_refused = call.mode == Mode::Follow
+            && matches!(call.key, Key::Generated(_))
+            && called.key.is_none()
+            && matches!(&ended, Err(Stop::Failed(failure)) if failure.reason == "forbidden");
+        if !is_key_refused {
+            return ended;
+        }
+        call.key = Key::Derived;
+        return job::run(call, &peer, session, plan, called, output, interrupt).await;
     }
     let request = async {
         session
@@ -250,6 +298,12 @@ fn is_declared_job(session: &Session, peer: &AppId, name: &str) -> bool {
 }
 
 impl Called<'_> {
+    /// Records a key that the user does not know, or `None` if no job has it.
+    fn set_new_key(&mut self, key: Option<String>) {
+        self.reminder.set(key.clone());
+        self.key = key;
+    }
+
     /// Prints the outcome, which is `None` for a detached job.
     fn print(
         mut self,
@@ -269,17 +323,19 @@ impl Called<'_> {
             ))?,
             Ok(None) => {
                 self.items = None;
-                output.human(escaped(self.key.unwrap_or_default()))?;
+                output.human(escaped(self.key.as_deref().unwrap_or_default()))?;
             }
             Err(Stop::Failed(mut failure)) => {
                 if failure.stage == "call" {
                     failure.stage = command;
                 }
-                output.document(command, self, Some(&failure))?;
+                output.document(command, &self, Some(&failure))?;
                 return Err(Stop::Told(failure));
             }
             Err(stop) => return Err(stop),
         }
-        Ok(output.document(command, self, None)?)
+        output.document(command, &self, None)?;
+        self.reminder.set(None);
+        Ok(())
     }
 }

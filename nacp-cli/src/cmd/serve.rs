@@ -8,7 +8,7 @@ mod trouble;
 
 use std::time::Duration;
 
-use nacp::{Cause, Certificates, JobStore, LinkChange, NApp};
+use nacp::{Cause, Certificates, LinkChange, NApp};
 use serde::Serialize;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -20,6 +20,7 @@ use crate::args::ServeArgs;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::output::Output;
+use crate::password::open_store_file;
 
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
@@ -49,8 +50,7 @@ pub(crate) async fn run(
         builder = builder.gateway();
     }
     if let Some(file) = &args.store {
-        let store = JobStore::open(file);
-        builder = builder.jobs(store.map_err(|error| Failure::local("store", error.to_string()))?);
+        builder = builder.jobs(open_store_file(file)?);
     }
     let builder = if is_closed {
         builder.policy(Certificates)

@@ -159,8 +159,8 @@ pub(super) const LINK: &[Known] = &[
         heals: "When the other connection closes; apps retry every second. A native peer detects a \
          dead connection within 2 s (`takeover_probe`); a TypeScript peer only when its \
          heartbeat fails, after up to 60 s.",
-        advice: "choose another app id with --as, or stop the other instance; if it has just exited, \
-         retry shortly",
+        advice: "choose another app id with --as: a prefix such as 'admin/*', if the app admits it, gives each \
+         process its own. Or stop the other instance; if it has just exited, retry shortly",
     },
     Known {
         word: "unauthorized",

@@ -73,6 +73,13 @@ impl Apps {
             .is_some()
     }
 
+    /// Returns whether the entry is a prefix of callers that do not share their keys.
+    pub(super) fn splits_keys(&self, app: &AppId, entry: &Entry) -> bool {
+        app.is_kind()
+            && (entry.private_keys.is_some() || entry.run.is_some())
+            && self.setting(app, |entry| &entry.private_keys) == Some(&true)
+    }
+
     /// Returns the actions that needed a permission in `before` and no longer do.
     pub(super) fn lifted_since(&self, before: &Self) -> impl Iterator<Item = &'static str> {
         let offers = (before.restricts_offers && !self.restricts_offers).then_some("offer");

@@ -219,6 +219,13 @@ impl Config {
                     "`{app}` has a permission for `{name}`, which is not a job of this hub"
                 ));
             }
+            if apps.splits_keys(app, entry) {
+                let example = app.as_str().replace("/*", "/ci");
+                notes.warning(format_args!(
+                    "with `private-keys`, every id that `{app}` generates has its own keys, so a repeated submission \
+                     can run twice: give each caller a fixed id such as `{example}`, or set `private-keys = false` for `{app}`"
+                ));
+            }
             if self.everybody && entry.granted().next().is_some() && !apps.requires_credential(app)
             {
                 notes.warning(format_args!("with `everybody = true`, any client can claim the name `{app}` and its permissions"));

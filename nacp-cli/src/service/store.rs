@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::failure::Failure;
 use crate::output::Notes;
+use crate::password::is_connection_string;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -101,16 +102,7 @@ impl TryFrom<String> for Location {
             PostgresStore::check_url(&url).map_err(|error| error.to_string())?;
             return Ok(Self::Postgres(url));
         }
-        // A mistyped connection string must not become a local file, or be printed as its name.
-        let marks = [
-            "://",
-            "postgres:",
-            "postgresql:",
-            "host=",
-            "dbname=",
-            "password=",
-        ];
-        if text.is_empty() || marks.iter().any(|mark| text.contains(mark)) {
+        if text.is_empty() || is_connection_string(&text) {
             return Err("the store must be a file name or a postgres:// URL".to_owned());
         }
         Ok(Self::File(text.into()))

@@ -43,6 +43,10 @@ fn probes_fail_while_the_job_store_cannot_be_written() {
         .code,
         0
     );
+    // The failed write may have taken effect.
+    let detached = run(&["call", &target, "work", "null", "--detach", "--json"]);
+    let key = detached.json()["key"].as_str().unwrap().to_owned();
+    assert_fails(&detached, 1, &format!("the job's key is {key};"));
     for command in ["probe", "check"] {
         assert_fails(
             &run(&[command, &target]),

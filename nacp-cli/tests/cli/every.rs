@@ -76,6 +76,11 @@ impl Case {
         }
     }
 
+    /// Returns whether it outlives its output; see `service_output`.
+    fn is_service(&self) -> bool {
+        self.goes_on.is_some() && matches!(self.command(), "gateway" | "hub" | "serve" | "work")
+    }
+
     fn command(&self) -> &'static str {
         self.args[0]
     }
@@ -551,9 +556,12 @@ fn with<'a>(args: &'a [String], more: &[&'a str]) -> Vec<&'a str> {
 }
 
 #[test]
-fn a_closed_pipe_is_success_for_every_command_in_every_form() {
+fn a_closed_pipe_is_success_for_every_client_in_every_form() {
     let world = World::new();
-    for case in CASES.iter().filter(|case| case.code == 0) {
+    for case in CASES
+        .iter()
+        .filter(|case| case.code == 0 && !case.is_service())
+    {
         for form in FORMS {
             if form == ["-o", "csv"] && !case.has_table {
                 continue;
@@ -569,9 +577,12 @@ fn a_closed_pipe_is_success_for_every_command_in_every_form() {
 }
 
 #[test]
-fn a_full_disk_is_an_error_for_every_command_in_every_form() {
+fn a_full_disk_is_an_error_for_every_client_in_every_form() {
     let world = World::new();
-    for case in CASES.iter().filter(|case| case.code == 0) {
+    for case in CASES
+        .iter()
+        .filter(|case| case.code == 0 && !case.is_service())
+    {
         for form in FORMS {
             if form == ["-o", "csv"] && !case.has_table {
                 continue;

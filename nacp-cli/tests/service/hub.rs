@@ -1,6 +1,8 @@
 //! The `hub` command: its options, the `[hub]` table and job permissions.
 
 use std::future::pending;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
 use std::time::Duration;
 
 use nacp::{AttemptEnd, Builder, HandlerError, JobContext, JobQuery, JobRecord, NApp, Signal};
@@ -8,7 +10,7 @@ use rustix::process::Signal as UnixSignal;
 use serde_json::json;
 use tokio::time::{interval, timeout};
 
-use crate::support::{DEADLINE, Folder, OPEN, Service, app, disconnected};
+use crate::support::{DEADLINE, Folder, OPEN, Process, Service, app, disconnected};
 
 fn config(settings: &str) -> String {
     format!("{OPEN}hub.store = 'jobs.redb'\nhub.jobs.train.description = 'Trains'\n{settings}")
@@ -426,14 +428,95 @@ fn mistakes_are_named_without_printing_a_password() {
 }
 
 #[test]
+fn private_keys_of_a_prefix_cause_a_warning_at_a_start_a_check_and_a_reload() {
+    let folder = Folder::new();
+    let warning =
+        "give each caller a fixed id such as `team/ci`, or set `private-keys = false` for `team/*`";
+    let hub = start(
+        &folder,
+        "apps.'team/*' = { run = 'train', private-keys = true }",
+    );
+    assert_eq!(hub.log().matches(warning).count(), 1);
+    folder.assert_run("hub service.toml --check", 0, warning);
+    for (apps, warnings) in [
+        ("'team/ci' = { run = 'train', private-keys = true }", 1),
+        (
+            "'*' = { run = '*', private-keys = true }\n'team/*'.offer = 'train'",
+            1,
+        ),
+        (
+            "'*'.private-keys = true\n'team/*' = { run = 'train', private-keys = false }",
+            1,
+        ),
+        ("'*'.private-keys = true\n'team/*'.run = 'train'", 2),
+    ] {
+        hub.reload(&config(&format!("[apps]\n{apps}")));
+        assert_eq!(
+            hub.log().matches("with `private-keys`").count(),
+            warnings,
+            "{apps}"
+        );
+    }
+}
+
+const DEPLOYED: &str = include_str!("../../../deploy/hub.toml");
+
+#[test]
 fn the_deployment_example_is_valid() {
     let folder = Folder::new();
     folder.keys("keys", "hub");
-    folder.write("hub.toml", include_str!("../../../deploy/hub.toml"));
+    folder.write("hub.toml", DEPLOYED);
     assert_eq!(
         folder.run("hub hub.toml --check --store jobs.redb"),
         (0, String::new())
     );
     assert!(!folder.path("jobs.redb").exists());
     folder.assert_run("gateway hub.toml --check", 2, "belongs to `nacp-cli hub`");
+}
+
+#[test]
+fn the_deployment_example_allows_parallel_submissions_and_an_abort_beside_a_follower() {
+    let folder = Folder::new();
+    let keys = DEPLOYED
+        .split('`')
+        .find_map(|code| code.strip_prefix("nacp-cli keys "));
+    folder.keys("keys", &keys.unwrap().replace('\'', ""));
+    folder.write("hub.toml", DEPLOYED);
+    let hub = folder.spawn(&mut folder.command(
+        "hub hub.toml --store jobs.redb --listen tls://127.0.0.1:0 --metrics 127.0.0.1:0",
+    ));
+    let spawn = |app: &str, args: &str| {
+        let dial = format!("-t hub@{} --keys keys --as {app}", hub.address());
+        let mut command = folder.command(&format!("{dial} {args}"));
+        command.env("XDG_STATE_HOME", folder.path("state"));
+        Process(
+            command
+                .stdout(Stdio::null())
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap(),
+        )
+    };
+    let first_note = |process: &mut Process| {
+        let notes = BufReader::new(process.0.stderr.as_mut().unwrap());
+        notes.lines().next().unwrap().unwrap()
+    };
+    let code = |mut process: Process| process.0.wait().unwrap().code();
+    let mut callers =
+        ["a", "b", "c"].map(|key| spawn("backend/*", &format!("call train 1 --job-key {key}")));
+    let mut places = callers.each_mut().map(first_note);
+    places.sort();
+    assert_eq!(
+        places,
+        [1, 2, 3].map(|place| format!("waits, place {place}"))
+    );
+    let mut follower = spawn("admin/*", "logs -f a");
+    assert_eq!(
+        first_note(&mut follower),
+        "the job is queued; waiting for output"
+    );
+    assert_eq!(code(spawn("admin/*", "abort a")), Some(0));
+    assert_eq!(code(follower), Some(0));
+    let _worker = spawn("worker/*", "work train -- /bin/cat");
+    assert_eq!(callers.map(code), [Some(1), Some(0), Some(0)]);
 }

@@ -67,6 +67,10 @@ impl View {
         self.meter = Meter::default();
     }
 
+    pub(super) fn erase(&mut self) {
+        self.bar = None;
+    }
+
     /// Hides the bar while `print` runs.
     pub(super) fn above<T>(&self, print: impl FnOnce() -> T) -> T {
         match &self.bar {

@@ -1,16 +1,18 @@
 //! Follows a job until its response.
 
+use futures_util::FutureExt as _;
 use nacp::proto::Form;
 use nacp::proto::{AppId, Signal};
 use nacp::{JobItems, JobResponse, JobState, JobWatch, Payload};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::items::{Items, View};
-use super::{Call, Mode};
+use super::{Call, Called, Key, Mode};
 use crate::dial::{Plan, Session, part, wait_until};
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
+use crate::job_key;
 use crate::keys::Keys;
 use crate::output::Output;
 
@@ -20,7 +22,7 @@ pub(super) async fn run(
     peer: &AppId,
     session: &Session,
     plan: &Plan,
-    items: &mut Items,
+    called: &mut Called<'_>,
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<Option<Payload>, Stop> {
@@ -29,17 +31,28 @@ pub(super) async fn run(
         node.run_raw(peer, call.name, call.payload.clone())
             .headers(Form::Readable.to_headers())
     };
-    let running = match call.key {
-        Some(key) if call.only_joins => node.join(peer, call.name, key),
-        Some(key) => run().key(key),
-        None => run(),
+    called.items = Some(Items::default());
+    let running = match &call.key {
+        Key::Given(key) if call.only_joins => node.join(peer, call.name, *key),
+        Key::Given(key) => run().key(*key),
+        Key::Generated(key) => {
+            called.set_new_key(Some(key.clone()));
+            run().key(key.as_str()).max_away(job_key::MAX_AWAY)
+        }
+        Key::None | Key::Derived => run(),
     };
     let late = |_| Failure::timed_out("call", "the request could not be sent in time");
     let sending = async { timeout_at(plan.deadline(), running).await.map_err(late) };
-    let job = interrupt
-        .guard("call", sending)
-        .await?
-        .map_err(|error| Failure::usage(error.to_string()))?;
+    let is_key_given = matches!(call.key, Key::Given(_));
+    let job = match interrupt.guard("call", sending).await? {
+        Ok(job) => job,
+        Err(error) => {
+            if !is_key_given {
+                called.set_new_key(None);
+            }
+            return Err(Failure::usage(error.to_string()).into());
+        }
+    };
     if session.node.link(peer).is_some_and(|link| !link.is_native) {
         // Its jobs cannot be listed, so this id is the only way to control them.
         let id = job.id().to_text();
@@ -56,37 +69,21 @@ pub(super) async fn run(
         is_held: false,
         only_joins: call.only_joins,
         interrupt,
-        has_key: call.key.is_some(),
+        is_shared: is_key_given,
+        is_refused: false,
         is_aborted: false,
         silence_ends: plan.silence_ends(),
     };
-    if call.mode == Mode::Detach {
-        if !running.is_accepted().await? {
-            running.answer().await?;
-        }
-        // Dropping the stream first would consume a part that a later reader should get.
-        part(node, interrupt).await;
-        return Ok(None);
-    }
-    let answered = match running.items(items, output).await {
-        Ok(()) => running.answer().await,
-        Err(stop) => Err(stop),
+    let ended = if call.mode == Mode::Detach {
+        running.detach().await.map(|()| None)
+    } else {
+        let items = called.items.get_or_insert_default();
+        running.follow(items, output).await.map(Some)
     };
-    drop(running.view);
-    items.missed_parts = running.response.missed_parts();
-    if let Some(missed @ 1..) = items.missed_parts {
-        output.notes().warning(format_args!(
-            "the output is incomplete; missing parts: {missed}"
-        ));
+    if running.is_refused && !is_key_given {
+        called.set_new_key(None);
     }
-    if items.count == 0 {
-        // Losses are only counted when a later item arrives.
-        items.missed.add(None);
-    }
-    if running.is_aborted {
-        return Err(aborted(answered));
-    }
-    answered.map(Some)
+    ended
 }
 
 /// Reports an abort by Ctrl-C as an interruption, with the outcome of the job.
@@ -117,14 +114,49 @@ struct Running<'a> {
     /// Whether there may be no such job.
     only_joins: bool,
     interrupt: &'a Interrupt,
-    /// Whether it outlives this caller.
-    has_key: bool,
+    /// Whether it has a key that other callers may use.
+    is_shared: bool,
+    /// Whether the response has shown that the job does not exist.
+    is_refused: bool,
     /// Whether Ctrl-C has aborted it.
     is_aborted: bool,
     silence_ends: Option<Instant>,
 }
 
 impl Running<'_> {
+    /// Waits until the job has been accepted, and disconnects.
+    async fn detach(&mut self) -> Result<(), Stop> {
+        if !self.is_accepted().await? {
+            self.answer().await?;
+        }
+        // Dropping the stream first would consume a part that a later reader should get.
+        part(&self.session.node, self.interrupt).await;
+        Ok(())
+    }
+
+    /// Prints the job's items, and returns its result.
+    async fn follow(&mut self, items: &mut Items, output: &mut Output) -> Result<Payload, Stop> {
+        let answered = match self.items(items, output).await {
+            Ok(()) => self.answer().await,
+            Err(stop) => Err(stop),
+        };
+        self.view.erase();
+        items.missed_parts = self.response.missed_parts();
+        if let Some(missed @ 1..) = items.missed_parts {
+            output.notes().warning(format_args!(
+                "the output is incomplete; missing parts: {missed}"
+            ));
+        }
+        if items.count == 0 {
+            // Losses are only counted when a later item arrives.
+            items.missed.add(None);
+        }
+        if self.is_aborted {
+            return Err(aborted(answered));
+        }
+        answered
+    }
+
     /// Prints items until the response arrives or the link is lost.
     async fn items(&mut self, items: &mut Items, output: &mut Output) -> Result<(), Stop> {
         if self.only_joins && !self.is_accepted().await? {
@@ -180,9 +212,9 @@ impl Running<'_> {
         }
     }
 
-    /// Aborts the job at the first Ctrl-C and exits at the second. A keyed job may have other callers, and is never aborted.
+    /// Aborts the job at the first Ctrl-C and exits at the second. A shared job is never aborted.
     async fn interrupted(&mut self, output: &Output) -> Result<(), Failure> {
-        if self.has_key {
+        if self.is_shared {
             let status = match self.response.watch().next().await {
                 Some(JobState::Paused) => "stays paused",
                 Some(JobState::Waits { .. }) => "is still queued",
@@ -194,7 +226,7 @@ impl Running<'_> {
                 "the job {status}; the same call joins it again"
             ));
         }
-        if self.is_aborted || self.has_key {
+        if self.is_aborted || self.is_shared {
             return Err(Failure::interrupted("call"));
         }
         self.is_aborted = true;
@@ -238,7 +270,12 @@ impl Running<'_> {
     }
 
     async fn answer(&mut self) -> Result<Payload, Stop> {
-        let answer = self.response.response_raw();
+        let answer = async {
+            let answer = self.response.response_raw().await;
+            let is_accepted = self.response.accepted().now_or_never() == Some(Ok(()));
+            self.is_refused = !is_accepted && answer.as_ref().is_err_and(job_key::rules_out_job);
+            answer
+        };
         let answering = self.session.answer("call", self.plan.deadline(), answer);
         Ok(answering.await?)
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use nacp::proto::Form;
-use nacp::{AppId, Decl, NApp, Payload};
+use nacp::{AppId, Decl, Job, NApp, Payload, RequestError};
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, CancelTaskParams, CreateTaskResult,
     ErrorCode, ErrorData, GetTaskParams, GetTaskResult, Implementation, ListToolsResult,
@@ -14,13 +14,13 @@ use rmcp::model::{
 use rmcp::service::{NotificationContext, RequestContext, SubscriptionContext};
 use rmcp::{RoleServer, ServerHandler};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::changes;
 use super::progress::Progress;
 use super::tasks::{Found, Tasks};
 use super::tools::{Apps, Offered, failed, named, result};
-use crate::value;
+use crate::{job_key, value};
 
 const INSTRUCTIONS: &str = "These tools are the abilities and jobs of running apps. A job may take a long time; it reports \
     progress, and cancelling the call aborts it.";
@@ -82,47 +82,75 @@ impl Server {
         lock(&self.known).get(name).cloned()
     }
 
-    /// Has a job done while its caller waits.
+    /// Runs a job while its caller waits.
     async fn run(
         &self,
         offered: &Offered,
         argument: Payload,
         context: &RequestContext<RoleServer>,
     ) -> CallToolResult {
-        let job = self
-            .node
-            .run_raw(offered.app.clone(), &offered.name, argument)
-            .headers(Form::Readable.to_headers());
-        let mut job = match job.await {
-            Ok(job) => job,
-            Err(error) => return failed(error),
-        };
-        let token = context.meta.get_progress_token();
-        let mut progress = Progress::default();
+        let deadline = Instant::now() + self.patience;
+        let needs_key = job_key::is_needed(&self.node, &offered.app, deadline).await;
+        let mut key = needs_key.then(job_key::generate);
         loop {
-            tokio::select! {
-                item = job.next() => {
-                    let Some(item) = item else { break };
-                    let Some(token) = token.clone() else { continue };
-                    let update = value::shown(&item.payload);
-                    let (done, total) = progress.advance(&update);
-                    let mut params = ProgressNotificationParam::new(token, done);
-                    (params.total, params.message) = (total, Some(update.to_string()));
-                    // This fails only if the client has left.
-                    let _ = context.peer.notify_progress(params).await;
+            let mut request = self
+                .node
+                .run_raw(offered.app.clone(), &offered.name, argument.clone())
+                .headers(Form::Readable.to_headers());
+            if let Some(key) = &key {
+                request = request.key(key.as_str()).max_away(job_key::MAX_AWAY);
+            }
+            if context.ct.is_cancelled() {
+                return failed("cancelled");
+            }
+            let mut job = match request.await {
+                Ok(job) => job,
+                Err(error) => return failed(error),
+            };
+            let error = match follow(&mut job, context).await {
+                Some(Ok(payload)) => return result(&payload, offered.has_output_schema),
+                Some(Err(error)) => error,
+                None => return failed("cancelled"),
+            };
+            let is_refused = job.accepted().await.is_err() && job_key::rules_out_job(&error);
+            match key.take() {
+                Some(_) if is_refused && job_key::is_forbidden(&error) => {}
+                Some(key) if !is_refused => {
+                    return failed(format!("{error}\n{}", job_key::reminder(&key)));
                 }
-                () = context.ct.cancelled() => {
-                    // It has ended if it does not hear it.
-                    let _ = job.abort().await;
-                    return failed("cancelled");
-                }
+                Some(_) | None => return failed(error),
             }
         }
-        match job.response::<Payload>().await {
-            Ok(payload) => result(&payload, offered.has_output_schema),
-            Err(error) => failed(error),
+    }
+}
+
+/// Passes on a job's progress, and returns its response. If the client cancels, aborts the job and returns `None`.
+async fn follow(
+    job: &mut Job,
+    context: &RequestContext<RoleServer>,
+) -> Option<Result<Payload, RequestError>> {
+    let token = context.meta.get_progress_token();
+    let mut progress = Progress::default();
+    loop {
+        tokio::select! {
+            item = job.next() => {
+                let Some(item) = item else { break };
+                let Some(token) = token.clone() else { continue };
+                let update = value::shown(&item.payload);
+                let (done, total) = progress.advance(&update);
+                let mut params = ProgressNotificationParam::new(token, done);
+                (params.total, params.message) = (total, Some(update.to_string()));
+                // This fails only if the client has left.
+                let _ = context.peer.notify_progress(params).await;
+            }
+            () = context.ct.cancelled() => {
+                // This fails only if the job has ended or its app is gone.
+                let _ = job.abort().await;
+                return None;
+            }
         }
     }
+    Some(job.response().await)
 }
 
 impl ServerHandler for Server {

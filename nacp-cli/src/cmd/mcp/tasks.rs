@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use super::tools::{Offered, failed, result};
-use crate::value;
+use crate::{job_key, value};
 
 /// All that is needed to find a job again, and what it is called to the client: nothing is kept here, so that nothing can be lost.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -113,19 +113,20 @@ impl Tasks {
     ///
     /// # Errors
     ///
-    /// What the worker says if it does not take the job.
+    /// The worker's refusal, with the job's key if the job may exist all the same.
     pub(super) async fn begin(
         &self,
         node: &NApp,
         offered: &Offered,
         argument: Payload,
         cancelled: impl Future<Output = ()>,
-    ) -> Result<Task, RequestError> {
+    ) -> Result<Task, String> {
         let id = TaskId::new(offered);
         let asking = node
             .run_raw(id.app.clone(), &id.job, argument)
             .headers(Form::Readable.to_headers());
-        let mut job = asking.key(&id.key).await?;
+        let sent = asking.key(&id.key).await;
+        let mut job = sent.map_err(|error| error.to_string())?;
         let is_accepted = tokio::select! {
             accepted = job.accepted() => accepted.is_ok(),
             () = cancelled => {
@@ -134,8 +135,12 @@ impl Tasks {
                 false
             }
         };
-        if !is_accepted {
-            job.response::<Value>().await?;
+        if !is_accepted && let Err(error) = job.response::<Value>().await {
+            return Err(if job_key::rules_out_job(&error) {
+                error.to_string()
+            } else {
+                format!("{error}\n{}", job_key::reminder(&id.key))
+            });
         }
         let followed = self.follow(id.to_string(), job);
         let task = followed.state.borrow().task(&id);

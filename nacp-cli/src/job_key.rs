@@ -1,0 +1,56 @@
+//! Keys for jobs whose caller has not chosen one.
+//!
+//! A hub stores every job, but only a request with a key is resubmitted after the hub has restarted.
+
+use std::time::Duration;
+
+use nacp::{AppId, NApp, RequestError};
+use tokio::time::{Instant, timeout_at};
+use uuid::Uuid;
+
+/// How long such a job waits for an unreachable hub: the default reconnect grace period, as without a key.
+pub(crate) const MAX_AWAY: Duration = Duration::from_secs(120);
+
+pub(crate) fn generate() -> String {
+    format!("{:016x}", Uuid::new_v4().as_u64_pair().1)
+}
+
+/// Returns whether the app may be a hub. One that does not respond may be a hub that is restarting.
+pub(crate) async fn is_needed(node: &NApp, app: &AppId, deadline: Instant) -> bool {
+    if node.link(app).is_some_and(|link| !link.is_native) {
+        return false;
+    }
+    match timeout_at(deadline, node.queues(app)).await {
+        Ok(Err(error)) => error.undelivered().is_some(),
+        Ok(Ok(_)) | Err(_) => true,
+    }
+}
+
+/// Returns whether the error of a submission that was never accepted proves that there is no job.
+///
+/// A failing store does not: the write may have taken effect.
+pub(crate) fn rules_out_job(error: &RequestError) -> bool {
+    let Some(rejection) = error.rejection() else {
+        return error
+            .undelivered()
+            .is_none_or(|reason| reason == nacp::Undelivered::TooLarge);
+    };
+    matches!(error, RequestError::NotFound(_))
+        || matches!(
+            rejection.why.as_deref(),
+            Some("forbidden" | "limit-reached")
+        )
+        || crate::value::shown(&rejection.payload)["kind"] == "bad-argument"
+}
+
+/// Permissions may restrict keys, and still allow a job without one.
+pub(crate) fn is_forbidden(error: &RequestError) -> bool {
+    let why = error
+        .rejection()
+        .and_then(|rejection| rejection.why.as_deref());
+    why == Some("forbidden")
+}
+
+pub(crate) fn reminder(key: &str) -> String {
+    format!("the job's key is {key}; `nacp-cli result {key}` returns its outcome")
+}
