@@ -186,6 +186,14 @@ impl JobContext {
         self.invocation.log(text);
     }
 
+    /// Shows an unfinished line, such as a progress bar, after the end of the [log](Self::log), in place of the previous one.
+    ///
+    /// Its first 1 KiB is kept. The next `log` call removes it; if there is none, it becomes the log's last line. Without a hub
+    /// this does nothing.
+    pub fn redraw_log(&self, line: &str) {
+        self.invocation.redraw_log(line);
+    }
+
     /// Sends a progress update without waiting. While the caller is offline, updates are queued and then replayed. If the
     /// backlog is full they are dropped, and the next one says how many were; the newest is retained and sent later, except
     /// under [`OverflowPolicy::Strict`](crate::OverflowPolicy::Strict). Updates in transit can be lost with their connection.

@@ -198,6 +198,11 @@ impl Rights for Grants {
             .has_private_keys
             .then(|| app.as_str().into())
     }
+
+    fn principal(&self, app: &AppId) -> Option<AppId> {
+        let granted = self.read();
+        app.lookup(|entry| granted.apps.contains_key(entry).then(|| entry.clone()))
+    }
 }
 
 /// Permissions run under the driver's lock, so a panic must not unwind out of them.
@@ -224,6 +229,10 @@ impl<R: Rights> Rights for DenyOnPanic<R> {
     fn key_scope(&self, app: &AppId, job: &str) -> Option<Text> {
         catch_unwind(AssertUnwindSafe(|| self.0.key_scope(app, job)))
             .unwrap_or_else(|_| Some(app.as_str().into()))
+    }
+
+    fn principal(&self, app: &AppId) -> Option<AppId> {
+        catch_unwind(AssertUnwindSafe(|| self.0.principal(app))).unwrap_or(None)
     }
 }
 

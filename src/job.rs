@@ -310,6 +310,19 @@ impl Job {
         self.response.is_joined
     }
 
+    /// Returns whether this submission started the job, as opposed to finding its key in use. Unlike
+    /// [`is_joined`](Self::is_joined) it is known once the job is [accepted](Self::accepted), and a reconnect does not change it.
+    /// Workers and hubs up to 0.2.1 say so only with the response.
+    pub fn is_created(&self) -> Option<bool> {
+        self.response.call.status().is_created
+    }
+
+    /// Returns the job's [key](JobRequest::key). Without one, it returns the key under which a hub stores the job, so that
+    /// [`join`](crate::NApp::join) finds it after this handle has failed. `None` until such a job has been sent to a worker.
+    pub fn key(&self) -> Option<Text> {
+        self.response.call.key()
+    }
+
     /// Receives the next progress update or partial result, or `None` once the job has ended.
     ///
     /// # Cancel safety

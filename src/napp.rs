@@ -457,6 +457,18 @@ impl NApp {
         self.driver.terminate().await;
     }
 
+    /// Takes no new jobs, and waits up to `limit` until the running ones have finished and their results are stored.
+    ///
+    /// Nothing is interrupted, so call it before [`drain`](Self::drain) if jobs have no checkpoints. Jobs that have not started
+    /// go back to their hub or caller, or stay in the store. A paused job counts as running.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, no more jobs start.
+    pub async fn finish_jobs(&self, limit: Duration) {
+        self.driver.finish_jobs(limit).await;
+    }
+
     /// Waits up to `limit` for running jobs and ability calls, then [terminates](Self::terminate).
     /// Use it to replace a worker or a server.
     ///

@@ -1,11 +1,9 @@
 //! Listing and controlling jobs, and checking health (specification, section 15).
 
-use std::sync::Arc;
-
 use nacp_jobs::wire::{Control, HEALTH, JOBS, STEER};
 use nacp_proto::{MessageId, Payload, Signal};
 
-use crate::{Health, IntoAppId, JobInfo, NApp, Rejection, Request, RequestError};
+use crate::{Health, IntoAppId, JobInfo, JobStage, NApp, Rejection, RequestError};
 
 impl NApp {
     /// Returns the health of this app or another: whether its job store can be written.
@@ -16,7 +14,7 @@ impl NApp {
     ///
     /// # Cancel safety
     ///
-    /// As for [`Request`].
+    /// As for [`Request`](crate::Request).
     pub async fn health(&self, app: impl IntoAppId) -> Result<Health, RequestError> {
         let app = app.into_app_id()?;
         if app == *self.app_id() {
@@ -34,7 +32,7 @@ impl NApp {
     ///
     /// # Cancel safety
     ///
-    /// As for every [`Request`].
+    /// As for every [`Request`](crate::Request).
     pub async fn jobs(&self, app: impl IntoAppId) -> Result<Vec<JobInfo>, RequestError> {
         let app = app.into_app_id()?;
         if app == *self.app_id() {
@@ -53,7 +51,7 @@ impl NApp {
     ///
     /// # Cancel safety
     ///
-    /// As for every [`Request`].
+    /// As for every [`Request`](crate::Request).
     #[doc(alias = "control")]
     pub async fn steer(
         &self,
@@ -61,16 +59,41 @@ impl NApp {
         job: &MessageId,
         signal: Signal,
     ) -> Result<(), RequestError> {
+        self.send_control(app, Control::new(job, signal)).await?;
+        Ok(())
+    }
+
+    /// As [`steer`](Self::steer), and returns the outcome if the job has ended. An abort has lost its race if that is
+    /// [`JobStage::Succeeded`]. Releases up to 0.2.1 do not report the outcome.
+    ///
+    /// With the job's `key`, a hub requires only the permission to run the job.
+    ///
+    /// Errors and cancel safety are those of [`steer`](Self::steer).
+    pub async fn control_job(
+        &self,
+        app: impl IntoAppId,
+        job: &MessageId,
+        key: Option<&str>,
+        signal: Signal,
+    ) -> Result<Option<JobStage>, RequestError> {
+        let control = Control::with_outcome(job, key, signal);
+        Ok(Control::outcome(&self.send_control(app, control).await?))
+    }
+
+    async fn send_control(
+        &self,
+        app: impl IntoAppId,
+        control: Control,
+    ) -> Result<Payload, RequestError> {
         let app = app.into_app_id()?;
         if app == *self.app_id() {
-            let answer = self.driver().control(job, signal).await?;
-            return match answer.result() {
-                Some(_) => Ok(()),
-                None => Err(Rejection::of(answer).into()),
-            };
+            let answer = self.driver().control_with(&control).await?;
+            return answer
+                .result()
+                .cloned()
+                .ok_or_else(|| Rejection::of(answer).into());
         }
         // The signal is already encoded, so the app's form must not apply to it.
-        let control = Payload::new(&Control::new(job, signal));
-        Request::new(Arc::clone(self.driver()), Ok(app), STEER, control).await
+        self.request_raw(app, STEER, Payload::new(&control)?).await
     }
 }

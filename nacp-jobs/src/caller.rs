@@ -416,6 +416,7 @@ impl Caller {
             is_accepted: true,
             ..Status::default()
         });
+        call.note_created(io, id, call.status.is_created);
         if let Some(next) = call.status.next_part {
             call.parts.seek(next);
         }
@@ -534,6 +535,11 @@ impl Caller {
                 .or_else(|| is_refused.then_some(Undelivered::Refused))
                 .map_or(Ok(()), Err),
         );
+        if let Outcome::Response { is_joined, .. } = outcome {
+            // A resubmission may have joined the job of its own first request.
+            let is_known = |is_joined: &bool| !is_joined || call.mark.is_none();
+            call.note_created(io, id, is_joined.filter(is_known).map(|joined| !joined));
+        }
         call.emit(io, Effect::Finished { call: id, outcome });
         (call.is_reported, call.is_dispatched) = (true, false);
         // A keyed job that was given up may still run, so its handle can still abort it.

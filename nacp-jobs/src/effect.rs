@@ -115,6 +115,13 @@ pub enum Effect {
     MembersChanged,
     /// Sends that [wait for a route](crate::Endpoint::awaits_routes) should be tried again.
     RoutesChanged,
+    /// A worker has said whether a call started its job. It precedes the call's acceptance and its outcome.
+    Created {
+        /// The call.
+        call: CallId,
+        /// `false` if the call has joined the job of another, or read its outcome.
+        is_created: bool,
+    },
 }
 
 /// What a job handler starts with.

@@ -13,15 +13,16 @@ use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 
 use crate::caller::Caller;
 use crate::config::Config;
-use crate::controls::Operator;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, Parts};
 use crate::effect::Outcome;
 use crate::hub::Hub;
 use crate::ids::{CallId, HandlerId, RunId};
 use crate::io::Io;
+use crate::owner::controls::Operator;
 use crate::status::{Health, JobInfo};
 use crate::submission::{Placement, Submission};
+use crate::wire::Control;
 use crate::worker::Worker;
 use shutdown::Shutdown;
 use startup::Startup;
@@ -102,10 +103,18 @@ impl Endpoint {
         )
     }
 
-    /// Reports the wall clock. A step is corrected in the stored expiry times; no timer depends on it.
+    /// Reports the wall clock. A step is corrected in the stored expiry times and in a hub's later dates; no timer depends on it.
     pub fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
         self.touch(now);
         self.worker.set_wall_clock(&self.io, unix);
+        self.set_hub_clock(now, unix);
+    }
+
+    /// Reports that an app has refused this one for a reason that reconnecting cannot fix. The attempts of the hubs that can
+    /// no longer be reached are interrupted, because other workers will get their jobs.
+    pub fn handle_refused(&mut self, now: Instant, app: &AppId) {
+        self.touch(now);
+        self.worker.handle_refused(&mut self.io, app);
     }
 
     /// Replaces the declaration, and announces it to the connected apps.
@@ -187,6 +196,7 @@ impl Endpoint {
                 .store_error()
                 .or_else(|| self.hub.as_ref()?.store_error())
                 .map(str::to_owned),
+            discarded_results: self.worker.discarded_results(),
         }
     }
 
@@ -227,7 +237,13 @@ impl Endpoint {
     /// Appends to the log of a hub's job. Returns `false` if the run is not an attempt, and so has no log.
     pub fn log(&mut self, now: Instant, run: RunId, text: &str) -> bool {
         self.touch(now);
-        self.worker.log(&mut self.io, run, text)
+        self.worker.log(&mut self.io, run, text, false)
+    }
+
+    /// Replaces the unfinished line after the end of an attempt's log. The next [`log`](Self::log) removes it.
+    pub fn redraw_log(&mut self, now: Instant, run: RunId, line: &str) {
+        self.touch(now);
+        self.worker.log(&mut self.io, run, line, true);
     }
 
     /// Reports that a handler cannot decode its checkpoint. If it then fails, a restored job is quarantined.
@@ -262,9 +278,14 @@ impl Endpoint {
 
     /// Signals one of this app's jobs as its operator. [`Effect::Controlled`](crate::Effect::Controlled) follows.
     pub fn control(&mut self, now: Instant, job: &MessageId, signal: Signal, token: Token) {
+        self.control_with(now, &Control::new(job, signal), token);
+    }
+
+    /// As [`control`](Self::control), with everything that [`STEER`](crate::wire::STEER) takes.
+    pub fn control_with(&mut self, now: Instant, control: &Control, token: Token) {
         self.touch(now);
         let app = self.io.node.app_id().clone();
-        self.control_as(&app, job, signal, Operator::Local(token));
+        self.control_as(&app, control, Operator::Local(token));
     }
 
     /// Ends the job requests that the permissions no longer allow.
@@ -276,6 +297,12 @@ impl Endpoint {
             feed.revise_rights(&mut self.io);
         }
         self.directory.revisit();
+    }
+
+    /// Starts no more jobs, and refuses the queued ones that are not stored. Running jobs continue.
+    pub fn stop_accepting(&mut self, now: Instant) {
+        self.touch(now);
+        self.worker.stop_accepting(&mut self.io);
     }
 
     /// Starts no more jobs, interrupts the stored ones, and refuses the others that are queued.

@@ -156,6 +156,12 @@ pub(crate) fn aborted() -> Answer {
         .failed()
 }
 
+pub(crate) fn timed_out() -> Answer {
+    Failure::new("the attempt exceeded its timeout")
+        .of_kind(Failure::TIMED_OUT)
+        .failed()
+}
+
 /// Attributes a handler's failure to the abort that preceded it.
 pub(crate) fn after_abort(answer: Answer) -> Answer {
     match answer.payload().decode::<Failure>() {

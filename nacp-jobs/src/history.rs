@@ -5,6 +5,8 @@ use std::fmt;
 use nacp_proto::{AppId, MessageId, Payload};
 use serde::{Deserialize, Serialize};
 
+use crate::record::Verdict;
+
 macro_rules! named {
     ($(#[$doc:meta])+ $name:ident { $($(#[$variant_doc:meta])+ $variant:ident = $text:literal,)+ }) => {
         $(#[$doc])+
@@ -57,6 +59,14 @@ impl JobStage {
         Self::Failed,
         Self::Aborted,
     ];
+
+    pub(crate) const fn of(verdict: Verdict) -> Self {
+        match verdict {
+            Verdict::Succeeded => Self::Succeeded,
+            Verdict::Failed => Self::Failed,
+            Verdict::Aborted => Self::Aborted,
+        }
+    }
 
     /// Returns whether the job has an outcome.
     pub const fn is_finished(self) -> bool {
@@ -155,6 +165,15 @@ pub struct JobRecord {
     pub error: Option<String>,
     /// The last 10 attempts, oldest first.
     pub attempts: Vec<AttemptInfo>,
+    /// The app that last aborted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aborted_by: Option<AppId>,
+    /// The app that last queued it again after it had failed or been aborted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retried_by: Option<AppId>,
+    /// In the response to a submission: whether that started the job. Hubs up to 0.2.1 do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_created: Option<bool>,
 }
 
 /// One run of a hub's job on a worker. Times are milliseconds since 1970, by the hub's clock.
@@ -192,6 +211,9 @@ pub struct JobLog {
     pub end: u64,
     /// Whether the job has finished, so that no more text follows unless it is retried.
     pub is_finished: bool,
+    /// The unfinished line that the handler keeps replacing, such as a progress bar. It follows `text`, and has no offset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redrawn: Option<String>,
 }
 
 /// The jobs and workers of one job name at a hub.

@@ -2,45 +2,60 @@
 //!
 //! Memory changes at once and the store follows. Whatever another app may rely on waits for the commit as a [`Commit`]. A
 //! write is repeated until it succeeds, so nothing is ever rolled back, and it does not matter whether a failed one took effect.
+//!
+//! [`state`] decides each transition and [`lifecycle`] carries it out. [`blame`] decides what the end of an attempt costs,
+//! [`scheduler`] what starts next, and [`catalog`] holds the records.
 
 mod admission;
 mod attempts;
+mod blame;
+mod catalog;
+mod clock;
 mod config;
 mod control;
-mod index;
+mod ending;
 mod leases;
 mod lifecycle;
+mod lingering;
+mod load;
 mod oversized;
 mod queries;
 mod record;
 mod relay;
+mod reports;
+mod retention;
+mod scheduler;
+mod state;
 mod store;
-mod table;
+mod timeouts;
 mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, Event, Requested, RunningId, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, Payload, RequestKind, Text};
 
-use crate::clock::WallClock;
-use crate::controls::{Controls, Operator};
 use crate::directory::Directory;
-use crate::history::JobStage;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{Alarm, HubPurpose, HubTimer, Io, Purpose, Timer};
-use crate::keyed::Keyed;
 use crate::mailbox::Mailbox;
-use crate::readers::Readers;
+use crate::owner::controls::{Controls, Operator, PendingControl};
+use crate::owner::keyed::Keyed;
+use crate::owner::readers::Readers;
+use crate::record::Verdict;
 use crate::uptime::Uptime;
 use attempts::Attempt;
+use catalog::Catalog;
+use clock::Clock;
 pub use config::{HubConfig, HubJob};
-pub use index::{HubIndex, HubStoreError};
+use lingering::Lingering;
+pub use load::{HubIndex, HubStoreError};
 use record::Meta;
+use reports::LogReader;
+use scheduler::Scheduler;
 use store::Store;
-use table::Table;
 use workers::Workers;
 
 /// The hub's own app may have a request and a status open for each job, and at least so many messages.
@@ -53,13 +68,14 @@ enum Commit {
     Abort(JobId),
     /// With the attempt number.
     Start(JobId, u32),
-    /// With the stage that the job had been given, which an abort can still change.
-    Finish(JobId, JobStage, Answer),
+    /// With the attempt number.
+    Overdue(JobId, u32),
+    /// With the verdict that the job had been given, which an abort can still change.
+    Finish(JobId, Verdict, Answer),
     Respond(Operator, Answer),
-    /// With the report that has brought it.
-    Checkpoint(JobId, RunningId),
-    /// An operator starts to wait for a pause or, if `true`, an abort.
-    Control(JobId, Operator, bool),
+    /// With the report that has brought it, and when.
+    Checkpoint(JobId, RunningId, u64),
+    Control(JobId, PendingControl),
     /// An attempt key that a worker may forget, with the job name if the attempt may still be running.
     Release(AppId, Text, Option<Text>),
 }
@@ -74,8 +90,7 @@ enum Read {
         why: Option<Text>,
         parts: u64,
     },
-    /// With the offset, and whether the job has finished.
-    Log(Operator, u64, bool),
+    Log(Box<LogReader>),
     /// The log that a report appends to.
     Report(JobId, u32, Box<Requested>),
 }
@@ -83,18 +98,25 @@ enum Read {
 #[derive(Debug)]
 pub(crate) struct Hub {
     config: HubConfig,
-    clock: WallClock,
+    clock: Clock,
+    /// Part of each new attempt key, so that a restored store cannot repeat one.
+    run: u64,
     uptime: Uptime,
     store: Store<Commit, Read>,
-    table: Table,
+    catalog: Catalog,
+    scheduler: Scheduler,
     attempts: BTreeMap<JobId, Attempt>,
     workers: Workers,
+    lingering: Lingering,
     readers: Readers,
     /// The signals that wait for each job's worker.
     mailboxes: HashMap<JobId, Mailbox>,
     controls: Controls,
     deadline: Alarm,
     tick: Alarm,
+    ticks: u32,
+    /// When the hub last acted, and when its next timer is due.
+    idle: Option<(u64, u64)>,
     /// The outcomes evicted since the start.
     evicted: u64,
     is_closed: bool,
@@ -112,9 +134,12 @@ impl Hub {
         let ledger = meta.uptime.clone().unwrap_or_default();
         let mut hub = Self {
             uptime: Uptime::new(io.now, config.keep_results, ledger, outcomes),
-            clock: WallClock::new(io.now, unix),
+            clock: Clock::new(io.now, unix),
+            run: record::run_of(io.node.instance()),
             store: Store::new(meta),
-            table: Table::new(&config.jobs),
+            catalog: Catalog::new(&config.jobs),
+            scheduler: Scheduler::default(),
+            lingering: Lingering::default(),
             attempts: BTreeMap::new(),
             workers: Workers::default(),
             readers: Readers::default(),
@@ -122,6 +147,8 @@ impl Hub {
             controls: Controls::default(),
             deadline: Alarm::default(),
             tick: Alarm::default(),
+            ticks: 0,
+            idle: None,
             evicted: 0,
             is_closed: false,
             config,
@@ -129,27 +156,23 @@ impl Hub {
         for (id, job) in index.jobs {
             hub.restore(io, id, job);
         }
-        hub.evict();
+        hub.save_run_time(io);
+        hub.evict(io);
         if has_outcomes {
             hub.schedule_uptime(io);
         }
-        let names = hub.table.queues.keys().cloned().collect();
+        let names = hub.catalog.names().cloned().collect();
         let capacity = hub.config.max_jobs.saturating_mul(2).max(MIN_OWN_REQUESTS);
         io.open_loopback(names, Keyed::name_of, capacity);
         hub
     }
 
-    /// Returns the time in milliseconds since 1970.
-    fn now(&self, io: &Io) -> u64 {
-        self.clock.micros(io.now) / 1000
-    }
-
-    fn after(&self, io: &Io, delay: Duration) -> u64 {
-        self.clock.micros(io.after(delay)).div_ceil(1000)
+    pub(crate) fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
+        self.clock.set_wall(now, unix);
     }
 
     pub(crate) fn owns(&self, name: &str) -> bool {
-        self.table.queues.contains_key(name)
+        self.catalog.has_name(name)
     }
 
     pub(crate) fn store_error(&self) -> Option<&str> {
@@ -163,7 +186,9 @@ impl Hub {
 
     /// Changes no more jobs. Their attempts continue, for the next hub to re-attach.
     pub(crate) fn close(&mut self, io: &mut Io) {
-        self.is_closed = true;
+        if !std::mem::replace(&mut self.is_closed, true) {
+            self.save_run_time(io);
+        }
         io.close_loopback();
         for id in self.controls.jobs() {
             self.complete_controls(io, id);
@@ -178,15 +203,17 @@ impl Hub {
         }
         let (commits, reads) = self.store.abandon();
         let commits = commits.into_iter().filter_map(|commit| {
-            if let Commit::Respond(operator, _) | Commit::Control(_, operator, _) = commit {
+            if let Commit::Respond(operator, _)
+            | Commit::Control(_, PendingControl { operator, .. }) = commit
+            {
                 Some(operator)
             } else {
                 None
             }
         });
         let reads = reads.into_iter().filter_map(|read| {
-            if let Read::Log(operator, ..) = read {
-                Some(operator)
+            if let Read::Log(reader) = read {
+                Some(reader.operator)
             } else {
                 None
             }
@@ -277,7 +304,11 @@ impl Hub {
                 let (worker, name, key) = *orphan;
                 self.workers.add_orphan(worker, name, key);
             }
-            HubPurpose::Stop(_) | HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
+            HubPurpose::Stop(orphan) => {
+                let (worker, _, key) = *orphan;
+                self.end_lingering(io, &worker, |id| record::job_of_attempt(&key) == Some(id));
+            }
+            HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
         }
     }
 
@@ -287,8 +318,11 @@ impl Hub {
     }
 
     pub(crate) fn fire(&mut self, io: &mut Io, directory: &Directory, timer: HubTimer) {
+        if self.is_closed {
+            return;
+        }
+        self.excuse_stall(io);
         match timer {
-            _ if self.is_closed => {}
             HubTimer::Tick => self.handle_tick(io, directory),
             HubTimer::Uptime => self.save_uptime(io),
             HubTimer::Deadline => self.handle_deadlines(io),
@@ -297,7 +331,7 @@ impl Hub {
                     worker.end_delay();
                 }
             }
-            HubTimer::Positions(name) => self.table.unthrottle(name),
+            HubTimer::Positions(name) => self.catalog.unthrottle(name),
             HubTimer::Control(id) => self.complete_controls(io, id),
             HubTimer::WriteRetry => self.store.retry_write(),
             HubTimer::ReadRetry => self.store.retry_read(),
@@ -315,14 +349,16 @@ impl Hub {
                 Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
                 Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
                 Commit::Start(id, number) => self.handle_start_committed(id, number),
-                Commit::Finish(id, stage, answer) => {
-                    self.handle_finish_committed(io, id, stage, &answer)
+                Commit::Overdue(..) if self.is_closed => {}
+                Commit::Overdue(id, number) => self.time_out(io, id, number),
+                Commit::Finish(id, verdict, answer) => {
+                    self.handle_finish_committed(io, id, verdict, &answer)
                 }
                 Commit::Respond(operator, answer) => operator.respond(io, answer),
-                Commit::Checkpoint(id, report) => io.respond(&report, self.checkpoint_answer(id)),
-                Commit::Control(id, operator, is_abort) => {
-                    self.await_control(io, id, operator, is_abort)
+                Commit::Checkpoint(id, report, since) => {
+                    self.confirm_checkpoint(io, id, &report, since)
                 }
+                Commit::Control(id, control) => self.await_control(io, id, control),
                 Commit::Release(worker, key, running) => self.workers.release(worker, key, running),
             }
         }
@@ -362,16 +398,17 @@ impl Hub {
                 break;
             } else if let Some(app) = self.workers.poll_changed() {
                 self.serve_worker(io, &app);
-            } else if let Some(name) = self.table.changed.pop_first() {
+            } else if let Some(name) = self.scheduler.poll_changed() {
                 self.assign(io, &name);
-                self.refresh_positions(io, &name);
+            } else if let Some(jobs) = self.catalog.refresh_positions(io) {
+                jobs.into_iter().for_each(|id| self.publish(id));
             } else {
                 break;
             }
         }
         self.store.flush(io);
-        let next = self.table.next_deadline().filter(|_| !self.is_closed);
-        let next = next.map(|at| io.after(Duration::from_millis(at.saturating_sub(self.now(io)))));
+        let next = self.catalog.next_deadline().filter(|_| !self.is_closed);
+        let next = next.map(|at| self.clock.instant(at).max(io.now));
         io.set(&mut self.deadline, Timer::Hub(HubTimer::Deadline), next);
         if !self.tick.is_set() && !self.workers.is_empty() {
             io.set(
@@ -380,6 +417,13 @@ impl Hub {
                 Some(io.after(self.config.tick())),
             );
         }
+        let expected = next.into_iter().chain(self.tick.deadline()).min();
+        self.idle = expected.map(|at| {
+            (
+                self.clock.now(io),
+                self.clock.after(io, at.saturating_duration_since(io.now)),
+            )
+        });
     }
 
     fn complete_read(&mut self, io: &mut Io, read: Read, mut values: Vec<Option<Payload>>) {
@@ -394,17 +438,12 @@ impl Hub {
                 reader,
                 lifecycle::ending(job, record::answer(why, values.pop().flatten()), parts),
             ),
-            Read::Log(operator, offset, is_finished) => {
-                let log = record::log(values.pop().flatten()).read(offset, is_finished);
-                operator.respond(io, Answer::ok(crate::wire::encode(&log)));
-            }
+            Read::Log(reader) => reader.respond(io, record::log(values)),
             Read::Report(id, number, request) => {
                 if let Some(attempt) = self.attempt_mut(id, number) {
-                    attempt
-                        .log
-                        .get_or_insert_with(|| record::log(values.pop().flatten()));
+                    attempt.log.get_or_insert_with(|| record::log(values));
                 }
-                if let Err(refusal) = self.handle_report(&request) {
+                if let Err(refusal) = self.handle_report(io, &request) {
                     io.respond(&request.running, refusal);
                 }
             }

@@ -114,6 +114,10 @@ impl Alarm {
     pub(crate) const fn is_set(&self) -> bool {
         self.0.is_some()
     }
+
+    pub(crate) const fn deadline(&self) -> Option<Instant> {
+        self.0
+    }
 }
 
 #[derive(Debug)]

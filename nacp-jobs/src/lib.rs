@@ -1,12 +1,10 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
-mod access;
 mod argument;
 mod caller;
 mod clock;
 mod config;
-mod controls;
 mod digest;
 mod directory;
 mod dispatcher;
@@ -18,13 +16,10 @@ mod hub;
 mod ids;
 mod io;
 mod journal;
-mod keyed;
 mod log;
 mod mailbox;
-mod pool;
-mod readers;
+mod owner;
 mod record;
-mod shares;
 mod status;
 mod submission;
 #[cfg(test)]

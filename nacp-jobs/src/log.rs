@@ -4,7 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::JobLog;
 
-const MAX_BYTES: usize = 64 << 10;
+pub(crate) const MAX_BYTES: usize = 64 << 10;
+const MAX_REDRAWN: usize = 1024;
+
+/// Returns as much of a redrawn line as is kept.
+pub(crate) fn redrawn(line: &str) -> Option<String> {
+    (!line.is_empty()).then(|| line[..line.floor_char_boundary(MAX_REDRAWN)].to_owned())
+}
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Log {
@@ -14,7 +20,7 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.start.saturating_add(self.text.len() as u64)
     }
 
@@ -51,6 +57,7 @@ impl Log {
             start: self.start.saturating_add(skip as u64),
             end: self.end(),
             is_finished,
+            redrawn: None,
         }
     }
 }

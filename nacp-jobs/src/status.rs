@@ -76,6 +76,10 @@ pub struct Health {
     /// The error of the job store, from a failed write until the next successful one. New keyed jobs are refused meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store_error: Option<String>,
+    /// How many results of attempts this worker has discarded without their hub confirming them, because it shut down or was
+    /// refused. Those jobs may run again.
+    #[serde(default, skip_serializing_if = "crate::record::is_default")]
+    pub discarded_results: u64,
 }
 
 /// Returns whether a progress update may appear in a list: it has at most 1 KiB, and cannot make encoding the list fail.

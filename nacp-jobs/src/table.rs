@@ -15,7 +15,7 @@ pub(crate) fn render<S: Copy + PartialEq + Debug, I: Copy + Debug>(
                 continue;
             };
             let (state, input) = (format!("{state:?}"), format!("{input:?}"));
-            table += &format!("{state:<22}{input:<12}-> {next:?}\n");
+            table += &format!("{state:<21} {input:<11} -> {next:?}\n");
             if !states.contains(&next) {
                 states.push(next);
             }

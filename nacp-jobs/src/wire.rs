@@ -8,9 +8,12 @@ use nacp_link::Seen;
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
+use crate::history::JobStage;
 use crate::status::JobState;
-pub(crate) use hub::{Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED};
-pub use hub::{Selection, enqueue};
+pub(crate) use hub::{
+    Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED, derive_id,
+};
+pub use hub::{Selection, derived_key, enqueue};
 
 /// Joins a keyed job, whose name is the argument, without starting it.
 pub const JOIN: &str = "NApp.join";
@@ -80,6 +83,8 @@ pub(crate) struct Status {
     pub(crate) place: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) next_part: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) is_created: Option<bool>,
 }
 
 impl Status {
@@ -145,11 +150,22 @@ pub(crate) struct Supersede {
 
 /// The argument of [`STEER`].
 #[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Control {
     pub(crate) job: MessageId,
     pub(crate) kind: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     payload: Option<Payload>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) key: Option<Text>,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub(crate) reports_end: bool,
+}
+
+/// The response to a [`Control`] that asks for the outcome.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Ended {
+    pub(crate) stage: JobStage,
 }
 
 impl Control {
@@ -162,7 +178,23 @@ impl Control {
                 Signal::Normal(payload) => Some(payload),
                 Signal::Pause | Signal::Resume | Signal::Abort => None,
             },
+            key: None,
+            reports_end: false,
         }
+    }
+
+    /// As [`new`](Self::new), with the job's key as evidence of permission. Read the response with [`outcome`](Self::outcome).
+    pub fn with_outcome(job: &MessageId, key: Option<&str>, signal: Signal) -> Self {
+        Self {
+            key: key.map(Text::new),
+            reports_end: true,
+            ..Self::new(job, signal)
+        }
+    }
+
+    /// Returns how the job has ended, if a successful response says so.
+    pub fn outcome(response: &Payload) -> Option<JobStage> {
+        Some(response.decode::<Ended>().ok()?.stage)
     }
 
     pub(crate) fn signal(&self) -> Option<Signal> {

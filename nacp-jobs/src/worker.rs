@@ -8,14 +8,15 @@ mod attempt;
 mod attempts;
 mod control;
 mod expiry;
-mod index;
 mod job;
 mod oversized;
 mod persistence;
+mod reports;
 mod retention;
 mod runs;
 mod state;
 mod transition;
+mod unsent_log;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -26,18 +27,18 @@ use nacp_proto::{AppId, Text};
 
 use crate::clock::WallClock;
 use crate::config::Config;
-use crate::controls::Controls;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::ids::{HandlerId, JobId, ReaderId, RunId};
+use crate::ids::{HandlerId, JobId, JobKey, ReaderId, RunId};
 use crate::io::{Alarm, Io, Timer};
 use crate::journal::Journal;
 use crate::mailbox::Interrupted;
-use crate::pool::Pool;
-use crate::readers::Readers;
+use crate::owner::controls::Controls;
+use crate::owner::index::KeyIndex;
+use crate::owner::pool::Pool;
+use crate::owner::readers::Readers;
 use crate::uptime::{Ledger, Uptime};
 use attempts::Hubs;
-use index::KeyIndex;
 use job::Job;
 use retention::Retention;
 use runs::Run;
@@ -149,6 +150,10 @@ impl Worker {
                 io.emit(Effect::HandlerReleased(handler));
             }
         }
+    }
+
+    fn find(&self, key: &JobKey) -> Option<JobId> {
+        self.by_key.find(key, |id| self.jobs.get(&id)?.job_key())
     }
 
     /// Returns the matching jobs, oldest first.
@@ -307,12 +312,18 @@ impl Worker {
         }
     }
 
-    /// Suspends stored jobs, and refuses the others that have not started.
+    /// As [`stop_accepting`](Self::stop_accepting), and interrupts the jobs that can resume later.
     pub(crate) fn drain(&mut self, io: &mut Io) {
         self.close();
         for id in self.select(|job| self.is_stored(job) || job.attempt().is_some()) {
             self.apply(io, id, Input::Suspend);
         }
+        self.stop_accepting(io);
+    }
+
+    /// Starts no more jobs, and refuses those that have neither started nor been stored.
+    pub(crate) fn stop_accepting(&mut self, io: &mut Io) {
+        self.close();
         for id in self
             .select(|job| !self.is_stored(job) && matches!(job.state, State::Queued | State::Held))
         {

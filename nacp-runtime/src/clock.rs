@@ -17,3 +17,15 @@ pub fn wall_clock() -> Duration {
         .duration_since(UNIX_EPOCH)
         .unwrap_or_default()
 }
+
+/// Returns the wall clock at an instant of [`now`]. If tokio's time is paused, dates advance with it.
+#[expect(
+    clippy::disallowed_methods,
+    reason = "compares the real clock with tokio's"
+)]
+#[inline(never)]
+pub(crate) fn wall_clock_at(instant: Instant) -> Duration {
+    let (real, unix) = (Instant::now(), wall_clock());
+    let unix = unix.saturating_add(instant.saturating_duration_since(real));
+    unix.saturating_sub(real.saturating_duration_since(instant))
+}

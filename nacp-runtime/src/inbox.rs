@@ -34,6 +34,8 @@ pub struct CallStatus {
     pub state: JobState,
     /// Whether a worker has accepted the job or returned a result.
     pub is_accepted: bool,
+    /// Whether the call has started its job, if a worker has said so.
+    pub is_created: Option<bool>,
     pub(crate) outcome: Option<Outcome>,
 }
 
@@ -60,6 +62,7 @@ impl Inbox {
                 request: None,
                 state: JobState::Runs,
                 is_accepted: false,
+                is_created: None,
                 outcome: None,
             }),
         }

@@ -114,4 +114,13 @@ impl Rights for Access {
         let apps = &self.rules().apps;
         (apps.setting(app, |entry| &entry.private_keys) == Some(&true)).then(|| app.as_str().into())
     }
+
+    fn principal(&self, app: &AppId) -> Option<AppId> {
+        let rules = self.rules();
+        if rules.everybody && !rules.apps.requires_credential(app) {
+            // No app can have this id, and so none that has a credential shares with the others.
+            return AppId::new("everybody/*").ok();
+        }
+        app.lookup(|entry| rules.apps.named.contains_key(entry).then(|| entry.clone()))
+    }
 }

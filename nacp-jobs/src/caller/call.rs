@@ -56,6 +56,7 @@ pub(super) struct Call {
     pub(super) wire: u64,
     pub(super) instance: Option<Instance>,
     pub(super) status: Status,
+    is_created: Option<bool>,
     /// The status and acceptance as last reported to the driver.
     shown: (JobState, bool),
     /// Set for good by an abort, with the tokens that wait for it to take effect.
@@ -95,6 +96,7 @@ impl Call {
             wire: 0,
             instance: None,
             status: Status::default(),
+            is_created: None,
             shown: (JobState::Runs, false),
             abort: None,
             left_behind: Vec::new(),
@@ -209,6 +211,14 @@ impl Call {
     pub(super) fn emit(&self, io: &mut Io, effect: Effect) {
         if self.is_followed() {
             io.emit(effect);
+        }
+    }
+
+    /// Reports whether the call has started its job. A request that rejoins the job does not undo that.
+    pub(super) fn note_created(&mut self, io: &mut Io, call: CallId, is_created: Option<bool>) {
+        if let Some(is_created) = is_created.filter(|_| is_created > self.is_created) {
+            self.is_created = Some(is_created);
+            self.emit(io, Effect::Created { call, is_created });
         }
     }
 

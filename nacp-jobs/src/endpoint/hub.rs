@@ -3,15 +3,16 @@
 use std::time::{Duration, Instant};
 
 use nacp_link::{Answer, Requested, Token};
-use nacp_proto::{AppId, MessageId, Payload, Signal};
+use nacp_proto::{AppId, Headers, Payload};
 
 use super::Endpoint;
-use crate::controls::Operator;
 use crate::failure;
 use crate::history::QueueInfo;
 use crate::hub::{Hub, HubConfig, HubIndex};
 use crate::io::Io;
+use crate::owner::controls::Operator;
 use crate::status::JobInfo;
+use crate::wire::Control;
 
 /// The hub.
 impl Endpoint {
@@ -20,6 +21,13 @@ impl Endpoint {
     pub fn start_hub(&mut self, now: Instant, unix: Duration, config: HubConfig, index: HubIndex) {
         self.track_members(now);
         self.hub = Some(Box::new(Hub::new(&mut self.io, unix, config, index)));
+    }
+
+    /// Reports the wall clock that a hub takes its dates from. It has no effects, so it can precede every input.
+    pub fn set_hub_clock(&mut self, now: Instant, unix: Duration) {
+        if let Some(hub) = &mut self.hub {
+            hub.set_wall_clock(now, unix);
+        }
     }
 
     /// Reports the result of the outstanding [`Effect::HubWrite`](crate::Effect::HubWrite). A failed write may have been
@@ -42,7 +50,7 @@ impl Endpoint {
         self.serve_hub(
             &self.io.node.app_id().clone(),
             ability,
-            argument,
+            (argument, None),
             Operator::Local(token),
         );
     }
@@ -65,7 +73,7 @@ impl Endpoint {
         &mut self,
         app: &AppId,
         ability: &str,
-        argument: &Payload,
+        argument: (&Payload, Option<&Headers>),
         operator: Operator,
     ) {
         match &mut self.hub {
@@ -78,7 +86,7 @@ impl Endpoint {
         self.hub
             .as_mut()
             .ok_or_else(not_a_hub)?
-            .handle_report(request)
+            .handle_report(&mut self.io, request)
     }
 
     pub(super) fn list(&self, app: &AppId) -> Vec<JobInfo> {
@@ -90,20 +98,18 @@ impl Endpoint {
         jobs
     }
 
-    pub(super) fn control_as(
-        &mut self,
-        app: &AppId,
-        job: &MessageId,
-        signal: Signal,
-        operator: Operator,
-    ) {
+    pub(super) fn control_as(&mut self, app: &AppId, control: &Control, operator: Operator) {
+        let io = &mut self.io;
+        let Some(signal) = control.signal() else {
+            let refusal = Answer::rejected(&format!("no such signal: {}", control.kind));
+            return operator.respond(io, refusal);
+        };
         if let Some(hub) = &mut self.hub
-            && let Some(id) = hub.find_unfinished(&self.io, app, job)
+            && let Some(id) = hub.find_unfinished(io, app, control)
         {
-            return hub.control(&mut self.io, app, id, signal, operator);
+            return hub.control(io, app, (id, control), signal, operator);
         }
-        self.worker
-            .control(&mut self.io, app, job, signal, operator);
+        self.worker.control(io, app, control, signal, operator);
     }
 }
 

@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::Endpoint;
 use crate::argument::decode;
-use crate::controls::Operator;
 use crate::failure;
+use crate::owner::controls::Operator;
 use crate::wire::{self, Control, Locate, Supersede, encode};
 
 /// The most links whose round trip one `NApp.links` request has measured.
@@ -36,7 +36,10 @@ impl Endpoint {
                 self.serve_hub(
                     &request.from,
                     name,
-                    &request.payload,
+                    (
+                        &request.payload,
+                        request.options.as_ref().map(|options| &options.headers),
+                    ),
                     Operator::Remote(request.running.clone()),
                 );
                 Ok(None)
@@ -57,15 +60,8 @@ impl Endpoint {
             .payload
             .decode()
             .map_err(|error| failure::bad_argument(&error))?;
-        let signal = control
-            .signal()
-            .ok_or_else(|| Answer::rejected(&format!("no such signal: {}", control.kind)))?;
-        self.control_as(
-            &request.from,
-            &control.job,
-            signal,
-            Operator::Remote(request.running.clone()),
-        );
+        let operator = Operator::Remote(request.running.clone());
+        self.control_as(&request.from, &control, operator);
         Ok(())
     }
 

@@ -2,22 +2,24 @@
 
 use nacp_link::{Answer, JobAction, Requested};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
-use sha2::{Digest as _, Sha256};
 
+use super::catalog::Job;
 use super::control::may_wait;
 use super::record::{Field, Record};
-use super::table::Job;
+use super::state::State;
 use super::{Commit, Hub, Read};
-use crate::controls::Operator;
+use crate::argument;
 use crate::digest::Digest;
 use crate::failure::{self, Failure};
 use crate::history::JobStage;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
-use crate::keyed::{Keyed, Previous, check_key};
+use crate::owner::access;
+use crate::owner::admission::{self, Admission, Found, Previous};
+use crate::owner::controls::Operator;
+use crate::owner::keyed::{Keyed, check_key};
 use crate::record::Verdict;
-use crate::wire::{self, Enqueue, Holding, Locate, Located, Mode};
-use crate::{access, argument};
+use crate::wire::{self, Enqueue, Holding, Locate, Located, Mode, derive_id, derived_key};
 
 /// In the key of an `NApp.join`, precedes a job id.
 const BY_ID: &str = "NApp.id:";
@@ -56,9 +58,7 @@ impl Hub {
         let keyed = Keyed::parse(
             io,
             request,
-            key.unwrap_or_else(|| {
-                derive_id(from.as_str().as_bytes(), &request.id.to_text()).to_text()
-            }),
+            key.unwrap_or_else(|| derived_key(from, &request.id)),
         )?;
         let origin = Origin {
             from,
@@ -79,7 +79,7 @@ impl Hub {
             ),
             None => self.admit(io, &origin, &keyed)?,
         };
-        let job = self.table.get(id).ok_or_else(failure::expired)?;
+        let job = self.catalog.get(id).ok_or_else(failure::expired)?;
         let reader = self.readers.attach(io, id, request, Some(is_joined));
         if job.stage().is_finished() {
             let why = job.record.error.as_ref().map(|error| error.why.clone());
@@ -96,6 +96,9 @@ impl Hub {
             );
             return Ok(());
         }
+        if job.record.submission().0 == keyed.submission.0 {
+            self.readers.set_creator(reader);
+        }
         self.readers
             .set_read_only(reader, !self.allows(io, from, JobAction::Control, id));
         self.catch_up(io, id, reader, &request.running);
@@ -107,19 +110,21 @@ impl Hub {
     }
 
     fn find_by_id(&self, io: &Io, app: &AppId, name: &Text, id: &str) -> Option<JobId> {
-        let (id, job) = self.table.find_id(&MessageId::new(id).ok()?)?;
+        let (id, job) = self.catalog.find_id(&MessageId::new(id).ok()?)?;
         (job.record.name == *name
             && may_wait(io, app, &job.record)
             && self.allows(io, app, JobAction::Watch, id))
         .then_some(id)
     }
 
+    /// Returns the job, and whether this has started it.
     pub(super) fn enqueue(
         &mut self,
         io: &mut Io,
         from: &AppId,
         payload: &Payload,
-    ) -> Result<JobId, Answer> {
+        headers: Option<&Headers>,
+    ) -> Result<(JobId, bool), Answer> {
         let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
         check_key(&key)?;
         let id = fresh_id(io);
@@ -130,18 +135,14 @@ impl Hub {
             digest: Some(Digest::of(&argument)),
             argument,
         };
-        Ok(self
-            .admit(
-                io,
-                &Origin {
-                    from,
-                    id: &id,
-                    headers: None,
-                    has_key: true,
-                },
-                &keyed,
-            )?
-            .0)
+        let origin = Origin {
+            from,
+            id: &id,
+            headers,
+            has_key: true,
+        };
+        let (id, existed) = self.admit(io, &origin, &keyed)?;
+        Ok((id, !existed))
     }
 
     /// Returns the job of a request, and whether it existed before.
@@ -151,61 +152,40 @@ impl Hub {
         origin: &Origin<'_>,
         keyed: &Keyed,
     ) -> Result<(JobId, bool), Answer> {
-        let found = self.table.find(&keyed.key);
-        let authorize = |action| {
-            let is_allowed = if origin.has_key {
-                access::allows_by_key(
-                    io,
-                    origin.from,
-                    action,
-                    &keyed.key,
-                    found.map(|(_, job)| &job.record.from),
-                )
-            } else {
-                access::may_run(io, origin.from, &keyed.key.name)
-                    && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
-                    && found.is_none_or(|(_, job)| job.record.from == *origin.from)
-            };
-            is_allowed.then_some(()).ok_or_else(failure::forbidden)
+        let found = self.catalog.find(&keyed.key);
+        let allows = |action| {
+            let owner = found.map(|(_, job)| &job.record.from);
+            if origin.has_key {
+                return access::allows_by_key(io, origin.from, action, &keyed.key, owner);
+            }
+            access::may_run(io, origin.from, &keyed.key.name)
+                && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
+                && owner.is_none_or(|owner| owner == origin.from)
         };
-        if keyed.mode == Some(Mode::Abort) {
-            authorize(JobAction::Control)?;
-        }
-        match found {
-            Some((id, job))
-                if !previous(job, keyed).is_some_and(|previous| keyed.replaces(&previous)) =>
-            {
-                authorize(JobAction::Watch)?;
-                keyed.check_argument(Some(job.record.digest))?;
-                return Ok((id, true));
-            }
-            None if keyed.mode == Some(Mode::Join) => {
-                authorize(JobAction::Watch)?;
-                return Err(if keyed.digest.is_none() {
-                    keyed.not_found()
-                } else {
-                    failure::expired()
-                });
-            }
-            Some(_) | None => authorize(JobAction::Start)?,
-        }
+        let found = found.map_or(Found::Nothing { has_run: false }, |(id, job)| {
+            held(id, job, keyed)
+        });
+        let replaced = match admission::decide(keyed, found, allows)? {
+            Admission::Join(id) | Admission::Read(id) => return Ok((id, true)),
+            Admission::Start(replaced) => replaced.and_then(|id| Some((id, self.catalog.get(id)?))),
+        };
         self.check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
         // `NApp.attempt` adds one level of nesting, and a worker disconnects over a message with too many.
         let nested = Payload::array(std::slice::from_ref(&keyed.argument));
         Payload::from_received(nested.into_bytes())
             .map_err(|error| failure::bad_argument(&error))?;
-        let id = match found.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
+        let id = match replaced.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
             // The same work keeps its history.
             Some((id, false)) if keyed.mode.is_some() => {
-                if let Some(record) = self.table.record_mut(id) {
+                if let Some(record) = self.catalog.record_mut(id) {
                     record.set_submission(keyed.submission.clone());
                 }
-                self.revive(io, id, keyed.mode == Some(Mode::Retry));
+                self.revive(io, id, origin.from, keyed.mode == Some(Mode::Retry));
                 id
             }
             replaced => {
                 if let Some((id, _)) = replaced {
-                    self.delete(id);
+                    self.delete(io, id);
                 }
                 self.create(io, origin, keyed)
             }
@@ -215,7 +195,7 @@ impl Hub {
 
     fn create(&mut self, io: &mut Io, origin: &Origin<'_>, keyed: &Keyed) -> JobId {
         // Callers choose their request ids, so two may use the same.
-        let public_id = match self.table.find_id(origin.id) {
+        let public_id = match self.catalog.find_id(origin.id) {
             Some(_) => fresh_id(io),
             None => origin.id.clone(),
         };
@@ -224,7 +204,7 @@ impl Hub {
             keyed.key.clone(),
             origin.from.clone(),
             keyed.digest.unwrap_or_default(),
-            self.now(io),
+            self.clock.date(io.now),
         );
         record.set_submission(keyed.submission.clone());
         let id = self.store.next_job();
@@ -241,7 +221,7 @@ impl Hub {
         self.store.after_commit(Commit::Accept(id));
         let mut job = Job::new(record);
         job.is_accepted = false;
-        self.table.insert(id, job, None);
+        self.insert(io, id, job, None);
         id
     }
 
@@ -251,7 +231,7 @@ impl Hub {
         name: &str,
         bytes: usize,
     ) -> Result<(), Answer> {
-        if self.table.policy(name).is_none() {
+        if self.catalog.policy(name).is_none() {
             return Err(failure::not_found(format!(
                 "the hub accepts no job named `{name}`"
             )));
@@ -260,32 +240,23 @@ impl Hub {
             .check_size("argument", bytes)
             .map_err(|error| Failure::new(error).answer("limit-reached"))?;
         self.check_store()?;
-        let (config, table) = (&self.config, &self.table);
-        let limits = [
-            (
-                "max_jobs",
-                table.unfinished as u64 + 1,
-                config.max_jobs as u64,
-            ),
-            (
-                "max_jobs_per_caller",
-                table.unfinished_of(caller) as u64 + 1,
-                config.max_jobs_per_caller as u64,
-            ),
-            (
-                "max_job_bytes",
-                table.unfinished_bytes + bytes as u64,
-                config.max_job_bytes,
-            ),
-        ];
-        match limits.into_iter().find(|(_, needed, limit)| needed > limit) {
-            Some((option, _, limit)) => Err(Failure::new(format!(
-                "the queue is full: the hub's `{option}` is {limit}"
-            ))
-            .unavailable()
-            .answer("limit-reached")),
-            None => Ok(()),
-        }
+        let (config, used) = (&self.config, self.catalog.usage(caller));
+        admission::check_limits(
+            "the queue is full: the hub's",
+            [
+                ("max_jobs", used.jobs + 1, config.max_jobs as u64),
+                (
+                    "max_jobs_per_caller",
+                    used.of_caller + 1,
+                    config.max_jobs_per_caller as u64,
+                ),
+                (
+                    "max_job_bytes",
+                    used.bytes + bytes as u64,
+                    config.max_job_bytes,
+                ),
+            ],
+        )
     }
 
     /// Refuses work that would pile up in memory behind a failing store.
@@ -302,7 +273,7 @@ impl Hub {
     pub(crate) fn locate(&self, io: &Io, app: &AppId, Locate { name, keys }: Locate) -> Located {
         let holding = |key: Text| {
             let key: JobKey = access::scoped(io, app, name.clone(), key);
-            let found = self.table.find(&key).filter(|(_, job)| {
+            let found = self.catalog.find(&key).filter(|(_, job)| {
                 access::allows_by_key(io, app, JobAction::Watch, &key, Some(&job.record.from))
             });
             match found.map(|(_, job)| job.stage()) {
@@ -332,30 +303,20 @@ struct Origin<'a> {
     has_key: bool,
 }
 
-fn previous(job: &Job, keyed: &Keyed) -> Option<Previous> {
-    let verdict = match job.stage() {
-        JobStage::Succeeded => Verdict::Succeeded,
-        JobStage::Failed => Verdict::Failed,
-        JobStage::Aborted => Verdict::Aborted,
-        JobStage::Queued | JobStage::Delayed | JobStage::Paused | JobStage::Running => return None,
-    };
+fn held(id: JobId, job: &Job, keyed: &Keyed) -> Found<JobId> {
     let record = &job.record;
-    Some(Previous {
+    let State::Finished(verdict) = job.state() else {
+        return Found::Unfinished(id, Some(record.digest));
+    };
+    let previous = Previous {
         verdict,
         digest: Some(record.digest),
         is_reported: verdict == Verdict::Aborted
             || record.error.as_ref().is_some_and(|error| error.is_reported),
         is_stale: false,
         has_run: record.submission() == keyed.submission,
-    })
-}
-
-fn derive_id(namespace: &[u8], name: &str) -> MessageId {
-    let hash = Sha256::new_with_prefix(namespace)
-        .chain_update([0xff])
-        .chain_update(name)
-        .finalize();
-    MessageId::from_uuid_bytes(std::array::from_fn(|index| hash[index]))
+    };
+    Found::Finished(id, previous)
 }
 
 fn fresh_id(io: &mut Io) -> MessageId {

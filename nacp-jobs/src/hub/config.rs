@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::io::backoff;
+
 /// The ticks in one lease.
 pub(super) const TICKS: u32 = 8;
 const MIN_TICK: Duration = Duration::from_millis(10);
@@ -14,7 +16,8 @@ pub struct HubConfig {
     pub jobs: Vec<HubJob>,
     /// How long a worker may be unreachable before another resumes its jobs. Default 30 s; less than 80 ms counts as 80 ms.
     pub lease: Duration,
-    /// How many workers a job may lose without a new checkpoint before it fails, since it may be the cause. Default 5.
+    /// How many workers a job may lose without a new checkpoint before it fails, since it may be the cause. Only a loss for which
+    /// no other job is a suspect counts. Default 5.
     pub max_losses: u32,
     /// How long outcomes are retained. Default 7 days.
     pub keep_results: Duration,
@@ -30,6 +33,8 @@ pub struct HubConfig {
     pub max_job_bytes: u64,
     /// The most bytes in one argument, checkpoint or result. Default 16 MiB.
     pub max_value_bytes: usize,
+    /// How long a job waits for a reachable worker to stop an attempt that has timed out or been given up. Default 30 s.
+    pub stop_timeout: Duration,
 }
 
 impl Default for HubConfig {
@@ -45,6 +50,7 @@ impl Default for HubConfig {
             max_jobs_per_caller: 1 << 20,
             max_job_bytes: 4 << 30,
             max_value_bytes: 16 << 20,
+            stop_timeout: Duration::from_secs(30),
         }
     }
 }
@@ -84,9 +90,11 @@ pub struct HubJob {
     pub description: String,
     /// How often a failed or timed-out attempt is retried, from the last checkpoint. Default 0. Losing a worker needs no retry.
     pub retries: u32,
-    /// The delay before the first retry. It doubles with each further one, up to an hour. Default 1 s.
+    /// The delay before the first retry. It doubles with each further one, up to an hour, and jitter adds up to a quarter.
+    /// Default 1 s.
     pub retry_delay: Duration,
-    /// How long one attempt may run. A pause stops the clock, and a resume restarts it from zero. Unlimited by default.
+    /// How long one attempt may run. A pause stops the clock, and a resume restarts it from zero. Outages of the hub or the
+    /// worker do not count. Unlimited by default.
     pub attempt_timeout: Option<Duration>,
 }
 
@@ -103,11 +111,9 @@ impl HubJob {
         }
     }
 
-    /// Returns the first and the longest delay before a retry.
-    pub(super) fn backoff(&self) -> (Duration, Duration) {
-        (
-            self.retry_delay,
-            self.retry_delay.max(Duration::from_secs(3600)),
-        )
+    /// Returns the delay before a retry, counted from 1, without its jitter.
+    pub(super) fn delay_before(&self, retry: u32) -> Duration {
+        let longest = self.retry_delay.max(Duration::from_secs(3600));
+        backoff(&mut retry.saturating_sub(1), (self.retry_delay, longest))
     }
 }

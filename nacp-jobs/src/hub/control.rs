@@ -1,19 +1,21 @@
 //! Signals on their way from callers and operators to attempts (specification, 16.1.5).
 
-use std::time::Duration;
-
 use nacp_link::{Answer, JobAccess, JobAction, Refused, RunningId};
-use nacp_proto::{AppId, MessageId, Payload, Signal};
+use nacp_proto::{AppId, Payload, Signal};
 
-use super::attempts::Phase;
+use super::attempts::Channel;
+use super::blame::Cause;
 use super::record::Record;
+use super::state::State;
 use super::{Commit, Hub};
-use crate::controls::Operator;
-use crate::history::{AttemptEnd, JobStage};
+use crate::failure;
 use crate::ids::JobId;
 use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, is_transient};
 use crate::mailbox::Mailbox;
-use crate::{access, failure};
+use crate::owner::access;
+use crate::owner::controls::{Operator, PendingControl};
+use crate::record::Verdict;
+use crate::wire::Control;
 
 /// Returns whether an app that has named a job, by its key or its id, may be attached to it.
 pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
@@ -29,7 +31,7 @@ pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
 
 impl Hub {
     pub(super) fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId) -> bool {
-        self.table
+        self.catalog
             .get(id)
             .map(|job| &job.record)
             .is_some_and(|record| {
@@ -44,10 +46,27 @@ impl Hub {
             })
     }
 
+    /// Decides for an app that may also have shown that it knows the job's key.
+    pub(super) fn allows_with_key(
+        &self,
+        io: &Io,
+        app: &AppId,
+        action: JobAction,
+        id: JobId,
+        key: Option<&str>,
+    ) -> bool {
+        self.allows(io, app, action, id)
+            || key.zip(self.catalog.get(id)).is_some_and(|(key, job)| {
+                let key = access::scoped(io, app, job.record.name.clone(), key.into());
+                key == job.record.job_key()
+                    && access::allows_by_key(io, app, action, &key, Some(&job.record.from))
+            })
+    }
+
     /// Ends the requests that the permissions no longer allow.
     pub(crate) fn revise_rights(&mut self, io: &mut Io) {
         let denied = self.readers.iter().filter(|(_, reader)| {
-            self.table
+            self.catalog
                 .get(reader.job)
                 .is_some_and(|job| !may_wait(io, &reader.from, &job.record))
         });
@@ -67,7 +86,7 @@ impl Hub {
         let Some((reader, id)) = self.readers.find(request) else {
             return false;
         };
-        if self.table.get(id).is_none() || self.allows(io, from, JobAction::Control, id) {
+        if self.catalog.get(id).is_none() || self.allows(io, from, JobAction::Control, id) {
             self.signal(io, id, from, signal.clone());
         } else {
             self.readers.dismiss(io, reader, failure::forbidden(), None);
@@ -77,41 +96,34 @@ impl Hub {
 
     pub(super) fn signal(&mut self, io: &mut Io, id: JobId, from: &AppId, signal: Signal) {
         let Some(job) = self
-            .table
+            .catalog
             .get_mut(id)
             .filter(|job| !job.stage().is_finished())
         else {
             return;
         };
-        let (record, has_attempt) = (&mut job.record, self.attempts.contains_key(&id));
-        if signal == Signal::Abort && record.stage == JobStage::Succeeded {
-            // The success stands, unless it cannot be stored.
-            record.is_aborted = true;
-            return self.discard_oversized(io, id);
-        }
-        // A failure that is being committed can still be aborted, so that no retry revives the job.
-        let is_over = record.stage.is_finished()
-            && !(signal == Signal::Abort && record.stage == JobStage::Failed);
-        if is_over || record.is_aborted {
+        let (state, record) = (job.state(), &mut job.record);
+        let is_abort = signal == Signal::Abort;
+        if record.is_aborted || (state.verdict().is_some() && !is_abort) {
             return;
         }
         match signal {
             Signal::Abort => {
                 record.is_aborted = true;
+                if state.verdict() == Some(Verdict::Succeeded) {
+                    // The success stands, unless it cannot be stored.
+                    return self.discard_oversized(io, id);
+                }
+                record.operators.get_or_insert_default().aborted_by = Some(from.clone());
+                tracing::info!(job = %record.name, key = record.key.as_str(), by = %from, "aborting a job");
                 self.store.save(id, record);
                 self.store.after_commit(Commit::Abort(id));
                 self.discard_oversized(io, id);
-                if !has_attempt {
-                    return self.finish(io, id, JobStage::Aborted, failure::aborted());
+                if !state.has_attempt() {
+                    return self.finish(io, id, Verdict::Aborted, failure::aborted());
                 }
-                if self.is_unsent(id) {
-                    return self.end_attempt(
-                        io,
-                        id,
-                        AttemptEnd::Aborted,
-                        failure::aborted(),
-                        false,
-                    );
+                if state == State::Starting {
+                    return self.end_attempt(io, id, Cause::Aborted, failure::aborted());
                 }
                 self.relay_parts(io, id);
             }
@@ -119,9 +131,9 @@ impl Hub {
                 let wants_pause = signal == Signal::Pause;
                 record.pause = Some(wants_pause);
                 self.store.save(id, record);
-                if !has_attempt {
-                    if wants_pause != (record.stage == JobStage::Paused) {
-                        self.requeue(io, id, Duration::ZERO);
+                if !state.has_attempt() {
+                    if wants_pause != (state == State::Held) {
+                        self.requeue(io, id, None);
                     }
                     return;
                 }
@@ -142,7 +154,7 @@ impl Hub {
             mailbox.retain_input();
         }
         let signal = match self
-            .table
+            .catalog
             .get(id)
             .map(|job| (job.record.is_aborted, job.record.pause))
         {
@@ -175,11 +187,11 @@ impl Hub {
             return Ok(());
         };
         // Input for a request that is then refused would be lost. A plain worker may never send a status.
-        let Phase::Attached {
+        let Channel::Attached {
             request,
             is_accepted,
             ..
-        } = &attempt.phase
+        } = &attempt.channel
         else {
             return Ok(());
         };
@@ -201,7 +213,8 @@ impl Hub {
         Ok(())
     }
 
-    pub(crate) fn find_unfinished(&self, io: &Io, app: &AppId, job: &MessageId) -> Option<JobId> {
+    pub(crate) fn find_unfinished(&self, io: &Io, app: &AppId, control: &Control) -> Option<JobId> {
+        let (job, key) = (&control.job, control.key.as_deref());
         // A caller that has joined knows the job by the id of its own request.
         let joined = self
             .readers
@@ -209,16 +222,16 @@ impl Hub {
             .filter(|(_, reader)| reader.request == *job)
             .map(|(_, reader)| reader.job);
         let mut found = self
-            .table
+            .catalog
             .find_id(job)
             .map(|(id, _)| id)
             .into_iter()
             .chain(joined);
         found.find(|id| {
-            self.table
+            self.catalog
                 .get(*id)
                 .is_some_and(|job| !job.stage().is_finished())
-                && self.allows(io, app, JobAction::Watch, *id)
+                && self.allows_with_key(io, app, JobAction::Watch, *id, key)
         })
     }
 
@@ -226,11 +239,11 @@ impl Hub {
         &mut self,
         io: &mut Io,
         app: &AppId,
-        id: JobId,
+        (id, control): (JobId, &Control),
         signal: Signal,
         operator: Operator,
     ) {
-        if !self.allows(io, app, JobAction::Control, id) {
+        if !self.allows_with_key(io, app, JobAction::Control, id, control.key.as_deref()) {
             return operator.respond(io, failure::forbidden());
         }
         if let Err(refusal) = self.check_store()
@@ -239,7 +252,9 @@ impl Hub {
             return operator.respond(io, refusal);
         }
         let commit = match signal {
-            Signal::Pause | Signal::Abort => Commit::Control(id, operator, signal == Signal::Abort),
+            Signal::Pause | Signal::Abort => {
+                Commit::Control(id, PendingControl::new(operator, control))
+            }
             Signal::Resume | Signal::Normal(_) => {
                 Commit::Respond(operator, Answer::ok(Payload::null()))
             }
@@ -248,30 +263,19 @@ impl Hub {
         self.store.after_commit(commit);
     }
 
-    pub(super) fn await_control(
-        &mut self,
-        io: &mut Io,
-        id: JobId,
-        operator: Operator,
-        is_abort: bool,
-    ) {
-        self.controls.push(
-            io,
-            id,
-            operator,
-            is_abort,
-            Timer::Hub(HubTimer::Control(id)),
-        );
+    pub(super) fn await_control(&mut self, io: &mut Io, id: JobId, control: PendingControl) {
+        self.controls
+            .push(io, id, control, Timer::Hub(HubTimer::Control(id)));
         self.complete_controls(io, id);
     }
 
     pub(super) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
-        let state = || {
-            self.table
-                .get(id)
-                .filter(|job| !job.stage().is_finished())
-                .map(|job| job.status().state())
-        };
-        self.controls.complete(io, id, state, self.is_closed);
+        match self.catalog.get(id) {
+            Some(job) if job.stage().is_finished() => self.controls.end(io, id, job.stage()),
+            job => {
+                let state = || job.map(|job| job.status().state());
+                self.controls.complete(io, id, state, self.is_closed);
+            }
+        }
     }
 }

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use nacp_link::{Cause, LinkChange, LinkState, Refused, Settlement};
+use nacp_link::{LinkChange, LinkState, Refused, Settlement};
 use nacp_proto::{AppId, Signal, Text};
 
 use super::attempts::join_request;
+use super::blame::Cause;
 use super::config::TICKS;
+use super::ending::NOT_STARTED;
+use super::record::job_of_attempt;
+use super::state::State;
 use super::workers::Kind;
 use super::{Commit, Hub};
 use crate::directory::Directory;
 use crate::failure::Failure;
-use crate::history::AttemptEnd;
 use crate::ids::JobId;
 use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, result_of};
 use crate::submission::is_key;
@@ -24,13 +27,6 @@ const MAX_SLOTS: u64 = 4096;
 const MAX_RELEASED: usize = 2048;
 
 impl Hub {
-    fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
-        self.workers
-            .get(app)
-            .map(|worker| worker.attempts.clone())
-            .unwrap_or_default()
-    }
-
     pub(super) fn handle_member(&mut self, io: &mut Io, directory: &Directory, app: &AppId) {
         let member = directory.get(app);
         let declared = member.iter().flat_map(|(_, decl)| &decl.events);
@@ -47,33 +43,25 @@ impl Hub {
         worker.resync(io, app);
         worker.is_reachable = member.is_some();
         worker.via_gateway = member.map_or(worker.via_gateway, |(gateway, _)| gateway.is_some());
-        worker
-            .slots
-            .values_mut()
-            .for_each(|slots| (slots.limit, slots.has_refused) = (0, false));
-        for entry in offers {
-            worker.slots.entry(entry.name.clone()).or_default().limit =
-                entry.at_most.unwrap_or(DEFAULT_SLOTS).min(MAX_SLOTS);
+        worker.was_unreachable |= member.is_none();
+        let offers = offers.into_iter().map(|entry| {
+            let slots = entry.at_most.unwrap_or(DEFAULT_SLOTS).min(MAX_SLOTS);
+            (entry.name.clone(), slots)
+        });
+        self.scheduler.set_offers(app, offers);
+        if member.is_none() {
+            self.end_lingering(io, app, |_| true);
         }
-        for id in self.attempts_of(app) {
-            if self
-                .table
-                .get(id)
-                .is_some_and(|job| !io.may_offer(app, &job.record.name, false))
-            {
-                self.supersede(
-                    io,
-                    id,
-                    AttemptEnd::HandedOver,
-                    "the worker may no longer run this job",
-                );
-            } else if member.is_none() && self.is_unsent(id) {
-                self.supersede(
-                    io,
-                    id,
-                    AttemptEnd::HandedOver,
-                    "the worker disconnected before the start",
-                );
+        for id in self.workers.attempts_of(app) {
+            let Some(job) = self.catalog.get(id) else {
+                continue;
+            };
+            if !io.may_offer(app, &job.record.name, false) {
+                self.expect_lingering(io, id);
+                let reason = "the worker may no longer run this job";
+                self.give_up(io, id, Cause::HandedOver, reason);
+            } else if member.is_none() && job.state() == State::Starting {
+                self.give_up(io, id, Cause::HandedOver, NOT_STARTED);
             }
         }
     }
@@ -90,9 +78,9 @@ impl Hub {
             Some(worker) => worker.back_off(io, app),
             None => {}
         }
-        if change.cause == Cause::Unregistered {
-            for id in self.attempts_of(app) {
-                self.supersede(io, id, AttemptEnd::HandedOver, "the worker shut down");
+        if change.cause == nacp_link::Cause::Unregistered {
+            for id in self.workers.attempts_of(app) {
+                self.give_up(io, id, Cause::HandedOver, "the worker shut down");
             }
         }
     }
@@ -105,10 +93,19 @@ impl Hub {
                 continue;
             };
             worker.wants_list = true;
-            worker
-                .slots
-                .values_mut()
-                .for_each(|slots| slots.has_refused = false);
+            self.scheduler.handle_tick(&app);
+            // Its response to `NApp.lease` may be waiting behind a large message, in either direction.
+            let activity = io.node.activity(&app);
+            let before = std::mem::replace(&mut worker.activity, activity);
+            if worker.lease.is_some() {
+                io.node.probe(io.now, &app);
+                if activity
+                    .zip(before)
+                    .is_some_and(|(now, before)| now != before)
+                {
+                    worker.silent_ticks = 0;
+                }
+            }
             let is_excused = worker.via_gateway && directory.is_cut_off(true);
             worker.silent_ticks = if is_excused {
                 0
@@ -117,17 +114,22 @@ impl Hub {
             };
             if worker.silent_ticks % (TICKS + 1) == 0 && !is_excused {
                 worker.resync(io, &app);
-                for id in self.attempts_of(&app) {
-                    self.supersede(
+                self.end_lingering(io, &app, |_| true);
+                self.weigh_suspects(&app);
+                for id in self.workers.attempts_of(&app) {
+                    self.lose(
                         io,
                         id,
-                        AttemptEnd::Lost,
                         "the worker was unreachable for longer than the lease",
                     );
                 }
             }
         }
         self.save_progress();
+        self.ticks = (self.ticks + 1) % TICKS;
+        if self.ticks == 0 {
+            self.save_run_time(io);
+        }
     }
 
     /// Sends a worker what waits for it.
@@ -146,7 +148,7 @@ impl Hub {
             }
         }
         self.send_lease(io, app);
-        self.workers.update(app, &mut self.table.changed);
+        self.workers.update(app, &mut self.scheduler);
     }
 
     fn send_lease(&mut self, io: &mut Io, app: &AppId) {
@@ -164,6 +166,14 @@ impl Hub {
         let release = worker
             .release
             .split_off(worker.release.len().saturating_sub(MAX_RELEASED));
+        worker.asked_at.get_or_insert(self.clock.now(io));
+        let stopping = worker
+            .attempts
+            .iter()
+            .filter(|id| list && self.catalog.state(**id) == Some(State::Stopping));
+        let stop = stopping
+            .filter_map(|id| Some(self.attempts.get(id)?.key.clone()))
+            .collect();
         let purpose = Purpose::Hub(HubPurpose::Lease(app.clone(), list));
         let sent = if worker.is_synced && worker.kind == Some(Kind::Plain) {
             io.heartbeat(purpose, app)
@@ -179,6 +189,7 @@ impl Hub {
                     lease_ms,
                     release,
                     list,
+                    stop,
                 }),
             )
         };
@@ -202,13 +213,15 @@ impl Hub {
         let Settlement::Answered(answered) = settlement else {
             return worker.back_off(io, app);
         };
-        worker.silent_ticks = 0;
+        let outage = worker.note_response(self.clock.now(io));
         if let Some(leased) =
             result_of(settlement).and_then(|payload| payload.decode::<Leased>().ok())
         {
             (worker.kind, worker.is_accepting) = (Some(Kind::Leasing), leased.is_accepting);
+            worker.can_stop = leased.can_stop;
             if is_listed {
-                self.reconcile(io, app, leased.attempts);
+                let running = self.reconcile(io, app, leased.attempts);
+                self.set_lingering(io, app, &running);
             }
         } else if Failure::read(&answered.response.payload).is_temporary() {
             worker.back_off(io, app);
@@ -216,22 +229,23 @@ impl Hub {
             if worker.kind.replace(Kind::Plain) != Some(Kind::Plain) {
                 tracing::warn!(worker = %app, "this worker sends no checkpoints or logs: upgrade it, or let the hub run `NApp.attempt` there");
             }
-            worker.is_accepting = true;
+            (worker.is_accepting, worker.can_stop) = (true, false);
             self.reconcile(io, app, Vec::new());
             self.workers.stop_orphans(app, |name, key| {
                 io.wire(app) == 0 || abort(io, app, name, key).is_ok()
             });
         }
+        self.review_timeouts(io, app, outage);
     }
 
-    /// Releases the listed attempts that are not current.
-    fn reconcile(&mut self, io: &mut Io, app: &AppId, mut held: Vec<Held>) {
+    /// Releases the listed attempts that are not current, and returns the jobs of those that are still running.
+    fn reconcile(&mut self, io: &mut Io, app: &AppId, mut held: Vec<Held>) -> BTreeSet<JobId> {
         held.retain(|held| is_key(&held.key) && self.current_attempt(app, &held.key).is_none());
         held.truncate(MAX_RELEASED);
         let is_store_working = self.store.error().is_none();
         let worker = self.workers.change_or_insert(app);
         worker.is_synced = true;
-        worker.slots.values_mut().for_each(|slots| slots.stale = 0);
+        let (mut names, mut jobs) = (Vec::new(), BTreeSet::new());
         let released = std::mem::take(&mut worker.stale);
         for Held {
             name,
@@ -239,8 +253,9 @@ impl Hub {
             is_running,
         } in held
         {
-            if is_running && let Some(slots) = worker.slots.get_mut(&name) {
-                slots.stale += 1;
+            if is_running {
+                names.push(name);
+                jobs.extend(job_of_attempt(&key));
                 worker.list_later(io, app);
             }
             if is_store_working && worker.stale.insert(key.clone()) && !released.contains(&key) {
@@ -248,6 +263,8 @@ impl Hub {
                     .after_commit(Commit::Release(app.clone(), key, None));
             }
         }
+        self.scheduler.set_stale(app, &names);
+        jobs
     }
 }
 

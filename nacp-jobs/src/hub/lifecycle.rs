@@ -1,21 +1,23 @@
-//! The stages of a hub's job: what follows an attempt, a delay and an outcome (specification, 16.1 and 16.3).
+//! What happens when a hub's job leaves one state and enters the next (specification, 16.1 and 16.3).
 
 use std::time::Duration;
 
 use nacp_link::Answer;
-use nacp_proto::Text;
+use nacp_proto::{AppId, Text};
 
-use super::record::{Error, Field};
-use super::table::Job;
+use super::blame::{self, Tally};
+use super::catalog::Job;
+use super::record::{Error, Field, Record};
+use super::scheduler::Needs;
+use super::state::{Input, State};
 use super::{Commit, Hub};
-use crate::failure::{self, Failure};
+use crate::failure::Failure;
 use crate::history::{AttemptEnd, JobStage};
 use crate::ids::JobId;
-use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, backoff};
-use crate::readers::Ending;
+use crate::io::{HubPurpose, Io, Purpose};
+use crate::owner::readers::Ending;
+use crate::record::Verdict;
 
-/// Lets callers return for their outcomes after an outage, or an operator notice a wrong clock.
-const RESTART_GRACE: Duration = Duration::from_secs(600);
 /// The deadlines handled before other work gets a turn.
 const DEADLINE_BATCH: usize = 1024;
 const MAX_ERROR_BYTES: usize = 512;
@@ -40,164 +42,145 @@ pub(super) fn error_text(answer: &Answer) -> Option<String> {
     Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned())
 }
 
+fn needs(record: &Record) -> Needs {
+    let failed = record.attempts.iter().rev();
+    let failed =
+        failed.filter(|it| matches!(it.end, Some(AttemptEnd::Failed | AttemptEnd::TimedOut)));
+    Needs {
+        is_suspect: record.tally().is_suspect(),
+        // An operator's retry starts afresh.
+        failed_on: failed
+            .take(record.failures as usize)
+            .map(|it| it.worker.clone())
+            .collect(),
+    }
+}
+
 impl Hub {
-    pub(super) fn restore(&mut self, io: &Io, id: JobId, job: Box<Job>) {
-        let (record, policy) = (&job.record, self.table.policy(&job.record.name));
-        // The wall clock may have stepped, or the options changed, since the record was written.
-        let deadline = if record.stage.is_finished() {
-            let (keep, age) = (
-                self.config.keep_results,
-                self.now(io).saturating_sub(record.at.unwrap_or(0)),
-            );
-            Some(
-                self.after(
-                    io,
-                    keep.saturating_sub(Duration::from_millis(age))
-                        .max(RESTART_GRACE)
-                        .min(self.uptime.remaining(record.boot)),
-                ),
-            )
-        } else if record.stage == JobStage::Delayed {
-            let longest = policy
-                .map(|policy| backoff(&mut record.failures.saturating_sub(1), policy.backoff()));
-            Some(
-                self.after(io, longest.unwrap_or_default())
-                    .min(record.at.unwrap_or(0)),
-            )
-        } else {
-            // The attempt may have finished in time while no hub was running, so its worker gets a lease to return.
-            let timeout = record
+    /// Adds a stored job. The wall clock may have stepped, or the options changed, since its record was written.
+    pub(super) fn restore(&mut self, io: &Io, id: JobId, mut job: Box<Job>) {
+        let (record, policy) = (&job.record, self.catalog.policy(&job.record.name));
+        let since = |date: u64| {
+            record
                 .at
-                .zip(policy.and_then(|policy| policy.attempt_timeout));
-            timeout.map(|(at, timeout)| {
-                at.min(self.after(io, timeout))
-                    .max(self.after(io, self.config.lease))
-            })
+                .map(|at| Duration::from_millis(at.saturating_sub(date)))
         };
-        self.restore_attempt(id, record);
-        self.table.insert(id, job, deadline);
-    }
-
-    pub(super) fn schedule_uptime(&self, io: &mut Io) {
-        if let Some(at) = self.uptime.next_save(io.now) {
-            io.wake_after(at - io.now, Timer::Hub(HubTimer::Uptime));
+        let now = self.clock.date(io.now);
+        let left = match job.state() {
+            State::Finished(_) => Some(self.remaining_retention(io, record)),
+            State::Delayed => {
+                let delay = policy.map(|policy| policy.delay_before(record.failures));
+                let longest = blame::jittered(delay.unwrap_or_default(), u16::MAX);
+                Some(since(now).unwrap_or_default().min(longest))
+            }
+            State::Running => policy
+                .and_then(|policy| policy.attempt_timeout)
+                .map(|whole| {
+                    let left = self.store.meta.seen.and_then(since).unwrap_or(whole);
+                    // The attempt may have finished in time while no hub was running, so its worker gets a lease to return.
+                    left.min(whole).max(self.config.lease)
+                }),
+            State::Queued
+            | State::Blocked
+            | State::Held
+            | State::Starting
+            | State::Paused
+            | State::Overdue
+            | State::Stopping
+            | State::Committing(..) => None,
+        };
+        let deadline = left.map(|left| self.clock.after(io, left));
+        if let Some(due) = deadline.filter(|_| job.state() == State::Running) {
+            job.record.at = Some(self.clock.date_of(due));
+            self.store.save(id, &job.record);
         }
+        self.restore_attempt(io, id, &job.record, deadline);
+        self.insert(io, id, job, deadline);
     }
 
-    pub(super) fn save_uptime(&mut self, io: &mut Io) {
-        self.store.meta.uptime = Some(self.uptime.ledger(io.now));
-        self.store.save_meta();
-        self.schedule_uptime(io);
+    pub(super) fn insert(&mut self, io: &Io, id: JobId, job: Box<Job>, deadline: Option<u64>) {
+        if job.state() == State::Queued {
+            self.scheduler
+                .push(&job.record.name, id, needs(&job.record));
+        }
+        self.catalog.insert(io, id, job, deadline);
     }
 
-    /// Moves an unfinished job to another such stage, and stores its record.
-    pub(super) fn set_stage(
-        &mut self,
-        io: &mut Io,
-        id: JobId,
-        stage: JobStage,
-        deadline: Option<u64>,
-    ) {
-        let Some(record) = self.table.record_mut(id) else {
-            return;
+    /// Applies an input. Returns whether it has had an effect.
+    pub(super) fn apply(&mut self, io: &mut Io, id: JobId, input: Input) -> bool {
+        self.apply_until(io, id, input, None)
+    }
+
+    /// The only place where a job's state changes. `deadline` ends a wait or a retention period.
+    fn apply_until(&mut self, io: &mut Io, id: JobId, input: Input, deadline: Option<u64>) -> bool {
+        let Some((job, to)) = self
+            .catalog
+            .get(id)
+            .and_then(|job| Some((job, job.state().on(input)?)))
+        else {
+            return false;
         };
-        (record.stage, record.at) = (stage, deadline);
-        self.store.save(id, record);
-        self.table.set_stage(id, stage, deadline);
+        let (from, record) = (job.state(), &job.record);
+        tracing::trace!(job = %record.name, key = record.key.as_str(), ?from, ?input, ?to, "job transition");
+        if from == State::Queued {
+            self.scheduler.remove(&record.name, id);
+        } else if to == State::Queued {
+            self.scheduler.push(&record.name, id, needs(record));
+        }
+        let due = || self.attempts.get(&id).filter(|_| to == State::Running)?.due;
+        self.enter(io, id, to, deadline.or_else(due));
         self.publish(id);
         self.complete_controls(io, id);
+        true
     }
 
-    pub(super) fn set_running(&mut self, io: &mut Io, id: JobId) {
-        let timeout = self
-            .table
-            .get(id)
-            .and_then(|job| self.table.policy(&job.record.name)?.attempt_timeout);
-        self.set_stage(
-            io,
-            id,
-            JobStage::Running,
-            timeout.map(|timeout| self.after(io, timeout)),
-        );
-    }
-
-    pub(super) fn restart_timeout(&mut self, io: &mut Io, id: JobId) {
-        if self
-            .table
-            .get(id)
-            .is_some_and(|job| job.record.stage == JobStage::Running && job.record.at.is_some())
-        {
-            self.set_running(io, id);
+    /// Indexes a job under a state and its deadline, and stores the record if that shows them.
+    pub(super) fn enter(&mut self, io: &Io, id: JobId, to: State, deadline: Option<u64>) {
+        let Some(job) = self.catalog.get_mut(id) else {
+            return;
+        };
+        let (from, record) = (job.state(), &mut job.record);
+        let stored = match to {
+            State::Committing(verdict, _) => (JobStage::of(verdict), Some(self.clock.date(io.now))),
+            State::Finished(_) | State::Overdue | State::Stopping => (record.stage, record.at),
+            State::Running | State::Delayed => {
+                (to.stage(), deadline.map(|at| self.clock.date_of(at)))
+            }
+            State::Queued | State::Blocked | State::Held | State::Starting | State::Paused => {
+                (to.stage(), None)
+            }
+        };
+        let is_changed =
+            (record.stage, record.at) != stored || from.has_attempt() != to.has_attempt();
+        if is_changed || matches!(to, State::Committing(..)) {
+            (record.stage, record.at) = stored;
+            self.store.save(id, record);
         }
+        self.catalog.set_state(io, id, to, deadline);
     }
 
     /// Lets a job that has no attempt wait for the next one.
-    pub(super) fn requeue(&mut self, io: &mut Io, id: JobId, delay: Duration) {
-        if self
-            .table
+    pub(super) fn requeue(&mut self, io: &mut Io, id: JobId, delay: Option<Duration>) {
+        let is_paused = self
+            .catalog
             .get(id)
-            .is_some_and(|job| job.record.pause == Some(true))
-        {
-            self.set_stage(io, id, JobStage::Paused, None);
-        } else if delay.is_zero() {
-            self.set_stage(io, id, JobStage::Queued, None);
-        } else {
-            self.set_stage(io, id, JobStage::Delayed, Some(self.after(io, delay)));
-        }
-    }
-
-    /// Decides what follows an attempt. `answer` is the job's outcome if nothing does.
-    pub(super) fn after_attempt(
-        &mut self,
-        io: &mut Io,
-        id: JobId,
-        end: AttemptEnd,
-        answer: Answer,
-        may_retry: bool,
-    ) {
-        let policy = self
-            .table
-            .get(id)
-            .and_then(|job| self.table.policy(&job.record.name))
-            .map(|policy| (policy.retries, policy.backoff()));
-        let Some(record) = self.table.record_mut(id) else {
-            return;
+            .is_some_and(|job| job.record.pause == Some(true));
+        let blocked_until = self.lingering.until(id, self.clock.now(io));
+        let (input, deadline) = match (delay.filter(|delay| !delay.is_zero()), blocked_until) {
+            _ if is_paused => (Input::Hold, None),
+            (Some(delay), _) => (Input::Delay, Some(self.clock.after(io, delay))),
+            (None, Some(until)) => (Input::Block, Some(until)),
+            (None, None) => (Input::Queue, None),
         };
-        let delay = match end {
-            AttemptEnd::Succeeded => return self.finish(io, id, JobStage::Succeeded, answer),
-            AttemptEnd::Aborted => return self.finish(io, id, JobStage::Aborted, answer),
-            _ if record.is_aborted => {
-                return self.finish(io, id, JobStage::Aborted, failure::aborted());
-            }
-            AttemptEnd::HandedOver => Some(Duration::ZERO),
-            AttemptEnd::Lost => {
-                record.losses = record.losses.saturating_add(1);
-                (record.losses < self.config.max_losses).then_some(Duration::ZERO)
-            }
-            AttemptEnd::Failed | AttemptEnd::TimedOut => policy
-                .filter(|(retries, _)| may_retry && record.failures < *retries)
-                .map(|(_, delays)| backoff(&mut record.failures, delays)),
-        };
-        match delay {
-            Some(delay) => self.requeue(io, id, delay),
-            None => self.finish(io, id, JobStage::Failed, answer),
-        }
+        self.apply_until(io, id, input, deadline);
     }
 
     /// Stores the outcome of a job that has no attempt.
-    pub(super) fn finish(&mut self, io: &Io, id: JobId, stage: JobStage, answer: Answer) {
-        let now = self.now(io);
-        let Some(job) = self.table.get_mut(id) else {
+    pub(super) fn finish(&mut self, io: &mut Io, id: JobId, verdict: Verdict, answer: Answer) {
+        let Some(record) = self.catalog.record_mut(id) else {
             return;
         };
-        // Until the commit the job must not get an attempt.
-        let meanwhile = if job.stage() == JobStage::Queued {
-            JobStage::Delayed
-        } else {
-            job.stage()
-        };
-        let record = &mut job.record;
-        (record.stage, record.at, record.boot) = (stage, Some(now), self.uptime.boot);
+        record.boot = self.uptime.boot;
         record.error = answer.why().zip(error_text(&answer)).map(|(why, text)| {
             Box::new(Error {
                 why: Text::new(why),
@@ -205,18 +188,17 @@ impl Hub {
                 is_reported: false,
             })
         });
-        if stage == JobStage::Succeeded {
+        if verdict == Verdict::Succeeded {
             for field in Field::INPUTS {
                 self.store.set(id, record, field, None);
             }
-        } else if stage == JobStage::Failed {
+        } else if verdict == Verdict::Failed {
             tracing::warn!(job = %record.name, key = record.key.as_str(), error = error_text(&answer), "job failed");
         }
         self.store
             .set(id, record, Field::Result, Some(answer.payload().clone()));
-        self.store.save(id, record);
-        self.store.after_commit(Commit::Finish(id, stage, answer));
-        self.table.set_stage(id, meanwhile, None);
+        self.apply(io, id, Input::Finish(verdict));
+        self.store.after_commit(Commit::Finish(id, verdict, answer));
         self.mailboxes.remove(&id);
     }
 
@@ -224,25 +206,24 @@ impl Hub {
         &mut self,
         io: &mut Io,
         id: JobId,
-        stage: JobStage,
+        verdict: Verdict,
         answer: &Answer,
     ) {
-        let Some(job) = self.table.get(id).filter(|job| job.record.stage == stage) else {
-            return;
-        };
-        for reader in self.readers.ids(id) {
-            self.readers
-                .end(reader, ending(id, answer.clone(), job.record.total_parts));
+        let expiry = self.clock.after(io, self.config.keep_results);
+        if self.apply_until(io, id, Input::Committed(verdict), Some(expiry))
+            && let Some(job) = self.catalog.get(id)
+        {
+            for reader in self.readers.ids(id) {
+                self.readers
+                    .end(reader, ending(id, answer.clone(), job.record.total_parts));
+            }
+            self.evict(io);
         }
-        self.table
-            .set_stage(id, stage, Some(self.after(io, self.config.keep_results)));
-        self.complete_controls(io, id);
-        self.evict();
     }
 
     pub(super) fn handle_reported(&mut self, id: JobId) {
         if let Some(job) = self
-            .table
+            .catalog
             .get_mut(id)
             .filter(|job| job.stage() == JobStage::Failed)
             && let Some(error) = &mut job.record.error
@@ -253,73 +234,46 @@ impl Hub {
     }
 
     /// Queues a failed or aborted job again.
-    pub(super) fn revive(&mut self, io: &mut Io, id: JobId, from_start: bool) {
-        let Some(job) = self.table.get_mut(id) else {
+    pub(super) fn revive(&mut self, io: &mut Io, id: JobId, by: &AppId, from_start: bool) {
+        let Some(job) = self.catalog.get_mut(id) else {
             return;
         };
         (job.is_accepted, job.is_abort_committed) = (false, false);
         let record = &mut job.record;
-        (record.failures, record.losses) = (0, 0);
+        record.operators.get_or_insert_default().retried_by = Some(by.clone());
+        tracing::info!(job = %record.name, key = record.key.as_str(), %by, "retrying a job");
+        record.set_tally(Tally::default());
         (record.is_aborted, record.pause, record.error) = (false, None, None);
         self.store.set(id, record, Field::Result, None);
         if from_start {
             self.store.set(id, record, Field::Checkpoint, None);
             (record.parts, record.progress) = (0, None);
         }
-        self.requeue(io, id, Duration::ZERO);
+        self.requeue(io, id, None);
         self.store.after_commit(Commit::Accept(id));
-    }
-
-    pub(super) fn delete(&mut self, id: JobId) {
-        if let Some(mut job) = self.table.remove(id) {
-            self.store.delete(id, &mut job.record);
-        }
-    }
-
-    pub(super) fn evict(&mut self) {
-        while let Some(((_, id), limit)) = self
-            .table
-            .outcomes
-            .excess(self.config.max_results, self.config.max_result_bytes)
-        {
-            // A busy hub at its limit evicts one outcome for each job.
-            self.evicted += 1;
-            if self.evicted.is_power_of_two() {
-                tracing::warn!(
-                    limit,
-                    total = self.evicted,
-                    "evicting retained outcomes early"
-                );
-            }
-            self.delete(id);
-        }
     }
 
     pub(super) fn handle_deadlines(&mut self, io: &mut Io) {
         for _ in 0..DEADLINE_BATCH {
-            let Some(id) = self.table.pop_due(self.now(io)) else {
+            let Some(id) = self.catalog.pop_due(self.clock.now(io)) else {
                 return;
             };
-            match self.table.get(id).map(Job::stage) {
-                Some(stage) if stage.is_finished() => self.delete(id),
-                Some(JobStage::Delayed) => self.requeue(io, id, Duration::ZERO),
-                // The attempt is waiting for the store, which is not its fault.
-                Some(_) if self.is_unsent(id) || self.store.error().is_some() => {
-                    self.set_running(io, id)
+            match self.attempts.get(&id) {
+                Some(attempt) => {
+                    self.workers.change_or_insert(&attempt.worker).wants_list = true;
+                    self.apply(io, id, Input::Expire);
                 }
-                Some(_) | None => self.supersede(
-                    io,
-                    id,
-                    AttemptEnd::TimedOut,
-                    "the attempt exceeded its timeout",
-                ),
+                None if matches!(self.catalog.state(id), Some(State::Finished(_))) => {
+                    self.delete(io, id)
+                }
+                None => self.requeue(io, id, None),
             }
         }
     }
 
     /// Notes what a commit has confirmed, and informs the callers.
     pub(super) fn confirm(&mut self, id: JobId, note: impl FnOnce(&mut Job)) {
-        if let Some(job) = self.table.get_mut(id) {
+        if let Some(job) = self.catalog.get_mut(id) {
             note(job);
         }
         self.publish(id);
@@ -328,28 +282,13 @@ impl Hub {
     /// Sends a job's status to the callers that do not have it.
     pub(super) fn publish(&mut self, id: JobId) {
         if let Some(job) = self
-            .table
+            .catalog
             .get(id)
             .filter(|job| job.is_accepted && !job.stage().is_finished())
         {
             for reader in self.readers.ids(id) {
                 self.readers.set_status(reader, job.status());
             }
-        }
-    }
-
-    pub(super) fn refresh_positions(&mut self, io: &mut Io, name: &Text) {
-        let Some(queue) = self.table.queues.get_mut(name) else {
-            return;
-        };
-        for (id, place) in queue
-            .queued
-            .refresh_throttled(io, || Timer::Hub(HubTimer::Positions(name.clone())))
-        {
-            if let Some(job) = self.table.get_mut(id) {
-                job.place = place;
-            }
-            self.publish(id);
         }
     }
 }

@@ -1,33 +1,27 @@
 //! The abilities that list, describe and retry a hub's jobs (specification, 16.4).
 
-use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
 use std::time::Instant;
 
 use nacp_link::{Answer, JobAction, Wish};
-use nacp_proto::{AppId, Payload};
+use nacp_proto::{AppId, Headers, Payload};
 
+use super::catalog::Job;
 use super::record::Field;
-use super::table::Job;
-use super::{Commit, Hub, Read};
+use super::{Commit, Hub};
 use crate::argument::decode;
-use crate::controls::Operator;
+use crate::failure;
 use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
 use crate::ids::JobId;
 use crate::io::Io;
+use crate::owner::access;
+use crate::owner::controls::Operator;
 use crate::status::JobInfo;
 use crate::wire::{self, Selection, encode};
-use crate::{access, failure};
-
-const DEFAULT_PAGE: usize = 100;
-const MAX_PAGE: usize = 1000;
-/// The most jobs examined for one response, however few of them the app may see.
-const MAX_SCANNED: usize = 10_000;
 
 enum Reply {
     Now(Payload),
-    /// The job's record, once that is committed.
-    Record(JobId),
+    /// The job's record, once that is committed, and whether a submission has created it.
+    Record(JobId, Option<bool>),
     Log(JobId, u64),
 }
 
@@ -37,25 +31,21 @@ impl Hub {
         io: &mut Io,
         app: &AppId,
         ability: &str,
-        argument: &Payload,
+        argument: (&Payload, Option<&Headers>),
         operator: Operator,
     ) {
         match self.reply(io, app, ability, argument) {
             Err(refusal) => self.refuse(io, operator, refusal),
             Ok(Reply::Now(payload)) => operator.respond(io, Answer::ok(payload)),
-            Ok(Reply::Record(id)) => self.store.after_commit(Commit::Respond(
-                operator,
-                Answer::ok(encode(&self.table.get(id).map(describe))),
-            )),
-            Ok(Reply::Log(id, offset)) => match self.table.get(id) {
-                Some(job) => self.store.read(
-                    id,
-                    &job.record,
-                    &[Field::Log],
-                    Read::Log(operator, offset, job.stage().is_finished()),
-                ),
-                None => operator.respond(io, failure::expired()),
-            },
+            Ok(Reply::Record(id, is_created)) => {
+                let record = self.catalog.get(id).map(|job| JobRecord {
+                    is_created,
+                    ..describe(job)
+                });
+                let answer = Answer::ok(encode(&record));
+                self.store.after_commit(Commit::Respond(operator, answer));
+            }
+            Ok(Reply::Log(id, offset)) => self.read_log(id, operator, offset),
         }
     }
 
@@ -64,7 +54,7 @@ impl Hub {
         io: &mut Io,
         app: &AppId,
         ability: &str,
-        argument: &Payload,
+        (argument, headers): (&Payload, Option<&Headers>),
     ) -> Result<Reply, Answer> {
         match ability {
             wire::HISTORY => Ok(Reply::Now(encode(&self.history(
@@ -75,15 +65,23 @@ impl Hub {
             wire::QUEUES => {
                 let mut queues = self.queues(io.now);
                 queues.retain(|queue| {
-                    app == io.node.app_id() || io.node.may(app, Wish::Steer(&queue.name))
+                    // A name that has left the configuration is not declared, so its workers learn of it only here.
+                    let is_retired = || self.catalog.policy(&queue.name).is_none();
+                    app == io.node.app_id()
+                        || io.node.may(app, Wish::Steer(&queue.name))
+                        || (is_retired() && self.scheduler.is_offered(app, &queue.name))
                 });
                 Ok(Reply::Now(encode(&queues)))
             }
             wire::ENQUEUE => {
                 self.check_store()?;
-                self.enqueue(io, app, argument).map(Reply::Record)
+                let (id, is_created) = self.enqueue(io, app, argument, headers)?;
+                Ok(Reply::Record(id, Some(is_created)))
             }
-            wire::RETRY => self.retry(io, app, &decode(argument)?).map(Reply::Record),
+            wire::RETRY => Ok(Reply::Record(
+                self.retry(io, app, &decode(argument)?)?,
+                None,
+            )),
             wire::LOG => {
                 self.check_store()?;
                 let selection = decode(argument)?;
@@ -98,29 +96,11 @@ impl Hub {
         }
     }
 
-    /// Decides for an app that may also have shown that it knows the job's key.
-    fn allows_with_key(
-        &self,
-        io: &Io,
-        app: &AppId,
-        action: JobAction,
-        (id, job): (JobId, &Job),
-        key: Option<&str>,
-    ) -> bool {
-        let record = &job.record;
-        self.allows(io, app, action, id)
-            || key.is_some_and(|key| {
-                let key = access::scoped(io, app, record.name.clone(), key.into());
-                key == record.job_key()
-                    && access::allows_by_key(io, app, action, &key, Some(&record.from))
-            })
-    }
-
     fn select(&self, io: &Io, app: &AppId, selection: &Selection) -> Result<(JobId, &Job), Answer> {
-        self.table
+        self.catalog
             .find_id(&selection.job)
             .filter(|found| {
-                self.allows_with_key(io, app, JobAction::Watch, *found, selection.key.as_deref())
+                self.allows_with_key(io, app, JobAction::Watch, found.0, selection.key.as_deref())
             })
             .ok_or_else(|| failure::not_found(format!("the hub has no job `{}`", selection.job)))
     }
@@ -128,19 +108,15 @@ impl Hub {
     fn retry(&mut self, io: &mut Io, app: &AppId, selection: &Selection) -> Result<JobId, Answer> {
         let (id, job) = self.select(io, app, selection)?;
         let record = &job.record;
-        if !self.allows_with_key(
-            io,
-            app,
-            JobAction::Control,
-            (id, job),
-            selection.key.as_deref(),
-        ) || !access::allows_by_key(
-            io,
-            app,
-            JobAction::Start,
-            &record.job_key(),
-            Some(&record.from),
-        ) {
+        if !self.allows_with_key(io, app, JobAction::Control, id, selection.key.as_deref())
+            || !access::allows_by_key(
+                io,
+                app,
+                JobAction::Start,
+                &record.job_key(),
+                Some(&record.from),
+            )
+        {
             return Err(failure::forbidden());
         }
         if !matches!(job.stage(), JobStage::Failed | JobStage::Aborted) {
@@ -159,80 +135,36 @@ impl Hub {
             &record.name,
             record.size(Field::Argument) as usize,
         )?;
-        self.revive(io, id, selection.from_start);
+        self.revive(io, id, app, selection.from_start);
         Ok(id)
     }
 
-    fn sets(&self, is_wanted: impl Fn(&str, JobStage) -> bool) -> Vec<&BTreeSet<JobId>> {
-        let all = self
-            .table
-            .queues
-            .iter()
-            .flat_map(|(name, queue)| JobStage::ALL.map(|stage| (name, queue, stage)));
-        all.filter(|(name, _, stage)| is_wanted(name, *stage))
-            .map(|(_, queue, stage)| queue.jobs(stage))
-            .collect()
-    }
-
     fn history(&self, io: &Io, app: &AppId, query: &JobQuery) -> JobPage {
-        let stages: BTreeSet<_> = query.stages.iter().collect();
-        let is_wanted = |name: &str, stage| {
-            query.name.as_ref().is_none_or(|wanted| wanted == name)
-                && (stages.is_empty() || stages.contains(&stage))
-        };
-        let with_key = query.key.as_ref().map(|key| self.table.with_key(key));
-        let sets = with_key
-            .as_ref()
-            .map_or_else(|| self.sets(is_wanted), |jobs| vec![jobs]);
-        let before = JobId(query.cursor.unwrap_or(u64::MAX));
-        let since = query
-            .max_age_ms
-            .map_or(0, |age| self.now(io).saturating_sub(age));
-        let limit = query.limit.unwrap_or(DEFAULT_PAGE).clamp(1, MAX_PAGE);
-        let newest_first = merge(
-            sets.into_iter()
-                .map(|set| set.range(..before).rev())
-                .collect(),
-        );
-        let jobs = newest_first
-            .filter_map(|id| Some((*id, self.table.get(*id)?)))
-            .take_while(|(_, job)| job.record.since >= since);
-        let mut page = JobPage::default();
-        for (scanned, (id, job)) in jobs.enumerate() {
-            if page.jobs.len() == limit || scanned == MAX_SCANNED {
-                page.next = Some(id.0 + 1);
-                break;
-            }
-            if is_wanted(&job.record.name, job.stage())
-                && self.allows_with_key(io, app, JobAction::Watch, (id, job), query.key.as_deref())
-            {
-                page.jobs.push(describe(job));
-            }
-        }
-        page
+        let now = self.clock.date(io.now);
+        let since = query.max_age_ms.map_or(0, |age| now.saturating_sub(age));
+        let key = query.key.as_deref();
+        let is_visible = |id| self.allows_with_key(io, app, JobAction::Watch, id, key);
+        let (jobs, next) = self.catalog.page(query, since, is_visible);
+        let jobs = jobs.into_iter().map(describe).collect();
+        JobPage { jobs, next }
     }
 
     /// Responds to `NApp.jobs`.
     pub(crate) fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
-        let sets = self.sets(|_, stage| !stage.is_finished());
-        let oldest_first = merge(
-            sets.into_iter()
-                .map(|set| set.iter().map(Reverse))
-                .collect(),
-        )
-        .map(|id| *id.0);
-        let visible = oldest_first
-            .take(MAX_SCANNED)
-            .filter(|id| self.allows(io, app, JobAction::Watch, *id));
-        visible
-            .filter_map(|id| self.table.get(id))
-            .take(MAX_PAGE)
+        let attached = self
+            .readers
+            .iter()
+            .filter(|(_, reader)| reader.from == *app);
+        let attached = attached.map(|(_, reader)| reader.job).collect();
+        let is_visible = |id| self.allows(io, app, JobAction::Watch, id);
+        let jobs = self.catalog.unfinished(app, &attached, is_visible);
+        jobs.into_iter()
             .map(|job| JobInfo {
                 id: job.record.id.clone(),
                 name: job.record.name.to_string(),
                 key: Some(job.record.key.clone().into()),
                 from: job.record.from.clone(),
-                age_ms: self.now(io).saturating_sub(job.record.since),
+                age_ms: self.clock.date(io.now).saturating_sub(job.record.since),
                 state: job.status().state(),
                 progress: job.record.progress().cloned(),
                 quarantined: None,
@@ -241,15 +173,13 @@ impl Hub {
     }
 
     pub(crate) fn queues(&self, now: Instant) -> Vec<QueueInfo> {
-        self.table
-            .queues
-            .iter()
-            .map(|(name, queue)| {
-                let [queued, delayed, paused, running, succeeded, failed, aborted] =
-                    JobStage::ALL.map(|stage| queue.jobs(stage).len() as u64);
-                let oldest = queue.queued.next().and_then(|id| self.table.get(id));
+        self.catalog
+            .names()
+            .map(|name| {
+                let (counts, oldest) = self.catalog.counts(name);
+                let [queued, delayed, paused, running, succeeded, failed, aborted] = counts;
                 let oldest_age_ms = oldest.map_or(0, |job| {
-                    (self.clock.micros(now) / 1000).saturating_sub(job.record.since)
+                    self.clock.date(now).saturating_sub(job.record.since)
                 });
                 QueueInfo {
                     name: name.clone().into(),
@@ -261,7 +191,7 @@ impl Hub {
                     failed,
                     aborted,
                     oldest_age_ms,
-                    workers: self.workers.describe(name),
+                    workers: self.scheduler.describe(name),
                 }
             })
             .collect()
@@ -270,6 +200,7 @@ impl Hub {
 
 fn describe(job: &Job) -> JobRecord {
     let (record, stage) = (&job.record, job.stage());
+    let operators = record.operators.as_deref().cloned().unwrap_or_default();
     JobRecord {
         id: record.id.clone(),
         name: record.name.clone().into(),
@@ -279,7 +210,7 @@ fn describe(job: &Job) -> JobRecord {
         submitted_at: Some(record.since),
         finished_at: record.at.filter(|_| stage.is_finished()),
         retry_at: record.at.filter(|_| stage == JobStage::Delayed),
-        place: (stage == JobStage::Queued).then_some(job.place),
+        place: job.place(),
         progress: record.progress().cloned(),
         error: record
             .error
@@ -287,19 +218,8 @@ fn describe(job: &Job) -> JobRecord {
             .filter(|_| stage.is_finished())
             .map(|error| error.text.clone()),
         attempts: record.attempts.clone(),
+        aborted_by: operators.aborted_by,
+        retried_by: operators.retried_by,
+        is_created: None,
     }
-}
-
-/// Merges descending sequences.
-fn merge<T: Ord>(mut sources: Vec<impl Iterator<Item = T>>) -> impl Iterator<Item = T> {
-    let mut heads: BinaryHeap<_> = sources
-        .iter_mut()
-        .enumerate()
-        .filter_map(|(index, source)| Some((source.next()?, index)))
-        .collect();
-    std::iter::from_fn(move || {
-        let (item, index) = heads.pop()?;
-        heads.extend(sources[index].next().map(|next| (next, index)));
-        Some(item)
-    })
 }

@@ -1,17 +1,19 @@
-//! The stored form of a hub, format 1. Values are CBOR, and job numbers are eight big-endian bytes.
+//! The stored form of a hub. Values are CBOR, and job numbers are eight big-endian bytes.
 //!
 //! | key | value |
 //! | --- | --- |
 //! | `HM` | [`Meta`] |
 //! | `HR`, job number | [`Record`] |
 //! | `HV`, job number, [`Field`] | that value |
+//! | `HV`, job number, 5 + n | the nth chunk appended to the log; format 2 |
 //!
-//! A start reads only the first two kinds. Job numbers are never reused.
+//! A start reads only the first two kinds. A store has format 1 until it first holds a chunk.
 
 use nacp_link::Answer;
 use nacp_proto::{AppId, Instance, MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
+use super::blame::Tally;
 use crate::digest::Digest;
 use crate::history::{AttemptInfo, JobStage};
 use crate::ids::{JobId, JobKey};
@@ -19,7 +21,7 @@ use crate::log::Log;
 use crate::record::{SubmissionId, is_default};
 use crate::uptime::Ledger;
 
-pub(super) const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 2;
 pub(super) const META: &[u8] = b"HM";
 pub(super) const RECORDS: &[u8] = b"HR";
 pub(super) const VALUES: &[u8] = b"HV";
@@ -28,36 +30,45 @@ pub(super) const VALUES: &[u8] = b"HV";
 #[serde(rename_all = "camelCase")]
 pub(super) struct Meta {
     pub(super) format: u32,
-    /// Distinguishes the attempt keys of different stores.
+    /// The start of the attempt keys that releases up to 0.2.1 make.
     id: Text,
     pub(super) last_job: u64,
     /// Releases up to 0.2.1 drop it and [`Record::boot`], which only extends retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) uptime: Option<Ledger>,
+    /// A recent date at which the hub was running attempts that have a timeout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) seen: Option<u64>,
 }
 
 impl Meta {
     pub(super) fn new(instance: Instance) -> Self {
-        let id = u128::from_be_bytes(instance.0) >> 80;
+        let id = run_of(instance);
         Self {
-            format: FORMAT,
+            format: 1,
             id: format!("{id:012x}").into(),
             last_job: 0,
             uptime: None,
+            seen: None,
         }
     }
 
-    pub(super) fn attempt_key(&self, job: JobId, number: u32) -> Text {
-        format!("{}-{}-{number}", self.id, job.0).into()
+    pub(super) fn attempt_key(&self, run: Option<u64>, job: JobId, number: u32) -> Text {
+        match run {
+            Some(run) => format!("{run:012x}-{}-{number}", job.0).into(),
+            None => format!("{}-{}-{number}", self.id, job.0).into(),
+        }
     }
+}
 
-    pub(super) fn parse_attempt_key(&self, key: &str) -> Option<(JobId, u32)> {
-        let (job, number) = key
-            .strip_prefix(self.id.as_str())?
-            .strip_prefix('-')?
-            .split_once('-')?;
-        Some((JobId(job.parse().ok()?), number.parse().ok()?))
-    }
+/// Returns a random number for one run of a hub.
+pub(super) const fn run_of(instance: Instance) -> u64 {
+    (u128::from_be_bytes(instance.0) >> 80) as u64
+}
+
+/// Returns the job number in an attempt key. After a restore it may belong to another job.
+pub(super) fn job_of_attempt(key: &str) -> Option<JobId> {
+    Some(JobId(key.split('-').nth(1)?.parse().ok()?))
 }
 
 /// The values of a job, which stay in the store until they are needed.
@@ -84,6 +95,11 @@ impl Field {
         let number = key.strip_prefix(VALUES)?.first_chunk()?;
         Some(JobId(u64::from_be_bytes(*number)))
     }
+}
+
+pub(super) fn chunk_key(job: JobId, index: u8) -> Vec<u8> {
+    let tag = index.saturating_add(Field::Log as u8 + 1);
+    [VALUES, &job.0.to_be_bytes(), &[tag]].concat()
 }
 
 pub(super) fn record_key(job: JobId) -> Vec<u8> {
@@ -113,11 +129,21 @@ pub(super) struct Record {
     pub(super) sizes: [u32; 5],
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) attempts: Vec<AttemptInfo>,
-    /// Failed attempts, and workers lost since the last checkpoint.
+    /// The run of the hub that made the last attempt; `None` before 0.2.2.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) run: Option<u64>,
+    /// The three parts of a [`Tally`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) failures: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) losses: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) shared_losses: u32,
+    /// The number and the bytes of the chunks that follow [`Field::Log`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) chunks: Option<(u8, u32)>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) operators: Option<Box<Operators>>,
     /// The sequence number of the current attempt's last report.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) reports: u64,
@@ -142,6 +168,14 @@ pub(super) struct Record {
     /// The boot of the hub in which the job last finished.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) boot: u32,
+}
+
+/// The apps that last aborted and retried a job.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Operators {
+    pub(super) aborted_by: Option<AppId>,
+    pub(super) retried_by: Option<AppId>,
 }
 
 /// Why a job failed or was aborted.
@@ -171,6 +205,10 @@ impl Record {
             attempts: Vec::new(),
             failures: 0,
             losses: 0,
+            run: None,
+            shared_losses: 0,
+            chunks: None,
+            operators: None,
             reports: 0,
             via_gateway: false,
             parts: 0,
@@ -193,6 +231,28 @@ impl Record {
 
     pub(super) const fn size(&self, field: Field) -> u64 {
         self.sizes[field as usize] as u64
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        let chunks = self.chunks.map(|(_, bytes)| bytes);
+        self.sizes.into_iter().chain(chunks).map(u64::from).sum()
+    }
+
+    pub(super) fn current_attempt(&self) -> Option<&AttemptInfo> {
+        self.attempts.last().filter(|last| last.end.is_none())
+    }
+
+    pub(super) const fn tally(&self) -> Tally {
+        Tally {
+            retries: self.failures,
+            losses: self.losses,
+            shared_losses: self.shared_losses,
+        }
+    }
+
+    pub(super) const fn set_tally(&mut self, tally: Tally) {
+        (self.failures, self.losses) = (tally.retries, tally.losses);
+        self.shared_losses = tally.shared_losses;
     }
 
     /// The update is stored in an array, so that `null` differs from none.
@@ -226,6 +286,15 @@ pub(super) fn damaged(field: Field) -> Answer {
     ))
 }
 
-pub(super) fn log(stored: Option<Payload>) -> Log {
-    stored.and_then(|log| log.decode().ok()).unwrap_or_default()
+/// Joins a stored log and its chunks.
+pub(super) fn log(stored: Vec<Option<Payload>>) -> Log {
+    let mut log = Log::default();
+    for part in stored
+        .into_iter()
+        .filter_map(|part| part?.decode::<Log>().ok())
+    {
+        log.append(part.start, &part.text);
+    }
+    log.trim();
+    log
 }

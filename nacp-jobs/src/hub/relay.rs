@@ -1,20 +1,16 @@
-//! What a running attempt sends: status, progress, parts, checkpoints and log text (specification, 16.1.5 and 16.3.5).
+//! What a running attempt sends: status, progress and parts (specification, 16.1.5).
 
-use nacp_link::{Answer, Requested, RunningId, Tell, Token};
+use nacp_link::{Answer, RunningId, Tell, Token};
 use nacp_proto::Payload;
 
-use super::attempts::{PendingPart, Phase};
-use super::record::Field;
-use super::{Commit, Hub, Read};
-use crate::argument;
-use crate::controls::Operator;
-use crate::failure::Failure;
-use crate::history::JobStage;
+use super::Hub;
+use super::attempts::{Channel, PendingPart};
+use super::state::{Input, State};
 use crate::ids::{JobId, ReaderId};
 use crate::io::Io;
-use crate::readers::{Item, Receipt};
+use crate::owner::readers::{Item, Receipt};
 use crate::status::is_listable;
-use crate::wire::{self, Report, Status, detached};
+use crate::wire::{self, Status, detached};
 
 /// A worker sends one part at a time. This only bounds one that does not.
 const MAX_PARTS: usize = 1024;
@@ -34,7 +30,7 @@ impl Hub {
     ) {
         let attempt = self.attempts.get(&id);
         let progress = attempt.and_then(|attempt| attempt.progress.as_ref());
-        if let Some(update) = progress.or_else(|| self.table.get(id)?.record.progress()) {
+        if let Some(update) = progress.or_else(|| self.catalog.get(id)?.record.progress()) {
             io.progress(request, update);
         }
         if let Some(part) = attempt.and_then(|attempt| attempt.parts.front()) {
@@ -43,22 +39,25 @@ impl Hub {
     }
 
     pub(super) fn handle_progress(&mut self, io: &mut Io, id: JobId, update: &Payload) {
-        let (Some(attempt), Some(record)) = (self.attempts.get_mut(&id), self.table.record_mut(id))
+        let (Some(attempt), Some(record)) =
+            (self.attempts.get_mut(&id), self.catalog.record_mut(id))
         else {
             return;
         };
+        // What callers are slow to read must not stay charged to the worker.
+        let update = &detached(update);
         self.readers.progress(io, id, update);
         attempt.progress = Some(update.clone());
         if is_listable(update) {
             (record.progress, attempt.is_progress_unsaved) =
-                (Some(Box::new([detached(update)])), true);
+                (Some(Box::new([update.clone()])), true);
         }
     }
 
     pub(super) fn save_progress(&mut self) {
         for (id, attempt) in &mut self.attempts {
             if std::mem::take(&mut attempt.is_progress_unsaved)
-                && let Some(job) = self.table.get(*id)
+                && let Some(job) = self.catalog.get(*id)
             {
                 self.store.save(*id, &job.record);
             }
@@ -87,16 +86,19 @@ impl Hub {
             return;
         };
         attempt.next_part = status.next_part.unwrap_or(attempt.next_part);
-        if let Phase::Attached { is_accepted, .. } = &mut attempt.phase
+        (attempt.is_witnessed, attempt.is_sole_suspect) = (true, None);
+        self.scheduler.deliver(&attempt.worker, &mut attempt.claim);
+        if let Channel::Attached { is_accepted, .. } = &mut attempt.channel
             && !std::mem::replace(is_accepted, true)
             && self.mailboxes.contains_key(&id)
         {
             self.schedule(id);
         }
-        match (self.table.get(id).map(|job| job.stage()), status.is_paused) {
-            (Some(JobStage::Running), true) => self.set_stage(io, id, JobStage::Paused, None),
-            (Some(JobStage::Paused), false) => self.set_running(io, id),
-            _ => {}
+        if status.is_paused {
+            self.apply(io, id, Input::Pause);
+        } else if self.catalog.state(id) == Some(State::Paused) {
+            self.restart_timeout(io, id);
+            self.apply(io, id, Input::Resume);
         }
     }
 
@@ -127,7 +129,7 @@ impl Hub {
         attempt.received_parts = attempt.next_part;
         let item = Item {
             token: Token(io.next_id()),
-            payload: payload.clone(),
+            payload: detached(payload),
             number: Some(number),
         };
         if attempt.parts.is_empty() {
@@ -155,7 +157,7 @@ impl Hub {
 
     /// Lets the worker continue once a part has been consumed, and offers the next.
     pub(super) fn relay_parts(&mut self, io: &mut Io, id: JobId) {
-        let (Some(attempt), Some(job)) = (self.attempts.get_mut(&id), self.table.get(id)) else {
+        let (Some(attempt), Some(job)) = (self.attempts.get_mut(&id), self.catalog.get(id)) else {
             return;
         };
         while let Some(part) = attempt.parts.front()
@@ -179,65 +181,5 @@ impl Hub {
         for id in streaming.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.relay_parts(io, id);
         }
-    }
-
-    pub(crate) fn handle_report(&mut self, request: &Requested) -> Result<(), Answer> {
-        self.check_store()?;
-        if let Some(worker) = self.workers.change(&request.from) {
-            worker.silent_ticks = 0;
-        }
-        let mut items = request.payload.items();
-        let (report, checkpoint): (Report, _) = (
-            argument::decode(&items.next().unwrap_or_default())?,
-            items.next(),
-        );
-        let mut answer = Answer::not_ok(wire::SUPERSEDED, Payload::empty());
-        if let Some(id) = self.current_attempt(&request.from, &report.key)
-            && let Some(attempt) = self.attempts.get_mut(&id)
-            && let Some(record) = self.table.record_mut(id)
-        {
-            if !report.log.is_empty() && attempt.log.is_none() {
-                self.store.read(
-                    id,
-                    record,
-                    &[Field::Log],
-                    Read::Report(id, attempt.number, Box::new(request.clone())),
-                );
-                return Ok(());
-            }
-            let fits = self
-                .config
-                .check_size("checkpoint", checkpoint.as_ref().map_or(0, Payload::len));
-            let has_checkpoint = checkpoint.is_some() && fits.is_ok();
-            if report.sequence > record.reports {
-                record.reports = report.sequence;
-                if let Some(log) = attempt.log.as_mut().filter(|_| !report.log.is_empty()) {
-                    log.append(report.skipped, &report.log);
-                    log.trim();
-                    self.store
-                        .set(id, record, Field::Log, Some(wire::encode(log)));
-                }
-                if has_checkpoint {
-                    (record.parts, record.losses) = (report.parts, 0);
-                    self.store.set(id, record, Field::Checkpoint, checkpoint);
-                }
-                attempt.is_progress_unsaved = false;
-                self.store.save(id, record);
-            }
-            if has_checkpoint {
-                let commit = Commit::Checkpoint(id, request.running.clone());
-                self.store.after_commit(commit);
-                return Ok(());
-            }
-            answer = fits.map_or_else(
-                |error| Failure::new(error).answer("limit-reached"),
-                |()| ok(),
-            );
-        }
-        self.store.after_commit(Commit::Respond(
-            Operator::Remote(request.running.clone()),
-            answer,
-        ));
-        Ok(())
     }
 }

@@ -5,16 +5,21 @@ use std::collections::VecDeque;
 use hashbrown::HashMap;
 use nacp_proto::Payload;
 
-use super::record::{Field, META, Meta, Record, record_key};
+use super::record::{Field, META, Meta, Record, chunk_key, record_key};
 use crate::effect::Effect;
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer, backoff};
 use crate::journal::{Journal, RETRY};
+use crate::log::{Log, MAX_BYTES};
 use crate::wire::encode;
 
 /// A batch of reads ends once it has so many keys or bytes.
 const BATCH_KEYS: usize = 256;
 const BATCH_BYTES: u64 = 16 << 20;
+
+/// A log that fits in a page is as cheap to rewrite as to append to.
+const SHORT_LOG: usize = 4096;
+const MAX_CHUNKS: u8 = 64;
 
 #[derive(Debug)]
 enum Value {
@@ -108,7 +113,50 @@ impl<C, R> Store<C, R> {
         record.sizes[field as usize] = value
             .as_ref()
             .map_or(0, |value| u32::try_from(value.len()).unwrap_or(u32::MAX));
-        let key = field.key(id);
+        self.put(field.key(id), value);
+    }
+
+    /// Adds text to `log`, which is the job's stored one. The record must be [saved](Self::save) too.
+    pub(super) fn append_log(
+        &mut self,
+        id: JobId,
+        record: &mut Record,
+        log: &mut Log,
+        skipped: u64,
+        text: String,
+    ) {
+        log.append(skipped, &text);
+        let (count, bytes) = record.chunks.unwrap_or_default();
+        let bytes = text.len().saturating_add(bytes as usize);
+        if log.text.len() <= SHORT_LOG || count >= MAX_CHUNKS || bytes > MAX_BYTES {
+            return self.rewrite_log(id, record, log);
+        }
+        let chunk = Log {
+            start: skipped,
+            text,
+        };
+        self.put(chunk_key(id, count), Some(encode(&chunk)));
+        record.chunks = Some((count + 1, bytes as u32));
+        // An earlier release would not read the chunk.
+        if self.meta.format < 2 {
+            self.meta.format = 2;
+            self.save_meta();
+        }
+    }
+
+    pub(super) fn rewrite_log(&mut self, id: JobId, record: &mut Record, log: &mut Log) {
+        log.trim();
+        self.delete_chunks(id, record);
+        self.set(id, record, Field::Log, Some(encode(log)));
+    }
+
+    fn delete_chunks(&mut self, id: JobId, record: &mut Record) {
+        for index in 0..record.chunks.take().unwrap_or_default().0 {
+            self.put(chunk_key(id, index), None);
+        }
+    }
+
+    fn put(&mut self, key: Vec<u8>, value: Option<Payload>) {
         if self.pinned.contains_key(&key) {
             self.barrier = self.reads.len();
         }
@@ -119,6 +167,7 @@ impl<C, R> Store<C, R> {
         for field in Field::INPUTS.into_iter().chain(Field::OUTPUTS) {
             self.set(id, record, field, None);
         }
+        self.delete_chunks(id, record);
         self.journal.put(record_key(id), None);
     }
 
@@ -131,16 +180,32 @@ impl<C, R> Store<C, R> {
     }
 
     pub(super) fn read(&mut self, id: JobId, record: &Record, fields: &[Field], read: R) {
-        let values = fields.iter().map(|field| {
-            if record.size(*field) == 0 {
+        let entries = fields
+            .iter()
+            .map(|field| (field.key(id), record.size(*field)));
+        self.read_entries(entries, read);
+    }
+
+    /// Reads the values that [`log`](super::record::log) joins.
+    pub(super) fn read_log(&mut self, id: JobId, record: &Record, read: R) {
+        let (count, bytes) = record.chunks.unwrap_or_default();
+        let size = || u64::from(bytes) / u64::from(count) + 1;
+        let chunks = (0..count).map(|index| (chunk_key(id, index), size()));
+        let start = (Field::Log.key(id), record.size(Field::Log));
+        self.read_entries(std::iter::once(start).chain(chunks), read);
+    }
+
+    /// Each entry is a key and its size, which is 0 if it is absent.
+    fn read_entries(&mut self, entries: impl Iterator<Item = (Vec<u8>, u64)>, read: R) {
+        let values = entries.map(|(key, size)| {
+            if size == 0 {
                 return Value::Known(None);
             }
-            let key = field.key(id);
             if let Some(value) = self.journal.uncommitted(&key) {
                 return Value::Known(value.clone());
             }
             *self.pinned.entry(key.clone()).or_default() += 1;
-            Value::Stored(key, record.size(*field))
+            Value::Stored(key, size)
         });
         self.reads.push_back((read, values.collect()));
     }

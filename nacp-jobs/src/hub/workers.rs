@@ -1,10 +1,11 @@
-//! A hub's workers and their slots.
+//! A hub's workers, and the state of their leases.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use nacp_proto::{AppId, Text};
 
-use crate::history::WorkerInfo;
+use super::scheduler::{Presence, Scheduler};
+use super::timeouts::STALL;
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Outstanding, Timer};
 use crate::wire::RESEND_DELAY;
@@ -20,18 +21,6 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Slots {
-    pub(super) limit: u64,
-    pub(super) used: u64,
-    /// Superseded attempts that are still running.
-    pub(super) stale: u64,
-    /// Whether the worker has refused an attempt since the last tick.
-    pub(super) has_refused: bool,
-    /// The load under which the worker is listed as free.
-    listed: Option<u64>,
-}
-
-#[derive(Debug, Default)]
 pub(super) struct Worker {
     /// As of its last response to `NApp.lease`.
     pub(super) kind: Option<Kind>,
@@ -40,7 +29,15 @@ pub(super) struct Worker {
     /// Whether it has listed its attempts since anything happened that can leave one behind.
     pub(super) is_synced: bool,
     pub(super) is_accepting: bool,
+    /// Whether it stops an attempt that has timed out without releasing it.
+    pub(super) can_stop: bool,
     pub(super) silent_ticks: u32,
+    /// Its link's activity at the last tick.
+    pub(super) activity: Option<u64>,
+    /// When it last responded to `NApp.lease`, when it was first asked since, and whether it has been unreachable since.
+    heard_at: u64,
+    pub(super) asked_at: Option<u64>,
+    pub(super) was_unreachable: bool,
     pub(super) lease: Option<Outstanding>,
     pub(super) wants_list: bool,
     /// Whether a timer will make the hub list its attempts again.
@@ -48,15 +45,29 @@ pub(super) struct Worker {
     pub(super) release: Vec<Text>,
     /// The keys in its last list that were not current.
     pub(super) stale: BTreeSet<Text>,
-    pub(super) slots: BTreeMap<Text, Slots>,
     pub(super) attempts: BTreeSet<JobId>,
     /// The attempts with a request or a signal to send.
     pub(super) ready: BTreeSet<JobId>,
 }
 
 impl Worker {
-    const fn takes_work(&self) -> bool {
-        self.is_reachable && self.is_accepting && self.silent_ticks < 2
+    const fn presence(&self) -> Presence {
+        match self.is_reachable && self.is_accepting && self.silent_ticks < 2 {
+            false => Presence::Absent,
+            true if self.is_synced => Presence::Ready,
+            true => Presence::Syncing,
+        }
+    }
+
+    /// Notes a response to `NApp.lease`. Returns for how long the worker was out of contact, if it was.
+    pub(super) fn note_response(&mut self, now: u64) -> u64 {
+        let is_late = self.asked_at.take().is_some_and(|at| now - at > STALL);
+        let heard_at = std::mem::replace(&mut self.heard_at, now);
+        self.silent_ticks = 0;
+        match std::mem::take(&mut self.was_unreachable) || is_late {
+            true => now - heard_at,
+            false => 0,
+        }
     }
 
     /// Sends the worker nothing else until it has listed its attempts again.
@@ -90,8 +101,6 @@ impl Worker {
 pub(super) struct Workers {
     all: BTreeMap<AppId, Worker>,
     changed: BTreeSet<AppId>,
-    /// For each name, the workers with a free slot, by load.
-    free: BTreeMap<Text, BTreeSet<(u64, AppId)>>,
     /// Worker, job name and attempt key.
     orphans: VecDeque<(AppId, Text, Text)>,
 }
@@ -125,34 +134,24 @@ impl Workers {
         self.changed.pop_first()
     }
 
-    pub(super) fn least_loaded(&self, name: &str) -> Option<AppId> {
-        Some(self.free.get(name)?.first()?.1.clone())
+    pub(super) fn attempts_of(&self, app: &AppId) -> BTreeSet<JobId> {
+        let worker = self.all.get(app);
+        worker
+            .map(|worker| worker.attempts.clone())
+            .unwrap_or_default()
     }
 
-    /// Takes a worker's changes into account, and adds the names for which it has a free slot to `names`.
-    pub(super) fn update(&mut self, app: &AppId, names: &mut BTreeSet<Text>) {
+    /// Passes a worker's changes on to the scheduler, and forgets a worker that has left.
+    pub(super) fn update(&mut self, app: &AppId, scheduler: &mut Scheduler) {
         self.changed.remove(app);
-        let Some(worker) = self.all.get_mut(app) else {
-            return;
-        };
-        let is_usable = worker.takes_work() && worker.is_synced;
-        for (name, slots) in &mut worker.slots {
-            let load = Some(slots.used + slots.stale)
-                .filter(|load| is_usable && !slots.has_refused && *load < slots.limit);
-            if load == slots.listed {
-                continue;
+        match self.all.get(app) {
+            Some(worker) if worker.is_reachable || !worker.attempts.is_empty() => {
+                scheduler.set_presence(app, worker.presence());
             }
-            let free = self.free.entry(name.clone()).or_default();
-            if let Some(before) = std::mem::replace(&mut slots.listed, load) {
-                free.remove(&(before, app.clone()));
+            Some(_) | None => {
+                self.all.remove(app);
+                scheduler.forget(app);
             }
-            if let Some(load) = load {
-                free.insert((load, app.clone()));
-                names.insert(name.clone());
-            }
-        }
-        if !worker.is_reachable && worker.attempts.is_empty() {
-            self.all.remove(app);
         }
     }
 
@@ -181,19 +180,5 @@ impl Workers {
     pub(super) fn stop_orphans(&mut self, app: &AppId, mut stop: impl FnMut(&Text, &Text) -> bool) {
         self.orphans
             .retain(|(worker, name, key)| worker != app || !stop(name, key));
-    }
-
-    pub(super) fn describe(&self, name: &str) -> Vec<WorkerInfo> {
-        let workers = self.all.iter().filter_map(|(app, worker)| {
-            let slots = worker.slots.get(name)?;
-            Some(WorkerInfo {
-                app: app.clone(),
-                running: slots.used + slots.stale,
-                slots: if worker.takes_work() { slots.limit } else { 0 },
-            })
-        });
-        workers
-            .filter(|worker| worker.running + worker.slots > 0)
-            .collect()
     }
 }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use nacp_proto::{MessageId, Payload, Text};
+use nacp_proto::{AppId, MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
 
 use super::encode;
 use crate::history::JobRecord;
@@ -29,6 +30,9 @@ pub(crate) struct Lease {
     pub(crate) lease_ms: u64,
     pub(crate) release: Vec<Text>,
     pub(crate) list: bool,
+    /// The attempts that have exceeded their timeout.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stop: Vec<Text>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -37,6 +41,8 @@ pub(crate) struct Leased {
     pub(crate) is_accepting: bool,
     #[serde(default)]
     pub(crate) attempts: Vec<Held>,
+    #[serde(default)]
+    pub(crate) can_stop: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,7 +54,7 @@ pub(crate) struct Held {
 }
 
 /// The first item of the payload of `NApp.report`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) key: Text,
     pub(crate) sequence: u64,
@@ -58,6 +64,11 @@ pub(crate) struct Report {
     pub(crate) log: String,
     #[serde(default)]
     pub(crate) skipped: u64,
+    /// The text that follows report `sequence`, for readers only. A later report repeats it as `log`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) draft: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) redrawn: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -75,6 +86,19 @@ pub fn enqueue(name: &str, key: &str, argument: Payload) -> Payload {
         }),
         argument,
     ])
+}
+
+/// Returns the key under which a hub stores the job of a request that has none.
+pub fn derived_key(caller: &AppId, request: &MessageId) -> Text {
+    derive_id(caller.as_str().as_bytes(), &request.to_text()).to_text()
+}
+
+pub(crate) fn derive_id(namespace: &[u8], name: &str) -> MessageId {
+    let hash = Sha256::new_with_prefix(namespace)
+        .chain_update([0xff])
+        .chain_update(name)
+        .finalize();
+    MessageId::from_uuid_bytes(std::array::from_fn(|index| hash[index]))
 }
 
 /// The argument of [`LOG`](super::LOG) and [`RETRY`](super::RETRY).

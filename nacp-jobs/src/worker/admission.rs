@@ -8,13 +8,14 @@ use nacp_proto::{AppId, Payload, Signal, Text};
 use super::job::{Job, may_pin_buffer};
 use super::state::{Input, State};
 use super::{Phase, Worker, shutting_down};
-use crate::access;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Purpose, after};
-use crate::keyed::Keyed;
-use crate::readers::Ending;
+use crate::owner::access;
+use crate::owner::admission::{self, Admission, Found};
+use crate::owner::keyed::Keyed;
+use crate::owner::readers::Ending;
 use crate::record::{FORMAT, Header, Unfinished, Verdict};
 use crate::wire::{self, Holding, Locate, Located, Mode, detached};
 
@@ -53,11 +54,7 @@ impl Worker {
     fn can_answer(&self, io: &Io, app: &AppId, name: &Text, key: Option<&Text>) -> bool {
         key.is_some_and(|key| {
             let key = access::scoped(io, app, name.clone(), key.clone());
-            match self
-                .by_key
-                .find(&self.jobs, &key)
-                .and_then(|id| self.jobs.get(&id))
-            {
+            match self.find(&key).and_then(|id| self.jobs.get(&id)) {
                 Some(job) => job.handler.is_some(),
                 None => self.retention.find(&key).is_some(),
             }
@@ -98,42 +95,35 @@ impl Worker {
         request: &Requested,
         keyed: Keyed,
     ) -> Result<(), Answer> {
-        if keyed.mode == Some(Mode::Abort) {
-            self.authorize(io, &request.from, JobAction::Control, &keyed.key)?;
-        }
-        let may_watch = self.authorize(io, &request.from, JobAction::Watch, &keyed.key);
-        if let Some(id) = self.by_key.find(&self.jobs, &keyed.key) {
-            may_watch?;
-            return self.join(io, id, request, &keyed);
-        }
         let has_run = self.retention.has_discarded(&keyed.submission);
-        match self.retention.find(&keyed.key) {
-            Some(outcome) if !keyed.replaces(&outcome.as_previous(&keyed, io.now, has_run)) => {
-                may_watch?;
-                let summary = &outcome.record.summary;
-                keyed.check_argument(summary.digest)?;
-                let reports =
-                    (summary.verdict != Verdict::Succeeded).then_some(Purpose::Report(outcome.id));
-                let reader = self.readers.attach(io, outcome.id, request, Some(true));
-                self.readers.end(
-                    reader,
-                    Ending {
-                        answer: outcome.answer(),
-                        parts: summary.parts,
-                        reports,
-                    },
-                );
-                Ok(())
-            }
-            None if keyed.digest.is_none() => {
-                may_watch?;
-                Err(keyed.not_found())
-            }
-            None if has_run || keyed.mode == Some(Mode::Join) => {
-                may_watch.and_then(|()| Err(failure::expired()))
-            }
-            Some(_) | None => self.create(io, request, keyed),
+        let found = match self.find(&keyed.key) {
+            Some(id) => Found::Unfinished(id, self.jobs.get(&id).and_then(|job| job.digest)),
+            None => match self.retention.find(&keyed.key) {
+                Some(outcome) => {
+                    Found::Finished(outcome.id, outcome.as_previous(&keyed, io.now, has_run))
+                }
+                None => Found::Nothing { has_run },
+            },
+        };
+        let allows = |action| self.may(io, &request.from, action, &keyed.key);
+        match admission::decide(&keyed, found, allows)? {
+            Admission::Join(id) => self.join(io, id, request, &keyed),
+            Admission::Read(id) => self.read_outcome(io, id, request),
+            Admission::Start(_) => self.create(io, request, keyed),
         }
+    }
+
+    fn read_outcome(&mut self, io: &mut Io, id: JobId, request: &Requested) -> Result<(), Answer> {
+        let outcome = self.retention.get(id).ok_or_else(failure::expired)?;
+        let summary = &outcome.record.summary;
+        let ending = Ending {
+            answer: outcome.answer(),
+            parts: summary.parts,
+            reports: (summary.verdict != Verdict::Succeeded).then_some(Purpose::Report(id)),
+        };
+        let reader = self.readers.attach(io, id, request, Some(true));
+        self.readers.end(reader, ending);
+        Ok(())
     }
 
     fn join(
@@ -144,8 +134,11 @@ impl Worker {
         keyed: &Keyed,
     ) -> Result<(), Answer> {
         let job = self.jobs.get_mut(&id).ok_or_else(failure::expired)?;
-        keyed.check_argument(job.digest)?;
         let reader = self.readers.attach(io, id, request, Some(true));
+        let first = job.header.submission.as_ref();
+        if *first.map_or(&job.header.id, |first| &first.0) == keyed.submission.0 {
+            self.readers.set_creator(reader);
+        }
         let may_control = job.allows(io, &request.from, JobAction::Control, true);
         self.readers.set_read_only(reader, !may_control);
         if let Some(progress) = job.progress() {
@@ -179,7 +172,6 @@ impl Worker {
     }
 
     fn create(&mut self, io: &mut Io, request: &Requested, keyed: Keyed) -> Result<(), Answer> {
-        self.authorize(io, &request.from, JobAction::Start, &keyed.key)?;
         self.check_capacity(request, &keyed.key.name)?;
         let mut record = self.record(io, request, keyed.argument.clone());
         record.header.submission = keyed.mode.map(|_| Box::new(keyed.submission.clone()));
@@ -207,26 +199,15 @@ impl Worker {
         Ok(())
     }
 
-    pub(super) fn authorize(
-        &self,
-        io: &Io,
-        app: &AppId,
-        action: JobAction,
-        key: &JobKey,
-    ) -> Result<(), Answer> {
-        let active = self
-            .by_key
-            .find(&self.jobs, key)
-            .and_then(|id| self.jobs.get(&id));
+    pub(super) fn may(&self, io: &Io, app: &AppId, action: JobAction, key: &JobKey) -> bool {
+        let active = self.find(key).and_then(|id| self.jobs.get(&id));
         if active.is_some_and(|job| job.is_attempt_of(app)) {
-            return Ok(());
+            return true;
         }
         let owner = active
             .map(|job| &job.header.from)
             .or_else(|| self.retention.find(key)?.record.summary.from.as_ref());
         access::allows_by_key(io, app, action, key, owner)
-            .then_some(())
-            .ok_or_else(failure::forbidden)
     }
 
     pub(super) fn check_capacity(&self, request: &Requested, name: &Text) -> Result<(), Answer> {
@@ -253,13 +234,10 @@ impl Worker {
             ),
             ("max_jobs", self.by_key.len(), self.config.max_jobs),
         ];
-        match limits.into_iter().find(|(_, count, limit)| count >= limit) {
-            Some((option, _, limit)) => {
-                let error = format!("too many unfinished jobs: the worker's `{option}` is {limit}");
-                Err(Failure::new(error).unavailable().answer("limit-reached"))
-            }
-            None => Ok(()),
-        }
+        admission::check_limits(
+            "too many unfinished jobs: the worker's",
+            limits.map(|(option, count, limit)| (option, count as u64 + 1, limit as u64)),
+        )
     }
 
     pub(super) fn record(&self, io: &Io, request: &Requested, argument: Payload) -> Unfinished {
@@ -313,8 +291,8 @@ impl Worker {
         let holding = |key| {
             let key = access::scoped(io, app, name.clone(), key);
             match self.retention.find(&key) {
-                _ if self.authorize(io, app, JobAction::Watch, &key).is_err() => Holding::Unknown,
-                _ if self.by_key.find(&self.jobs, &key).is_some() => Holding::Active,
+                _ if !self.may(io, app, JobAction::Watch, &key) => Holding::Unknown,
+                _ if self.find(&key).is_some() => Holding::Active,
                 Some(outcome)
                     if outcome.record.summary.verdict == Verdict::Succeeded
                         && io.now < outcome.fresh_until =>

@@ -3,9 +3,9 @@
 use nacp_link::{Token, Undelivered};
 use nacp_proto::{AppId, Payload, Text};
 
+use super::unsent_log::UnsentLog;
 use crate::ids::JobId;
 use crate::io::{Io, Outstanding, Timer};
-use crate::log::Log;
 use crate::wire::RESEND_DELAY;
 
 #[derive(Debug, Default)]
@@ -13,9 +13,10 @@ pub(super) struct Attempt {
     /// The job's own key. The attempt key takes its place in the worker's index.
     pub(super) key: Text,
     pub(super) number: u32,
+    pub(super) via_gateway: bool,
     pub(super) sequence: u64,
     /// The log text and the checkpoints that wait for the next report.
-    pub(super) log: Log,
+    pub(super) log: UnsentLog,
     pub(super) checkpoints: Vec<Token>,
     /// The report that the hub has not answered, with the checkpoints in it.
     pub(super) report: Option<(Payload, Vec<Token>)>,

@@ -4,30 +4,33 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, JobAction, Requested, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Outcome, Payload, Text};
+use nacp_link::{Answer, JobAction, Requested, Undelivered};
+use nacp_proto::{AppId, Payload, Text};
 
 use super::attempt::Attempt;
 use super::job::Job;
 use super::state::{Input, State};
 use super::{Phase, Worker, shutting_down};
+use crate::argument;
 use crate::digest::Digest;
-use crate::failure::{self, Failure};
-use crate::ids::{JobId, RunId};
-use crate::io::{Alarm, Io, Purpose, Timer, is_transient};
-use crate::keyed::check_key;
-use crate::readers::Ending;
-use crate::wire::{self, Assignment, Held, Lease, Leased, Report};
-use crate::{access, argument};
+use crate::failure;
+use crate::ids::JobId;
+use crate::io::{Alarm, Io, Timer};
+use crate::owner::access;
+use crate::owner::keyed::check_key;
+use crate::wire::{Assignment, Held, Lease, Leased};
 
 /// The longest wait for a hub's next `NApp.lease`, which also bounds how long a departed hub is remembered.
 const MAX_SILENCE: Duration = Duration::from_secs(60);
+const MIN_SILENCE: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Hubs {
     /// By hub and attempt key.
     attempts: BTreeMap<(AppId, Text), JobId>,
-    silence: HashMap<AppId, Alarm>,
+    /// When to probe each hub, and at what interval.
+    silence: HashMap<AppId, (Alarm, Duration)>,
+    discarded_results: u64,
 }
 
 impl Hubs {
@@ -57,9 +60,7 @@ impl Worker {
         self.check_capacity(request, &job_key.name)?;
         job_key.key = key.clone();
         let entry = (hub.clone(), key);
-        if self.hubs.attempts.contains_key(&entry)
-            || self.by_key.find(&self.jobs, &job_key).is_some()
-        {
+        if self.hubs.attempts.contains_key(&entry) || self.find(&job_key).is_some() {
             return Err(Answer::not_ok("key-in-use", Payload::empty()));
         }
         let mut record = self.record(io, request, argument);
@@ -69,6 +70,7 @@ impl Worker {
         job.detail().attempt = Some(Box::new(Attempt {
             key: assignment.key,
             number: assignment.number,
+            via_gateway: io.node.here(hub).is_none(),
             ..Attempt::default()
         }));
         let id = self.insert_requested(io, request, job);
@@ -77,109 +79,14 @@ impl Worker {
         Ok(())
     }
 
-    fn attempt_mut(&mut self, id: JobId) -> Option<&mut Attempt> {
-        self.jobs.get_mut(&id)?.detail().attempt.as_deref_mut()
-    }
-
-    pub(crate) fn log(&mut self, io: &mut Io, run: RunId, text: &str) -> bool {
-        let Some((id, job)) = self.job_of(run) else {
-            return false;
-        };
-        let Some(attempt) = &mut job.detail().attempt else {
-            return false;
-        };
-        attempt.log.append(0, text);
-        attempt.throttle(io, id);
-        true
-    }
-
-    pub(super) fn report_checkpoint(&mut self, io: &mut Io, id: JobId, token: Token) {
-        match self.attempt_mut(id).filter(|attempt| !attempt.is_released) {
-            Some(attempt) => attempt.checkpoints.push(token),
-            None => io.settle(token, Err(Undelivered::Discarded)),
-        }
-        self.advance_attempt(io, id);
-    }
-
-    /// Sends an attempt's next report or, after the last one, its response.
-    pub(super) fn advance_attempt(&mut self, io: &mut Io, id: JobId) {
-        let Some(job) = self.jobs.get_mut(&id).filter(|job| job.attempt().is_some()) else {
-            return;
-        };
-        if job.attempt().is_some_and(|attempt| attempt.is_released) {
-            if !job.state.has_run() {
-                self.apply(io, id, Input::Discard);
-            }
-            return;
-        }
-        let has_ended = matches!(job.state, State::Committing | State::Suspended);
-        if send_report(io, id, job, has_ended) || !has_ended {
-            return;
-        }
-        let detail = job.detail();
-        let answer = detail
-            .answer
-            .clone()
-            .unwrap_or_else(|| shutting_down().rejected());
-        let ending = Ending {
-            answer,
-            parts: detail.next_part,
-            reports: None,
-        };
-        for reader in self.readers.ids(id) {
-            self.readers.end(reader, ending.clone());
-        }
-    }
-
-    pub(crate) fn handle_report_due(&mut self, io: &mut Io, id: JobId) {
-        if let Some(attempt) = self.attempt_mut(id) {
-            attempt.is_throttled = false;
-        }
-        self.advance_attempt(io, id);
-    }
-
-    pub(crate) fn handle_report_settled(
-        &mut self,
-        io: &mut Io,
-        id: JobId,
-        settlement: &Settlement,
-    ) {
-        let Some(attempt) = self.attempt_mut(id) else {
-            return;
-        };
-        attempt.request = None;
-        if let Settlement::Answered(answered) = settlement {
-            let failure = || Failure::read(&answered.response.payload);
-            match &answered.response.outcome {
-                Outcome::Ok => attempt.complete_report(io, Ok(())),
-                Outcome::NotOk { why } if why.as_deref() == Some(wire::SUPERSEDED) => {
-                    return self.release_attempt(io, id);
-                }
-                Outcome::NotOk { .. } if failure().is_temporary() => attempt.throttle(io, id),
-                Outcome::NotOk { why } => {
-                    let (key, error) = (attempt.key.as_str(), failure().error);
-                    tracing::warn!(
-                        key,
-                        why = why.as_deref(),
-                        error,
-                        "the hub refused a checkpoint"
-                    );
-                    attempt.complete_report(io, Err(Undelivered::Refused));
-                }
-            }
-        } else {
-            after_unanswered(io, id, attempt, settlement.undelivered());
-        }
-        self.advance_attempt(io, id);
-    }
-
     pub(crate) fn handle_lease(&mut self, io: &mut Io, hub: &AppId, lease: Lease) -> Leased {
-        let probe_at = io.after(Duration::from_millis(lease.lease_ms / 4).min(MAX_SILENCE));
-        io.set(
-            self.hubs.silence.entry(hub.clone()).or_default(),
-            Timer::HubSilent(hub.clone()),
-            Some(probe_at),
-        );
+        let interval = Duration::from_millis(lease.lease_ms / 4).clamp(MIN_SILENCE, MAX_SILENCE);
+        self.await_lease(io, hub, interval);
+        for key in lease.stop {
+            if let Some(id) = self.hubs.attempts.get(&(hub.clone(), key)) {
+                self.apply(io, *id, Input::TimeOut);
+            }
+        }
         for key in lease.release {
             if let Some(id) = self.hubs.attempts.get(&(hub.clone(), key)) {
                 self.release_attempt(io, *id);
@@ -201,17 +108,63 @@ impl Worker {
         Leased {
             is_accepting: self.phase == Phase::Serving,
             attempts: held.collect(),
+            can_stop: true,
         }
+    }
+
+    fn await_lease(&mut self, io: &mut Io, hub: &AppId, interval: Duration) {
+        let silence = self.hubs.silence.entry(hub.clone()).or_default();
+        silence.1 = interval;
+        let timer = Timer::HubSilent(hub.clone());
+        io.set(&mut silence.0, timer, Some(io.after(interval)));
     }
 
     pub(crate) fn handle_hub_silent(&mut self, io: &mut Io, hub: &AppId) {
-        self.hubs.silence.remove(hub);
-        if io.is_online(hub) {
-            io.probe(hub);
+        let silence = self.hubs.silence.remove(hub);
+        io.node.probe(io.now, hub);
+        // The lease request waits behind a large message, and only the probes tell the hub that this is arriving.
+        if let Some((_, interval)) = silence.filter(|_| io.node.is_receiving(io.now, hub)) {
+            self.await_lease(io, hub, interval);
         }
     }
 
-    fn release_attempt(&mut self, io: &mut Io, id: JobId) {
+    /// Stops the attempts whose hub cannot be reached again, now that `app` has refused this one for good.
+    pub(crate) fn handle_refused(&mut self, io: &mut Io, app: &AppId) {
+        let was_last_gateway = io.node.gateways().next().is_none()
+            && io.node.link(app).is_none_or(|link| link.is_gateway);
+        let cut_off = self.select(|job| {
+            let (hub, attempt) = (&job.header.from, job.attempt());
+            let is_behind = |attempt: &Attempt| was_last_gateway && attempt.via_gateway;
+            attempt.is_some_and(|attempt| hub == app || is_behind(attempt)) && !io.is_online(hub)
+        });
+        for id in cut_off {
+            self.give_up_attempt(io, id);
+        }
+    }
+
+    pub(crate) const fn discarded_results(&self) -> u64 {
+        self.hubs.discarded_results
+    }
+
+    /// Releases an attempt that its hub has not released.
+    fn give_up_attempt(&mut self, io: &mut Io, id: JobId) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        if let Some(token) = job.detail().on_response.take() {
+            io.settle(token, Err(Undelivered::Terminated));
+        }
+        let answer = job.detail().answer.as_ref();
+        if answer.is_some_and(|answer| answer.result().is_some()) && job.state == State::Committing
+        {
+            let key = job.attempt().map(|attempt| attempt.key.as_str());
+            tracing::warn!(job = %job.name, key, hub = %job.header.from, "discarding a result that the hub has not confirmed; the job may run again");
+            self.hubs.discarded_results += 1;
+        }
+        self.release_attempt(io, id);
+    }
+
+    pub(super) fn release_attempt(&mut self, io: &mut Io, id: JobId) {
         let Some(job) = self.jobs.get_mut(&id) else {
             return;
         };
@@ -224,14 +177,7 @@ impl Worker {
 
     pub(super) fn release_all_attempts(&mut self, io: &mut Io) {
         for id in std::mem::take(&mut self.hubs.attempts).into_values() {
-            if let Some(token) = self
-                .jobs
-                .get_mut(&id)
-                .and_then(|job| job.detail().on_response.take())
-            {
-                io.settle(token, Err(Undelivered::Terminated));
-            }
-            self.release_attempt(io, id);
+            self.give_up_attempt(io, id);
         }
     }
 
@@ -241,61 +187,4 @@ impl Worker {
             .attempts
             .remove(&(job.header.from.clone(), job.key.clone().unwrap_or_default()));
     }
-}
-
-/// Sends or repeats a report if one is due. Returns whether one is unanswered.
-fn send_report(io: &mut Io, id: JobId, job: &mut Job, has_ended: bool) -> bool {
-    let (hub, key, parts) = (
-        job.header.from.clone(),
-        job.key.clone().unwrap_or_default(),
-        job.header.parts,
-    );
-    let detail = job.detail();
-    let Some(attempt) = &mut detail.attempt else {
-        return false;
-    };
-    let is_log_due = !attempt.log.text.is_empty() && (has_ended || !attempt.is_throttled);
-    let is_new = attempt.report.is_none() && (is_log_due || !attempt.checkpoints.is_empty());
-    if is_new {
-        attempt.sequence += 1;
-        attempt.log.trim();
-        let (log, tokens) = (
-            std::mem::take(&mut attempt.log),
-            std::mem::take(&mut attempt.checkpoints),
-        );
-        let mut items = vec![wire::encode(&Report {
-            key,
-            sequence: attempt.sequence,
-            parts,
-            log: log.text,
-            skipped: log.start,
-        })];
-        items.extend(detail.checkpoint.clone().filter(|_| !tokens.is_empty()));
-        attempt.report = Some((Payload::array(&items), tokens));
-    }
-    if let Some((payload, _)) = &attempt.report
-        && attempt.request.is_none()
-        && (is_new || !attempt.is_throttled)
-    {
-        match io.call(
-            Purpose::AttemptReport(id),
-            &hub,
-            wire::REPORT,
-            payload.clone(),
-        ) {
-            Ok(request) => attempt.request = Some(request),
-            Err(nacp_link::Refused::Full) => attempt.throttle(io, id),
-            Err(nacp_link::Refused::Undelivered(reason)) => {
-                after_unanswered(io, id, attempt, Some(reason))
-            }
-        }
-    }
-    attempt.report.is_some()
-}
-
-fn after_unanswered(io: &mut Io, id: JobId, attempt: &mut Attempt, reason: Option<Undelivered>) {
-    if let Some(reason) = reason.filter(|reason| !is_transient(*reason)) {
-        attempt.complete_report(io, Err(reason));
-    }
-    attempt.throttle(io, id);
 }

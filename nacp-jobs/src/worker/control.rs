@@ -2,21 +2,22 @@
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, JobAction, RunningId, Undelivered};
-use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
+use nacp_proto::{AppId, Payload, Signal, Text};
 
 use super::Worker;
 use super::job::Job;
 use super::state::{Input, State};
-use crate::access;
-use crate::controls::Operator;
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
 use crate::journal::Waiter;
 use crate::mailbox::Mailbox;
+use crate::owner::access;
+use crate::owner::controls::{Operator, PendingControl};
 use crate::record::{ABORTED, Field};
 use crate::status::{JobInfo, JobState, is_listable};
+use crate::wire::Control;
 
 impl Worker {
     pub(crate) fn handle_signal(
@@ -115,8 +116,10 @@ impl Worker {
         key: Text,
     ) -> Result<(), Answer> {
         let key = &access::scoped(io, dispatcher, name, key);
-        self.authorize(io, dispatcher, JobAction::Control, key)?;
-        if let Some(id) = self.by_key.find(&self.jobs, key)
+        if !self.may(io, dispatcher, JobAction::Control, key) {
+            return Err(failure::forbidden());
+        }
+        if let Some(id) = self.find(key)
             && self
                 .readers
                 .of(id)
@@ -163,10 +166,11 @@ impl Worker {
         &mut self,
         io: &mut Io,
         app: &AppId,
-        request: &MessageId,
+        control: &Control,
         signal: Signal,
         operator: Operator,
     ) {
+        let request = &control.job;
         // A caller that has joined knows the job by the id of its own request.
         let found = self.jobs.iter().find(|(id, job)| {
             let is_meant = job.header.id == *request
@@ -195,12 +199,14 @@ impl Worker {
                 Failure::new(reason).of_kind(Failure::QUARANTINED).failed(),
             );
         }
-        self.signal(io, id, app, signal);
         if !is_abort && !is_pause {
+            self.signal(io, id, app, signal);
             return operator.respond(io, Answer::ok(Payload::null()));
         }
-        self.controls
-            .push(io, id, operator, is_abort, Timer::Control(id));
+        // The signal may end the job at once.
+        let pending = PendingControl::new(operator, control);
+        self.controls.push(io, id, pending, Timer::Control(id));
+        self.signal(io, id, app, signal);
         self.complete_controls(io, id);
     }
 

@@ -8,6 +8,7 @@ use crate::clock::WallClock;
 use crate::ids::{JobId, JobKey};
 use crate::io::{Io, Timer};
 use crate::journal::Journal;
+use crate::owner::access;
 use crate::record::{Field, Finished, Record, UPTIME};
 use crate::uptime::{Ledger, Uptime};
 use crate::wire::encode;
@@ -27,7 +28,9 @@ impl Worker {
         let remaining = self.uptime.remaining(record.summary.boot);
         let (id, expires) = (JobId(io.next_id()), io.after(remaining));
         let fresh_until = io.after(fresh).min(expires);
+        let from = record.summary.from.as_ref();
         self.retention.insert(Retained {
+            share: from.and_then(|app| access::principal(io, app)),
             id,
             key,
             record,
@@ -60,7 +63,7 @@ impl Worker {
 
     fn forget(&mut self, id: JobId) -> Option<JobKey> {
         let key = self.retention.remove(id)?.key;
-        if self.by_key.find(&self.jobs, &key).is_none() {
+        if self.find(&key).is_none() {
             self.store_discarded(&key);
         }
         Some(key)
@@ -70,7 +73,10 @@ impl Worker {
     pub(crate) fn handle_reported(&mut self, id: JobId) {
         if let Some(outcome) = self.retention.get_mut(id)
             && !std::mem::replace(&mut outcome.record.summary.is_reported, true)
-            && self.by_key.find(&self.jobs, &outcome.key).is_none()
+            && self
+                .by_key
+                .find(&outcome.key, |id| self.jobs.get(&id)?.job_key())
+                .is_none()
             && let Some(journal) = &mut self.journal
         {
             write_summary(journal, outcome);
@@ -85,11 +91,11 @@ impl Worker {
         self.clock = clock;
         for outcome in self.retention.iter_mut() {
             outcome.record.summary.until = clock.micros(outcome.fresh_until);
-            if let Some(journal) = self
-                .journal
-                .as_mut()
-                .filter(|_| self.by_key.find(&self.jobs, &outcome.key).is_none())
-            {
+            if let Some(journal) = self.journal.as_mut().filter(|_| {
+                self.by_key
+                    .find(&outcome.key, |id| self.jobs.get(&id)?.job_key())
+                    .is_none()
+            }) {
                 write_summary(journal, outcome);
             }
         }

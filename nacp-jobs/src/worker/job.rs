@@ -7,12 +7,12 @@ use nacp_proto::{AppId, Charge, Payload, Text};
 
 use super::attempt::Attempt;
 use super::state::State;
-use crate::access;
 use crate::digest::Digest;
 use crate::ids::{HandlerId, JobKey, RunId};
 use crate::io::Io;
 use crate::mailbox::Mailbox;
-use crate::record::{ABORTED, Finished, Header, Unfinished};
+use crate::owner::access;
+use crate::record::{ABORTED, Finished, Header, Unfinished, Verdict};
 use crate::wire::Status;
 
 /// Larger payloads have a receive buffer of their own.
@@ -179,6 +179,14 @@ impl Job {
 
     pub(super) const fn is_aborted(&self) -> bool {
         self.header.starts == ABORTED
+    }
+
+    pub(super) fn verdict(&self, answer: &Answer) -> Verdict {
+        match answer.result() {
+            Some(_) => Verdict::Succeeded,
+            None if self.is_aborted() => Verdict::Aborted,
+            None => Verdict::Failed,
+        }
     }
 
     pub(super) const fn is_unreadable(&self) -> bool {

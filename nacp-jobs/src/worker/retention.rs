@@ -3,15 +3,17 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashSet;
 use nacp_link::Answer;
-use nacp_proto::Payload;
+use nacp_proto::{AppId, Payload};
 
 use crate::config::Config;
 use crate::ids::{JobId, JobKey};
-use crate::keyed::{Keyed, Previous};
+use crate::owner::admission::Previous;
+use crate::owner::index::KeyIndex;
+use crate::owner::keyed::Keyed;
+use crate::owner::shares::Shares;
 use crate::record::{Finished, SubmissionId};
-use crate::shares::Shares;
 
 /// Submissions remembered after their outcomes have been discarded.
 const TOMBSTONES: usize = 16_384;
@@ -22,6 +24,7 @@ pub(super) struct Retained {
     pub(super) id: JobId,
     pub(super) key: JobKey,
     pub(super) record: Finished,
+    pub(super) share: Option<AppId>,
     /// Until when it answers unmarked requests. Earlier than `expires` only after a restart.
     pub(super) fresh_until: Instant,
     pub(super) expires: Instant,
@@ -55,7 +58,7 @@ impl Retained {
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     outcomes: BTreeMap<JobId, Box<Retained>>,
-    by_key: HashMap<JobKey, JobId>,
+    by_key: KeyIndex,
     shares: Shares<JobId>,
     tombstones: HashSet<SubmissionId>,
     tombstone_order: VecDeque<SubmissionId>,
@@ -63,7 +66,14 @@ pub(super) struct Retention {
 
 impl Retention {
     pub(super) fn find(&self, key: &JobKey) -> Option<&Retained> {
-        Some(self.outcomes.get(self.by_key.get(key)?)?)
+        self.get(
+            self.by_key
+                .find(key, |id| Some(self.get(id)?.key.clone()))?,
+        )
+    }
+
+    pub(super) fn get(&self, id: JobId) -> Option<&Retained> {
+        Some(self.outcomes.get(&id)?)
     }
 
     pub(super) fn get_mut(&mut self, id: JobId) -> Option<&mut Retained> {
@@ -84,23 +94,17 @@ impl Retention {
     }
 
     pub(super) fn insert(&mut self, outcome: Retained) {
-        self.shares.insert(
-            outcome.record.summary.from.as_ref(),
-            outcome.id,
-            outcome.bytes() as u64,
-        );
-        self.by_key.insert(outcome.key.clone(), outcome.id);
+        self.shares
+            .insert(outcome.share.as_ref(), outcome.id, outcome.bytes() as u64);
+        self.by_key.insert(&outcome.key, outcome.id);
         self.outcomes.insert(outcome.id, Box::new(outcome));
     }
 
     pub(super) fn remove(&mut self, id: JobId) -> Option<Box<Retained>> {
         let outcome = self.outcomes.remove(&id)?;
-        self.by_key.remove(&outcome.key);
-        self.shares.remove(
-            outcome.record.summary.from.as_ref(),
-            id,
-            outcome.bytes() as u64,
-        );
+        self.by_key.remove(&outcome.key, id);
+        self.shares
+            .remove(outcome.share.as_ref(), id, outcome.bytes() as u64);
         if let Some(submission) = &outcome.record.summary.submission
             && self.tombstones.insert(submission.clone())
         {

@@ -6,7 +6,7 @@ use nacp_link::{Answer, Refused, Tell, Token, Undelivered};
 use nacp_proto::Payload;
 
 use super::job::Job;
-use super::state::{Input, State};
+use super::state::{Input, State, Stop};
 use super::{Phase, Worker};
 use crate::effect::{Effect, Start};
 use crate::failure::{self, Failure};
@@ -14,7 +14,7 @@ use crate::ids::{HandlerId, JobId, RunId};
 use crate::io::{Io, Purpose};
 use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
-use crate::readers::{Item, Receipt};
+use crate::owner::readers::{Item, Receipt};
 use crate::record::Field;
 
 /// One execution of a handler. It holds a slot until it returns, even if it has responded early.
@@ -313,6 +313,7 @@ impl Worker {
         let Some((id, job)) = self
             .job_of(run)
             .filter(|(_, job)| job.attempt().is_none_or(|attempt| !attempt.is_released))
+            .filter(|(_, job)| job.state != State::Stopping(Stop::Timeout))
         else {
             return io.settle(token, Err(Undelivered::Discarded));
         };

@@ -5,6 +5,8 @@
 pub(super) enum Stop {
     Abort,
     Drain,
+    /// It is an attempt that has exceeded its timeout.
+    Timeout,
     Superseded,
     /// It was superseded, and requested again before it had stopped.
     Restart,
@@ -51,6 +53,7 @@ pub(super) enum Input {
     /// The worker shuts down, and the job is stored.
     Suspend,
     Supersede,
+    TimeOut,
     /// A caller has attached.
     Join,
     Succeed,
@@ -78,7 +81,9 @@ impl State {
             (S::Committing, I::Committed) => S::Finished,
 
             (S::Running | S::Paused | S::Stopping(_), I::Succeed)
-            | (S::Running | S::Paused | S::Stopping(Stop::Abort), I::Fail) => S::Committing,
+            | (S::Running | S::Paused | S::Stopping(Stop::Abort | Stop::Timeout), I::Fail) => {
+                S::Committing
+            }
             (S::Stopping(Stop::Drain), I::Fail) => S::Suspended,
             (S::Stopping(Stop::Superseded), I::Fail) => S::Discarded,
             (S::Stopping(Stop::Restart), I::Fail) => S::Queued,
@@ -90,6 +95,12 @@ impl State {
 
             (S::Running | S::Paused, I::Suspend) => S::Stopping(Stop::Drain),
             (S::Starting | S::Held, I::Suspend) => S::Suspended,
+
+            (S::Running | S::Paused | S::Stopping(Stop::Drain), I::TimeOut) => {
+                S::Stopping(Stop::Timeout)
+            }
+            // It has not started, so it is handed back.
+            (S::Queued | S::Held, I::TimeOut) => S::Discarded,
 
             (S::Stopping(Stop::Superseded), I::Join) => S::Stopping(Stop::Restart),
             (S::Committing | S::Stopping(Stop::Superseded), I::Supersede) => return None,
@@ -120,7 +131,7 @@ mod tests {
     fn the_transitions_are_those_of_the_table() {
         let inputs = [
             Enqueue, Isolate, Quarantine, Release, Slot, Committed, Pause, Resume, Abort, Suspend,
-            Supersede, Join, Succeed, Fail, Discard,
+            Supersede, TimeOut, Join, Succeed, Fail, Discard,
         ];
         let table = crate::table::render(State::AwaitingHandler, &inputs, State::on);
         assert!(

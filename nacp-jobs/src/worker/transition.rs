@@ -7,11 +7,12 @@ use super::job::Job;
 use super::state::{Input, State, Stop};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
+use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{Io, Purpose};
 use crate::journal::Waiter;
 use crate::mailbox::Interrupted;
-use crate::readers::Ending;
+use crate::owner::readers::Ending;
 use crate::record::{FORMAT, Finished, Summary, Verdict};
 use crate::wire::detached;
 
@@ -116,7 +117,7 @@ impl Worker {
                 let reason = match stop {
                     Stop::Abort => Interrupted::Aborted,
                     Stop::Drain => Interrupted::Cancelled(Undelivered::Terminated),
-                    Stop::Superseded | Stop::Restart => {
+                    Stop::Timeout | Stop::Superseded | Stop::Restart => {
                         Interrupted::Cancelled(Undelivered::Discarded)
                     }
                 };
@@ -182,18 +183,18 @@ impl Worker {
             job.detail().answer = Some(answer.clone());
             io.emit(Effect::Skipped { request, answer });
         }
+        if from == State::Stopping(Stop::Timeout) {
+            job.detail().answer = Some(failure::timed_out());
+        }
         let answer = job.detail().answer.clone()?;
-        let verdict = match answer.result() {
-            Some(_) => Verdict::Succeeded,
-            None if job.is_aborted() => Verdict::Aborted,
-            None => Verdict::Failed,
-        };
+        let verdict = job.verdict(&answer);
         if verdict == Verdict::Failed {
             let error = Failure::read(answer.payload()).error;
             tracing::warn!(job = %job.name, key = job.key.as_deref(), why = answer.why(), error, "job failed");
         }
         if job.attempt().is_some() {
             // Its hub commits the outcome, and then releases it.
+            self.controls.end(io, id, JobStage::of(verdict));
             return None;
         }
         if job.key.is_some() {
@@ -223,6 +224,10 @@ impl Worker {
                 .unavailable()
                 .rejected()
         });
+        if has_outcome {
+            self.controls
+                .end(io, id, JobStage::of(job.verdict(&answer)));
+        }
         let mut token = detail.on_response;
         match (key, detail.outcome.filter(|_| has_outcome)) {
             (Some(key), Some(outcome)) => {

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
+use nacp_jobs::wire::derived_key;
 use nacp_jobs::{CallId, JobState, Outcome, Placement, Submission};
 use nacp_link::{Refused, RunningId, Undelivered};
-use nacp_proto::{AppId, MessageId, Signal};
+use nacp_proto::{AppId, MessageId, Signal, Text};
 
 use super::{Driver, State};
 use crate::inbox::{CallStatus, Inbox, Item};
@@ -22,6 +23,7 @@ pub struct Call {
     inbox: Arc<Inbox>,
     /// Whether its signals can go straight to its one request.
     is_single_request: bool,
+    key: Option<Text>,
     cancels_on_drop: bool,
 }
 
@@ -49,13 +51,14 @@ impl Driver {
             id,
             inbox,
             is_single_request: submission.is_single_request(),
+            key: submission.request.key,
             cancels_on_drop: false,
         })
     }
 
     /// Queues a job or an ability call for any worker that declares it.
     pub fn dispatch(self: &Arc<Self>, submission: Submission, placement: Placement) -> Call {
-        let inbox = self.inbox(&submission);
+        let (inbox, key) = (self.inbox(&submission), submission.request.key.clone());
         let id = self.drive(|state, now| {
             let id = state.endpoint.dispatch(now, submission, placement);
             state.calls.insert(id, Arc::clone(&inbox));
@@ -66,6 +69,7 @@ impl Driver {
             id,
             inbox,
             is_single_request: false,
+            key,
             cancels_on_drop: false,
         }
     }
@@ -87,6 +91,12 @@ impl Call {
     /// Makes dropping the handle withdraw the request, unless it has been transmitted.
     pub const fn cancel_on_drop(&mut self) {
         self.cancels_on_drop = true;
+    }
+
+    /// Returns the job's key, or else the one under which a hub stores the latest request. `None` before the first request.
+    pub fn key(&self) -> Option<Text> {
+        let derived = || Some(derived_key(self.driver.app_id(), &self.status().request?.1));
+        self.key.clone().or_else(derived)
     }
 
     /// Returns the current status.

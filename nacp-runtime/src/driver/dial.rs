@@ -251,6 +251,7 @@ impl Redial {
             tracing::debug!(app = %self.app, %error, "cannot reconnect");
             if !self.backoff.may_heal(&error) {
                 tracing::warn!(app = %self.app, %error, "giving up reconnecting");
+                driver.drive(|state, now| state.endpoint.handle_refused(now, &self.app));
                 driver.lock().reconnectors.remove(&self.app);
                 return;
             }

@@ -9,12 +9,16 @@ use nacp_proto::AppId;
 
 use super::deferred::{Deferred, Wake};
 use super::{Driver, State};
+use crate::clock::wall_clock_at;
 use crate::inbox::{CallStatus, Item};
 use crate::run::Run;
 
 impl State {
     pub(super) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, deferred: &mut Deferred) {
         self.unsent = 0;
+        if driver.options.hub.is_some() {
+            self.endpoint.set_hub_clock(now, wall_clock_at(now));
+        }
         loop {
             while let Some(transmit) = self.node().poll_transmit() {
                 self.transmit(now, transmit, deferred);
@@ -187,6 +191,11 @@ impl State {
                 self.update_call(call, deferred, |status| {
                     (status.state, status.is_accepted) = (state, is_accepted)
                 });
+            }
+            Effect::Created { call, is_created } => {
+                if let Some(inbox) = self.calls.get(&call) {
+                    inbox.status.lock().is_created = Some(is_created);
+                }
             }
             Effect::Progress {
                 call,

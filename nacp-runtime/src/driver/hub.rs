@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Driver;
 use super::store::{guarded, to_bytes};
-use crate::clock::wall_clock;
+use crate::clock::wall_clock_at;
 
 /// The records loaded with one scan.
 const PAGE: usize = 16_384;
@@ -95,7 +95,7 @@ impl Driver {
             state.handlers.reserve(hub.entries());
             state
                 .endpoint
-                .start_hub(now, wall_clock(), hub.config.clone(), index);
+                .start_hub(now, wall_clock_at(now), hub.config.clone(), index);
         });
         let driver = Arc::clone(self);
         self.spawn(async move {
@@ -125,8 +125,11 @@ impl Driver {
         ability: &str,
         argument: &Payload,
     ) -> Result<Answer, Undelivered> {
-        self.operate(|endpoint, now, token| endpoint.call_hub(now, ability, argument, token))
-            .await
+        let calling = self.operate(|endpoint, now, token| {
+            endpoint.set_hub_clock(now, wall_clock_at(now));
+            endpoint.call_hub(now, ability, argument, token);
+        });
+        calling.await
     }
 
     fn fence(self: &Arc<Self>) {

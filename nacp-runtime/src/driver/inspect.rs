@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use nacp_jobs::wire::Control;
 use nacp_jobs::{Directory, Endpoint, Health, JobInfo, Member, MemberChange, MemberCursor};
 use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Token, Totals, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal};
@@ -148,6 +149,16 @@ impl Driver {
         signal: Signal,
     ) -> Result<Answer, Undelivered> {
         self.operate(|endpoint, now, token| endpoint.control(now, job, signal, token))
+            .await
+    }
+
+    /// As [`control`](Self::control), with everything that `NApp.steer` takes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the runtime shuts down first.
+    pub async fn control_with(self: &Arc<Self>, control: &Control) -> Result<Answer, Undelivered> {
+        self.operate(|endpoint, now, token| endpoint.control_with(now, control, token))
             .await
     }
 

@@ -92,6 +92,14 @@ impl Invocation {
         }
     }
 
+    /// Replaces the unfinished line after the end of the job's log at its hub, without waiting.
+    pub fn redraw_log(&self, line: &str) {
+        if let Ok(run) = self.job() {
+            self.driver
+                .drive_later(|state, now| state.endpoint.redraw_log(now, run, line));
+        }
+    }
+
     /// Returns why the handler should stop, if it should.
     pub fn interruption(&self) -> Option<Interrupted> {
         self.run.interrupted()

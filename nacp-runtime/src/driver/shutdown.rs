@@ -29,6 +29,12 @@ impl Driver {
         leaving.await
     }
 
+    /// Starts no more jobs, and waits at most `limit` for the running ones without interrupting them.
+    pub async fn finish_jobs(self: &Arc<Self>, limit: Duration) {
+        self.drive(|state, now| state.endpoint.stop_accepting(now));
+        self.within(limit, self.idle()).await;
+    }
+
     /// Starts no more jobs, interrupts the stored ones, and waits at most `limit` for all jobs.
     pub async fn drain(self: &Arc<Self>, limit: Duration) {
         self.drive(|state, now| state.endpoint.drain(now));

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use hashbrown::HashMap;
 use nacp_proto::AppId;
 
-/// Each caller's retained outcomes. `K` identifies one, and sorts the oldest first.
+/// Each [principal](super::access::principal)'s retained outcomes. `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
 pub(crate) struct Shares<K> {
     count: usize,
     bytes: u64,
-    /// The outcomes and bytes of each owner, which is `None` in a format 1 record.
+    /// The outcomes and bytes of each owner.
     owners: HashMap<Option<AppId>, (BTreeSet<K>, u64)>,
     /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
     by_count: BTreeSet<(Reverse<usize>, K)>,

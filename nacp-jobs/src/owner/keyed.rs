@@ -1,27 +1,17 @@
-//! Requests for keyed jobs, and when one replaces a retained outcome (specification, 15.3.7).
+//! Requests for keyed jobs (specification, 15.3.7).
 
 use nacp_link::{Answer, Requested};
 use nacp_proto::{Payload, Text};
 
+use super::access;
+use crate::argument;
 use crate::digest::Digest;
 use crate::failure;
 use crate::ids::JobKey;
 use crate::io::Io;
-use crate::record::{SubmissionId, Verdict};
+use crate::record::SubmissionId;
 use crate::submission::is_key;
 use crate::wire::{self, Mode, Resubmit};
-use crate::{access, argument};
-
-/// The retained outcome that a request finds under its key.
-pub(crate) struct Previous {
-    pub(crate) verdict: Verdict,
-    pub(crate) digest: Option<Digest>,
-    pub(crate) is_reported: bool,
-    /// Whether it no longer answers unmarked requests.
-    pub(crate) is_stale: bool,
-    /// Whether the request's submission has already started a job.
-    pub(crate) has_run: bool,
-}
 
 pub(crate) fn check_key(key: &str) -> Result<(), Answer> {
     if is_key(key) {
@@ -98,26 +88,5 @@ impl Keyed {
         self.digest
             .zip(digest)
             .is_some_and(|(ours, theirs)| ours != theirs)
-    }
-
-    pub(crate) fn check_argument(&self, digest: Option<Digest>) -> Result<(), Answer> {
-        if self.differs_from(digest) {
-            return Err(Answer::not_ok("key-in-use", Payload::empty()));
-        }
-        Ok(())
-    }
-
-    /// Returns whether this request starts a job in place of a retained outcome.
-    pub(crate) fn replaces(&self, previous: &Previous) -> bool {
-        let differs = self.differs_from(previous.digest);
-        match (self.mode, previous.verdict) {
-            (Some(Mode::Abort), Verdict::Failed) => !differs,
-            _ if previous.has_run => false,
-            (None, _) if previous.is_stale => true,
-            (None, Verdict::Failed | Verdict::Aborted) => previous.is_reported || differs,
-            (Some(Mode::Reattach), Verdict::Failed) => differs,
-            (Some(Mode::Retry | Mode::Resume), Verdict::Failed) => true,
-            _ => false,
-        }
     }
 }

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use super::catalog::Job;
 use super::record::{FORMAT, META, Meta, RECORDS, VALUES};
-use super::table::Job;
 use crate::ids::JobId;
 
 /// Why a hub cannot use a store.

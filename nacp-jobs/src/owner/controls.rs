@@ -8,9 +8,11 @@ use nacp_proto::Payload;
 
 use crate::effect::Effect;
 use crate::failure::Failure;
+use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
 use crate::status::JobState;
+use crate::wire::{Control, Ended, encode};
 
 /// How long an operator waits for a job to pause or end.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,15 +32,29 @@ impl Operator {
     }
 }
 
-/// A pause or an abort that has not taken effect.
+/// An operator that waits for a pause or an abort to take effect.
 #[derive(Debug)]
-struct PendingControl {
-    operator: Operator,
+pub(crate) struct PendingControl {
+    pub(crate) operator: Operator,
     is_abort: bool,
-    deadline: Instant,
+    reports_end: bool,
 }
 
 impl PendingControl {
+    pub(crate) fn new(operator: Operator, control: &Control) -> Self {
+        Self {
+            operator,
+            is_abort: control.kind == "abort",
+            reports_end: control.reports_end,
+        }
+    }
+
+    fn succeed(self, io: &mut Io, end: Option<JobStage>) {
+        let end = end.filter(|_| self.reports_end);
+        let payload = end.map_or_else(Payload::null, |stage| encode(&Ended { stage }));
+        self.operator.respond(io, Answer::ok(payload));
+    }
+
     fn time_out(self, io: &mut Io) {
         let error = match self.is_abort {
             true => "the abort was delivered, but the job has not stopped yet",
@@ -50,24 +66,13 @@ impl PendingControl {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Controls(HashMap<JobId, Vec<PendingControl>>);
+pub(crate) struct Controls(HashMap<JobId, Vec<(PendingControl, Instant)>>);
 
 impl Controls {
     /// [`complete`](Self::complete) must be called when `timer` fires.
-    pub(crate) fn push(
-        &mut self,
-        io: &mut Io,
-        id: JobId,
-        operator: Operator,
-        is_abort: bool,
-        timer: Timer,
-    ) {
+    pub(crate) fn push(&mut self, io: &mut Io, id: JobId, control: PendingControl, timer: Timer) {
         let deadline = io.after(CONTROL_TIMEOUT);
-        self.0.entry(id).or_default().push(PendingControl {
-            operator,
-            is_abort,
-            deadline,
-        });
+        self.0.entry(id).or_default().push((control, deadline));
         io.wake_after(CONTROL_TIMEOUT, timer);
     }
 
@@ -77,7 +82,14 @@ impl Controls {
         ids
     }
 
-    /// Responds to the operators whose command has taken effect or timed out. `state` returns `None` once the job has ended.
+    /// Responds to the operators of a job that has an outcome.
+    pub(crate) fn end(&mut self, io: &mut Io, id: JobId, stage: JobStage) {
+        for (control, _) in self.0.remove(&id).unwrap_or_default() {
+            control.succeed(io, Some(stage));
+        }
+    }
+
+    /// Responds to the operators whose command has taken effect or timed out. `state` returns `None` if the job is gone.
     pub(crate) fn complete(
         &mut self,
         io: &mut Io,
@@ -85,13 +97,13 @@ impl Controls {
         state: impl Fn() -> Option<JobState>,
         is_last: bool,
     ) {
-        for control in self.0.remove(&id).unwrap_or_default() {
+        for (control, deadline) in self.0.remove(&id).unwrap_or_default() {
             if state().is_none_or(|state| !control.is_abort && state != JobState::Runs) {
-                control.operator.respond(io, Answer::ok(Payload::null()));
-            } else if control.deadline <= io.now || is_last {
+                control.succeed(io, None);
+            } else if deadline <= io.now || is_last {
                 control.time_out(io);
             } else {
-                self.0.entry(id).or_default().push(control);
+                self.0.entry(id).or_default().push((control, deadline));
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::ids::{JobId, ReaderId};
 use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
 use crate::wire::{Status, encode};
 
-/// What may wait for a reader that is offline.
+/// What may wait for a reader that is offline or only watches.
 const MAX_ITEMS: usize = 64;
 const MAX_BYTES: usize = 4 << 20;
 
@@ -58,6 +58,11 @@ pub(crate) struct Reader {
 impl Reader {
     const fn is_keyed(&self) -> bool {
         self.is_joined.is_some()
+    }
+
+    /// Returns whether a handler waits for it. It must not wait for a bystander, or a caller that may never return.
+    fn sets_pace(&self, io: &Io) -> bool {
+        !self.is_keyed() || (io.is_online(&self.from) && !self.status.is_read_only)
     }
 
     /// Returns the part number that the caller must learn before anything else is sent.
@@ -152,7 +157,10 @@ impl Readers {
             from: request.from.clone(),
             request: request.id.clone(),
             is_joined,
-            status: Status::default(),
+            status: Status {
+                is_created: is_joined.map(|is_joined| !is_joined),
+                ..Status::default()
+            },
             is_status_due: false,
             is_status_in_flight: false,
             is_item_in_flight: false,
@@ -225,7 +233,7 @@ impl Readers {
                 .items
                 .back()
                 .is_some_and(|(item, _)| item.token == token)
-                && (!reader.is_keyed() || io.is_online(&reader.from))
+                && reader.sets_pace(io)
         })
     }
 
@@ -236,6 +244,7 @@ impl Readers {
         let status = Status {
             next_part: reader.status.next_part,
             is_read_only: reader.status.is_read_only,
+            is_created: reader.status.is_created,
             ..status
         };
         if reader.status != status {
@@ -250,6 +259,13 @@ impl Readers {
         }
     }
 
+    /// Notes that a reader has rejoined the job that its own submission started.
+    pub(crate) fn set_creator(&mut self, id: ReaderId) {
+        if let Some(reader) = self.all.get_mut(&id) {
+            reader.status.is_created = Some(true);
+        }
+    }
+
     pub(crate) fn offer_all(&mut self, io: &mut Io, job: JobId, item: &Item) {
         for id in self.ids(job) {
             self.offer(io, id, item);
@@ -260,7 +276,7 @@ impl Readers {
         let Some(reader) = self.all.get_mut(&id) else {
             return;
         };
-        let is_lagging = reader.is_keyed() && !io.is_online(&reader.from);
+        let is_lagging = !reader.sets_pace(io);
         if is_lagging && item.number.is_none() {
             io.progress(&reader.running, &item.payload);
             return;

@@ -59,3 +59,16 @@ pub(crate) fn allows(io: &Io, app: &AppId, access: JobAccess<'_>, is_attached: b
 pub(crate) fn may_start_unkeyed(io: &Io, app: &AppId, name: &str) -> bool {
     ruling(io, app, JobAccess::new(JobAction::Start, name, None, None)) != Some(false)
 }
+
+/// Returns whose share of the retained outcomes an app's jobs use: its credential's, or `None` if it has shown none.
+pub(crate) fn principal(io: &Io, app: &AppId) -> Option<AppId> {
+    if app == io.node.app_id() {
+        return Some(app.clone());
+    }
+    let rights = io.node.config().permissions();
+    rights.and_then(|rights| rights.principal(app)).or_else(|| {
+        // One credential can claim every id under its prefix.
+        let credential = || app.kind().unwrap_or_else(|| app.clone());
+        io.node.has_policy().then(credential)
+    })
+}

@@ -1,0 +1,172 @@
+//! What the end of an attempt costs its job and its worker (specification, 16.3.9 to 16.3.11). A job pays only for what it did.
+
+use std::time::Duration;
+
+use super::config::HubJob;
+use crate::history::AttemptEnd;
+use crate::record::Verdict;
+
+/// The losses without a checkpoint that make a job a suspect. One is usually a machine that died, whose jobs must not then
+/// resume one at a time.
+const SUSPICIOUS: u32 = 2;
+
+/// Why an attempt has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    Succeeded,
+    Aborted,
+    Failed,
+    /// Its argument or its result is unusable, so that another attempt would fail too.
+    Hopeless,
+    TimedOut,
+    /// Its worker was lost, and the job may be the only one that can have caused that.
+    Lost {
+        is_sole_suspect: bool,
+    },
+    /// Its worker drained, did not start it, or may no longer run it.
+    HandedOver,
+}
+
+/// What a job has used.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Tally {
+    pub(super) retries: u32,
+    /// Workers lost since the last checkpoint, as the sole suspect and otherwise.
+    pub(super) losses: u32,
+    pub(super) shared_losses: u32,
+}
+
+/// What a job may use.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Allowance<'a> {
+    pub(super) policy: Option<&'a HubJob>,
+    pub(super) max_losses: u32,
+    pub(super) is_aborted: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    Finish(Verdict),
+    Requeue,
+    /// After at least this delay.
+    Retry(Duration),
+}
+
+/// What an attempt has shown about its worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Evidence {
+    None,
+    Success,
+    Failure,
+}
+
+impl Cause {
+    pub(super) const fn end(self) -> AttemptEnd {
+        match self {
+            Self::Succeeded => AttemptEnd::Succeeded,
+            Self::Aborted => AttemptEnd::Aborted,
+            Self::Failed | Self::Hopeless => AttemptEnd::Failed,
+            Self::TimedOut => AttemptEnd::TimedOut,
+            Self::Lost { .. } => AttemptEnd::Lost,
+            Self::HandedOver => AttemptEnd::HandedOver,
+        }
+    }
+
+    pub(super) const fn evidence(self) -> Evidence {
+        match self {
+            Self::Succeeded => Evidence::Success,
+            // A machine on which everything hangs is as broken as one on which everything fails.
+            Self::Failed | Self::TimedOut => Evidence::Failure,
+            Self::Aborted | Self::Hopeless | Self::Lost { .. } | Self::HandedOver => Evidence::None,
+        }
+    }
+
+    /// Returns what the job has used afterwards, and what becomes of it.
+    pub(super) fn charge(self, mut tally: Tally, allowance: Allowance<'_>) -> (Tally, Next) {
+        let next = match self {
+            Self::Succeeded => Next::Finish(Verdict::Succeeded),
+            Self::Aborted => Next::Finish(Verdict::Aborted),
+            _ if allowance.is_aborted => Next::Finish(Verdict::Aborted),
+            Self::HandedOver => Next::Requeue,
+            Self::Lost { is_sole_suspect } if !is_sole_suspect => {
+                tally.shared_losses = tally.shared_losses.saturating_add(1);
+                Next::Requeue
+            }
+            Self::Lost { .. } => {
+                tally.losses = tally.losses.saturating_add(1);
+                match tally.losses < allowance.max_losses {
+                    true => Next::Requeue,
+                    false => Next::Finish(Verdict::Failed),
+                }
+            }
+            Self::Failed | Self::TimedOut => match allowance.policy {
+                Some(policy) if tally.retries < policy.retries => {
+                    tally.retries += 1;
+                    Next::Retry(policy.delay_before(tally.retries))
+                }
+                Some(_) | None => Next::Finish(Verdict::Failed),
+            },
+            Self::Hopeless => Next::Finish(Verdict::Failed),
+        };
+        (tally, next)
+    }
+}
+
+impl Tally {
+    /// Returns whether the job may be what kills its workers.
+    pub(super) const fn is_suspect(self) -> bool {
+        self.losses.saturating_add(self.shared_losses) >= SUSPICIOUS
+    }
+}
+
+/// Lengthens a delay by up to a quarter, so that jobs that have failed together do not return together.
+pub(super) fn jittered(delay: Duration, random: u16) -> Duration {
+    delay.saturating_add(delay.mul_f64(f64::from(random) / f64::from(u16::MAX) / 4.0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns what follows each of so many equal ends, with two retries and two losses allowed.
+    fn repeat(cause: Cause, is_aborted: bool) -> [Next; 3] {
+        let mut policy = HubJob::new("render");
+        policy.retries = 2;
+        let allowance = Allowance {
+            policy: Some(&policy),
+            max_losses: 2,
+            is_aborted,
+        };
+        let mut tally = Tally::default();
+        [(); 3].map(|()| {
+            let next;
+            (tally, next) = cause.charge(tally, allowance);
+            next
+        })
+    }
+
+    #[test]
+    fn a_job_pays_only_for_its_own_behaviour() {
+        let failed = Next::Finish(Verdict::Failed);
+        let [first, second] = [1, 2].map(|secs| Next::Retry(Duration::from_secs(secs)));
+        let lost = |is_sole_suspect| Cause::Lost { is_sole_suspect };
+        for (cause, expected) in [
+            (Cause::Failed, [first, second, failed]),
+            (Cause::TimedOut, [first, second, failed]),
+            (Cause::Hopeless, [failed; 3]),
+            (lost(true), [Next::Requeue, failed, failed]),
+            (lost(false), [Next::Requeue; 3]),
+            (Cause::HandedOver, [Next::Requeue; 3]),
+        ] {
+            assert_eq!(repeat(cause, false), expected, "{cause:?}");
+            assert_eq!(repeat(cause, true)[0], Next::Finish(Verdict::Aborted));
+        }
+    }
+
+    #[test]
+    fn jitter_adds_at_most_a_quarter_and_cannot_overflow() {
+        let delays = [0, u16::MAX].map(|random| jittered(Duration::from_secs(60), random));
+        assert_eq!(delays, [60, 75].map(Duration::from_secs));
+        assert_eq!(jittered(Duration::MAX, u16::MAX), Duration::MAX);
+    }
+}

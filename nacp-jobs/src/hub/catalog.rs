@@ -1,0 +1,314 @@
+//! A hub's jobs in memory, and the indexes over them.
+
+mod select;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hashbrown::HashMap;
+use nacp_proto::{AppId, MessageId, Text};
+
+use super::config::{HubConfig, HubJob};
+use super::record::{Field, Record};
+use super::state::State;
+use crate::history::JobStage;
+use crate::ids::{JobId, JobKey};
+use crate::io::{HubTimer, Io, Timer};
+use crate::owner::access;
+use crate::owner::index::KeyIndex;
+use crate::owner::pool::Pool;
+use crate::owner::shares::Shares;
+use crate::wire::Status;
+
+#[derive(Debug)]
+pub(super) struct Job {
+    pub(super) record: Record,
+    /// Whether callers may rely on its acceptance and on its abort, because they are committed.
+    pub(super) is_accepted: bool,
+    pub(super) is_abort_committed: bool,
+    state: State,
+    deadline: Option<u64>,
+    /// The bytes counted against a limit, and whose share an outcome uses.
+    bytes: u64,
+    share: Option<AppId>,
+    place: u64,
+    /// The latest submission date up to this job. The clock may have been set back since an earlier one.
+    latest: u64,
+}
+
+impl Job {
+    /// Wraps a committed record.
+    pub(super) fn new(mut record: Record) -> Box<Self> {
+        record.attempts.shrink_to_fit();
+        Box::new(Self {
+            is_accepted: true,
+            is_abort_committed: record.is_aborted,
+            state: State::restored(record.stage, record.current_attempt().is_some()),
+            deadline: None,
+            bytes: 0,
+            share: None,
+            place: 0,
+            latest: 0,
+            record,
+        })
+    }
+
+    pub(super) const fn state(&self) -> State {
+        self.state
+    }
+
+    pub(super) const fn stage(&self) -> JobStage {
+        self.state.stage()
+    }
+
+    pub(super) fn place(&self) -> Option<u64> {
+        (self.stage() == JobStage::Queued).then_some(self.place)
+    }
+
+    pub(super) fn status(&self) -> Status {
+        let waits = matches!(self.stage(), JobStage::Queued | JobStage::Delayed);
+        Status {
+            is_accepted: true,
+            is_stored: true,
+            is_aborted: self.is_abort_committed,
+            is_paused: self.stage() == JobStage::Paused,
+            place: waits.then(|| self.place.max(1)),
+            ..Status::default()
+        }
+    }
+
+    /// Orders outcomes by their expiry.
+    fn age(&self, id: JobId) -> (u64, JobId) {
+        (self.deadline.unwrap_or(0), id)
+    }
+}
+
+/// The jobs of one name.
+#[derive(Debug, Default)]
+struct Queue {
+    /// `None` if the name is only found in the store.
+    policy: Option<HubJob>,
+    queued: Pool,
+    others: BTreeMap<JobStage, BTreeSet<JobId>>,
+}
+
+impl Queue {
+    fn jobs(&self, stage: JobStage) -> &BTreeSet<JobId> {
+        const NONE: &BTreeSet<JobId> = &BTreeSet::new();
+        if stage == JobStage::Queued {
+            self.queued.queue()
+        } else {
+            self.others.get(&stage).unwrap_or(NONE)
+        }
+    }
+}
+
+/// What the unfinished jobs use of the limits.
+pub(super) struct Usage {
+    pub(super) jobs: u64,
+    pub(super) of_caller: u64,
+    pub(super) bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Catalog {
+    jobs: BTreeMap<JobId, Box<Job>>,
+    by_key: KeyIndex,
+    by_id: HashMap<MessageId, JobId>,
+    /// The unfinished jobs that each app has started.
+    by_caller: HashMap<AppId, BTreeSet<JobId>>,
+    deadlines: BTreeSet<(u64, JobId)>,
+    queues: BTreeMap<Text, Queue>,
+    /// The names whose queue positions have changed.
+    moved: BTreeSet<Text>,
+    outcomes: Shares<(u64, JobId)>,
+    unfinished: u64,
+    unfinished_bytes: u64,
+}
+
+impl Catalog {
+    pub(super) fn new(policies: &[HubJob]) -> Self {
+        let mut catalog = Self::default();
+        for job in policies {
+            let queue = catalog.queues.entry(Text::new(&job.name)).or_default();
+            queue.policy = Some(job.clone());
+        }
+        catalog
+    }
+
+    pub(super) fn get(&self, id: JobId) -> Option<&Job> {
+        Some(self.jobs.get(&id)?)
+    }
+
+    pub(super) fn get_mut(&mut self, id: JobId) -> Option<&mut Job> {
+        Some(self.jobs.get_mut(&id)?)
+    }
+
+    pub(super) fn state(&self, id: JobId) -> Option<State> {
+        Some(self.get(id)?.state)
+    }
+
+    pub(super) fn record_mut(&mut self, id: JobId) -> Option<&mut Record> {
+        Some(&mut self.get_mut(id)?.record)
+    }
+
+    pub(super) fn find(&self, key: &JobKey) -> Option<(JobId, &Job)> {
+        let key_of = |id| Some(self.get(id)?.record.job_key());
+        let id = self.by_key.find(key, key_of)?;
+        Some((id, self.get(id)?))
+    }
+
+    pub(super) fn find_id(&self, id: &MessageId) -> Option<(JobId, &Job)> {
+        let id = *self.by_id.get(id)?;
+        Some((id, self.get(id)?))
+    }
+
+    /// Returns the configured names, and those of the jobs that were in the store at the start.
+    pub(super) fn names(&self) -> impl Iterator<Item = &Text> {
+        self.queues.keys()
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.queues.contains_key(name)
+    }
+
+    pub(super) fn policy(&self, name: &str) -> Option<&HubJob> {
+        self.queues.get(name)?.policy.as_ref()
+    }
+
+    pub(super) fn usage(&self, caller: &AppId) -> Usage {
+        Usage {
+            jobs: self.unfinished,
+            of_caller: self.by_caller.get(caller).map_or(0, BTreeSet::len) as u64,
+            bytes: self.unfinished_bytes,
+        }
+    }
+
+    /// Returns the outcome to evict next, and the limit that requires it.
+    pub(super) fn excess(&self, config: &HubConfig) -> Option<(JobId, &'static str)> {
+        let excess = self
+            .outcomes
+            .excess(config.max_results, config.max_result_bytes);
+        excess.map(|((_, id), limit)| (id, limit))
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<u64> {
+        Some(self.deadlines.first()?.0)
+    }
+
+    pub(super) fn pop_due(&mut self, now: u64) -> Option<JobId> {
+        self.next_deadline().filter(|at| *at <= now)?;
+        Some(self.deadlines.pop_first()?.1)
+    }
+
+    /// Refreshes the queue positions of one name, and returns the jobs concerned. `None` once all are up to date.
+    pub(super) fn refresh_positions(&mut self, io: &mut Io) -> Option<Vec<JobId>> {
+        let name = self.moved.pop_first()?;
+        let queued = &mut self.queues.get_mut(&name)?.queued;
+        let places = queued.refresh_throttled(io, || Timer::Hub(HubTimer::Positions(name)));
+        let jobs = places.into_iter().filter_map(|(id, place)| {
+            self.jobs.get_mut(&id)?.place = place;
+            Some(id)
+        });
+        Some(jobs.collect())
+    }
+
+    pub(super) fn unthrottle(&mut self, name: Text) {
+        if let Some(queue) = self.queues.get_mut(&name) {
+            queue.queued.is_throttled = false;
+            self.moved.insert(name);
+        }
+    }
+
+    /// Adds a job that is newer than all others.
+    pub(super) fn insert(&mut self, io: &Io, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
+        self.by_key.insert(&job.record.job_key(), id);
+        self.by_id.insert(job.record.id.clone(), id);
+        let previous = self.jobs.last_key_value().map_or(0, |(_, job)| job.latest);
+        job.latest = previous.max(job.record.since);
+        let state = job.state;
+        self.jobs.insert(id, job);
+        self.shift(io, id, None, Some((state, deadline)));
+    }
+
+    pub(super) fn remove(&mut self, io: &Io, id: JobId) -> Option<Box<Job>> {
+        self.shift(io, id, Some(self.get(id)?.stage()), None);
+        let job = self.jobs.remove(&id)?;
+        self.by_key.remove(&job.record.job_key(), id);
+        self.by_id.remove(&job.record.id);
+        Some(job)
+    }
+
+    /// Moves a job to a state, which ends at `deadline` at the latest.
+    pub(super) fn set_state(&mut self, io: &Io, id: JobId, state: State, deadline: Option<u64>) {
+        self.shift(
+            io,
+            id,
+            self.get(id).map(Job::stage),
+            Some((state, deadline)),
+        );
+    }
+
+    /// Updates the indexes that depend on a job's state. `None` is outside the catalog.
+    fn shift(
+        &mut self,
+        io: &Io,
+        id: JobId,
+        from: Option<JobStage>,
+        to: Option<(State, Option<u64>)>,
+    ) {
+        let Some(job) = self.jobs.get_mut(&id) else {
+            return;
+        };
+        self.deadlines.remove(&job.age(id));
+        if from.is_some_and(JobStage::is_finished) {
+            self.outcomes
+                .remove(job.share.as_ref(), job.age(id), job.bytes);
+        }
+        (job.state, job.deadline) = to.unwrap_or((job.state, None));
+        self.deadlines.extend(job.deadline.map(|at| (at, id)));
+        let (record, to) = (&job.record, to.map(|(state, _)| state.stage()));
+        if from != to {
+            let queue = self.queues.entry(record.name.clone()).or_default();
+            match from {
+                Some(JobStage::Queued) => queue.queued.remove(id),
+                Some(stage) => drop(queue.others.entry(stage).or_default().remove(&id)),
+                None => {}
+            }
+            job.place = 0;
+            match to {
+                Some(JobStage::Queued) => job.place = queue.queued.push(id),
+                Some(stage) => drop(queue.others.entry(stage).or_default().insert(id)),
+                None => {}
+            }
+            if [from, to].contains(&Some(JobStage::Queued)) {
+                self.moved.insert(record.name.clone());
+            }
+        }
+        match [from, to].map(|stage| stage.is_some_and(|stage| !stage.is_finished())) {
+            [false, true] => {
+                job.bytes = record.size(Field::Argument);
+                self.unfinished += 1;
+                self.unfinished_bytes += job.bytes;
+                self.by_caller
+                    .entry(record.from.clone())
+                    .or_default()
+                    .insert(id);
+            }
+            [true, false] => {
+                self.unfinished -= 1;
+                self.unfinished_bytes -= job.bytes;
+                let jobs = self.by_caller.entry(record.from.clone());
+                jobs.and_replace_entry_with(|_, mut jobs| {
+                    jobs.remove(&id);
+                    (!jobs.is_empty()).then_some(jobs)
+                });
+            }
+            _ => {}
+        }
+        if to.is_some_and(JobStage::is_finished) {
+            (job.bytes, job.share) = (record.bytes(), access::principal(io, &record.from));
+            self.outcomes
+                .insert(job.share.as_ref(), job.age(id), job.bytes);
+        }
+    }
+}

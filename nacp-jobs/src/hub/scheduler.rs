@@ -1,0 +1,314 @@
+//! Which job starts next, and on which worker (specification, 16.2.7). It sees ids, not records.
+
+mod health;
+mod lanes;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nacp_proto::{AppId, Text};
+
+use super::blame::Evidence;
+use crate::history::WorkerInfo;
+use crate::ids::JobId;
+use health::Streak;
+use lanes::Lanes;
+pub(super) use lanes::Needs;
+
+/// A worker that has yet to receive so many bytes of its attempts gets no more.
+const WINDOW: u64 = 8 << 20;
+
+/// How far a worker can be given attempts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// It is unreachable or draining.
+    #[default]
+    Absent,
+    /// It has yet to list its attempts.
+    Syncing,
+    Ready,
+}
+
+/// What an attempt occupies at its worker, beside a slot.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Claim {
+    pub(super) is_suspect: bool,
+    /// The bytes of its inputs, until the worker has received them.
+    pub(super) in_transit: u64,
+}
+
+#[derive(Debug, Default)]
+struct Member {
+    presence: Presence,
+    suspects: u32,
+    in_transit: u64,
+    slots: BTreeMap<Text, Slots>,
+}
+
+/// One worker's part in one name.
+#[derive(Debug, Default)]
+struct Slots {
+    limit: u64,
+    used: u64,
+    /// Superseded attempts that are still running.
+    stale: u64,
+    /// Whether it has refused an attempt since the last tick, and whether it has started none since.
+    has_refused: bool,
+    is_refusing: bool,
+    streak: Streak,
+    /// The load under which it is listed as free.
+    listed: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Name {
+    queue: Lanes,
+    /// The workers with a free slot, by load.
+    free: BTreeSet<(u64, AppId)>,
+    /// The workers that are worth waiting for, and those of them that do not seem broken.
+    able: BTreeSet<AppId>,
+    healthy: BTreeSet<AppId>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Scheduler {
+    names: BTreeMap<Text, Name>,
+    members: BTreeMap<AppId, Member>,
+    /// The names for which a job may be able to start.
+    changed: BTreeSet<Text>,
+    in_transit: u64,
+    /// The names whose next job waits until fewer bytes are in transit.
+    starved: BTreeSet<Text>,
+}
+
+impl Scheduler {
+    pub(super) fn push(&mut self, name: &Text, id: JobId, needs: Needs) {
+        let queue = &mut self.names.entry(name.clone()).or_default().queue;
+        queue.push(id, needs);
+        self.changed.insert(name.clone());
+    }
+
+    pub(super) fn remove(&mut self, name: &Text, id: JobId) {
+        if let Some(entry) = self.names.get_mut(name) {
+            entry.queue.remove(id);
+            self.changed.insert(name.clone());
+        }
+    }
+
+    pub(super) fn poll_changed(&mut self) -> Option<Text> {
+        self.changed.pop_first()
+    }
+
+    /// Returns the oldest job that can start, and its worker. `now` is in milliseconds.
+    pub(super) fn next(&self, name: &Text, now: u64) -> Option<(JobId, AppId)> {
+        let entry = self.names.get(name).filter(|name| !name.free.is_empty())?;
+        let mut heads = entry.queue.heads();
+        heads.find_map(|(id, needs)| Some((id, self.place(name, entry, needs, now)?.clone())))
+    }
+
+    fn place<'a>(
+        &self,
+        name: &Text,
+        entry: &'a Name,
+        needs: &Needs,
+        now: u64,
+    ) -> Option<&'a AppId> {
+        let has_healthy = !entry.healthy.is_empty();
+        let mut alternatives = if has_healthy {
+            &entry.healthy
+        } else {
+            &entry.able
+        }
+        .iter();
+        let has_untried = alternatives.any(|app| !needs.failed_on.contains(app));
+        let mut tried = None;
+        for (_, app) in &entry.free {
+            let member = self.members.get(app)?;
+            let streak = &member.slots.get(name)?.streak;
+            // Its occasional job shows whether it has recovered. That must not be one that has retries to lose.
+            let is_resting = has_healthy
+                && streak.is_long()
+                && (!streak.is_probe_due(now) || !needs.failed_on.is_empty());
+            if is_resting || (needs.is_suspect && member.suspects > 0) {
+                continue;
+            }
+            if !needs.failed_on.contains(app) {
+                return Some(app);
+            }
+            if streak.is_empty() || !has_untried {
+                tried = tried.or(Some(app));
+            }
+        }
+        tried
+    }
+
+    /// Returns the bytes of inputs that no worker has received yet.
+    pub(super) const fn in_transit(&self) -> u64 {
+        self.in_transit
+    }
+
+    pub(super) fn wait_for_memory(&mut self, name: &Text) {
+        self.starved.insert(name.clone());
+    }
+
+    /// Takes a slot for an attempt.
+    pub(super) fn occupy(&mut self, app: &AppId, name: &Text, claim: Claim, now: u64) {
+        let is_probe = self
+            .names
+            .get(name)
+            .is_some_and(|name| !name.healthy.is_empty());
+        self.in_transit += claim.in_transit;
+        self.change(app, |member| {
+            member.suspects += u32::from(claim.is_suspect);
+            member.in_transit += claim.in_transit;
+            let slots = member.slots.entry(name.clone()).or_default();
+            slots.used += 1;
+            if is_probe {
+                slots.streak.note_probe(now);
+            }
+        });
+    }
+
+    /// Notes that the worker has an attempt, or needs no more memory for it here.
+    pub(super) fn deliver(&mut self, app: &AppId, claim: &mut Claim) {
+        let bytes = std::mem::take(&mut claim.in_transit);
+        if bytes > 0 {
+            self.in_transit -= bytes;
+            self.changed.append(&mut self.starved);
+            self.change(app, |member| member.in_transit -= bytes);
+        }
+    }
+
+    /// Notes that an attempt has made progress, so that another suspect may join it.
+    pub(super) fn acquit(&mut self, app: &AppId, claim: &mut Claim) {
+        if std::mem::take(&mut claim.is_suspect) {
+            self.change(app, |member| member.suspects -= 1);
+        }
+    }
+
+    /// Frees the slot of an attempt that has ended.
+    pub(super) fn vacate(
+        &mut self,
+        (app, name): (&AppId, &Text),
+        (id, mut claim): (JobId, Claim),
+        evidence: Evidence,
+        now: u64,
+    ) {
+        self.deliver(app, &mut claim);
+        self.acquit(app, &mut claim);
+        self.change(app, |member| {
+            let slots = member.slots.entry(name.clone()).or_default();
+            slots.used -= 1;
+            slots.is_refusing &= evidence == Evidence::None;
+            if slots.streak.note(id, evidence, now) {
+                tracing::warn!(worker = %app, job = %name, "this worker keeps failing; it gets few jobs while another one works");
+            }
+        });
+    }
+
+    /// Gives the worker no attempt of this name until the next tick.
+    pub(super) fn note_refusal(&mut self, app: &AppId, name: &Text) {
+        self.change(app, |member| {
+            if let Some(slots) = member.slots.get_mut(name) {
+                (slots.has_refused, slots.is_refusing) = (true, true);
+            }
+        });
+    }
+
+    pub(super) fn handle_tick(&mut self, app: &AppId) {
+        self.change(app, |member| {
+            for slots in member.slots.values_mut() {
+                slots.has_refused = false;
+            }
+        });
+    }
+
+    /// Replaces a worker's names, each with its number of slots.
+    pub(super) fn set_offers(&mut self, app: &AppId, offers: impl Iterator<Item = (Text, u64)>) {
+        self.change(app, |member| {
+            for slots in member.slots.values_mut() {
+                (slots.limit, slots.has_refused) = (0, false);
+            }
+            for (name, limit) in offers {
+                member.slots.entry(name).or_default().limit = limit;
+            }
+        });
+    }
+
+    /// Replaces the names of a worker's superseded attempts that are still running.
+    pub(super) fn set_stale(&mut self, app: &AppId, names: &[Text]) {
+        self.change(app, |member| {
+            for (name, slots) in &mut member.slots {
+                slots.stale = names.iter().filter(|stale| *stale == name).count() as u64;
+            }
+        });
+    }
+
+    pub(super) fn set_presence(&mut self, app: &AppId, presence: Presence) {
+        if self
+            .members
+            .get(app)
+            .is_none_or(|member| member.presence != presence)
+        {
+            self.change(app, |member| member.presence = presence);
+        }
+    }
+
+    /// Forgets a worker that has no attempts.
+    pub(super) fn forget(&mut self, app: &AppId) {
+        self.set_presence(app, Presence::Absent);
+        self.members.remove(app);
+    }
+
+    /// Changes a worker, and brings the lists of its names up to date.
+    fn change(&mut self, app: &AppId, change: impl FnOnce(&mut Member)) {
+        let member = self.members.entry(app.clone()).or_default();
+        change(member);
+        let has_room = member.presence == Presence::Ready && member.in_transit < WINDOW;
+        for (name, slots) in &mut member.slots {
+            let entry = self.names.entry(name.clone()).or_default();
+            let load = Some(slots.used + slots.stale)
+                .filter(|load| has_room && !slots.has_refused && *load < slots.limit);
+            if load != slots.listed {
+                if let Some(before) = std::mem::replace(&mut slots.listed, load) {
+                    entry.free.remove(&(before, app.clone()));
+                }
+                entry.free.extend(load.map(|load| (load, app.clone())));
+            }
+            let is_able =
+                member.presence != Presence::Absent && slots.limit > 0 && !slots.is_refusing;
+            include(&mut entry.able, app, is_able);
+            include(&mut entry.healthy, app, is_able && !slots.streak.is_long());
+            if !entry.queue.is_empty() {
+                self.changed.insert(name.clone());
+            }
+        }
+    }
+
+    pub(super) fn is_offered(&self, app: &AppId, name: &str) -> bool {
+        let slots = self.members.get(app).and_then(|it| it.slots.get(name));
+        slots.is_some_and(|slots| slots.limit > 0)
+    }
+
+    pub(super) fn describe(&self, name: &str) -> Vec<WorkerInfo> {
+        let workers = self.members.iter().filter_map(|(app, member)| {
+            let slots = member.slots.get(name)?;
+            let is_present = member.presence != Presence::Absent;
+            Some(WorkerInfo {
+                app: app.clone(),
+                running: slots.used + slots.stale,
+                slots: if is_present { slots.limit } else { 0 },
+            })
+        });
+        workers
+            .filter(|worker| worker.running + worker.slots > 0)
+            .collect()
+    }
+}
+
+fn include(set: &mut BTreeSet<AppId>, app: &AppId, is_included: bool) {
+    if !is_included {
+        set.remove(app);
+    } else if !set.contains(app) {
+        set.insert(app.clone());
+    }
+}

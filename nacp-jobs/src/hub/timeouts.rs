@@ -1,0 +1,125 @@
+//! Attempt timeouts, which an outage does not use up (specification, 16.3.11).
+
+use std::time::Duration;
+
+use nacp_proto::AppId;
+
+use super::blame::Cause;
+use super::clock::millis;
+use super::state::{Input, State};
+use super::{Commit, Hub};
+use crate::ids::JobId;
+use crate::io::Io;
+
+/// A timer, a response or a commit that is so many milliseconds late means an outage.
+pub(super) const STALL: u64 = 500;
+
+impl Hub {
+    pub(super) fn timeout_of(&self, id: JobId) -> Option<Duration> {
+        let name = &self.catalog.get(id)?.record.name;
+        self.catalog.policy(name)?.attempt_timeout
+    }
+
+    /// Gives a running attempt its whole time again.
+    pub(super) fn restart_timeout(&mut self, io: &mut Io, id: JobId) {
+        self.extend_timeout(io, id, u64::MAX);
+    }
+
+    /// Gives an attempt back so many milliseconds, as far as it has used them.
+    pub(super) fn extend_timeout(&mut self, io: &mut Io, id: JobId, outage: u64) {
+        let state = self.catalog.state(id);
+        let whole = match state {
+            Some(State::Stopping) => Some(self.config.stop_timeout),
+            _ => self.timeout_of(id),
+        };
+        let (Some(whole), Some(attempt)) = (whole, self.attempts.get_mut(&id)) else {
+            return;
+        };
+        let due = attempt.due.unwrap_or(0).saturating_add(outage);
+        let due = due.min(self.clock.after(io, whole));
+        attempt.due = Some(due);
+        if state == Some(State::Running) {
+            self.enter(io, id, State::Running, Some(due));
+        } else if due > self.clock.now(io) {
+            self.apply(io, id, Input::Excuse);
+        }
+    }
+
+    /// Call it before timers fire. While the hub was frozen, it could neither hear a result nor store a checkpoint.
+    pub(super) fn excuse_stall(&mut self, io: &mut Io) {
+        let now = self.clock.now(io);
+        if let Some((since, expected)) = self.idle.take()
+            && now > expected.saturating_add(STALL)
+        {
+            for id in self.attempts.keys().copied().collect::<Vec<_>>() {
+                self.extend_timeout(io, id, now - since);
+            }
+        }
+    }
+
+    /// Acts on a worker's response to `NApp.lease`, which follows all that it had sent. It was unheard for `outage`.
+    pub(super) fn review_timeouts(&mut self, io: &mut Io, app: &AppId, outage: u64) {
+        if self
+            .config
+            .jobs
+            .iter()
+            .all(|job| job.attempt_timeout.is_none())
+        {
+            return;
+        }
+        for id in self.workers.attempts_of(app) {
+            let (Some(timeout), Some(attempt)) = (self.timeout_of(id), self.attempts.get_mut(&id))
+            else {
+                continue;
+            };
+            // A handler that blocks its process causes outages of its own, so there must be an end to them.
+            let allowed = millis(timeout.max(self.config.lease)).saturating_sub(attempt.excused);
+            let (outage, number) = (outage.min(allowed), attempt.number);
+            attempt.excused += outage;
+            if outage > 0 {
+                self.extend_timeout(io, id, outage);
+            }
+            let due = self.attempts.get(&id).and_then(|attempt| attempt.due);
+            match self.catalog.state(id) {
+                // Its checkpoints may be waiting for the store, and are committed first.
+                Some(State::Overdue) => self.store.after_commit(Commit::Overdue(id, number)),
+                Some(State::Stopping) if due.is_some_and(|due| due <= self.clock.now(io)) => {
+                    tracing::warn!(worker = %app, "an attempt that timed out has not stopped within `stop_timeout`");
+                    self.lingering.insert(id, app, 0);
+                    self.give_up(io, id, Cause::TimedOut, TIMED_OUT);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Stops an attempt that is still overdue.
+    pub(super) fn time_out(&mut self, io: &mut Io, id: JobId, number: u32) {
+        let is_overdue = self.catalog.state(id) == Some(State::Overdue);
+        let Some(attempt) = self.attempt_mut(id, number).filter(|_| is_overdue) else {
+            return;
+        };
+        let app = attempt.worker.clone();
+        match self.workers.change(&app).filter(|worker| worker.can_stop) {
+            Some(worker) => {
+                worker.wants_list = true;
+                self.apply(io, id, Input::Stop);
+                self.restart_timeout(io, id);
+            }
+            None => {
+                self.expect_lingering(io, id);
+                self.give_up(io, id, Cause::TimedOut, TIMED_OUT);
+            }
+        }
+    }
+
+    /// Stores how long the attempts have run, so that the next hub does not count the time in which there was none.
+    pub(super) fn save_run_time(&mut self, io: &Io) {
+        if self.attempts.values().any(|attempt| attempt.due.is_some()) {
+            self.store.meta.seen = Some(self.clock.date(io.now));
+            self.store.save_meta();
+        }
+    }
+}
+
+const TIMED_OUT: &str = "the attempt exceeded its timeout";
