@@ -3,15 +3,18 @@
 //! What JSON lacks is written as an object with one key: `{"$bytes": "hex"}`, `{"$float": "NaN"}`,
 //! `{"$bigint": "digits"}`, `{"$map": [[key, value], ..]}` and `{"$tag": number, "value": ..}`. All of
 //! them are read too.
+//!
+//! Both directions transcode without a tree, which would take many times the memory and lose the order of keys.
 
 mod bigint;
+mod cursor;
 mod from_json;
 mod to_json;
 
 use nacp::proto::{Payload, PayloadError};
 use thiserror::Error;
 
-pub(crate) use to_json::to_json;
+pub(crate) use to_json::{Json, shown, to_json};
 
 /// Why a text is no payload.
 #[derive(Debug, Error)]
@@ -20,6 +23,8 @@ pub(crate) enum ValueError {
     NotJson(#[from] serde_json::Error),
     #[error("{0}")]
     NotSendable(#[from] PayloadError),
+    #[error("nested more than {} levels deep", from_json::MAX_DEPTH)]
+    TooDeep,
     #[error("`{key}` does not hold {expected}")]
     BadForm {
         key: &'static str,
@@ -32,24 +37,12 @@ pub(crate) fn payload(json: &str) -> Result<Payload, ValueError> {
     if json.trim().is_empty() {
         return Ok(Payload::empty());
     }
-    let mut value: serde_json::Value = serde_json::from_str(json)?;
-    if let Some(exact) = bigint::quote_literals(json) {
-        value = serde_json::from_str(&exact)?;
-    }
-    Ok(Payload::new(&from_json::from_json(value)?)?)
-}
-
-/// Shows a payload as JSON; one that cannot be read shows as its bytes.
-pub(crate) fn shown(payload: &Payload) -> serde_json::Value {
-    match payload.to_value() {
-        Ok(value) => to_json(&value),
-        Err(_) => serde_json::json!({ "$cbor": hex::encode(payload.as_cbor()) }),
-    }
+    Ok(Payload::from_cbor(from_json::from_json(json)?)?)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{payload, shown};
+    use super::{Json, payload, shown};
     use nacp::proto::Payload;
     use serde_json::json;
 
@@ -76,6 +69,60 @@ mod tests {
     }
 
     #[test]
+    fn numbers_and_the_order_of_keys_survive_a_round_trip() {
+        for text in [
+            r#"{"z":1.0,"a":{"y":1,"b":-0.0}}"#,
+            "[4294967295.0,4294967296,-4294967297,9007199254740992,0.1,-2.0]",
+            "[1267650600228229401496703205376,-9223372036854775809,-18446744073709551617]",
+            r#"{"$map":[[2,1.0],["a",{"$tag":7,"value":{"b":1,"a":2}}]]}"#,
+            r#"{"$bytes":1,"$tag":"é\n"}"#,
+            &"9".repeat(400),
+            &format!("[{}0]", "0,".repeat(300)),
+        ] {
+            let sent = payload(text).unwrap();
+            assert_eq!(Json::new(&sent).to_string(), text);
+            // Progress and checkpoints take this path through serde.
+            let nested: Payload = Payload::new(&sent).unwrap().decode().unwrap();
+            assert_eq!(Json::new(&nested).to_string(), text);
+        }
+    }
+
+    #[test]
+    fn a_repeated_key_keeps_its_first_place_and_its_last_value() {
+        assert_eq!(cbor(r#"{"b":1,"a":2,"\u0062":3}"#), "a2616203616102");
+    }
+
+    #[test]
+    fn every_encoding_of_a_value_is_written_alike() {
+        for (cbor, json) in [
+            ("bf7f61616162ff9f01f7ffff", r#"{"ab":[1,null]}"#),
+            ("bf015f41014102ffff", r#"{"$map":[[1,{"$bytes":"0102"}]]}"#),
+            ("82fa4f800000fbc1e65a0bc0000000", "[4294967296,-3000000000]"),
+            ("c24101", "1"),
+            ("c201", r#"{"$tag":2,"value":1}"#),
+            ("8161ff", r#"{"$cbor":"8161ff"}"#),
+            ("81f0", r#"{"$cbor":"81f0"}"#),
+        ] {
+            let received = Payload::from_received(hex::decode(cbor).unwrap()).unwrap();
+            assert_eq!(Json::new(&received).to_string(), json);
+        }
+    }
+
+    #[test]
+    fn what_has_no_value_is_refused() {
+        let error = |json: &str| payload(json).unwrap_err().to_string();
+        assert_eq!(
+            error(&("[".repeat(9999) + &"]".repeat(9999))),
+            "nested more than 126 levels deep"
+        );
+        assert!(error("[1e999]").starts_with("not JSON: number out of range"));
+        assert_eq!(
+            error(r#"{"$map":[[1]]}"#),
+            "`$map` does not hold pairs of a key and a value"
+        );
+    }
+
+    #[test]
     fn nothing_is_the_empty_map_and_null_stays_null() {
         assert_eq!(cbor(" \n"), "a0");
         assert_eq!(cbor("null"), "f6");
@@ -85,7 +132,7 @@ mod tests {
     fn integers_that_javascript_holds_exactly_never_reach_it_as_bigint() {
         assert_eq!(cbor("4294967295"), "1affffffff");
         assert_eq!(cbor("-4294967296"), "3affffffff");
-        assert_eq!(cbor("4294967296"), "fa4f800000");
+        assert_eq!(cbor("4294967296"), "fb41f0000000000000");
         assert_eq!(cbor("9007199254740993"), "1b0020000000000001");
     }
 

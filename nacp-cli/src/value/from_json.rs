@@ -1,124 +1,226 @@
-use ciborium::Value;
-use serde_json::{Map, Number};
+//! JSON as CBOR.
+//!
+//! Each container is split into the texts of its elements, so a number is still seen as it was written. The `arbitrary_precision`
+//! and `preserve_order` features of `serde_json` are not an option: they change every `serde_json::Value` in the build.
 
-use super::ValueError;
+use std::collections::BTreeMap;
+use std::fmt;
 
-type Result<T> = std::result::Result<T, ValueError>;
+use ciborium_ll::tag::BIGPOS;
+use ciborium_ll::{Encoder, Header, simple};
+use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
+use serde_json::Deserializer;
+use serde_json::value::RawValue;
 
-/// JSON as CBOR.
-pub(super) fn from_json(json: serde_json::Value) -> Result<Value> {
-    Ok(match json {
-        serde_json::Value::Null => Value::Null,
-        serde_json::Value::Bool(flag) => flag.into(),
-        serde_json::Value::Number(given) => number(&given)?,
-        serde_json::Value::String(text) => text.into(),
-        serde_json::Value::Array(items) => Value::Array(each(items)?),
-        serde_json::Value::Object(entries) => object(entries)?,
-    })
+use super::{ValueError, bigint};
+
+type Result<T = ()> = std::result::Result<T, ValueError>;
+
+/// The limit of a payload, which also bounds the recursion here.
+pub(super) const MAX_DEPTH: usize = 126;
+
+/// The initial byte of a 64-bit float.
+const DOUBLE: u8 = 0xfb;
+
+pub(super) fn from_json(json: &str) -> Result<Vec<u8>> {
+    let mut writer = Writer::default();
+    writer.value(serde_json::from_str(json)?)?;
+    Ok(writer.cbor)
 }
 
-fn each(items: Vec<serde_json::Value>) -> Result<Vec<Value>> {
-    items.into_iter().map(from_json).collect()
+#[derive(Default)]
+struct Writer {
+    cbor: Vec<u8>,
+    depth: usize,
 }
 
-/// JavaScript reads an integer of 64 bits on the wire as a `BigInt`, so what its numbers hold
-/// exactly goes as a float instead.
-fn number(given: &Number) -> Result<Value> {
-    const IN_32_BITS: std::ops::RangeInclusive<i64> = -(1 << 32)..=u32::MAX as i64;
-    const EXACT: std::ops::RangeInclusive<i64> = -(1 << 53)..=1 << 53;
-    if let Some(integer) = given.as_i64() {
-        if !IN_32_BITS.contains(&integer) && EXACT.contains(&integer) {
-            #[expect(
-                clippy::cast_precision_loss,
-                reason = "within 2^53, where floats are exact"
-            )]
-            return Ok(Value::Float(integer as f64));
+impl Writer {
+    fn value(&mut self, json: &RawValue) -> Result {
+        if self.depth > MAX_DEPTH {
+            return Err(ValueError::TooDeep);
         }
-        return Ok(integer.into());
-    }
-    if let Some(integer) = given.as_u64() {
-        return Ok(integer.into());
-    }
-    let float = given.as_f64().map(Value::Float);
-    float.ok_or(ValueError::BadForm {
-        key: "number",
-        expected: "a 64-bit number",
-    })
-}
-
-fn object(mut entries: Map<String, serde_json::Value>) -> Result<Value> {
-    if let Some(form) = form(&mut entries) {
-        return form;
-    }
-    let entries = entries
-        .into_iter()
-        .map(|(key, value)| Ok((Value::Text(key), from_json(value)?)));
-    Ok(Value::Map(entries.collect::<Result<_>>()?))
-}
-
-/// One of the objects that stand for what JSON lacks.
-fn form(entries: &mut Map<String, serde_json::Value>) -> Option<Result<Value>> {
-    let text = |key| entries.get(key).and_then(serde_json::Value::as_str);
-    if entries.len() == 1 {
-        if let Some(digits) = text("$bytes") {
-            return Some(bytes(digits));
+        self.depth += 1;
+        let text = json.get();
+        match text.as_bytes() {
+            [b'n', ..] => self.header(Header::Simple(simple::NULL)),
+            [b't', ..] => self.header(Header::Simple(simple::TRUE)),
+            [b'f', ..] => self.header(Header::Simple(simple::FALSE)),
+            [b'"', ..] => self.text(&serde_json::from_str::<String>(text)?),
+            [b'[', ..] => self.container(text, Header::Array, Self::value)?,
+            [b'{', ..] => self.object(&Deserializer::from_str(text).deserialize_map(Entries)?)?,
+            _ if text == "-0" || text.contains(['.', 'e', 'E']) => {
+                self.header(Header::Float(serde_json::from_str(text)?));
+            }
+            _ => self.integer(text)?,
         }
-        if let Some(word) = text("$float") {
-            return Some(float(word));
+        self.depth -= 1;
+        Ok(())
+    }
+
+    fn header(&mut self, header: Header) {
+        Encoder::from(&mut self.cbor)
+            .push(header)
+            .expect("a vector accepts every write");
+    }
+
+    fn text(&mut self, text: &str) {
+        self.header(Header::Text(Some(text.len())));
+        self.cbor.extend_from_slice(text.as_bytes());
+    }
+
+    fn bytes(&mut self, bytes: &[u8]) {
+        self.header(Header::Bytes(Some(bytes.len())));
+        self.cbor.extend_from_slice(bytes);
+    }
+
+    fn integer(&mut self, digits: &str) -> Result {
+        if let Ok(integer) = digits.parse() {
+            self.small_integer(integer);
+            return Ok(());
         }
-        if let Some(digits) = text("$bigint") {
-            return Some(big_integer(digits));
+        let (tag, bytes) = bigint::from_decimal(digits)
+            .ok_or_else(|| bad_form("$bigint", "a decimal integer of up to 4096 bits"))?;
+        match bytes.as_slice().try_into().map(u64::from_be_bytes) {
+            Ok(magnitude) if tag == BIGPOS => self.header(Header::Positive(magnitude)),
+            Ok(magnitude) => self.header(Header::Negative(magnitude)),
+            Err(_) => {
+                self.header(Header::Tag(tag));
+                self.bytes(&bytes);
+            }
         }
-        if let Some(serde_json::Value::Array(_)) = entries.get("$map") {
-            return entries.remove("$map").map(pairs);
+        Ok(())
+    }
+
+    /// Follows [`Payload::new`](nacp::Payload::new): JavaScript reads a 64-bit integer as a `BigInt`, so what its numbers hold
+    /// exactly is sent as a 64-bit float, which Rust reads as an integer again.
+    fn small_integer(&mut self, integer: i64) {
+        let is_wide = !(-(1 << 32)..1 << 32).contains(&integer);
+        if is_wide && integer.unsigned_abs() < 1 << 53 {
+            self.cbor.push(DOUBLE);
+            self.cbor.extend((integer as f64).to_be_bytes());
+        } else if integer < 0 {
+            self.header(Header::Negative(integer.unsigned_abs() - 1));
+        } else {
+            self.header(Header::Positive(integer.unsigned_abs()));
         }
     }
-    let tag = entries.get("$tag").and_then(serde_json::Value::as_u64)?;
-    if entries.len() != 2 {
-        return None;
+
+    /// Writes the elements of a JSON array, and then moves the header with their number in front of them.
+    fn container(
+        &mut self,
+        array: &str,
+        header: fn(Option<usize>) -> Header,
+        element: fn(&mut Self, &RawValue) -> Result,
+    ) -> Result {
+        let start = self.cbor.len();
+        let each = EachElement(|json: &RawValue| element(self, json));
+        let count = Deserializer::from_str(array).deserialize_seq(each)??;
+        let end = self.cbor.len();
+        self.header(header(Some(count)));
+        let length = self.cbor.len() - end;
+        self.cbor[start..].rotate_right(length);
+        Ok(())
     }
-    let inner = from_json(entries.remove("value")?);
-    Some(inner.map(|inner| Value::Tag(tag, Box::new(inner))))
-}
 
-fn bytes(digits: &str) -> Result<Value> {
-    let bytes = hex::decode(digits).map_err(|_| ValueError::BadForm {
-        key: "$bytes",
-        expected: "hexadecimal digits",
-    })?;
-    Ok(Value::Bytes(bytes))
-}
-
-fn float(word: &str) -> Result<Value> {
-    word.parse()
-        .map(Value::Float)
-        .map_err(|_| ValueError::BadForm {
-            key: "$float",
-            expected: "a number, `NaN`, `inf` or `-inf`",
+    fn object(&mut self, entries: &[(String, &RawValue)]) -> Result {
+        if let Some(written) = self.form(entries) {
+            return written;
+        }
+        self.header(Header::Map(Some(entries.len())));
+        entries.iter().try_for_each(|(key, value)| {
+            self.text(key);
+            self.value(value)
         })
+    }
+
+    /// Writes one of the objects that stand for what JSON lacks. Returns `None` for any other object.
+    fn form(&mut self, entries: &[(String, &RawValue)]) -> Option<Result> {
+        match entries {
+            [(key, json)] => {
+                let text = || serde_json::from_str::<String>(json.get()).ok();
+                Some(match key.as_str() {
+                    "$bytes" => hex::decode(text()?)
+                        .map(|bytes| self.bytes(&bytes))
+                        .map_err(|_| bad_form("$bytes", "hexadecimal digits")),
+                    "$float" => text()?
+                        .parse()
+                        .map(|float| self.header(Header::Float(float)))
+                        .map_err(|_| bad_form("$float", "a number, `NaN`, `inf` or `-inf`")),
+                    "$bigint" => self.integer(&text()?),
+                    "$map" if json.get().starts_with('[') => {
+                        self.container(json.get(), Header::Map, Self::pair)
+                    }
+                    _ => return None,
+                })
+            }
+            [_, _] => {
+                let field = |name| entries.iter().find(|(key, _)| key == name);
+                let (tag, value) = (field("$tag")?.1.get().parse().ok()?, field("value")?.1);
+                self.header(Header::Tag(tag));
+                Some(self.value(value))
+            }
+            _ => None,
+        }
+    }
+
+    fn pair(&mut self, json: &RawValue) -> Result {
+        let (key, value) = serde_json::from_str(json.get())
+            .map_err(|_| bad_form("$map", "pairs of a key and a value"))?;
+        self.value(key)?;
+        self.value(value)
+    }
 }
 
-fn big_integer(digits: &str) -> Result<Value> {
-    super::bigint::from_decimal(digits).ok_or(ValueError::BadForm {
-        key: "$bigint",
-        expected: "a decimal integer of up to 4096 bits",
-    })
+const fn bad_form(key: &'static str, expected: &'static str) -> ValueError {
+    ValueError::BadForm { key, expected }
 }
 
-fn pairs(list: serde_json::Value) -> Result<Value> {
-    let bad = || ValueError::BadForm {
-        key: "$map",
-        expected: "pairs of a key and a value",
-    };
-    let serde_json::Value::Array(list) = list else {
-        return Err(bad());
-    };
-    let pairs = list.into_iter().map(|pair| {
-        let serde_json::Value::Array(pair) = pair else {
-            return Err(bad());
-        };
-        let [key, value] = <[serde_json::Value; 2]>::try_from(pair).map_err(|_| bad())?;
-        Ok((from_json(key)?, from_json(value)?))
-    });
-    Ok(Value::Map(pairs.collect::<Result<_>>()?))
+/// Calls a function with each element of an array. Yields their number, or the function's first error.
+struct EachElement<F>(F);
+
+impl<'de, F: FnMut(&RawValue) -> Result> Visitor<'de> for EachElement<F> {
+    type Value = Result<usize>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(
+        mut self,
+        mut array: A,
+    ) -> std::result::Result<Self::Value, A::Error> {
+        let mut count = Ok(0);
+        while let Some(json) = array.next_element()? {
+            count = count.and_then(|count| self.0(json).map(|()| count + 1));
+        }
+        Ok(count)
+    }
+}
+
+/// Yields the entries of an object. As in JavaScript and Python, a repeated key has its first place and its last value.
+struct Entries;
+
+impl<'de> Visitor<'de> for Entries {
+    type Value = Vec<(String, &'de RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(
+        self,
+        mut object: A,
+    ) -> std::result::Result<Self::Value, A::Error> {
+        let mut by_key = BTreeMap::new();
+        while let Some((key, value)) = object.next_entry::<String, &RawValue>()? {
+            let place = by_key.len();
+            by_key.entry(key).or_insert((place, value)).1 = value;
+        }
+        let mut entries = Vec::from_iter(by_key);
+        entries.sort_unstable_by_key(|(_, (place, _))| *place);
+        Ok(entries
+            .into_iter()
+            .map(|(key, (_, value))| (key, value))
+            .collect())
+    }
 }

@@ -1,70 +1,193 @@
-use ciborium::Value;
-use serde_json::{Map, Number, json};
+//! CBOR as JSON.
 
-/// The largest whole number up to which a 64-bit float holds every other: 2^53.
-const EXACT: f64 = 9_007_199_254_740_992.0;
+use std::fmt;
 
-/// CBOR as JSON.
-pub(crate) fn to_json(value: &Value) -> serde_json::Value {
-    match value {
-        Value::Null => serde_json::Value::Null,
-        Value::Bool(flag) => (*flag).into(),
-        Value::Text(text) => text.as_str().into(),
-        Value::Bytes(bytes) => json!({ "$bytes": hex::encode(bytes) }),
-        Value::Integer(integer) => whole(i128::from(*integer)),
-        Value::Float(float) => number(*float),
-        Value::Array(items) => items.iter().map(to_json).collect(),
-        Value::Map(entries) => map(entries),
-        Value::Tag(tag, inner) => tagged(*tag, inner),
-        _ => serde_json::Value::Null,
+use ciborium_ll::{Header, simple};
+use nacp::Payload;
+use num_bigint::BigInt;
+use serde::ser::{Error, SerializeMap, SerializeSeq};
+use serde::{Serialize, Serializer};
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::bigint;
+use super::cursor::Cursor;
+
+/// The tag with which JavaScript marks a `Uint8Array`.
+const UINT8_ARRAY: u64 = 64;
+
+/// A payload that serializes as the JSON it was made from: keys keep their order, and every integer is a number.
+///
+/// Only for the text serializers of `serde_json`. `{:#}` indents it.
+#[derive(Debug, Clone)]
+pub(crate) struct Json(Payload);
+
+/// What the JSON becomes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Target {
+    /// Integers beyond 64 bits are `$bigint`, since a [`Value`] would round them.
+    Tree,
+    Text,
+}
+
+impl Json {
+    pub(crate) fn new(payload: &Payload) -> Self {
+        Self(payload.clone())
     }
 }
 
-fn whole(integer: i128) -> serde_json::Value {
-    if let Ok(small) = i64::try_from(integer) {
-        return small.into();
-    }
-    match u64::try_from(integer) {
-        Ok(large) => large.into(),
-        Err(_) => json!({ "$bigint": integer.to_string() }),
+impl Serialize for Json {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Whole(self.0.as_cbor(), Target::Text).serialize(serializer)
     }
 }
 
-/// A whole float is how JavaScript sends an integer above 32 bits.
-fn number(float: f64) -> serde_json::Value {
-    let is_whole = float.fract() == 0.0 && float.abs() <= EXACT;
-    if is_whole && !(float == 0.0 && float.is_sign_negative()) {
-        #[expect(clippy::cast_possible_truncation, reason = "whole, and within 2^53")]
-        return (float as i64).into();
-    }
-    match Number::from_f64(float) {
-        Some(number) => number.into(),
-        None => json!({ "$float": float.to_string() }),
+impl fmt::Display for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = if f.alternate() {
+            serde_json::to_string_pretty(self)
+        } else {
+            serde_json::to_string(self)
+        };
+        f.write_str(&text.map_err(|_| fmt::Error)?)
     }
 }
 
-fn map(entries: &[(Value, Value)]) -> serde_json::Value {
-    // Keys first: converting values before the form is known would double the work at each level of nesting.
-    let keys = entries
-        .iter()
-        .map(|(key, _)| key.as_text().map(str::to_owned));
-    match keys.collect::<Option<Vec<_>>>() {
-        Some(keys) => {
-            let values = entries.iter().map(|(_, value)| to_json(value));
-            keys.into_iter().zip(values).collect::<Map<_, _>>().into()
+/// Returns a payload as a tree, for inspection. Unlike [`Json`], it sorts keys and has `$bigint`.
+pub(crate) fn shown(payload: &Payload) -> Value {
+    tree(payload.as_cbor())
+}
+
+/// As [`shown`], for a decoded value.
+pub(crate) fn to_json(value: &ciborium::Value) -> Value {
+    let mut cbor = Vec::new();
+    ciborium::into_writer(value, &mut cbor).expect("a vector accepts every value");
+    tree(&cbor)
+}
+
+fn tree(cbor: &[u8]) -> Value {
+    serde_json::to_value(Whole(cbor, Target::Tree)).unwrap_or_else(|_| unreadable(cbor))
+}
+
+fn unreadable(cbor: &[u8]) -> Value {
+    json!({ "$cbor": hex::encode(cbor) })
+}
+
+/// One well-formed item.
+struct Whole<'a>(&'a [u8], Target);
+
+impl Serialize for Whole<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let cursor = Cursor::new(self.0);
+        if !cursor.is_readable() {
+            return unreadable(self.0).serialize(serializer);
         }
-        None => {
-            let pairs = entries.iter();
-            let pairs = pairs.map(|(key, value)| json!([to_json(key), to_json(value)]));
-            json!({ "$map": pairs.collect::<Vec<_>>() })
+        let target = self.1;
+        Next { cursor, target }.serialize(serializer)
+    }
+}
+
+/// Serializes the next item each time.
+struct Next<'a> {
+    cursor: Cursor<'a>,
+    target: Target,
+}
+
+impl Serialize for Next<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let malformed = || S::Error::custom("malformed CBOR");
+        let string = |length| self.cursor.string(length).ok_or_else(malformed);
+        match self.cursor.header().ok_or_else(malformed)? {
+            Header::Positive(integer) => serializer.serialize_u64(integer),
+            Header::Negative(inverse) => match i64::try_from(inverse) {
+                Ok(inverse) => serializer.serialize_i64(!inverse),
+                Err(_) => self.integer(&!BigInt::from(inverse), serializer),
+            },
+            Header::Float(float) => number(float, serializer),
+            Header::Simple(simple::FALSE) => serializer.serialize_bool(false),
+            Header::Simple(simple::TRUE) => serializer.serialize_bool(true),
+            Header::Simple(_) => serializer.serialize_unit(),
+            Header::Text(length) => {
+                serializer.serialize_str(&String::from_utf8_lossy(&string(length)?))
+            }
+            Header::Bytes(length) => {
+                serializer.collect_map([("$bytes", hex::encode(string(length)?))])
+            }
+            Header::Array(left) => Elements(&self.cursor, left, self).serialize(serializer),
+            Header::Map(left) => self.map(left, serializer),
+            Header::Tag(tag) => self.tagged(tag, serializer),
+            Header::Break => Err(malformed()),
         }
     }
 }
 
-fn tagged(tag: u64, inner: &Value) -> serde_json::Value {
-    match super::bigint::from_tag(tag, inner) {
-        Some(integer) => i128::try_from(&integer)
-            .map_or_else(|_| json!({ "$bigint": integer.to_string() }), whole),
-        None => json!({ "$tag": tag, "value": to_json(inner) }),
+impl Next<'_> {
+    fn map<S: Serializer>(
+        &self,
+        mut left: Option<usize>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        if !self.cursor.has_text_keys(left) {
+            return serializer.collect_map([("$map", Elements(&self.cursor, left, (self, self)))]);
+        }
+        let mut map = serializer.serialize_map(left)?;
+        while self.cursor.has_next(&mut left) {
+            map.serialize_entry(self, self)?;
+        }
+        map.end()
+    }
+
+    fn tagged<S: Serializer>(&self, tag: u64, serializer: S) -> Result<S::Ok, S::Error> {
+        let ahead = self.cursor.clone();
+        if let Some(Header::Bytes(length)) = ahead.header() {
+            if tag == UINT8_ARRAY {
+                return self.serialize(serializer);
+            }
+            let bytes = ahead.string(length);
+            if let Some(integer) = bytes.and_then(|bytes| bigint::from_tag(tag, &bytes)) {
+                self.cursor.advance_to(&ahead);
+                return self.integer(&integer, serializer);
+            }
+        }
+        let mut map = serializer.serialize_map(Some(2))?;
+        map.serialize_entry("$tag", &tag)?;
+        map.serialize_entry("value", self)?;
+        map.end()
+    }
+
+    fn integer<S: Serializer>(&self, integer: &BigInt, serializer: S) -> Result<S::Ok, S::Error> {
+        let is_wide = i64::try_from(integer).is_err() && u64::try_from(integer).is_err();
+        if is_wide && self.target == Target::Tree {
+            return serializer.collect_map([("$bigint", integer.to_string())]);
+        }
+        let digits = RawValue::from_string(integer.to_string());
+        digits.map_err(S::Error::custom)?.serialize(serializer)
+    }
+}
+
+/// An array that repeats its last field for each element that a container has left.
+struct Elements<'a, 'b, T>(&'a Cursor<'b>, Option<usize>, T);
+
+impl<T: Serialize> Serialize for Elements<'_, '_, T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut left = self.1;
+        let mut array = serializer.serialize_seq(left)?;
+        while self.0.has_next(&mut left) {
+            array.serialize_element(&self.2)?;
+        }
+        array.end()
+    }
+}
+
+/// JavaScript sends an integer that does not fit 32 bits as a float, so in that range a whole float is taken for an integer.
+fn number<S: Serializer>(float: f64, serializer: S) -> Result<S::Ok, S::Error> {
+    const IN_32_BITS: std::ops::RangeInclusive<f64> = i32::MIN as f64..=u32::MAX as f64;
+    const EXACT: f64 = (1_u64 << 53) as f64;
+    if !float.is_finite() {
+        serializer.collect_map([("$float", float.to_string())])
+    } else if float.fract() == 0.0 && float.abs() <= EXACT && !IN_32_BITS.contains(&float) {
+        serializer.serialize_i64(float as i64)
+    } else {
+        serializer.serialize_f64(float)
     }
 }
