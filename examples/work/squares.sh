@@ -14,7 +14,7 @@ case $total in
     ;;
 esac
 
-# The file holds `null`, or the last checkpoint exactly as it was written: "N SUM".
+# The file holds `null`, or the last checkpoint: "N SUM".
 IFS='" ' read -r _ n sum _ <"$NACP_CHECKPOINT"
 n=${n:-0} sum=${sum:-0}
 echo "starting after $n" >&2

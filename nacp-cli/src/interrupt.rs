@@ -60,6 +60,21 @@ impl Interrupt {
         self.0.is_slow.store(true, Ordering::Relaxed);
     }
 
+    /// Makes SIGHUP a first interrupt, unless it is ignored as under `nohup`. It never counts towards a second one: a closing
+    /// terminal sends it twice, and systemd can send it along with SIGTERM.
+    pub(crate) fn include_hangup(&self) -> std::io::Result<()> {
+        #[cfg(unix)]
+        if let Some(mut hangups) = hangups()? {
+            let state = Arc::clone(&self.0);
+            tokio::spawn(async move {
+                if hangups.recv().await.is_some() {
+                    state.raise_to(1);
+                }
+            });
+        }
+        Ok(())
+    }
+
     /// Whether the system wants the run to end, and not a user who could press Ctrl-C once more.
     pub(crate) fn is_of_system(&self) -> bool {
         self.0.is_of_system.load(Ordering::Relaxed)
@@ -119,6 +134,10 @@ impl Interrupt {
 }
 
 impl State {
+    fn raise_to(&self, times: u32) {
+        self.times.send_modify(|count| *count = times.max(*count));
+    }
+
     async fn reached(&self, times: u32) {
         // Cannot fail: `self` holds the sender.
         let _ = self
@@ -130,15 +149,17 @@ impl State {
 }
 
 async fn count(mut signals: Signals, state: Arc<State>) {
+    let mut times = 0;
     while let Some(wish) = signals.recv().await {
         let is_of_system = wish == Wish::Terminate;
         state.is_of_system.fetch_or(is_of_system, Ordering::Relaxed);
-        state.times.send_modify(|times| *times += 1);
-        if state.is_slow.load(Ordering::Relaxed) && *state.times.borrow() == 1 {
+        times += 1;
+        state.raise_to(times);
+        if state.is_slow.load(Ordering::Relaxed) && times == 1 {
             continue;
         }
         // No command waits for more than two presses.
-        if is_of_system || *state.times.borrow() > 2 {
+        if is_of_system || times > 2 {
             sleep(GRACE).await;
             state.times.send_replace(u32::MAX);
             sleep(BLOCKED_TIMEOUT - GRACE).await;
@@ -163,6 +184,30 @@ async fn force_exit() {
     // Restoring a terminal can block too.
     let _ = timeout(TICK, spawn_blocking(cleanup::run_pending)).await;
     std::process::exit(Exit::Interrupted.number().into());
+}
+
+/// Catches SIGHUP, unless this process was started with it ignored.
+#[cfg(unix)]
+pub(crate) fn hangups() -> std::io::Result<Option<tokio::signal::unix::Signal>> {
+    use tokio::signal::unix::{SignalKind, signal};
+    (!is_hangup_ignored())
+        .then(|| signal(SignalKind::hangup()))
+        .transpose()
+}
+
+/// `sigaction` would tell, but has no safe interface.
+#[cfg(unix)]
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    if let Some(Ok(mask)) = mask.map(|mask| u128::from_str_radix(mask.trim(), 16)) {
+        return mask & 1 != 0;
+    }
+    // A child inherits an ignored signal, and so survives it.
+    let probe = std::process::Command::new("/bin/sh")
+        .args(["-c", "kill -HUP $$"])
+        .status();
+    probe.is_ok_and(|status| status.success())
 }
 
 /// Whose wish it is that the run ends.

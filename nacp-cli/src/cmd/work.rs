@@ -1,12 +1,16 @@
 //! `work`: a worker that runs a command for each job.
 
 mod attempt;
+mod checkpoint;
 mod connection;
 mod error;
+mod event;
 mod handler;
+mod lines;
 mod non_finite;
 mod pipe;
 mod program;
+mod result;
 mod scratch;
 mod standalone;
 mod streams;
@@ -14,13 +18,15 @@ mod streams;
 pub(crate) mod supervisor;
 mod sys;
 mod template;
+#[cfg(unix)]
+mod tree;
 mod update;
 
 use std::future::pending;
 use std::time::Duration;
 
 use nacp::{AppId, Builder, LinkState, NApp};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -28,23 +34,33 @@ use crate::args::WorkArgs;
 use crate::dial::{Plan, Session, part, wait_until};
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
-use crate::output::Output;
-use handler::{Event, Handler};
+use crate::output::{Notes, Output};
+use event::{Event, Events};
+use handler::{Handler, Load};
 use program::Program;
 use scratch::Scratch;
 
 /// How long a drain waits for the last checkpoints after the programs have been killed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-const MAX_PENDING_EVENTS: usize = 1024;
-
 pub(crate) async fn run(
     args: WorkArgs,
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
-    let plan = Plan::with_default_id(&args.dial, None, default_id(&args))?;
-    let program = Program::new(&args, plan.auth.as_ref())?;
+    let notes = output.notes();
+    let work = async |events: &Events| work(&args, events, notes, interrupt).await;
+    Ok(Events::print_during(output, work).await??)
+}
+
+async fn work(
+    args: &WorkArgs,
+    events: &Events,
+    notes: Notes,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    let plan = Plan::with_default_id(&args.dial, None, default_id(args))?;
+    let program = Program::new(args, plan.auth.as_ref())?;
     Scratch::create().map_err(|error| {
         Failure::local(
             "work",
@@ -52,11 +68,14 @@ pub(crate) async fn run(
         )
         .hint("set TMPDIR to a writable directory")
     })?;
-    let (events, mut printable) = mpsc::channel(MAX_PENDING_EVENTS);
-    let (running, mut load) = watch::channel(0);
+    interrupt
+        .include_hangup()
+        .and_then(|()| sys::reap_children())
+        .map_err(|error| Failure::local("signals", error.to_string()))?;
+    let (sender, mut load) = watch::channel(Load::default());
     let handler = Handler {
         program,
-        running,
+        load: sender,
         events: events.clone(),
     };
     let configure = |builder: Builder| {
@@ -64,7 +83,6 @@ pub(crate) async fn run(
             .job_with(&args.name, handler)
             .at_most(args.at_most.get())
     };
-    let notes = output.notes();
     let mut serve = async |node: &NApp, session: Option<&Session>| {
         interrupt.allow_slow_shutdown();
         let connected = async {
@@ -73,28 +91,24 @@ pub(crate) async fn run(
             };
             tokio::select! {
                 never = session.tell_cuts(notes) => match never {},
-                Err(failure) = connection::maintain(session, &plan, &args, &events, notes) => failure,
+                Err(failure) = connection::maintain(session, &plan, args, events, notes) => failure,
             }
         };
         let served = tokio::select! {
             () = interrupt.times(1) => Ok("draining; a second signal kills running commands"),
             () = idle(node, &mut load, args.idle_exit) => Ok("idle; exiting"),
-            failure = connected => Err(Stop::Failed(failure)),
-            Err(error) = print(&mut printable, output) => Err(Stop::Output(error)),
+            failure = connected => Err(failure),
         };
         let served = served.map(|reason| notes.note(reason));
-        let drained = drain(node, args.kill_after + COMMIT_TIMEOUT, interrupt).await;
-        printable.close();
-        served.and(drained)?;
-        Ok(print(&mut printable, output).await?)
+        served.and(drain(node, args.kill_after + COMMIT_TIMEOUT, interrupt).await)
     };
     let (Some(place), Some(store)) = (&args.listen, &args.store) else {
         let session = Session::start(&plan, configure).await?.reconnecting();
         return serve(&session.node, Some(&session)).await;
     };
-    let hub = standalone::start_hub(place, store, &args, &plan).await?;
+    let hub = standalone::start_hub(place, store, args, &plan).await?;
     for address in hub.listen_addresses() {
-        let _ = events.try_send(Event::Listening {
+        events.send(Event::Listening {
             target: format!("{}@{address}", hub.app_id()),
         });
     }
@@ -112,39 +126,39 @@ fn default_id(args: &WorkArgs) -> AppId {
     AppId::new(id).expect("the id is short and not empty")
 }
 
-async fn print(events: &mut mpsc::Receiver<Event>, output: &mut Output) -> std::io::Result<()> {
-    while let Some(event) = events.recv().await {
-        event.print(output)?;
-    }
-    Ok(())
-}
-
 /// Completes when no job has run for `--idle-exit`. A disconnected worker is not idle: it may hold an undelivered result.
-async fn idle(node: &NApp, running: &mut watch::Receiver<usize>, limit: Option<Duration>) {
+///
+/// Jobs whose command could not be started do not count, since the hub keeps offering them.
+async fn idle(node: &NApp, load: &mut watch::Receiver<Load>, limit: Option<Duration>) {
     let Some(limit) = limit else {
         return pending().await;
     };
     let mut links = node.watch_links();
+    let (mut since, mut served) = (Instant::now(), 0);
     loop {
         let is_reachable = !node.links().is_empty()
             && node
                 .links()
                 .iter()
                 .all(|link| link.state == LinkState::Online);
-        let is_idle = *running.borrow_and_update() == 0 && is_reachable;
+        let current = *load.borrow_and_update();
+        if std::mem::replace(&mut served, current.served) != current.served {
+            since = Instant::now();
+        }
+        let is_idle = current.running == 0 && is_reachable;
         tokio::select! {
             biased;
-            Ok(()) = running.changed() => {}
-            Some(_) = links.next() => {}
-            () = wait_until(is_idle.then(|| Instant::now() + limit)) => return,
+            Ok(()) = load.changed() => {}
+            Some(_) = links.next() => since = Instant::now(),
+            () = wait_until(is_idle.then(|| since + limit)) => return,
         }
     }
 }
 
-async fn drain(node: &NApp, limit: Duration, interrupt: &Interrupt) -> Result<(), Stop> {
+async fn drain(node: &NApp, limit: Duration, interrupt: &Interrupt) -> Result<(), Failure> {
     tokio::select! {
         biased;
         () = node.drain(limit) => Ok(()),
-        () = interrupt.times(2) => Err(Failure::interrupted("work").into()),
+        () = interrupt.times(2) => Err(Failure::interrupted("work")),
     }
 }

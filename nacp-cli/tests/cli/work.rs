@@ -1,7 +1,14 @@
 //! `work`: commands as workers.
 
+mod output;
+mod processes;
+mod shutdown;
+mod values;
+
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use serde_json::json;
 
@@ -19,12 +26,31 @@ const RESUMES: &str = r#"
 
 /// Returns the state letter of a live process.
 fn state(pid: &str) -> Option<char> {
+    let letter = stat(pid, 0)?.chars().next();
+    letter.filter(|state| *state != 'Z')
+}
+
+/// Returns a field that follows the name of a process: 0 is its state, and 1 its parent.
+fn stat(pid: &str, field: usize) -> Option<String> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(") ")?
-        .1
-        .chars()
-        .next()
-        .filter(|state| *state != 'Z')
+    let (_, fields) = stat.rsplit_once(") ")?;
+    fields.split(' ').nth(field).map(str::to_owned)
+}
+
+/// Returns a worker for `script`, started through another program such as `env`.
+fn wrapped(farm: &Farm, wrapper: &[&str], script: &str) -> Daemon {
+    let inner = farm.command("work train -- sh -c");
+    let mut command = Command::new(wrapper[0]);
+    command.args(&wrapper[1..]).arg(inner.get_program());
+    command.args(inner.get_args()).arg(script);
+    for (name, value) in inner.get_envs() {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    command.current_dir(farm.path("")).stdin(Stdio::null());
+    Daemon::start(command.stdout(Stdio::piped()))
 }
 
 #[test]
@@ -124,7 +150,10 @@ fn the_exit_code_decides_the_outcome_and_standard_error_is_the_log() {
         1,
         "error: failed: the command ended (exit status: 3): no disk",
     );
-    assert_eq!(farm.ok("logs k"), "red\t\u{fffd}\nno disk\n");
+    assert_eq!(
+        farm.ok("logs k"),
+        "red\t\u{fffd}\nno disk\nnacp-cli: standard output:\n1\n"
+    );
 }
 
 #[test]
@@ -290,6 +319,32 @@ fn an_idle_worker_exits_but_a_busy_one_does_not() {
             "w is connected to hub\ntrain k: attempt 1 started\ntrain k: attempt 1 succeeded\n"
         )
     );
+}
+
+#[test]
+fn a_worker_that_cannot_start_its_command_is_idle() {
+    // The hub offers the job again after an eighth of the lease.
+    let farm = Farm::with_lease("3s");
+    farm.submit("k");
+    fs::write(farm.path("broken"), "#!./no-such-interpreter\n").unwrap();
+    fs::set_permissions(farm.path("broken"), PermissionsExt::from_mode(0o755)).unwrap();
+    let run = farm.run("work train --json --idle-exit 2s -- ./broken");
+    assert_eq!(run.code, 0);
+    assert_eq!(run.json_lines()[2]["outcome"], "declined");
+}
+
+#[test]
+fn a_database_url_is_refused_without_its_password() {
+    let farm = Farm::new();
+    for store in [
+        "postgres://u:sesame@127.0.0.1:1/d",
+        "host=/none password = sesame",
+    ] {
+        let mut command = farm.command("work train --json --listen unix:own --store");
+        let run = finish(command.args([store, "--", "cat"]).spawn().unwrap());
+        assert_fails(&run, 2, "--store must be a file name");
+        assert!(!format!("{run:?}").contains("sesame"));
+    }
 }
 
 #[test]

@@ -4,29 +4,33 @@ use std::io;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use bytes::Bytes;
 use nacp::{JobContext, Payload, Signal};
 use tokio::sync::{Notify, watch};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
+use super::checkpoint::Checkpoint;
 use super::error::AttemptError;
 use super::pipe::Pipe;
 use super::program::Program;
+use super::result::{self, Decoded, MAX_RESULT};
 use super::scratch::Scratch;
-use super::streams::{self, MAX_RESULT};
+use super::streams;
 use super::sys::{self, Process};
-use super::update::Checkpoint;
-use crate::value;
+use crate::args::StdoutMode;
+use crate::value::Json;
 
 /// How long background processes, such as a `tee`, may outlive the program.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How long pipes are read after the process group has ended.
+/// How long pipes are read after the program's processes have ended.
 const PIPE_TIMEOUT: Duration = Duration::from_millis(200);
 
-/// A machine's shutdown signals the program and the worker in no fixed order. This is how long the worker's signal may lag.
-const SHUTDOWN_LAG: Duration = Duration::from_secs(1);
+/// A machine's shutdown signals the program, its supervisor and the worker in no fixed order. This is how far apart they may be.
+pub(super) const SHUTDOWN_LAG: Duration = Duration::from_secs(1);
 
-/// Runs the program, and returns once its process group has ended and its last checkpoint is committed.
+/// Runs the program, and returns once its processes have ended and its last checkpoint is committed.
 pub(super) async fn run(
     program: &Program,
     ctx: &JobContext,
@@ -37,9 +41,9 @@ pub(super) async fn run(
     let mut process = start(program, ctx, argument, &scratch)
         .await
         .map_err(AttemptError::at_start)?;
-    let (stdout, stderr) = process.take_pipes().expect("both streams are piped");
+    let (stdout, stderr) = process.take_pipes().map_err(AttemptError::Unavailable)?;
     let (deadline, overflow) = (watch::Sender::new(None), Notify::new());
-    let (status, result, last_line, updates) = tokio::join!(
+    let (status, stdout, last_line, updates) = tokio::join!(
         async {
             let status = control(&mut process, ctx, &overflow).await;
             stop(&mut process, status.is_ok(), program.kill_after).await;
@@ -48,24 +52,41 @@ pub(super) async fn run(
             status
         },
         async {
-            let result = streams::result(Pipe::new(stdout, &deadline), program.stdout, ctx).await;
-            if matches!(result, Err(AttemptError::TooLarge { .. })) {
-                overflow.notify_one();
-            }
-            result
+            let stdout = streams::stdout(Pipe::new(stdout, &deadline), program.stdout, ctx).await;
+            stdout.inspect(|bytes| {
+                if bytes.len() > MAX_RESULT {
+                    overflow.notify_one();
+                }
+            })
         },
         streams::log(Pipe::new(stderr, &deadline), ctx),
         streams::updates(Pipe::new(fifo, &deadline), &scratch, ctx),
     );
-    let (status, last_line, ()) = (status?, last_line?, updates?);
-    if status.success() || matches!(result, Err(AttemptError::TooLarge { .. })) {
-        return result;
+    let (stdout, last_line, ()) = (Bytes::from(stdout?), last_line?, updates?);
+    let result = match status {
+        Ok(_) if stdout.len() > MAX_RESULT => Err(AttemptError::TooLarge { limit: MAX_RESULT }),
+        Ok(status) if status.success() => decode(stdout.clone(), program.stdout, ctx).await,
+        Ok(status) => Err(AttemptError::Failed { status, last_line }),
+        // The supervisor was killed, and the worker may be next.
+        Err(error @ AttemptError::Io(_)) => Err(timeout(SHUTDOWN_LAG, ctx.interrupted())
+            .await
+            .map_or(error, Into::into)),
+        Err(error) => Err(error),
+    };
+    if result.is_err() && !stdout.is_empty() {
+        ctx.log(&result::to_log(&stdout));
     }
-    let is_signalled = status.code().is_none_or(|code| code > 128);
-    if is_signalled && let Ok(reason) = timeout(SHUTDOWN_LAG, ctx.interrupted()).await {
-        return Err(reason.into());
-    }
-    Err(AttemptError::Failed { status, last_line })
+    result
+}
+
+/// A large result takes long enough to delay heartbeats, so it gets a thread.
+async fn decode(
+    stdout: Bytes,
+    mode: StdoutMode,
+    ctx: &JobContext,
+) -> Result<Payload, AttemptError> {
+    let decoded = spawn_blocking(move || Decoded::new(&stdout, mode)).await;
+    Ok(decoded.map_err(io::Error::from)??.into_payload(ctx))
 }
 
 async fn start(
@@ -74,10 +95,10 @@ async fn start(
     argument: &Payload,
     scratch: &Scratch,
 ) -> Result<Process, AttemptError> {
-    let argument = value::shown(argument);
+    let argument = Json::new(argument);
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidInput, error);
     let checkpoint = Checkpoint::restore(ctx.last_checkpoint().map_err(invalid)?);
-    scratch.write_argument(&argument).await?;
+    scratch.write_argument(argument.clone()).await?;
     scratch.write_checkpoint(&checkpoint).await?;
     let mut command = Process::command(&program.path, scratch)?;
     program.configure(&mut command, &argument)?;
@@ -107,7 +128,7 @@ async fn control(
             biased;
             reason = ctx.interrupted() => return Err(reason.into()),
             () = overflow.notified() => return Err(AttemptError::TooLarge { limit: MAX_RESULT }),
-            status = process.exited() => return Ok(status?),
+            status = process.exited() => return status,
             Ok(()) = ctx.pause_point(), if is_paused => {
                 process.resume();
                 is_paused = false;

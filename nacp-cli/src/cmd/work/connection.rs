@@ -4,12 +4,10 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use nacp::{AppId, LinkState};
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use super::handler::Event;
+use super::event::{Event, Events};
 use crate::args::WorkArgs;
-use crate::cmd::jobs::is_hub;
 use crate::dial::{Plan, Session};
 use crate::escape::escaped;
 use crate::exit::Exit;
@@ -23,7 +21,7 @@ pub(super) async fn maintain(
     session: &Session,
     plan: &Plan,
     args: &WorkArgs,
-    events: &mpsc::Sender<Event>,
+    events: &Events,
     notes: Notes,
 ) -> Result<Infallible, Failure> {
     let mut deadline = args.idle_exit.map(|idle| Instant::now() + idle);
@@ -31,7 +29,7 @@ pub(super) async fn maintain(
         let app = connect(session, plan, deadline.take(), notes).await?;
         check_job_name(session, plan, &app, &args.name).await?;
         let own = session.node.app_id().as_str().to_owned();
-        let _ = events.try_send(Event::Connected {
+        events.send(Event::Connected {
             own,
             app: app.as_str().to_owned(),
         });
@@ -100,9 +98,16 @@ async fn check_job_name(
         return Ok(());
     };
     let jobs = &link.decl.events;
-    if jobs.is_empty()
-        || jobs.iter().any(|job| job.name == name)
-        || !is_hub(session, app, plan.deadline()).await
+    if jobs.is_empty() || jobs.iter().any(|job| job.name == name) {
+        return Ok(());
+    }
+    // Only a hub has queues. It keeps one for the stored jobs of a name that has left its configuration.
+    let queues = session
+        .answer("jobs", plan.deadline(), session.node.queues(app))
+        .await;
+    if queues
+        .ok()
+        .is_none_or(|queues| queues.iter().any(|queue| queue.name == name))
     {
         return Ok(());
     }

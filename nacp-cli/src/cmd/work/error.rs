@@ -20,6 +20,9 @@ pub(super) enum AttemptError {
     /// A fault of this machine, which must not fail one queued job after another.
     #[error("cannot start the command on this machine: {0}")]
     Unavailable(io::Error),
+    /// The program's exit says nothing about the job, since it may have been told to stop.
+    #[error("the worker's machine or service is shutting down")]
+    Shutdown,
     #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
     Failed {
         status: ExitStatus,
@@ -52,7 +55,7 @@ impl AttemptError {
         let refusal = if let Self::Argument(_) = self {
             // A hub does not retry this kind.
             json!({"error": error, "kind": "bad-argument"})
-        } else if let Self::Unavailable(_) = self {
+        } else if let Self::Unavailable(_) | Self::Shutdown = self {
             json!({"error": error, "isUnavailable": true})
         } else {
             return HandlerError::failed(error);

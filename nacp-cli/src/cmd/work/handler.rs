@@ -1,23 +1,26 @@
-//! The job handler, and the events that a worker prints.
-
-use std::io;
+//! The job handler.
 
 use async_trait::async_trait;
 use nacp::{HandlerError, Interrupted, JobContext, JobHandler, Payload};
-use serde::Serialize;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::attempt;
 use super::error::AttemptError;
+use super::event::{Attempt, Event, Events};
 use super::program::Program;
-use crate::escape::escaped;
-use crate::output::Output;
 
 pub(super) struct Handler {
     pub(super) program: Program,
-    pub(super) running: watch::Sender<usize>,
-    /// Events are dropped while this is full, so that blocked output never stalls a job.
-    pub(super) events: mpsc::Sender<Event>,
+    pub(super) load: watch::Sender<Load>,
+    pub(super) events: Events,
+}
+
+/// What a worker is doing and has done.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Load {
+    pub(super) running: usize,
+    /// The finished attempts, except those whose command could not be started.
+    pub(super) served: u64,
 }
 
 #[async_trait]
@@ -28,78 +31,25 @@ impl JobHandler for Handler {
             key: ctx.key().map(str::to_owned),
             attempt: ctx.attempt(),
         };
-        self.running.send_modify(|count| *count += 1);
-        let _ = self.events.try_send(Event::Started(job()));
+        self.load.send_modify(|load| load.running += 1);
+        self.events.send(Event::Started(job()));
         let result = attempt::run(&self.program, &ctx, &argument).await;
         let (outcome, error) = match &result {
             Ok(_) => ("succeeded", None),
             Err(AttemptError::Interrupted(Interrupted::Aborted)) => ("aborted", None),
-            Err(AttemptError::Interrupted(_)) => ("stopped", None),
+            Err(AttemptError::Interrupted(_) | AttemptError::Shutdown) => ("stopped", None),
             Err(error @ AttemptError::Unavailable(_)) => ("declined", Some(error.to_string())),
             Err(error) => ("failed", Some(error.to_string())),
         };
-        let _ = self.events.try_send(Event::Finished {
+        self.events.send(Event::Finished {
             job: job(),
             outcome,
             error,
         });
-        self.running.send_modify(|count| *count -= 1);
+        self.load.send_modify(|load| {
+            load.running -= 1;
+            load.served += u64::from(!matches!(result, Err(AttemptError::Unavailable(_))));
+        });
         result.map_err(|error| error.to_response())
-    }
-}
-
-#[derive(Debug, Serialize)]
-#[serde(tag = "event", rename_all = "kebab-case")]
-pub(super) enum Event {
-    Listening {
-        target: String,
-    },
-    Connected {
-        own: String,
-        app: String,
-    },
-    Started(Attempt),
-    Finished {
-        #[serde(flatten)]
-        job: Attempt,
-        outcome: &'static str,
-        error: Option<String>,
-    },
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct Attempt {
-    name: String,
-    key: Option<String>,
-    attempt: u32,
-}
-
-impl Event {
-    pub(super) fn print(&self, output: &mut Output) -> io::Result<()> {
-        match self {
-            Self::Listening { target } => output.human(target)?,
-            Self::Connected { own, app } => {
-                output.word(escaped(format!("{own} is connected to {app}")))?
-            }
-            Self::Started(job) => output.word(job.describe("started"))?,
-            Self::Finished {
-                job,
-                outcome,
-                error: None,
-            } => output.word(job.describe(outcome))?,
-            Self::Finished {
-                job,
-                outcome,
-                error: Some(error),
-            } => output.human(job.describe(&format!("{outcome}: {error}")))?,
-        }
-        output.record("work-event", self)
-    }
-}
-
-impl Attempt {
-    fn describe(&self, what: &str) -> String {
-        let title = crate::cmd::jobs::title(&self.name, self.key.as_deref());
-        format!("{title}: attempt {} {}", self.attempt, escaped(what))
     }
 }

@@ -9,24 +9,31 @@ const WORDS: [[&str; 3]; 3] = [
 
 /// Makes the text parseable without moving any byte.
 pub(super) fn mask(json: &str) -> String {
-    replace(json, |[_, mask, _]| mask)
+    replace(json, WORDS.map(|[word, mask, _]| (word, mask)))
 }
 
 /// Rewrites the words so that [`payload`](crate::value::payload) reads them as floats.
 pub(super) fn tag(json: &str) -> String {
-    replace(json, |[.., tagged]| tagged)
+    replace(json, WORDS.map(|[word, _, tagged]| (word, tagged)))
 }
 
-fn replace(mut rest: &str, choose: fn([&str; 3]) -> &str) -> String {
+/// Reverses [`tag`].
+pub(super) fn untag(json: &str) -> String {
+    replace(json, WORDS.map(|[word, _, tagged]| (tagged, word)))
+}
+
+/// Replaces texts that start outside strings.
+fn replace(mut rest: &str, pairs: [(&str, &str); 3]) -> String {
+    if !pairs.iter().any(|(old, _)| rest.contains(old)) {
+        return rest.to_owned();
+    }
     let mut replaced = String::with_capacity(rest.len());
     let (mut is_quoted, mut is_escaped) = (false, false);
     while let Some(character) = rest.chars().next() {
-        if !is_quoted
-            && let Some(forms @ [word, ..]) =
-                WORDS.into_iter().find(|[word, ..]| rest.starts_with(word))
+        if !is_quoted && let Some((old, new)) = pairs.iter().find(|(old, _)| rest.starts_with(old))
         {
-            replaced.push_str(choose(forms));
-            rest = &rest[word.len()..];
+            replaced.push_str(new);
+            rest = &rest[old.len()..];
             continue;
         }
         is_quoted ^= character == '"' && !is_escaped;
@@ -46,6 +53,7 @@ mod tests {
             super::tag(json),
             r#"["é\"NaN\\",{"$float":"NaN"},{"$float":"-inf"}]"#
         );
+        assert_eq!(super::untag(&super::tag(json)), json);
         assert_eq!(super::mask(json), r#"["é\"NaN\\",[ ],[       ]]"#);
     }
 }

@@ -58,21 +58,27 @@ impl<R: AsyncRead + Unpin> Pipe<R> {
         Ok(self.reader.buffer())
     }
 
-    /// Returns everything, or `None` as soon as that exceeds `limit` bytes.
-    pub(super) async fn read_to_end(mut self, limit: usize) -> io::Result<Option<Vec<u8>>> {
-        let mut all = Vec::new();
-        while let chunk @ [_, ..] = self.fill().await? {
-            let length = chunk.len();
-            if all.len() + length > limit {
-                return Ok(None);
-            }
-            all.extend_from_slice(chunk);
-            self.reader.consume(length);
-        }
-        Ok(Some(all))
+    /// Returns the next bytes, or `None` at the end.
+    pub(super) async fn read(&mut self) -> io::Result<Option<Vec<u8>>> {
+        // An endless stream must not delay signals and other jobs.
+        tokio::task::yield_now().await;
+        let chunk = self.fill().await?.to_vec();
+        self.reader.consume(chunk.len());
+        Ok(Some(chunk).filter(|chunk| !chunk.is_empty()))
     }
 
-    /// Returns the first `limit` bytes of the next line. Lines end with LF, CRLF, or the CR that progress meters print.
+    /// Returns everything, or stops as soon as it has more than `limit` bytes.
+    pub(super) async fn read_to_end(mut self, limit: usize) -> io::Result<Vec<u8>> {
+        let mut all = Vec::new();
+        while all.len() <= limit
+            && let Some(chunk) = self.read().await?
+        {
+            all.extend(chunk);
+        }
+        Ok(all)
+    }
+
+    /// Returns the first `limit` bytes of the next line. Lines end with LF, CRLF or CR.
     pub(super) async fn read_line(&mut self, limit: usize) -> io::Result<Option<Line>> {
         // A full buffer can hold thousands of lines, which would delay signals and other jobs.
         tokio::task::coop::consume_budget().await;
@@ -135,11 +141,7 @@ mod tests {
         writer.write_all(b"abc").await.unwrap();
         let deadline = watch::Sender::new(Some(Instant::now()));
         assert_eq!(
-            Pipe::new(reader, &deadline)
-                .read_to_end(3)
-                .await
-                .unwrap()
-                .unwrap(),
+            Pipe::new(reader, &deadline).read_to_end(3).await.unwrap(),
             b"abc"
         );
     }

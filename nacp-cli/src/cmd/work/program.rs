@@ -3,15 +3,14 @@
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
-
-use serde_json::Value;
-use tokio::process::Command;
 
 use super::template::{ExpandError, Template};
 use crate::args::{StdoutMode, WorkArgs};
 use crate::config::Secret;
 use crate::failure::Failure;
+use crate::value::Json;
 
 /// A validated command line, with the settings that apply to each run of it.
 #[derive(Debug)]
@@ -53,10 +52,16 @@ impl Program {
     pub(super) fn configure(
         &self,
         command: &mut Command,
-        argument: &Value,
+        argument: &Json,
     ) -> Result<(), ExpandError> {
+        let has_fields = self.arguments.iter().any(|word| word.literal().is_none());
+        let json = if has_fields {
+            argument.to_string()
+        } else {
+            String::new()
+        };
         for template in &self.arguments {
-            command.arg(template.expand(argument)?);
+            command.arg(template.expand(&json)?);
         }
         for name in &self.private_variables {
             command.env_remove(name);

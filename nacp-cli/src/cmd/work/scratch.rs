@@ -1,13 +1,15 @@
 //! The private directory through which a worker and one program exchange data.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
 use tempfile::TempDir;
 use tokio::fs;
+use tokio::task::spawn_blocking;
 
-use super::update::Checkpoint;
+use super::checkpoint::Checkpoint;
+use crate::value::Json;
 
 /// The program's standard input. Unlike a pipe, a file needs no reader.
 pub(super) const ARGUMENT: &str = "argument.json";
@@ -36,8 +38,15 @@ impl Scratch {
         self.path().join("checkpoint.json")
     }
 
-    pub(super) async fn write_argument(&self, argument: &Value) -> io::Result<()> {
-        fs::write(self.path().join(ARGUMENT), format!("{argument}\n")).await
+    pub(super) async fn write_argument(&self, argument: Json) -> io::Result<()> {
+        let path = self.path().join(ARGUMENT);
+        let write = move || {
+            let mut file = BufWriter::new(File::create(path)?);
+            serde_json::to_writer(&mut file, &argument)?;
+            file.write_all(b"\n")?;
+            file.flush()
+        };
+        spawn_blocking(write).await?
     }
 
     /// Replaces the file atomically, since the program may read it at any time.

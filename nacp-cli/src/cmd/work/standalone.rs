@@ -13,6 +13,7 @@ use nacp::{
 use crate::args::WorkArgs;
 use crate::dial::Plan;
 use crate::failure::Failure;
+use crate::password::is_connection_string;
 use crate::target::Place;
 
 /// The id is fixed, so that a restarted hub resumes its jobs without waiting for a lease to expire.
@@ -27,6 +28,11 @@ pub(super) async fn start_hub(
     args.dial
         .tls
         .check_to_listen(&plan.own, std::slice::from_ref(place))?;
+    if is_connection_string(&store.to_string_lossy()) {
+        // The value is not quoted, because it may hold a password.
+        let failure = Failure::usage("--store must be a file name");
+        return Err(failure.hint("to store jobs in PostgreSQL, run `nacp-cli hub`"));
+    }
     let store =
         JobStore::open(store).map_err(|error| Failure::local("store", error.to_string()))?;
     let mut builder = NApp::builder(plan.own.clone())

@@ -3,25 +3,19 @@
 use std::fmt::Display;
 use std::io;
 
-use nacp::{JobContext, Payload};
-use serde_json::value::RawValue;
+use nacp::JobContext;
 use tokio::io::AsyncRead;
 use tokio::sync::watch;
 
-use super::error::AttemptError;
-use super::non_finite;
+use super::checkpoint::Checkpoint;
+use super::lines::Lines;
 use super::pipe::Pipe;
+use super::result::MAX_RESULT;
 use super::scratch::Scratch;
-use super::update::{Checkpoint, MAX_LINE, Update, UpdateError};
+use super::update::{MAX_LINE, Update, UpdateError};
 use crate::args::StdoutMode;
 use crate::escape::escaped;
-use crate::value::{self, ValueError};
-
-/// A hub's default limit for one value.
-pub(super) const MAX_RESULT: usize = 16 << 20;
-
-/// An eighth of the log that a job retains.
-const MAX_LOG_LINE: usize = 8 << 10;
+use crate::value::ValueError;
 
 /// More warnings about invalid lines would displace the program's own log.
 const MAX_WARNINGS: u64 = 10;
@@ -33,43 +27,16 @@ pub(super) fn warn(ctx: &JobContext, message: impl Display) {
     ctx.log(&format!("nacp-cli: {message}\n"));
 }
 
-pub(super) async fn result(
+/// Returns standard output, unless it goes to the log. Stops reading once it exceeds [`MAX_RESULT`].
+pub(super) async fn stdout(
     pipe: Pipe<impl AsyncRead + Unpin>,
     mode: StdoutMode,
     ctx: &JobContext,
-) -> Result<Payload, AttemptError> {
+) -> io::Result<Vec<u8>> {
     if mode == StdoutMode::Log {
-        log(pipe, ctx).await?;
-        return Ok(Payload::null());
+        return log(pipe, ctx).await.map(|_| Vec::new());
     }
-    decode(
-        pipe.read_to_end(MAX_RESULT)
-            .await?
-            .ok_or(AttemptError::TooLarge { limit: MAX_RESULT })?,
-        mode,
-    )
-}
-
-fn decode(bytes: Vec<u8>, mode: StdoutMode) -> Result<Payload, AttemptError> {
-    let unmarked = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-    if mode == StdoutMode::Json {
-        serde_json::from_slice::<&RawValue>(unmarked)?;
-    }
-    let Ok(text) = str::from_utf8(unmarked) else {
-        return Ok(Payload::byte_string(bytes));
-    };
-    let string = || {
-        let line = text
-            .strip_suffix("\r\n")
-            .or_else(|| text.strip_suffix('\n'));
-        Payload::new(line.unwrap_or(text)).map_err(ValueError::from)
-    };
-    Ok(match mode {
-        StdoutMode::Auto if text.trim().is_empty() => Payload::null(),
-        StdoutMode::Auto => value::payload(&non_finite::tag(text)).or_else(|_| string())?,
-        StdoutMode::Json => value::payload(text)?,
-        StdoutMode::Text | StdoutMode::Log => string()?,
-    })
+    pipe.read_to_end(MAX_RESULT).await
 }
 
 /// Appends a stream to the job's log. Returns the start of its last line, which usually explains a failure.
@@ -77,20 +44,20 @@ pub(super) async fn log(
     mut pipe: Pipe<impl AsyncRead + Unpin>,
     ctx: &JobContext,
 ) -> io::Result<Option<String>> {
-    let mut last = None;
-    while let Some(line) = pipe.read_line(MAX_LOG_LINE).await? {
-        let text = String::from_utf8_lossy(&line.bytes)
-            + if line.is_truncated {
-                " [truncated]\n"
-            } else {
-                "\n"
-            };
-        ctx.log(&text);
-        if !text.trim().is_empty() {
-            last = Some(text.into_owned());
+    let (mut lines, mut last) = (Lines::default(), None);
+    let mut append = |text: String| {
+        if let Some(line) = text.lines().map(str::trim).rfind(|line| !line.is_empty()) {
+            last = Some(format!("{line:.200}"));
         }
+        if !text.is_empty() {
+            ctx.log(&text);
+        }
+    };
+    while let Some(bytes) = pipe.read().await? {
+        append(lines.push(&bytes));
     }
-    Ok(last.map(|line| format!("{:.200}", line.trim())))
+    append(lines.finish());
+    Ok(last)
 }
 
 /// Forwards the lines of the FIFO. A slow commit never blocks the program: the newest checkpoint replaces a waiting one.
@@ -163,40 +130,14 @@ async fn commit(
         let Some(checkpoint) = pending.borrow_and_update().clone() else {
             continue;
         };
-        if let Err(error) = ctx.checkpoint(&checkpoint).await {
+        let committed = match checkpoint.to_payload() {
+            Ok(payload) => ctx.checkpoint(&payload).await,
+            Err(error) => Err(error.into()),
+        };
+        if let Err(error) = committed {
             warn(ctx, error);
         } else if let Err(error) = scratch.write_checkpoint(&checkpoint).await {
             warn(ctx, format_args!("cannot update NACP_CHECKPOINT: {error}"));
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn the_mode_decides_how_output_is_read() {
-        use StdoutMode::{Auto, Json, Text};
-        for (bytes, mode, expected) in [
-            (&b"\xef\xbb\xbf[1]\r\n"[..], Auto, Some(json!([1]))),
-            (b"1\n2\n", Auto, Some(json!("1\n2"))),
-            (b"[NaN]", Auto, Some(json!([{"$float": "NaN"}]))),
-            (b"", Auto, Some(json!(null))),
-            (b"\xff\n", Auto, Some(json!({"$bytes": "ff0a"}))),
-            (b"12e3\r\n", Text, Some(json!("12e3"))),
-            (b"", Text, Some(json!(""))),
-            (b"true", Json, Some(json!(true))),
-            (b"", Json, None),
-            (b"\"\xff\"", Json, None),
-        ] {
-            assert_eq!(
-                decode(bytes.to_vec(), mode).ok().as_ref().map(value::shown),
-                expected,
-                "{bytes:?}"
-            );
         }
     }
 }

@@ -1,10 +1,12 @@
-//! The parent process of one program, which kills its process group if the worker dies.
+//! The parent process of one program, which signals its [`Tree`] for the worker, and kills it if the worker dies.
 //!
 //! Standard input is a socket whose other end only the worker holds, so the kernel closes it however the worker ends.
-//! The supervisor writes [`Report`]s to that socket, and exits once the group is empty.
+//! The worker writes a signal's number to that socket as one byte. The supervisor writes [`Report`]s, and exits once the
+//! tree is empty.
 
 use std::env::{self, ArgsOs};
 use std::fs::{self, File};
+use std::future::pending;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
@@ -12,23 +14,31 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use rustix::process::{self, Pid, Signal, WaitOptions};
+use futures_util::future::select_all;
+use rustix::io::Errno;
+use rustix::process::{self, Pid, Signal, WaitOptions, WaitStatus};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{sleep, timeout};
+use tokio::signal::unix::{self, SignalKind, signal};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::attempt::SHUTDOWN_LAG;
 use super::scratch::ARGUMENT;
+use super::tree::Tree;
+use crate::interrupt::hangups;
 
 /// The first argument of a supervisor. The scratch directory and the command follow.
 pub(super) const FLAG: &str = "--supervise";
 
-/// There is no notification when a group becomes empty.
+/// There is no notification when a tree becomes empty.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long an orphaned supervisor stays to reap what it has killed.
 const REAP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Enough for a loop that signals every process of a service.
+const MIN_SHUTDOWN_LAG: Duration = Duration::from_millis(10);
 
 /// One JSON line from the supervisor to the worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -38,6 +48,10 @@ pub(super) enum Report {
     NotStarted(String),
     /// The program's raw wait status.
     Exited(i32),
+    /// Replaces `Exited` if the supervisor was told to terminate. Whoever did that has probably told the program too.
+    Shutdown,
+    /// The tree is empty.
+    Finished,
 }
 
 /// Runs this process as a supervisor, if it was started as one.
@@ -61,9 +75,13 @@ async fn supervise(scratch: &Path, program: &Path, args: ArgsOs) -> io::Result<(
     // A new session escapes the signals for the worker's group. It has no terminal, so a password prompt fails instead of hanging.
     process::setsid()?;
     // A system shutdown signals every process. Unlike an ignored signal, a handled one is reset for the program.
-    let _terminate = signal(SignalKind::terminate())?;
-    let mut children = signal(SignalKind::child())?;
-    // A container may have no init process to reap orphans.
+    let mut shutdown = vec![
+        signal(SignalKind::terminate())?,
+        signal(SignalKind::interrupt())?,
+    ];
+    shutdown.extend(hangups()?);
+    let children = signal(SignalKind::child())?;
+    // Keeps orphans in the tree.
     #[cfg(target_os = "linux")]
     let _ = process::set_child_subreaper(Some(process::getpid()));
 
@@ -74,27 +92,100 @@ async fn supervise(scratch: &Path, program: &Path, args: ArgsOs) -> io::Result<(
             .process_group(0)
             .spawn()
     });
-    let group = match spawned {
+    let program = match spawned {
         Ok(child) => Pid::from_child(&child),
         Err(error) => return send(&mut worker, &Report::NotStarted(error.to_string())).await,
     };
-    let watched = async {
-        send(&mut worker, &Report::Started(group.as_raw_pid())).await?;
-        let status = loop {
-            while_open(&mut worker, children.recv()).await?;
-            if let Some(status) = reap(group) {
-                break status;
+    let tree = Tree::new(process::getpid(), program);
+    let mut supervisor = Supervisor {
+        worker,
+        program,
+        tree,
+    };
+    if supervisor.watch(children, shutdown).await.is_err() {
+        supervisor.tree.signal(Signal::KILL);
+        let emptied = async {
+            while !supervisor.is_finished() {
+                sleep(POLL_INTERVAL).await;
             }
         };
-        send(&mut worker, &Report::Exited(status)).await?;
-        while_open(&mut worker, emptied(group)).await
-    };
-    if watched.await.is_err() {
-        let _ = process::kill_process_group(group, Signal::KILL);
-        let _ = timeout(REAP_TIMEOUT, emptied(group)).await;
+        let _ = timeout(REAP_TIMEOUT, emptied).await;
         fs::remove_dir_all(scratch)?;
     }
     Ok(())
+}
+
+struct Supervisor {
+    worker: UnixStream,
+    program: Pid,
+    tree: Tree,
+}
+
+impl Supervisor {
+    /// Returns when the tree is empty, and fails as soon as the worker has gone.
+    async fn watch(
+        &mut self,
+        children: unix::Signal,
+        mut shutdown: Vec<unix::Signal>,
+    ) -> io::Result<()> {
+        send(
+            &mut self.worker,
+            &Report::Started(self.program.as_raw_pid()),
+        )
+        .await?;
+        let program = self.program;
+        let end = async {
+            tokio::select! {
+                biased;
+                _ = select_all(shutdown.iter_mut().map(|signal| Box::pin(signal.recv()))) => Report::Shutdown,
+                status = settled_exit(program, children) => Report::Exited(status.as_raw()),
+            }
+        };
+        let report = self.until_signalled_to_end(end).await?;
+        if let Some(report) = report {
+            send(&mut self.worker, &report).await?;
+        }
+        while !self.is_finished() {
+            tokio::select! {
+                () = sleep(POLL_INTERVAL) => {}
+                number = self.worker.read_u8() => drop(self.forward(number?)),
+            }
+        }
+        send(&mut self.worker, &Report::Finished).await
+    }
+
+    /// Forwards signals until `work` completes. Returns `None` once the worker ends the program, and so needs no status.
+    async fn until_signalled_to_end<T>(
+        &mut self,
+        work: impl Future<Output = T>,
+    ) -> io::Result<Option<T>> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                output = &mut work => return Ok(Some(output)),
+                number = self.worker.read_u8() => {
+                    if let Some(Signal::TERM | Signal::KILL) = self.forward(number?) {
+                        return Ok(None);
+                    }
+                }
+            }
+        }
+    }
+
+    fn forward(&mut self, number: u8) -> Option<Signal> {
+        Signal::from_named_raw(number.into()).inspect(|signal| self.tree.signal(*signal))
+    }
+
+    fn is_finished(&self) -> bool {
+        loop {
+            match process::wait(WaitOptions::NOHANG) {
+                Ok(Some(_)) => {}
+                // A subreaper without children has no descendants, which saves a scan.
+                Err(Errno::CHILD) if cfg!(target_os = "linux") => return true,
+                Ok(None) | Err(_) => return self.tree.is_empty(),
+            }
+        }
+    }
 }
 
 async fn send(worker: &mut UnixStream, report: &Report) -> io::Result<()> {
@@ -103,31 +194,43 @@ async fn send(worker: &mut UnixStream, report: &Report) -> io::Result<()> {
         .await
 }
 
-/// Runs `work`, and fails if the worker closes the socket first. The worker never writes to it.
-async fn while_open<T>(worker: &mut UnixStream, work: impl Future<Output = T>) -> io::Result<T> {
-    tokio::select! {
-        output = work => Ok(output),
-        _ = worker.read_u8() => Err(io::ErrorKind::BrokenPipe.into()),
-    }
-}
-
-/// Reaps all exited children, and returns the wait status of `leader` if it is among them.
-fn reap(leader: Pid) -> Option<i32> {
-    let mut found = None;
-    while let Ok(Some((pid, status))) = process::wait(WaitOptions::NOHANG) {
-        if pid == leader {
-            found = Some(status.as_raw());
+/// Returns the program's status once a signal that caused its exit would have reached the supervisor too.
+async fn settled_exit(program: Pid, mut children: unix::Signal) -> WaitStatus {
+    let started = Instant::now();
+    while children.recv().await.is_some() {
+        while let Ok(Some((id, status))) = process::wait(WaitOptions::NOHANG) {
+            if id == program {
+                sleep(shutdown_lag(status.exit_status(), started.elapsed())).await;
+                return status;
+            }
         }
     }
-    found
+    pending().await
 }
 
-async fn emptied(group: Pid) {
-    loop {
-        reap(group);
-        if process::test_kill_process_group(group).is_err() {
-            return;
+/// Any exit code can be the answer to a signal, so every run waits: for a twentieth of its duration, unless the code shows a signal.
+fn shutdown_lag(code: Option<i32>, duration: Duration) -> Duration {
+    if code.is_none_or(|code| code > 128) {
+        return SHUTDOWN_LAG;
+    }
+    (duration / 20).clamp(MIN_SHUTDOWN_LAG, SHUTDOWN_LAG)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_long_or_signalled_runs_wait_long_for_a_shutdown() {
+        for (code, ran_ms, lag_ms) in [
+            (Some(0), 1, 10),
+            (Some(1), 2_000, 100),
+            (Some(0), 3_600_000, 1_000),
+            (Some(143), 1, 1_000),
+            (None, 1, 1_000),
+        ] {
+            let lag = shutdown_lag(code, Duration::from_millis(ran_ms));
+            assert_eq!(lag, Duration::from_millis(lag_ms));
         }
-        sleep(POLL_INTERVAL).await;
     }
 }

@@ -6,6 +6,6 @@ mod unix;
 mod windows;
 
 #[cfg(unix)]
-pub(super) use unix::{Process, fifo};
+pub(super) use unix::{Process, fifo, reap_children};
 #[cfg(windows)]
-pub(super) use windows::{Process, fifo};
+pub(super) use windows::{Process, fifo, reap_children};

@@ -1,8 +1,9 @@
 //! Command-line arguments with `{field}` placeholders.
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
-use serde_json::Value;
+use serde_json::value::RawValue;
 use thiserror::Error;
 
 /// One argument of the command. It always expands to exactly one argument.
@@ -79,20 +80,17 @@ impl Template {
         self.fields.is_empty().then_some(&self.prefix)
     }
 
-    /// Inserts strings unquoted and other values as JSON. Inserted text is not expanded again.
-    pub(super) fn expand(&self, argument: &Value) -> Result<OsString, ExpandError> {
+    /// Inserts fields of a JSON text: strings unquoted, and other values as they are written. Inserted text is not expanded again.
+    pub(super) fn expand(&self, argument: &str) -> Result<OsString, ExpandError> {
         let mut word = self.prefix.clone();
         for (name, after) in &self.fields {
-            match name.split('.').fold(argument, |value, key| &value[key]) {
-                Value::Null => return Err(ExpandError::Missing(name.clone())),
-                Value::String(text) if text.contains('\0') => {
-                    return Err(ExpandError::Nul(name.clone()));
-                }
-                Value::String(text) => word.push(text),
-                value
-                @ (Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_)) => {
-                    word.push(value.to_string())
-                }
+            let json = name.split('.').try_fold(argument, member);
+            let json = json.filter(|json| *json != "null");
+            let json = json.ok_or_else(|| ExpandError::Missing(name.clone()))?;
+            match serde_json::from_str::<String>(json) {
+                Ok(text) if text.contains('\0') => return Err(ExpandError::Nul(name.clone())),
+                Ok(text) => word.push(text),
+                Err(_) => word.push(json),
             }
             word.push(after);
             if self.prefix.is_empty() && word.as_encoded_bytes().starts_with(b"-") {
@@ -101,6 +99,12 @@ impl Template {
         }
         Ok(word)
     }
+}
+
+/// Returns the text of one member of a JSON object.
+fn member<'a>(object: &'a str, key: &str) -> Option<&'a str> {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(object).ok()?;
+    members.get(key).copied().map(RawValue::get)
 }
 
 /// Splits `text` into a field path and what follows `end`.
@@ -124,7 +128,9 @@ mod tests {
     fn expand(word: &str) -> Result<OsString, ExpandError> {
         let argument =
             json!({"a": "x {n}", "n": -2, "e": "", "o": {"p": [1]}, "z": "\0", "null": null});
-        Template::parse(word.as_ref()).unwrap().expand(&argument)
+        Template::parse(word.as_ref())
+            .unwrap()
+            .expand(&argument.to_string())
     }
 
     #[test]

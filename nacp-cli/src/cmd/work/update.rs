@@ -2,22 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use ciborium::Value;
-use ciborium::tag::Required;
 use nacp::Payload;
-use serde::Serialize;
 use serde_json::value::RawValue;
 use thiserror::Error;
 
+use super::checkpoint::Checkpoint;
 use super::non_finite;
 use crate::value::{self, ValueError};
 
 /// The size limit of a line, and thus of a checkpoint.
 pub(super) const MAX_LINE: usize = 1 << 20;
-
-/// The registered CBOR tag for JSON text in a byte string.
-const EMBEDDED_JSON: u64 = 262;
 
 /// One line.
 #[derive(Debug, Default, PartialEq)]
@@ -68,61 +62,14 @@ impl Update {
     }
 }
 
-/// A checkpoint, stored as the text that the program wrote. Converting it would alter `1.0`, large integers and key order.
-#[derive(Debug, Clone, PartialEq, Serialize)]
-#[serde(transparent)]
-pub(super) struct Checkpoint(Required<Bytes, EMBEDDED_JSON>);
-
-impl Checkpoint {
-    fn new(json: impl Into<Bytes>) -> Self {
-        Self(Required(json.into()))
-    }
-
-    /// Reads a stored checkpoint, which a library worker may also have written. Without one, it is `null`.
-    pub(super) fn restore(stored: Option<Payload>) -> Self {
-        let stored = stored.unwrap_or_else(Payload::null);
-        if let Ok(Value::Tag(EMBEDDED_JSON, inner)) = stored.to_value()
-            && let Value::Bytes(json) = *inner
-        {
-            return Self::new(json);
-        }
-        Self::new(value::shown(&stored).to_string())
-    }
-
-    pub(super) fn json(&self) -> &[u8] {
-        &self.0.0
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_checkpoint_is_restored_byte_for_byte() {
-        for json in [
-            "null",
-            "[NaN, Infinity]",
-            "-Infinity",
-            r#"{"z": 1.0, "a":340282366920938463463374607431768211455}"#,
-            r#"{"$bytes":1}"#,
-        ] {
-            let update = Update::parse(format!(r#"{{"checkpoint": {json}}}"#).as_bytes()).unwrap();
-            let stored = Payload::new(&update.checkpoint.unwrap()).unwrap();
-            assert_eq!(
-                Checkpoint::restore(Some(stored.decode().unwrap())).json(),
-                json.as_bytes()
-            );
-        }
-    }
-
-    #[test]
-    fn a_library_checkpoint_is_converted_to_json() {
-        assert_eq!(
-            Checkpoint::restore(Payload::new(&(1, "a")).ok()).json(),
-            br#"[1,"a"]"#
-        );
-        assert_eq!(Checkpoint::restore(None).json(), b"null");
+    fn a_checkpoint_keeps_its_text() {
+        let update = Update::parse(br#"{"checkpoint": [NaN, 1.50] }"#).unwrap();
+        assert_eq!(update.checkpoint.unwrap().json(), b"[NaN, 1.50]");
     }
 
     #[test]

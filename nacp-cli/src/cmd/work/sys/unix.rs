@@ -1,27 +1,51 @@
-//! Process groups and FIFOs.
+//! Supervised processes and FIFOs.
 
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
-use std::process::ExitStatus;
+use std::process::{Child, Command, ExitStatus};
+use std::sync::{Mutex, PoisonError};
 
 use nix::sys::stat::Mode;
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, WaitOptions, wait};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::net::unix::pipe;
-use tokio::process::{Child, ChildStderr, ChildStdout, Command};
+use tokio::process::{ChildStderr, ChildStdout};
+use tokio::signal::unix::{SignalKind, signal};
 
+use crate::cmd::work::error::AttemptError;
 use crate::cmd::work::scratch::Scratch;
 use crate::cmd::work::supervisor::{FLAG, Report};
+use crate::cmd::work::tree::Tree;
+
+/// Keeps [`reap_children`] from taking a child for which a failing `spawn` waits.
+static SPAWNING: Mutex<()> = Mutex::new(());
+
+/// Reaps all children from now on: supervisors, and in process 1 every orphan of the container.
+pub(in crate::cmd::work) fn reap_children() -> io::Result<()> {
+    let mut exits = signal(SignalKind::child())?;
+    let reap = || {
+        let _spawning = SPAWNING.lock().unwrap_or_else(PoisonError::into_inner);
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+    };
+    tokio::spawn(async move {
+        reap();
+        while exits.recv().await.is_some() {
+            reap();
+        }
+    });
+    Ok(())
+}
 
 /// A program and its descendants, under a [supervisor](crate::cmd::work::supervisor). Dropping it kills them.
 #[derive(Debug)]
 pub(in crate::cmd::work) struct Process {
     supervisor: Child,
-    reports: Lines<BufReader<UnixStream>>,
-    group: Pid,
+    socket: Lines<BufReader<UnixStream>>,
+    /// For use if the supervisor is killed.
+    tree: Tree,
 }
 
 impl Process {
@@ -43,75 +67,91 @@ impl Process {
 
     pub(in crate::cmd::work) async fn spawn(mut command: Command) -> io::Result<Self> {
         let (ours, theirs) = UnixStream::pair()?;
-        let supervisor = command.stdin(OwnedFd::from(theirs.into_std()?)).spawn()?;
+        command.stdin(OwnedFd::from(theirs.into_std()?));
+        let supervisor = {
+            let _spawning = SPAWNING.lock().unwrap_or_else(PoisonError::into_inner);
+            command.spawn()?
+        };
         // Its copy of the socket would hide the supervisor's exit.
         drop(command);
-        let mut reports = BufReader::new(ours).lines();
-        let group = match next(&mut reports).await {
+        let mut socket = BufReader::new(ours).lines();
+        let program = match next(&mut socket).await {
             Some(Report::Started(id)) => Pid::from_raw(id).ok_or_else(supervisor_lost)?,
             Some(Report::NotStarted(error)) => return Err(io::Error::other(error)),
-            Some(Report::Exited(_)) | None => return Err(supervisor_lost()),
+            Some(Report::Exited(_) | Report::Shutdown | Report::Finished) | None => {
+                return Err(supervisor_lost());
+            }
         };
+        let tree = Tree::new(Pid::from_child(&supervisor), program);
         Ok(Self {
             supervisor,
-            reports,
-            group,
+            socket,
+            tree,
         })
     }
 
-    pub(in crate::cmd::work) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
-        self.supervisor
+    pub(in crate::cmd::work) fn take_pipes(&mut self) -> io::Result<(ChildStdout, ChildStderr)> {
+        let pipes = self
+            .supervisor
             .stdout
             .take()
-            .zip(self.supervisor.stderr.take())
+            .zip(self.supervisor.stderr.take());
+        let (stdout, stderr) = pipes.expect("both streams are piped");
+        Ok((
+            ChildStdout::from_std(stdout)?,
+            ChildStderr::from_std(stderr)?,
+        ))
     }
 
     /// Waits for the program itself. Cancel safe.
-    pub(in crate::cmd::work) async fn exited(&mut self) -> io::Result<ExitStatus> {
-        match next(&mut self.reports).await {
+    pub(in crate::cmd::work) async fn exited(&mut self) -> Result<ExitStatus, AttemptError> {
+        match next(&mut self.socket).await {
             Some(Report::Exited(status)) => Ok(ExitStatus::from_raw(status)),
-            Some(Report::Started(_) | Report::NotStarted(_)) | None => Err(supervisor_lost()),
+            Some(Report::Shutdown) => Err(AttemptError::Shutdown),
+            Some(Report::Started(_) | Report::NotStarted(_) | Report::Finished) | None => {
+                Err(supervisor_lost().into())
+            }
         }
     }
 
-    /// Waits for the whole group. Cancel safe.
+    /// Waits for the whole tree. Cancel safe.
     pub(in crate::cmd::work) async fn finished(&mut self) {
-        if !self
-            .supervisor
-            .wait()
-            .await
-            .is_ok_and(|status| status.success())
-        {
-            self.kill();
+        while let Some(report) = next(&mut self.socket).await {
+            if matches!(report, Report::Finished) {
+                return;
+            }
         }
+        self.tree.signal(Signal::KILL);
     }
 
-    pub(in crate::cmd::work) fn pause(&self) -> io::Result<()> {
-        Ok(kill_process_group(self.group, Signal::STOP)?)
+    pub(in crate::cmd::work) fn pause(&mut self) -> io::Result<()> {
+        self.signal(Signal::STOP)
     }
 
-    pub(in crate::cmd::work) fn resume(&self) {
-        self.signal(Signal::CONT);
+    pub(in crate::cmd::work) fn resume(&mut self) {
+        // This and the following fail only if the supervisor has ended, which `finished` handles.
+        let _ = self.signal(Signal::CONT);
     }
 
     pub(in crate::cmd::work) fn terminate(&mut self) {
-        self.signal(Signal::TERM);
+        let _ = self.signal(Signal::TERM);
         // A stopped process cannot run its handler.
         self.resume();
     }
 
     pub(in crate::cmd::work) fn kill(&mut self) {
-        self.signal(Signal::KILL);
+        let _ = self.signal(Signal::KILL);
     }
 
-    fn signal(&self, signal: Signal) {
-        // The group may have just ended.
-        let _ = kill_process_group(self.group, signal);
+    fn signal(&mut self, signal: Signal) -> io::Result<()> {
+        let number = u8::try_from(signal.as_raw()).map_err(io::Error::other)?;
+        rustix::io::write(self.socket.get_ref().get_ref(), &[number])?;
+        Ok(())
     }
 }
 
-async fn next(reports: &mut Lines<BufReader<UnixStream>>) -> Option<Report> {
-    serde_json::from_str(&reports.next_line().await.ok()??).ok()
+async fn next(socket: &mut Lines<BufReader<UnixStream>>) -> Option<Report> {
+    serde_json::from_str(&socket.next_line().await.ok()??).ok()
 }
 
 fn supervisor_lost() -> io::Error {

@@ -2,21 +2,28 @@
 
 use std::fs::File;
 use std::io;
+use std::os::windows::process::CommandExt;
 use std::path::Path;
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use tokio::io::DuplexStream;
-use tokio::process::{Child, ChildStderr, ChildStdout, Command};
+use tokio::process::{Child, ChildStderr, ChildStdout};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::cmd::work::error::AttemptError;
 use crate::cmd::work::scratch::{ARGUMENT, Scratch};
 
 /// Keeps the console's Ctrl-C from reaching the program.
 const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Does nothing: Windows has no zombie processes.
+pub(in crate::cmd::work) const fn reap_children() -> io::Result<()> {
+    Ok(())
+}
 
 /// A running program. Dropping it kills the program.
 #[derive(Debug)]
@@ -26,23 +33,25 @@ impl Process {
     pub(in crate::cmd::work) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
         let mut command = Command::new(program);
         command.stdin(File::open(scratch.path().join(ARGUMENT))?);
-        command
-            .creation_flags(CREATE_NEW_PROCESS_GROUP)
-            .kill_on_drop(true);
+        command.creation_flags(CREATE_NEW_PROCESS_GROUP);
         Ok(command)
     }
 
     #[expect(clippy::unused_async, reason = "it waits on Unix")]
-    pub(in crate::cmd::work) async fn spawn(mut command: Command) -> io::Result<Self> {
-        command.spawn().map(Self)
+    pub(in crate::cmd::work) async fn spawn(command: Command) -> io::Result<Self> {
+        tokio::process::Command::from(command)
+            .kill_on_drop(true)
+            .spawn()
+            .map(Self)
     }
 
-    pub(in crate::cmd::work) fn take_pipes(&mut self) -> Option<(ChildStdout, ChildStderr)> {
-        self.0.stdout.take().zip(self.0.stderr.take())
+    pub(in crate::cmd::work) fn take_pipes(&mut self) -> io::Result<(ChildStdout, ChildStderr)> {
+        let pipes = self.0.stdout.take().zip(self.0.stderr.take());
+        Ok(pipes.expect("both streams are piped"))
     }
 
-    pub(in crate::cmd::work) async fn exited(&mut self) -> io::Result<ExitStatus> {
-        self.0.wait().await
+    pub(in crate::cmd::work) async fn exited(&mut self) -> Result<ExitStatus, AttemptError> {
+        Ok(self.0.wait().await?)
     }
 
     pub(in crate::cmd::work) async fn finished(&mut self) {

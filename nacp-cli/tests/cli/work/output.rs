@@ -1,0 +1,80 @@
+//! What a command prints, and what the worker prints.
+
+use std::io::{self, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::process::Stdio;
+
+use crate::support::farm::Farm;
+use crate::support::{finish, signal};
+
+#[test]
+fn output_that_does_not_become_a_result_is_kept_in_the_log() {
+    for (options, script) in [("", "echo why; exit 1"), ("--stdout json", "echo why")] {
+        let farm = Farm::new();
+        let _worker = farm.worker(options, script);
+        assert_eq!(farm.run("call train {} --job-key k").code, 1);
+        assert_eq!(farm.ok("logs k"), "nacp-cli: standard output:\nwhy\n");
+    }
+}
+
+#[test]
+fn json_after_other_output_gets_a_warning() {
+    let farm = Farm::new();
+    let _worker = farm.worker("", "echo notice; echo [1]");
+    assert_eq!(farm.ok("call train {} --job-key k"), "\"notice\\n[1]\"\n");
+    assert_eq!(
+        farm.ok("logs k"),
+        "nacp-cli: standard output ends with JSON but is not one JSON value, so it is returned unparsed; \
+         start the worker with --stdout json to fail such a job, or with --stdout text to accept it\n"
+    );
+}
+
+#[test]
+fn a_progress_bar_leaves_only_its_last_state_in_the_log() {
+    let farm = Farm::new();
+    let _worker = farm.worker(
+        "",
+        r"printf 'first\r\n' >&2; printf '\r%d/20000' $(seq 20000) >&2; printf '\nlast' >&2",
+    );
+    farm.ok("call train {} --job-key k");
+    assert_eq!(farm.ok("logs k"), "first\n20000/20000\nlast\n");
+}
+
+/// Returns an output whose buffer is full, and the reader that keeps it open.
+fn blocked() -> (Stdio, Option<UnixStream>) {
+    let (mut writer, reader) = UnixStream::pair().unwrap();
+    writer.set_nonblocking(true).unwrap();
+    while writer.write(&[0; 1024]).is_ok() {}
+    writer.set_nonblocking(false).unwrap();
+    (OwnedFd::from(writer).into(), Some(reader))
+}
+
+fn closed() -> (Stdio, Option<UnixStream>) {
+    (io::pipe().unwrap().1.into(), None)
+}
+
+#[test]
+fn closed_or_blocked_output_neither_stops_a_worker_nor_changes_its_exit_code() {
+    for output in [closed, blocked] {
+        let farm = Farm::new();
+        let start = |args| {
+            let ((stdout, reader), (stderr, error_reader)) = (output(), output());
+            let mut command = farm.command(args);
+            (
+                command.stdout(stdout).stderr(stderr).spawn().unwrap(),
+                [reader, error_reader],
+            )
+        };
+        // The command's output causes a warning.
+        let (worker, _readers) = start("work train -- seq 2");
+        assert_eq!(
+            farm.ok("call train") + &farm.ok("call train"),
+            "\"1\\n2\"\n".repeat(2)
+        );
+        signal(worker.id(), "TERM");
+        assert_eq!(finish(worker).code, 0);
+        let (mistyped, _readers) = start("work trian --json -- cat");
+        assert_eq!(finish(mistyped).code, 1);
+    }
+}

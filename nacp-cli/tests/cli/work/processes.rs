@@ -1,0 +1,74 @@
+//! Which processes belong to a run.
+
+use super::{stat, state, wrapped};
+use crate::support::farm::{Farm, eventually};
+use crate::support::signal;
+
+/// Starts steps that ignore SIGTERM: one in its own group, and one in its own session.
+const STEPS: &str = r#"
+    step='trap "" TERM; echo $$ >$0; exec sleep 600'
+    echo $PPID >supervisor
+    timeout 600 sh -c "$step" group &
+    setsid sh -c "$step" session &
+    wait"#;
+
+fn steps_reach(farm: &Farm, expected: Option<char>) {
+    for pid in [farm.read("group"), farm.read("session")] {
+        eventually(|| state(&pid) == expected);
+    }
+}
+
+#[test]
+fn pause_resume_and_abort_reach_steps_in_other_groups_and_sessions() {
+    let farm = Farm::new();
+    let _worker = farm.worker("--kill-after 50ms", STEPS);
+    farm.submit("k");
+    steps_reach(&farm, Some('S'));
+    for (command, expected) in [("pause", Some('T')), ("resume", Some('S')), ("abort", None)] {
+        farm.ok(&format!("{command} k"));
+        steps_reach(&farm, expected);
+    }
+}
+
+#[test]
+fn steps_in_other_groups_and_sessions_end_with_a_killed_worker_or_supervisor() {
+    for kills_worker in [true, false] {
+        let farm = Farm::new();
+        let mut worker = farm.worker("", STEPS);
+        farm.submit("k");
+        steps_reach(&farm, Some('S'));
+        if kills_worker {
+            worker.kill();
+        } else {
+            signal(farm.read("supervisor").parse().unwrap(), "KILL");
+        }
+        steps_reach(&farm, None);
+    }
+}
+
+#[test]
+fn a_daemon_outlives_its_job_but_a_background_step_does_not() {
+    let farm = Farm::new();
+    let _worker = farm.worker(
+        "",
+        "timeout 600 sleep 600 & echo $! >step; setsid sh -c 'echo $$ >daemon; exec sleep 60' & gate daemon",
+    );
+    farm.ok("call train");
+    let daemon = farm.read("daemon");
+    assert_eq!(state(&farm.read("step")), None);
+    eventually(|| state(&daemon) == Some('S'));
+    signal(daemon.parse().unwrap(), "KILL");
+}
+
+/// A child from before an `exec` is as unknown to the worker as the orphans that process 1 inherits, and needs no namespace.
+#[test]
+fn a_worker_reaps_children_that_it_did_not_start() {
+    let farm = Farm::new();
+    let entrypoint = r#"sleep 60 & echo $! >child; exec "$@""#;
+    let worker = wrapped(&farm, &["sh", "-c", entrypoint, "sh"], "echo 1");
+    worker.line();
+    let child = farm.read("child");
+    signal(child.parse().unwrap(), "KILL");
+    eventually(|| stat(&child, 0).is_none());
+    assert_eq!(farm.ok("call train"), "1\n");
+}

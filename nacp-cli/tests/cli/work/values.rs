@@ -1,0 +1,79 @@
+//! Values arrive as they were written.
+
+use ciborium::Value;
+use nacp::{HandlerError, JobContext};
+
+use crate::support::farm::{Daemon, Farm};
+use crate::support::native::NativePeer;
+
+const VALUE: &str =
+    r#"{"z":1.0,"seed":1267650600228229401496703205376,"at":1700000000000,"a":{"y":-0.0,"b":1}}"#;
+
+#[test]
+fn standard_input_and_placeholders_have_the_submitted_json() {
+    let farm = Farm::new();
+    let mut command = farm.command("work train -- sh -c");
+    command.args([
+        r#"cat >stdin; echo "$@" >words"#,
+        "sh",
+        "{z}",
+        "{seed}",
+        "{a}",
+    ]);
+    let _worker = Daemon::start(&mut command);
+    farm.ok(&format!("call train {VALUE}"));
+    assert_eq!(farm.read("stdin"), VALUE);
+    assert_eq!(
+        farm.read("words"),
+        r#"1.0 1267650600228229401496703205376 {"y":-0.0,"b":1}"#
+    );
+}
+
+#[test]
+fn floats_stay_floats_in_progress_and_results() {
+    let farm = Farm::new();
+    let _worker = farm.worker("", r#"echo '{"progress":[1.0,1]}' >$NACP_FIFO; echo 2.0"#);
+    assert_eq!(farm.ok("call train"), "[1.0,1]\n2.0\n");
+}
+
+#[test]
+fn a_key_matches_the_same_value_in_the_encoding_of_0_2_1() {
+    let farm = Farm::new();
+    // That version sorted keys, and shortened a wide integer to a 32-bit float.
+    farm.ok(r#"call train {"a":{"$float":"4294967296"},"z":1.0} --job-key k --detach"#);
+    farm.ok(r#"call train {"z":1.0,"a":4294967296} --job-key k --detach"#);
+    assert_eq!(
+        farm.run(r#"call train {"z":1.5,"a":4294967296} --job-key k --detach"#)
+            .code,
+        1
+    );
+}
+
+#[test]
+fn a_checkpoint_passes_from_a_command_to_a_library_worker_and_back() {
+    async fn wrap(ctx: JobContext, _: Value) -> Result<(), HandlerError> {
+        let last: Option<Value> = ctx.last_checkpoint()?;
+        ctx.checkpoint(&(last, 2.0)).await?;
+        Err(HandlerError::failed("next"))
+    }
+    let farm = Farm::new();
+    let mut first = farm.worker(
+        "",
+        &format!(r#"echo '{{"checkpoint": {VALUE}}}' >$NACP_FIFO; exit 1"#),
+    );
+    assert_eq!(farm.run("call train {} --job-key k").code, 1);
+    first.signal("TERM");
+    assert_eq!(first.exit_code(), 0);
+
+    let library = NativePeer::start("library", |app| app.job("train", wrap));
+    library
+        .runtime
+        .block_on(async { library.node.connect(&*farm.target).await.unwrap() });
+    farm.ok("retry k");
+    assert_eq!(farm.run("result k").code, 1);
+    library.runtime.block_on(library.node.terminate());
+
+    let _last = farm.worker("", "cat $NACP_CHECKPOINT >restored");
+    farm.ok("retry k");
+    assert_eq!(farm.read("restored"), format!("[{VALUE},2.0]"));
+}
