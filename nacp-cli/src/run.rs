@@ -4,9 +4,8 @@ use clap::CommandFactory;
 use nacp::Signal;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::args::{Args, Command, SteerArgs, TlsArgs, Words};
+use crate::args::{Args, Command, SteerArgs, TlsArgs};
 use crate::cmd;
-use crate::dial::Plan;
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
@@ -124,9 +123,7 @@ fn steer(
     output: &mut Output,
 ) -> Result<(), Stop> {
     online(output, async |output, interrupt| {
-        let words = Words::new(&args.job, args.last.as_deref())?;
-        let plan = Plan::new(&args.dial, words.target.as_ref())?;
-        cmd::jobs::steer(name, &plan, words.name, signal, output, interrupt).await
+        cmd::jobs::steer(name, args, signal, output, interrupt).await
     })
 }
 

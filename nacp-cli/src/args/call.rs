@@ -70,7 +70,8 @@ pub(crate) struct CallArgs {
 
     /// Print the job's key and exit once the job is accepted
     ///
-    /// Without --job-key, a key is generated. `nacp-cli result KEY` returns the result.
+    /// Without --job-key, a key is generated. `nacp-cli result KEY` returns the result. Standard error, or
+    /// `created` in JSON, says whether the job is new.
     #[arg(long)]
     pub(crate) detach: bool,
 

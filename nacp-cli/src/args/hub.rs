@@ -64,13 +64,17 @@ pub(crate) struct HubArgs {
     #[arg(long, value_name = "N")]
     pub(crate) retries: Option<u32>,
 
-    /// Delay before the first retry; it doubles up to 1h [default: 1s]
+    /// Delay before the first retry; it doubles up to 1h, plus jitter [default: 1s]
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
     pub(crate) retry_delay: Option<Duration>,
 
     /// Time limit of each attempt [default: none]
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
     pub(crate) attempt_timeout: Option<Duration>,
+
+    /// How long a retry waits for the previous attempt to stop [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
+    pub(crate) stop_timeout: Option<Duration>,
 
     /// How long outcomes are retained [default: 7d]
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]

@@ -21,7 +21,10 @@ Examples:
 
 A hub retains the last 64 KiB of a log, across all attempts. Terminal escape
 sequences are removed, except with --json. The exit code does not depend on the
-job's outcome; use `nacp-cli result` for that.";
+job's outcome; use `nacp-cli result` for that.
+
+A line that the job keeps redrawing, such as a progress bar, comes last. With
+-f, a terminal shows it in place, and a pipe gets only its final state.";
 
 const RETRY: &str = "\
 Examples:

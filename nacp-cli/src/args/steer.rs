@@ -8,9 +8,10 @@ Examples:
   nacp-cli resume host:7420 cat-1          at a specific app
   nacp-cli abort host:7420 transcode       by its name, if that is unique
 
-The command succeeds once the job has paused, resumed or ended, regardless of
-which caller started it. Other implementations need the full request id, and do
-not report the effect.";
+The command succeeds once the job has paused, resumed or ended as aborted,
+regardless of which caller started it. If the job has finished first, the exit
+code is 1. At a hub, a job's key and the permission to run it suffice. Other
+implementations need the full request id, and do not report the effect.";
 
 const SIGNAL: &str = r#"Examples:
   nacp-cli signal cat-1 '{"speed":2}'
@@ -28,6 +29,10 @@ pub(crate) struct SteerArgs {
     /// The last of two words, of which the first is a target.
     #[arg(hide = true)]
     pub(crate) last: Option<String>,
+
+    /// The job's name, if several jobs have this key
+    #[arg(long)]
+    pub(crate) name: Option<String>,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,
@@ -60,6 +65,10 @@ pub(crate) struct SignalArgs {
     /// The last of three words, of which the first is a target.
     #[arg(hide = true, allow_hyphen_values = true)]
     pub(crate) last: Option<String>,
+
+    /// The job's name, if several jobs have this key
+    #[arg(long)]
+    pub(crate) name: Option<String>,
 
     #[command(flatten)]
     pub(crate) dial: DialArgs,

@@ -215,6 +215,7 @@ async fn carry_out(
         if call.only_joins {
             let joined = job::run(call, &peer, session, plan, called, output, interrupt).await;
             if !joined.as_ref().is_err_and(is_unknown) {
+                called.created = joined.is_ok().then_some(false);
                 return joined;
             }
         }
@@ -323,6 +324,13 @@ impl Called<'_> {
             ))?,
             Ok(None) => {
                 self.items = None;
+                match self.created {
+                    Some(true) => output.notes().note("created the job"),
+                    Some(false) => output
+                        .notes()
+                        .note("a job with this key exists; nothing was started"),
+                    None => {}
+                }
                 output.human(escaped(self.key.as_deref().unwrap_or_default()))?;
             }
             Err(Stop::Failed(mut failure)) => {

@@ -3,6 +3,7 @@
 mod control;
 mod history;
 mod listing;
+mod log;
 mod record;
 mod single;
 
@@ -21,7 +22,7 @@ use crate::interrupt::Interrupt;
 use crate::meter::rough;
 use crate::output::{Notes, Output, table};
 use crate::value;
-use history::{History, PAGE};
+use history::{History, NO_SUCH_JOB, PAGE};
 
 pub(crate) use control::{signal, steer};
 pub(crate) use single::{logs, result, retry};
@@ -35,9 +36,11 @@ const HEAD: [&str; 7] = ["JOB", "NAME", "KEY", "FROM", "AGE", "STATE", "PROGRESS
 struct Listed<'a> {
     app: &'a str,
     jobs: Vec<Job>,
+    /// Whether a hub may have more jobs than it lists at once.
+    truncated: bool,
 }
 
-/// An unfinished job.
+/// A job as `NApp.jobs` lists it.
 #[derive(Debug, Clone, Serialize)]
 struct Job {
     id: String,
@@ -70,7 +73,7 @@ pub(crate) async fn run(
     let listing = Session::once("jobs", &plan, interrupt, async |session| {
         list(session, &plan, notes).await
     });
-    let (app, jobs) = listing.await?;
+    let (app, jobs, truncated) = listing.await?;
     let jobs: Vec<_> = jobs.iter().map(Job::new).collect();
     output.row(&[
         &"id",
@@ -99,25 +102,34 @@ pub(crate) async fn run(
         }
     }
     let app = app.as_str();
-    Ok(output.document("jobs", Listed { app, jobs }, None)?)
+    Ok(output.document(
+        "jobs",
+        Listed {
+            app,
+            jobs,
+            truncated,
+        },
+        None,
+    )?)
 }
 
 async fn list(
     session: &Session,
     plan: &Plan,
     notes: Notes,
-) -> Result<(AppId, Vec<JobInfo>), Failure> {
+) -> Result<(AppId, Vec<JobInfo>, bool), Failure> {
     let deadline = plan.deadline();
     let app = connect_native("jobs", session, deadline).await?;
     let jobs = session
         .answer("jobs", deadline, session.node.jobs(&app))
         .await?;
-    if jobs.len() >= PAGE && is_hub(session, &app, deadline).await {
+    let truncated = jobs.len() >= PAGE && is_hub(session, &app, deadline).await;
+    if truncated {
         notes.warning(format_args!(
             "only the oldest {PAGE} jobs are listed; --limit lists more"
         ));
     }
-    Ok((app, jobs))
+    Ok((app, jobs, truncated))
 }
 
 async fn connect_native(
@@ -152,14 +164,14 @@ fn ambiguous(command: &'static str, wanted: &str) -> Failure {
         "ambiguous",
         format!("several jobs match {}", escaped(wanted)),
     )
-    .hint("use the id in the first column of `nacp-cli jobs`")
+    .hint("use the id in the first column of `nacp-cli jobs`, or a key and --name")
 }
 
 fn no_such_job(command: &'static str, app: &AppId, kind: &str, wanted: &str) -> Failure {
     Failure::new(
         Exit::SaidNo,
         command,
-        "no-such-job",
+        NO_SUCH_JOB,
         format!("no {kind} {} is visible at {app}", escaped(wanted)),
     )
     .hint("`nacp-cli jobs` lists them; at a hub, --all includes finished jobs")
@@ -193,6 +205,8 @@ impl Job {
             JobState::Runs
         } else if job.stage == JobStage::Paused {
             JobState::Paused
+        } else if job.stage.is_finished() {
+            JobState::Ended
         } else {
             JobState::Waits {
                 place: job.place.unwrap_or(1),

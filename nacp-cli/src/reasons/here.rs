@@ -96,6 +96,13 @@ pub(super) const HERE: &[Known] = &[
         advice: "`nacp-cli jobs --all` lists jobs and `nacp-cli ls` job names; `bench` needs `nacp-cli serve`",
     },
     Known {
+        word: "already-finished",
+        met: Met::Here,
+        meaning: "The job ended before the pause, resume, abort or input took effect.",
+        heals: "Not by itself.",
+        advice: "`nacp-cli result` returns its outcome",
+    },
+    Known {
         word: "not-a-hub",
         met: Met::Here,
         meaning: "The command needs the job history, which only a hub keeps.",

@@ -32,6 +32,8 @@ pub(crate) struct HubSection {
     #[serde(deserialize_with = "values::duration")]
     attempt_timeout: Option<Duration>,
     #[serde(deserialize_with = "values::duration")]
+    stop_timeout: Option<Duration>,
+    #[serde(deserialize_with = "values::duration")]
     keep_results: Option<Duration>,
     max_losses: Option<NonZeroU32>,
     max_jobs: Option<NonZeroUsize>,
@@ -75,6 +77,7 @@ impl HubSection {
             retries: args.retries.or(self.retries),
             retry_delay: args.retry_delay.or(self.retry_delay),
             attempt_timeout: args.attempt_timeout.or(self.attempt_timeout),
+            stop_timeout: args.stop_timeout.or(self.stop_timeout),
             keep_results: args.keep_results.or(self.keep_results),
             max_losses: args.max_losses.or(self.max_losses),
             max_jobs: args.max_jobs.or(self.max_jobs),
@@ -133,6 +136,7 @@ impl HubSection {
             config.jobs.push(job);
         }
         set(&mut config.lease, self.lease);
+        set(&mut config.stop_timeout, self.stop_timeout);
         set(&mut config.keep_results, self.keep_results);
         set(&mut config.max_losses, self.max_losses);
         set(&mut config.max_jobs, self.max_jobs);

@@ -2,11 +2,11 @@
 
 use std::io::Write;
 
-use nacp::{Allowed, Grants, HubConfig, JobStore, NApp};
-use serde_json::json;
+use nacp::{Allowed, Grants, HandlerError, HubConfig, JobContext, JobStore, NApp};
+use serde_json::{Value, json};
 
 use crate::input::assert_fails;
-use crate::support::farm::{Daemon, Farm};
+use crate::support::farm::{Daemon, Farm, eventually};
 use crate::support::native::NativePeer;
 use crate::support::terminal::Terminal;
 use crate::support::{Served, run};
@@ -135,6 +135,7 @@ fn jobs_beyond_the_first_page_can_be_listed_and_controlled() {
     farm.submit("last");
     assert_eq!(keys(&farm, "--all --limit 2000").len(), 1001);
     assert_eq!(farm.run("jobs --all --json").json()["truncated"], true);
+    assert_eq!(farm.run("jobs --json").json()["truncated"], true);
     assert_eq!(
         farm.run("jobs").stderr,
         "warning: only the oldest 1000 jobs are listed; --limit lists more\n"
@@ -184,6 +185,52 @@ fn a_terminal_gets_a_progress_bar_with_an_eta_and_a_pipe_gets_lines() {
     assert_eq!(result.line(), "42");
     watch.interrupt();
     assert_eq!(watch.finish().0, 130);
+}
+
+#[test]
+fn a_redrawn_line_ends_the_log_and_is_replaced_in_a_terminal_and_held_back_from_a_pipe() {
+    let farm = Farm::new();
+    let (step, steps) = tokio::sync::watch::channel(0);
+    let train = move |ctx: JobContext, _: Value| {
+        let mut steps = steps.clone();
+        async move {
+            ctx.log("start\n");
+            for (number, line) in [(1, "\u{1b}[1m10%"), (2, "90%")] {
+                ctx.redraw_log(line);
+                steps.wait_for(|step| *step >= number).await?;
+            }
+            Ok::<_, HandlerError>(())
+        }
+    };
+    let worker = NativePeer::start("worker", |app| app.job("train", train));
+    let connect = async { worker.node.connect(&*farm.target).await };
+    worker.runtime.block_on(connect).unwrap();
+    farm.submit("k");
+    let mut terminal = Terminal::start(&["logs", "-f", &farm.target, "k"]);
+    let mut wait_for = |line: &str| {
+        terminal.wait_until(line, |screen| screen.trim_end() == format!("start\n{line}"));
+    };
+    wait_for("10%");
+    assert_eq!(farm.ok("logs k"), "start\n10%\n");
+    assert_eq!(
+        farm.run("logs k --json").json()["text"],
+        "start\n\u{1b}[1m10%"
+    );
+    let (pipe, json) = (farm.spawn("logs -f k"), farm.spawn("logs -f k --json"));
+    let next = || {
+        let document = json.json();
+        json!([document["text"], document["redrawn"]])
+    };
+    assert_eq!(pipe.line(), "start");
+    assert_eq!(next(), json!(["start\n", "\u{1b}[1m10%"]));
+    step.send(1).unwrap();
+    wait_for("90%");
+    assert_eq!(next(), json!(["", "90%"]));
+    step.send(2).unwrap();
+    assert_eq!(pipe.line(), "90%");
+    assert_eq!(next(), json!(["90%\n", null]));
+    let (code, screen) = terminal.finish();
+    assert_eq!((code, screen.trim_end()), (0, "start\n90%"));
 }
 
 #[test]
@@ -260,4 +307,43 @@ fn mcp_offers_and_runs_the_jobs_of_a_hub() {
     );
     assert_eq!(result["content"][0]["text"], "4");
     assert_eq!(farm.job()["stage"], "succeeded");
+}
+
+#[test]
+fn an_mcp_call_survives_a_restart_of_the_hub_and_a_failure_names_its_key() {
+    let mut farm = Farm::new();
+    let (stdin, mut requests) = std::io::pipe().unwrap();
+    let mcp = Daemon::start(farm.command("mcp").stdin(stdin));
+    let mut send = |id: u32, method: &str, params| {
+        let request = json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params});
+        writeln!(requests, "{request}").unwrap();
+    };
+    let text = |id: u32| {
+        let response = std::iter::repeat_with(|| mcp.json()).find(|message| message["id"] == id);
+        response.unwrap()["result"]["content"][0]["text"].clone()
+    };
+    let client = json!({"name": "test", "version": "1"});
+    send(
+        0,
+        "initialize",
+        json!({"protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": client}),
+    );
+    text(0);
+    send(
+        1,
+        "tools/call",
+        json!({"name": "train", "arguments": {"n": 7}}),
+    );
+    eventually(|| farm.job()["stage"] == "queued");
+    farm.restart();
+    let _worker = farm.spawn("work train -- expr {n}");
+    assert_eq!(text(1), "7");
+    send(
+        2,
+        "tools/call",
+        json!({"name": "train", "arguments": {"n": 0}}),
+    );
+    let (error, job) = (text(2), farm.job());
+    let reminder = format!("the job's key is {};", job["key"].as_str().unwrap());
+    assert!(error.as_str().unwrap().contains(&reminder), "{error}");
 }

@@ -145,5 +145,48 @@ fn a_hub_that_forbids_keys_still_runs_a_call_without_one() {
     let target = hub.target();
     let _worker =
         Daemon::start(command().args(["work", "train", "-t", &target, "--", "expr", "{n}"]));
+    let failed = run(&["call", &target, "train", r#"{"n":0}"#]);
+    let jobs = run(&["jobs", &target, "--all", "--json"]).json();
+    assert_names_key(&failed, 1, &jobs["jobs"][0]["key"]);
     assert_eq!(run(&["call", &target, "train", r#"{"n":1}"#]).stdout, "1\n");
+}
+
+#[test]
+fn a_submission_says_whether_it_has_created_the_job() {
+    let (farm, served) = (Farm::new(), Served::start());
+    let _worker = farm.spawn("work train -- cat");
+    for job in [
+        "train".to_owned(),
+        format!("countdown -t {}", served.target),
+    ] {
+        let call = |options: &str| farm.run(&format!(r#"call {job} {options}"#));
+        let created = |options: &str| call(&format!("{options} --json")).json()["created"].take();
+        let detach = r#"{"ms":1} --detach --job-key k"#;
+        assert_eq!([created(detach), created(detach)], [true, false]);
+        assert_eq!(created(r#"{"ms":1} --job-key k"#), false);
+        assert_eq!([created(detach), created("--job-key k")], [false, false]);
+        assert_eq!(created(r#"{"ms":1} --job-key new"#), true);
+        for note in [
+            "created the job\n",
+            "a job with this key exists; nothing was started\n",
+        ] {
+            let call = call(r#"{"ms":1} --detach --job-key human"#);
+            assert_eq!((&*call.stdout, &*call.stderr), ("human\n", note));
+        }
+    }
+}
+
+#[test]
+fn one_of_several_simultaneous_submissions_creates_the_job() {
+    let farm = Farm::new();
+    let submit = |()| {
+        farm.command("call train 1 --detach --job-key k --json")
+            .spawn()
+            .unwrap()
+    };
+    let mut created = [(); 4]
+        .map(submit)
+        .map(|call| finish(call).json()["created"].as_bool());
+    created.sort();
+    assert_eq!(created, [false, false, false, true].map(Some));
 }

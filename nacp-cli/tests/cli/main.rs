@@ -4,6 +4,7 @@
 mod bad_peers;
 mod bench;
 mod codes;
+mod control;
 mod decode;
 mod demo;
 mod durable;

@@ -4,6 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
+use crate::input::assert_fails;
 use crate::support::{Run, closed_port, command, finish};
 
 /// `HOST` is a closed port.
@@ -96,6 +97,19 @@ fn a_configuration_error_does_not_quote_a_connection_string() {
             run_with("jobs", config, r#"store = "STORE""#, store).code,
             2
         );
+    }
+}
+
+#[test]
+fn a_password_after_the_wrong_separator_does_not_become_part_of_a_name() {
+    for store in [
+        "postgres://u@HOST/db&password=hunter2",
+        "postgres://HOST/db password=hunter2",
+        "postgres://HOST/db?user=u;Password=hunter2",
+        "postgres://HOST?dbname=db?password=hunter2",
+    ] {
+        let run = run_with("hub --job j --check --store STORE", None, "", store);
+        assert_fails(&run, 2, "write its password as ?password=");
     }
 }
 

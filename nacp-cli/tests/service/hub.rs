@@ -178,13 +178,17 @@ async fn retries_their_delay_and_the_attempt_timeout_take_effect() {
     let times_out_thrice = async |hub: &Service, caller: &NApp| {
         let _worker = hub.admit(worker("worker")).await.unwrap();
         submit(caller, "k", "hang").await.unwrap();
-        assert_eq!(attempt_ends(caller).await, [AttemptEnd::TimedOut; 3]);
+        // Less than the default `stop-timeout`.
+        let ends = timeout(Duration::from_secs(25), attempt_ends(caller)).await;
+        assert_eq!(ends.unwrap(), [AttemptEnd::TimedOut; 3]);
     };
     as_options_and_keys(
         &[
             ("retries", "2"),
             ("retry-delay", "'1ms'"),
             ("attempt-timeout", "'50ms'"),
+            // The handler ignores the request to stop.
+            ("stop-timeout", "'50ms'"),
         ],
         times_out_thrice,
     )
@@ -192,7 +196,7 @@ async fn retries_their_delay_and_the_attempt_timeout_take_effect() {
     let folder = Folder::new();
     let hub = start(
         &folder,
-        "hub.retries = 1\nhub.retry-delay = '1h'\nhub.jobs.train.retries = 2\n\
+        "hub.stop-timeout = '50ms'\nhub.retries = 1\nhub.retry-delay = '1h'\nhub.jobs.train.retries = 2\n\
         hub.jobs.train.retry-delay = '1ms'\nhub.jobs.train.attempt-timeout = '50ms'",
     );
     times_out_thrice(&hub, &hub.admit(app("caller")).await.unwrap()).await;
@@ -205,10 +209,9 @@ async fn retries_their_delay_and_the_attempt_timeout_take_effect() {
             let job = history_until(caller, |jobs| jobs[0].retry_at.is_some())
                 .await
                 .remove(0);
-            assert_eq!(
-                (job.retry_at.unwrap() - job.attempts[0].ended_at.unwrap()) / 1000,
-                600
-            );
+            let delay = (job.retry_at.unwrap() - job.attempts[0].ended_at.unwrap()) / 1000;
+            // Jitter adds up to a quarter.
+            assert!((600..=750).contains(&delay), "{delay} s");
         },
     )
     .await;
@@ -278,6 +281,28 @@ async fn each_retention_limit_evicts_outcomes() {
         })
         .await;
     }
+}
+
+#[tokio::test]
+async fn apps_without_a_credential_have_one_share_of_the_retained_outcomes() {
+    let folder = Folder::new();
+    folder.write("secret", "s");
+    let hub = start(
+        &folder,
+        "hub.max-results = 3\napps.known.secret-file = 'secret'",
+    );
+    let _worker = hub.admit(worker("worker")).await.unwrap();
+    let known = hub.admit(app("known").auth("s")).await.unwrap();
+    submit(&known, "kept", "").await.unwrap();
+    result(&known, "kept").await.unwrap();
+    for key in ["a", "b", "c", "d"] {
+        let caller = hub.admit(app(key)).await.unwrap();
+        submit(&caller, key, "").await.unwrap();
+        result(&caller, key).await.unwrap();
+    }
+    let jobs = history_until(&known, |jobs| jobs.len() == 3).await;
+    let keys: Vec<_> = jobs.iter().filter_map(|job| job.key.as_deref()).collect();
+    assert_eq!(keys, ["d", "c", "kept"]);
 }
 
 #[tokio::test]

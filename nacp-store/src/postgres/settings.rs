@@ -88,6 +88,17 @@ fn split(url: &str) -> Result<(Config, HashMap<&str, String>), Fault> {
         ));
     }
     let (base, query) = url.split_once('?').unwrap_or((url, ""));
+    // It would become part of a database or user name, which errors show.
+    let location = base.rsplit('@').next();
+    let mut parts = query
+        .split('&')
+        .filter(|part| !part.starts_with("password="))
+        .chain(location);
+    if parts.any(|part| part.to_ascii_lowercase().contains("password=")) {
+        return Err(invalid(
+            "the URL is invalid: write its password as ?password=… or &password=…",
+        ));
+    }
     let (mut own, mut others) = (HashMap::new(), Vec::new());
     for parameter in query.split('&') {
         match parameter.split_once('=') {

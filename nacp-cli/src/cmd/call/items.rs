@@ -12,7 +12,7 @@ use super::Mode;
 use crate::escape::harmless;
 use crate::meter::{Meter, live_text};
 use crate::missed::Missed;
-use crate::output::{Format, Output};
+use crate::output::{Format, Notes, Output};
 use crate::value;
 
 const BAR_WIDTH: usize = 24;
@@ -25,6 +25,22 @@ pub(super) struct Items {
     pub(super) missed: Missed,
     /// Parts of the result that did not arrive; null if unknown.
     pub(super) missed_parts: Option<u64>,
+}
+
+impl Items {
+    /// Completes the counts after the response, and warns of missing parts.
+    pub(super) fn finish(&mut self, missed_parts: Option<u64>, notes: Notes) {
+        self.missed_parts = missed_parts;
+        if let Some(missed @ 1..) = missed_parts {
+            notes.warning(format_args!(
+                "the output is incomplete; missing parts: {missed}"
+            ));
+        }
+        if self.count == 0 {
+            // Losses are only counted when a later item arrives.
+            self.missed.add(None);
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -65,10 +81,6 @@ impl View {
     /// Restarts the estimate, so that time spent paused or queued does not count.
     pub(super) fn reset_eta(&mut self) {
         self.meter = Meter::default();
-    }
-
-    pub(super) fn erase(&mut self) {
-        self.bar = None;
     }
 
     /// Hides the bar while `print` runs.

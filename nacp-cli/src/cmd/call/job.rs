@@ -1,9 +1,9 @@
 //! Follows a job until its response.
 
 use futures_util::FutureExt as _;
+use nacp::proto::AppId;
 use nacp::proto::Form;
-use nacp::proto::{AppId, Signal};
-use nacp::{JobItems, JobResponse, JobState, JobWatch, Payload};
+use nacp::{Job, JobState, JobWatch, Payload, SendError};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::items::{Items, View};
@@ -26,13 +26,87 @@ pub(super) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<Option<Payload>, Stop> {
+    called.items = Some(Items::default());
+    let job = interrupt
+        .guard("call", submit(call, peer, session, plan, called))
+        .await?;
+    if session.node.link(peer).is_some_and(|link| !link.is_native) {
+        // Its jobs cannot be listed, so this id is the only way to control them.
+        let id = job.id().to_text();
+        output.notes().note(format_args!("request {id}"));
+    }
+    let is_key_given = matches!(call.key, Key::Given(_));
+    let mut running = Running {
+        session,
+        plan,
+        view: View::new(call.mode, output),
+        watch: job.watch(),
+        job,
+        is_held: false,
+        only_joins: call.only_joins,
+        interrupt,
+        is_shared: is_key_given,
+        is_aborted: false,
+        silence_ends: plan.silence_ends(),
+    };
+    let items = called.items.get_or_insert_default();
+    let can_detach = if call.mode == Mode::Detach {
+        running.is_accepted().await.map_err(Stop::from)
+    } else {
+        running.items(items, output).await.map(|()| false)
+    };
+    drop(running.view);
+    if call.key != Key::None && !call.only_joins {
+        called.created = running.job.is_created();
+    }
+    // Dropping the stream before the disconnect would consume a part that a later reader should get.
+    let (_stream, mut response) = running.job.split();
+    let mut is_refused = false;
+    let answered = match can_detach {
+        Ok(true) => Ok(Payload::empty()),
+        Ok(false) => {
+            let answer = async {
+                let answer = response.response_raw().await;
+                let is_accepted = response.accepted().now_or_never() == Some(Ok(()));
+                is_refused = !is_accepted && answer.as_ref().is_err_and(job_key::rules_out_job);
+                answer
+            };
+            let answering = session.answer("call", plan.deadline(), answer);
+            answering.await.map_err(Stop::from)
+        }
+        Err(stop) => Err(stop),
+    };
+    if call.mode != Mode::Detach {
+        items.finish(response.missed_parts(), output.notes());
+    }
+    if is_refused && !is_key_given {
+        called.set_new_key(None);
+    }
+    if running.is_aborted {
+        return Err(aborted(answered));
+    }
+    if call.mode == Mode::Detach {
+        answered?;
+        part(&session.node, interrupt).await;
+        return Ok(None);
+    }
+    answered.map(Some)
+}
+
+/// Sends the request, and records a key that the user has not chosen.
+async fn submit(
+    call: &Call<'_>,
+    peer: &AppId,
+    session: &Session,
+    plan: &Plan,
+    called: &mut Called<'_>,
+) -> Result<Job, Failure> {
     let node = &session.node;
     let run = || {
         node.run_raw(peer, call.name, call.payload.clone())
             .headers(Form::Readable.to_headers())
     };
-    called.items = Some(Items::default());
-    let running = match &call.key {
+    let request = match &call.key {
         Key::Given(key) if call.only_joins => node.join(peer, call.name, *key),
         Key::Given(key) => run().key(*key),
         Key::Generated(key) => {
@@ -42,48 +116,11 @@ pub(super) async fn run(
         Key::None | Key::Derived => run(),
     };
     let late = |_| Failure::timed_out("call", "the request could not be sent in time");
-    let sending = async { timeout_at(plan.deadline(), running).await.map_err(late) };
-    let is_key_given = matches!(call.key, Key::Given(_));
-    let job = match interrupt.guard("call", sending).await? {
-        Ok(job) => job,
-        Err(error) => {
-            if !is_key_given {
-                called.set_new_key(None);
-            }
-            return Err(Failure::usage(error.to_string()).into());
-        }
-    };
-    if session.node.link(peer).is_some_and(|link| !link.is_native) {
-        // Its jobs cannot be listed, so this id is the only way to control them.
-        let id = job.id().to_text();
-        output.notes().note(format_args!("request {id}"));
+    let sent = timeout_at(plan.deadline(), request).await.map_err(late)?;
+    if matches!(call.key, Key::Generated(_) | Key::Derived) {
+        called.set_new_key(sent.as_ref().ok().and_then(Job::key).map(Into::into));
     }
-    let (stream, response) = job.split();
-    let mut running = Running {
-        session,
-        plan,
-        stream,
-        view: View::new(call.mode, output),
-        watch: response.watch(),
-        response,
-        is_held: false,
-        only_joins: call.only_joins,
-        interrupt,
-        is_shared: is_key_given,
-        is_refused: false,
-        is_aborted: false,
-        silence_ends: plan.silence_ends(),
-    };
-    let ended = if call.mode == Mode::Detach {
-        running.detach().await.map(|()| None)
-    } else {
-        let items = called.items.get_or_insert_default();
-        running.follow(items, output).await.map(Some)
-    };
-    if running.is_refused && !is_key_given {
-        called.set_new_key(None);
-    }
-    ended
+    sent.map_err(|error| Failure::usage(error.to_string()))
 }
 
 /// Reports an abort by Ctrl-C as an interruption, with the outcome of the job.
@@ -105,9 +142,8 @@ fn aborted(answered: Result<Payload, Stop>) -> Stop {
 struct Running<'a> {
     session: &'a Session,
     plan: &'a Plan,
-    stream: JobItems,
     view: View,
-    response: JobResponse,
+    job: Job,
     watch: JobWatch,
     /// Whether its last status was queued or paused.
     is_held: bool,
@@ -116,47 +152,12 @@ struct Running<'a> {
     interrupt: &'a Interrupt,
     /// Whether it has a key that other callers may use.
     is_shared: bool,
-    /// Whether the response has shown that the job does not exist.
-    is_refused: bool,
     /// Whether Ctrl-C has aborted it.
     is_aborted: bool,
     silence_ends: Option<Instant>,
 }
 
 impl Running<'_> {
-    /// Waits until the job has been accepted, and disconnects.
-    async fn detach(&mut self) -> Result<(), Stop> {
-        if !self.is_accepted().await? {
-            self.answer().await?;
-        }
-        // Dropping the stream first would consume a part that a later reader should get.
-        part(&self.session.node, self.interrupt).await;
-        Ok(())
-    }
-
-    /// Prints the job's items, and returns its result.
-    async fn follow(&mut self, items: &mut Items, output: &mut Output) -> Result<Payload, Stop> {
-        let answered = match self.items(items, output).await {
-            Ok(()) => self.answer().await,
-            Err(stop) => Err(stop),
-        };
-        self.view.erase();
-        items.missed_parts = self.response.missed_parts();
-        if let Some(missed @ 1..) = items.missed_parts {
-            output.notes().warning(format_args!(
-                "the output is incomplete; missing parts: {missed}"
-            ));
-        }
-        if items.count == 0 {
-            // Losses are only counted when a later item arrives.
-            items.missed.add(None);
-        }
-        if self.is_aborted {
-            return Err(aborted(answered));
-        }
-        answered
-    }
-
     /// Prints items until the response arrives or the link is lost.
     async fn items(&mut self, items: &mut Items, output: &mut Output) -> Result<(), Stop> {
         if self.only_joins && !self.is_accepted().await? {
@@ -173,7 +174,7 @@ impl Running<'_> {
                     self.interrupted(output).await?;
                 }
                 Some(state) = self.watch.next() => self.show_status(state, output),
-                item = self.stream.next() => match item {
+                item = self.job.next() => match item {
                     None => return Ok(()),
                     Some(item) => {
                         self.silence_ends = self.plan.silence_ends();
@@ -189,7 +190,7 @@ impl Running<'_> {
 
     /// Waits until the app has accepted the job. If it has not, the response gives the reason.
     async fn is_accepted(&self) -> Result<bool, Failure> {
-        let known = async { Ok(self.response.accepted().await.is_ok()) };
+        let known = async { Ok(self.job.accepted().await.is_ok()) };
         tokio::select! {
             biased;
             () = self.interrupt.times(1) => Err(Failure::interrupted("call")),
@@ -215,7 +216,7 @@ impl Running<'_> {
     /// Aborts the job at the first Ctrl-C and exits at the second. A shared job is never aborted.
     async fn interrupted(&mut self, output: &Output) -> Result<(), Failure> {
         if self.is_shared {
-            let status = match self.response.watch().next().await {
+            let status = match self.job.watch().next().await {
                 Some(JobState::Paused) => "stays paused",
                 Some(JobState::Waits { .. }) => "is still queued",
                 Some(JobState::Away) => "may still be running",
@@ -235,26 +236,32 @@ impl Running<'_> {
         } else {
             "aborting; press Ctrl-C again to exit"
         });
-        self.send(Signal::Abort, output).await;
+        self.send(self.job.abort(), output).await;
         Ok(())
     }
 
     async fn pressed(&mut self, key: char, output: &Output) {
-        let (signal, what) = match key {
-            'p' => (Signal::Pause, "pause requested"),
-            'r' => (Signal::Resume, "resume requested"),
-            'a' => (Signal::Abort, "abort requested"),
+        let (is_sent, what) = match key {
+            'p' => (self.send(self.job.pause(), output).await, "pause requested"),
+            'r' => (
+                self.send(self.job.resume(), output).await,
+                "resume requested",
+            ),
+            'a' => (self.send(self.job.abort(), output).await, "abort requested"),
             _ => return,
         };
-        if self.send(signal, output).await {
+        if is_sent {
             self.view.above(|| output.notes().note(what));
         }
         self.silence_ends = self.plan.silence_ends();
     }
 
     /// Returns whether the signal was delivered.
-    async fn send(&self, signal: Signal, output: &Output) -> bool {
-        let sending = self.response.send(signal);
+    async fn send(
+        &self,
+        sending: impl Future<Output = Result<(), SendError>>,
+        output: &Output,
+    ) -> bool {
         let result = tokio::select! {
             result = sending => result.map_err(|error| error.to_string()),
             () = self.session.lost() => Err("the connection has ended".to_owned()),
@@ -267,17 +274,6 @@ impl Running<'_> {
                 .note(format_args!("the signal was not delivered: {error}"));
         }
         result.is_ok()
-    }
-
-    async fn answer(&mut self) -> Result<Payload, Stop> {
-        let answer = async {
-            let answer = self.response.response_raw().await;
-            let is_accepted = self.response.accepted().now_or_never() == Some(Ok(()));
-            self.is_refused = !is_accepted && answer.as_ref().is_err_and(job_key::rules_out_job);
-            answer
-        };
-        let answering = self.session.answer("call", self.plan.deadline(), answer);
-        Ok(answering.await?)
     }
 
     fn lost(&self) -> Failure {

@@ -22,7 +22,11 @@ pub(super) const UNFINISHED: [JobStage; 4] = [
     JobStage::Queued,
 ];
 
-pub(super) const NOT_A_HUB: &str = "not-a-hub";
+const FINISHED: [JobStage; 3] = [JobStage::Succeeded, JobStage::Failed, JobStage::Aborted];
+
+pub(super) const NO_SUCH_JOB: &str = "no-such-job";
+
+const NOT_A_HUB: &str = "not-a-hub";
 
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -122,45 +126,76 @@ impl History<'_> {
         Ok(jobs)
     }
 
-    /// Finds one job by its key, else by the end of its id, else by its name. No `stages` means all.
+    /// Finds one job by its key, else by the end of its id, else by its name.
     pub(super) async fn find(
         &self,
         wanted: &str,
         name: Option<&str>,
-        stages: &[JobStage],
     ) -> Result<JobRecord, Failure> {
-        let query = |name: Option<&str>, key: Option<&str>| {
-            let mut query = JobQuery::default();
-            query.name = name.map(str::to_owned);
-            query.key = key.map(str::to_owned);
-            query.stages = stages.to_vec();
-            query.limit = Some(PAGE);
-            query
-        };
-        let mut jobs = self.list(query(name, Some(wanted)), 2).await?;
-        // This reads the whole history, so a mistyped key should not trigger it.
-        let is_id =
-            wanted.len() >= SHORT_ID && wanted.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-        if jobs.is_empty() && is_id {
-            jobs = self
-                .scan(query(name, None), 2, |job| {
-                    job.id.to_text().ends_with(wanted)
-                })
-                .await?;
+        let mut jobs = self.list(query(name, Some(wanted), &[]), 2).await?;
+        if jobs.is_empty() {
+            jobs = self.with_id(wanted, name, &[]).await?;
         }
         if jobs.is_empty() && name.is_none() {
-            jobs = self.list(query(Some(wanted), None), 2).await?;
+            jobs = self.list(query(Some(wanted), None, &[]), 2).await?;
         }
+        self.only(jobs, "job", wanted)
+    }
+
+    /// Like [`find`](Self::find), but prefers an unfinished job. Only a key or an id selects a finished one.
+    pub(super) async fn find_to_control(
+        &self,
+        wanted: &str,
+        name: Option<&str>,
+    ) -> Result<JobRecord, Failure> {
+        let mut jobs = self.list(query(name, Some(wanted), &UNFINISHED), 2).await?;
+        if jobs.is_empty() {
+            // All stages, since the job may have been retried meanwhile.
+            jobs = self.list(query(name, Some(wanted), &[]), 2).await?;
+        }
+        if jobs.is_empty() {
+            jobs = self.with_id(wanted, name, &UNFINISHED).await?;
+        }
+        if jobs.is_empty() && name.is_none() {
+            jobs = self.list(query(Some(wanted), None, &UNFINISHED), 2).await?;
+        }
+        if jobs.is_empty() {
+            jobs = self.with_id(wanted, name, &FINISHED).await?;
+        }
+        self.only(jobs, "unfinished job", wanted)
+    }
+
+    /// Returns a job's current record, unless the hub has discarded it.
+    pub(super) async fn refresh(&self, job: &JobRecord) -> Result<Option<JobRecord>, Failure> {
+        let query = query(Some(&job.name), job.key.as_deref(), &[]);
+        Ok(self.scan(query, 1, |found| found.id == job.id).await?.pop())
+    }
+
+    /// Returns up to two jobs whose id ends with `wanted`.
+    async fn with_id(
+        &self,
+        wanted: &str,
+        name: Option<&str>,
+        stages: &[JobStage],
+    ) -> Result<Vec<JobRecord>, Failure> {
+        // This reads every job in these stages, so a mistyped key should not trigger it.
+        if wanted.len() < SHORT_ID || !wanted.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
+            return Ok(Vec::new());
+        }
+        let matches = |job: &JobRecord| job.id.to_text().ends_with(wanted);
+        self.scan(query(name, None, stages), 2, matches).await
+    }
+
+    fn only(
+        &self,
+        mut jobs: Vec<JobRecord>,
+        kind: &str,
+        wanted: &str,
+    ) -> Result<JobRecord, Failure> {
         match jobs.pop() {
             Some(job) if jobs.is_empty() => Ok(job),
             Some(_) => Err(ambiguous(self.command, wanted)),
-            None if stages.is_empty() => Err(no_such_job(self.command, &self.app, "job", wanted)),
-            None => Err(no_such_job(
-                self.command,
-                &self.app,
-                "unfinished job",
-                wanted,
-            )),
+            None => Err(no_such_job(self.command, &self.app, kind, wanted)),
         }
     }
 
@@ -172,6 +207,22 @@ impl History<'_> {
         Failure::new(Exit::SaidNo, self.command, NOT_A_HUB, format!("{} is not a hub, and keeps no job history or logs", self.app))
 .hint("name the hub with -t, or start one with `nacp-cli hub`; `nacp-cli jobs` lists unfinished jobs")
     }
+}
+
+/// No `stages` means all.
+fn query(name: Option<&str>, key: Option<&str>, stages: &[JobStage]) -> JobQuery {
+    let mut query = JobQuery::default();
+    query.name = name.map(str::to_owned);
+    query.key = key.map(str::to_owned);
+    query.stages = stages.to_vec();
+    query.limit = Some(PAGE);
+    query
+}
+
+/// Returns whether a query has failed because the app is not a hub.
+pub(super) fn lacks_history(failure: &Failure) -> bool {
+    // A 0.2 app with permissions takes the query for an ordinary ability.
+    matches!(&*failure.reason, NOT_A_HUB | "forbidden")
 }
 
 fn is_transient(failure: &Failure) -> bool {

@@ -10,7 +10,7 @@ use serde::Serialize;
 use terminal_size::terminal_size_of;
 use tokio::time::sleep;
 
-use super::history::{History, NOT_A_HUB, PAGE, UNFINISHED};
+use super::history::{History, PAGE, UNFINISHED, lacks_history};
 use super::record::{CSV_HEAD, HEAD, Record};
 use crate::args::JobsArgs;
 use crate::failure::{Failure, Stop};
@@ -96,7 +96,7 @@ async fn unfinished(
             jobs.extend(query(history, args, &waiting, limit - jobs.len()).await?);
             Ok(jobs)
         }
-        Err(failure) if failure.reason == NOT_A_HUB => {
+        Err(failure) if lacks_history(&failure) => {
             let jobs = history.unfinished().await?.into_iter();
             Ok(jobs
                 .filter(|job| args.name.as_ref().is_none_or(|name| *name == job.name))

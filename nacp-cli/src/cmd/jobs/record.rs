@@ -16,8 +16,7 @@ pub(super) const HEAD: [&str; 8] = [
     "JOB", "NAME", "KEY", "AGE", "STAGE", "TRY", "WORKER", "DETAIL",
 ];
 
-pub(super) const CSV_HEAD: &str =
-    "id,name,key,from,stage,submitted_at_ms,finished_at_ms,attempt,worker,progress,error";
+pub(super) const CSV_HEAD: &str = "id,name,key,from,stage,submitted_at_ms,finished_at_ms,attempt,worker,progress,error,aborted_by,retried_by";
 
 #[derive(Debug, PartialEq, Serialize)]
 pub(super) struct Record {
@@ -32,6 +31,8 @@ pub(super) struct Record {
     retry_at_ms: Option<u64>,
     progress: Option<serde_json::Value>,
     error: Option<String>,
+    aborted_by: Option<String>,
+    retried_by: Option<String>,
     attempts: Vec<Attempt>,
 }
 
@@ -67,6 +68,8 @@ impl From<JobRecord> for Record {
             retry_at_ms: job.retry_at,
             progress: job.progress.as_ref().map(value::shown),
             error: job.error,
+            aborted_by: job.aborted_by.map(|app| app.as_str().to_owned()),
+            retried_by: job.retried_by.map(|app| app.as_str().to_owned()),
             attempts: job.attempts.into_iter().map(attempt).collect(),
         }
     }
@@ -91,6 +94,8 @@ impl From<JobInfo> for Record {
             retry_at_ms: None,
             progress: job.progress.as_ref().map(value::shown),
             error: job.quarantined,
+            aborted_by: None,
+            retried_by: None,
             attempts: Vec::new(),
         }
     }
@@ -113,6 +118,20 @@ impl Record {
     }
 
     fn detail(&self, meter: &mut Meter) -> Option<String> {
+        let retried = self
+            .retried_by
+            .as_ref()
+            .map(|app| format!("retried by {app}"));
+        let parts: Vec<_> = self.status(meter).into_iter().chain(retried).collect();
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+
+    fn status(&self, meter: &mut Meter) -> Option<String> {
+        if self.stage == JobStage::Aborted
+            && let Some(app) = &self.aborted_by
+        {
+            return Some(format!("aborted by {app}"));
+        }
         if self.stage == JobStage::Delayed {
             return self.attempts.last()?.error.clone();
         }
@@ -143,6 +162,8 @@ impl Record {
             &cell(last.map(|attempt| &attempt.worker)),
             &cell(self.progress.as_ref()),
             &cell(self.error.as_ref()),
+            &cell(self.aborted_by.as_ref()),
+            &cell(self.retried_by.as_ref()),
         ])
     }
 }

@@ -1,12 +1,10 @@
 //! `result`, `logs` and `retry`, which act on one job of the history.
 
-use std::time::Duration;
-
 use nacp::{JobRecord, JobStage};
 use serde::Serialize;
-use tokio::time::sleep;
 
-use super::history::{History, NOT_A_HUB};
+use super::history::{History, lacks_history};
+use super::log;
 use super::record::Record;
 use super::{no_such_job, title};
 use crate::args::{JobArgs, LogsArgs, ResultArgs, RetryArgs, Words};
@@ -16,16 +14,6 @@ use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::output::Output;
-
-/// Workers send their logs at this interval.
-const LOG_INTERVAL: Duration = Duration::from_millis(200);
-
-#[derive(Serialize)]
-struct Log<'a> {
-    text: &'a str,
-    skipped_bytes: u64,
-    finished: bool,
-}
 
 #[derive(Serialize)]
 struct Retried<'a> {
@@ -95,7 +83,7 @@ async fn candidates(
     wanted: &str,
     name: Option<&str>,
 ) -> Result<Vec<Candidate>, Failure> {
-    match history.find(wanted, name, &[]).await {
+    match history.find(wanted, name).await {
         Ok(job) => {
             // A key is resolved in the reader's scope, where it may name another job. An id needs the permission to watch.
             let aliases = [Some(format!("NApp.id:{}", job.id.to_text())), None];
@@ -109,8 +97,7 @@ async fn candidates(
             };
             return Ok(aliases.into_iter().filter_map(candidate).collect());
         }
-        // A 0.2 app with permissions takes the query for an ordinary ability.
-        Err(failure) if matches!(&*failure.reason, NOT_A_HUB | "forbidden") => {}
+        Err(failure) if lacks_history(&failure) => {}
         Err(failure) => return Err(failure),
     }
     let names = match name {
@@ -154,44 +141,10 @@ pub(crate) async fn logs(
                     .notes()
                     .note(format_args!("the job is {}; waiting for output", job.stage));
             }
-            print_log(&history, &job, output).await
+            log::print(&history, &job, output).await
         },
     )
     .await
-}
-
-async fn print_log(
-    history: &History<'_>,
-    job: &JobRecord,
-    output: &mut Output,
-) -> Result<(), Stop> {
-    let mut offset = 0;
-    loop {
-        let chunk = history
-            .request(|| history.session.node.job_log(&history.app, job, offset))
-            .await?;
-        let log = Log {
-            text: &chunk.text,
-            skipped_bytes: chunk.start.saturating_sub(offset),
-            finished: chunk.is_finished,
-        };
-        if log.skipped_bytes > 0 {
-            output.notes().warning(format_args!(
-                "{} bytes of the log were not retained",
-                log.skipped_bytes
-            ));
-        }
-        output.fragment(log.text)?;
-        let is_last = log.finished || !history.follows;
-        if is_last || !log.text.is_empty() {
-            output.document("logs", log, None)?;
-        }
-        if is_last {
-            return Ok(());
-        }
-        offset = chunk.end;
-        sleep(LOG_INTERVAL).await;
-    }
 }
 
 pub(crate) async fn retry(
@@ -250,7 +203,7 @@ async fn with_job(
     let words = Words::new(&args.job, args.last.as_deref())?;
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
     History::with(command, &plan, output.notes(), interrupt, async |history| {
-        let job = history.find(words.name, args.name.as_deref(), &[]).await?;
+        let job = history.find(words.name, args.name.as_deref()).await?;
         work(history, job, output).await
     })
     .await
