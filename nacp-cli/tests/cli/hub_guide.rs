@@ -116,6 +116,6 @@ fn the_python_example_resumes_from_its_checkpoint() {
             "train.py",
             "python train.py"
         ),
-        "starting after epoch 1\nfinished epoch 2\n{\"bias\":1,\"weight\":3}"
+        "starting after epoch 1\nfinished epoch 2\n{\"bias\":1.0,\"weight\":3.0}"
     );
 }
