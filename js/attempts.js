@@ -1,14 +1,16 @@
 // @ts-check
 // The attempts that this worker runs for hubs, and their outcomes until the hub releases them (specification, section 16).
 
-import { decode, encode } from "./cbor.js";
-import { DRAINING, RequestError } from "./error.js";
+import { DRAINING, RequestError, TIMED_OUT, failure } from "./error.js";
 import { MAX_TIMER } from "./job.js";
 import { Reporter } from "./reporter.js";
-import { Run } from "./run.js";
+import { Run, seal } from "./run.js";
 import { backgroundTimer } from "./timer.js";
 
 /** @typedef {import("./link.js").Link} Link */
+
+/** Milliseconds between probes of a hub, however short its lease is. */
+const MIN_PROBE_INTERVAL = 10;
 
 /**
  * @typedef {object} Attempt
@@ -17,8 +19,11 @@ import { backgroundTimer } from "./timer.js";
  * @property {Run} run
  * @property {Reporter} reporter
  * @property {boolean} isRunning Whether the handler has yet to return.
- * @property {boolean} isReleased
- * @property {Uint8Array} [outcome] Set once all reports are answered.
+ * @property {string} [releasedAs] The kind of interruption with which it was released.
+ * @property {boolean} [isTimedOut] Whether the hub has told it to stop.
+ * @property {boolean} [hasResult] Whether the handler has ended by itself, so that the hub would miss its outcome.
+ * @property {any} [outcome] The sealed response. Set once all reports are answered.
+ * @property {string} [receivedBy] The instance of the hub that has acknowledged the outcome.
  * @property {() => void} [free] Ends the memory charge for the outcome.
  */
 
@@ -62,7 +67,7 @@ export class Attempts {
     });
     const run = new Run({ ...request, key: jobKey || key }, hub, { number, checkpoint, reporter });
     /** @type {Attempt} */
-    const attempt = { name, key, run, reporter, isRunning: true, isReleased: false };
+    const attempt = { name, key, run, reporter, isRunning: true };
     this.#byHub.set(hub.app, (this.#byHub.get(hub.app) ?? new Map()).set(key, attempt));
     this.size += 1;
     return attempt;
@@ -75,8 +80,8 @@ export class Attempts {
    */
   join(hub, { id, key }) {
     const attempt = this.#byHub.get(hub.app)?.get(key);
-    if (attempt?.outcome) hub.respond(id, { ...decode(attempt.outcome), kind: "event", isJoined: true });
-    else attempt?.run.join(hub, id, true);
+    if (attempt?.outcome) hub.respond(id, { ...attempt.outcome, kind: "event", isJoined: true });
+    else attempt?.run.join(hub, id, { isJoined: true });
     return attempt !== undefined;
   }
 
@@ -87,39 +92,111 @@ export class Attempts {
    */
   finish(attempt, outcome) {
     const { run, reporter } = attempt;
-    const isHandedOver = outcome.isOk === false && run.signal.reason?.kind === "terminated";
-    const encoded = encode(isHandedOver ? DRAINING : outcome).slice();
+    const isHandedOver = outcome.isOk === false && ["terminated", "cancelled"].includes(run.signal.reason?.kind);
+    const sealed = seal(attempt.isTimedOut ? failure(TIMED_OUT) : isHandedOver ? DRAINING : outcome);
     attempt.isRunning = false;
-    attempt.free = run.link.account.hold(encoded.length);
-    if (attempt.isReleased) this.#remove(attempt);
+    attempt.hasResult = !attempt.isTimedOut && (outcome.isOk !== false || !run.signal.aborted);
+    attempt.free = run.link.account.hold(sealed.payload.length);
+    if (attempt.releasedAs) this.#remove(attempt);
+    if (attempt.releasedAs && attempt.releasedAs !== "superseded") this.#reportDiscarded(attempt);
     Promise.resolve(reporter.flush()).then(() => {
       reporter.close(new Error("cannot store a checkpoint after the handler has returned"));
-      attempt.outcome = encoded;
-      run.answer(decode(encoded));
+      attempt.outcome = { ...sealed, onacked: () => (attempt.receivedBy = this.#hubOf(attempt).peer.instance) };
+      run.answer(attempt.outcome);
     });
   }
 
   /**
    * Handles `NApp.lease`, and returns the attempts to list.
    * @param {Link} hub
-   * @param {{ leaseMs: number, release?: string[], list?: boolean }} lease
+   * @param {{ leaseMs: number, release?: string[], stop?: string[], list?: boolean }} lease
    */
-  renew(hub, { leaseMs, release = [], list }) {
-    clearTimeout(this.#watchdogs.get(hub));
-    // A frozen hub keeps its connection open. Only an unacknowledged message reveals it.
-    this.#watchdogs.set(hub, backgroundTimer(() => hub.probe(), Math.min(leaseMs / 4, MAX_TIMER)));
+  renew(hub, { leaseMs, release = [], stop = [], list }) {
+    hub.isLessor = true;
+    this.#watch(hub, Math.min(Math.max(leaseMs / 4, MIN_PROBE_INTERVAL), MAX_TIMER), true);
     const attempts = this.#byHub.get(hub.app) ?? new Map();
     for (const key of release) if (attempts.has(key)) this.#release(attempts.get(key), "superseded");
+    for (const key of stop) if (attempts.has(key)) timeOut(attempts.get(key));
     return list ? Array.from(attempts.values(), ({ name, key, isRunning }) => ({ name, key, isRunning })) : [];
   }
 
-  /** Asks all handlers to stop. They can still store a checkpoint. */
-  interrupt() {
-    for (const { run, isRunning } of this.#all) if (isRunning) run.stop("terminated");
+  /**
+   * Probes a hub whose leases have stopped. A frozen one keeps its connection open, so only an unacknowledged message reveals it. If the
+   * leases are stuck behind a transfer instead, the repeated probes renew the lease.
+   * @param {Link} hub
+   * @param {number} interval
+   * @param {boolean} isFirst
+   */
+  #watch(hub, interval, isFirst) {
+    clearTimeout(this.#watchdogs.get(hub));
+    this.#watchdogs.set(hub, backgroundTimer(() => {
+      if (hub.state === "dropped") return;
+      if (hub.isTransferring(interval)) hub.showLife();
+      else if (isFirst) hub.probe();
+      this.#watch(hub, interval, false);
+    }, interval));
+  }
+
+  /**
+   * Asks handlers to stop. They can still store a checkpoint.
+   * @param {(attempt: Attempt) => boolean} isSelected
+   */
+  interrupt(isSelected = () => true) {
+    for (const attempt of this.#all) if (attempt.isRunning && isSelected(attempt)) attempt.run.stop("terminated");
+  }
+
+  /**
+   * Stops and forgets the attempts of hubs that this app will not get back to. Those hubs give the jobs to others.
+   * @param {(hub: Link) => boolean} isLost
+   * @param {string} reason
+   */
+  cancel(isLost, reason) {
+    const error = new RequestError(reason);
+    const lost = this.#all.filter((attempt) => !attempt.releasedAs && isLost(this.#hubOf(attempt)));
+    for (const { run, isRunning } of lost) if (isRunning) run.stop("cancelled", `this worker has lost its hub: ${error.message}`);
+    return this.#leave(lost, "cancelled", error);
   }
 
   close() {
-    for (const attempt of this.#all) this.#release(attempt, "terminated");
+    return this.#leave(this.#all, "terminated");
+  }
+
+  /**
+   * Releases attempts without their hubs. Returns a function that reports the outcomes which have not reached a hub by then.
+   * @param {Attempt[]} attempts
+   * @param {"terminated" | "cancelled"} kind
+   * @param {Error} [error]
+   */
+  #leave(attempts, kind, error) {
+    const finished = attempts.filter(({ isRunning }) => !isRunning).map((attempt) => {
+      // A hub that has gone since its ACK may not have committed the outcome.
+      const hub = this.#hubOf(attempt);
+      return { attempt, instance: hub.state === "online" ? hub.peer.instance : undefined };
+    });
+    for (const attempt of attempts) {
+      attempt.reporter.flush();
+      this.#release(attempt, kind, error);
+    }
+    return () => {
+      for (const { attempt, instance } of finished) if (!instance || attempt.receivedBy !== instance) this.#reportDiscarded(attempt);
+    };
+  }
+
+  /** @param {Attempt} attempt */
+  #reportDiscarded({ name, run: { caller, key }, hasResult }) {
+    if (!hasResult) return;
+    // Finished work is lost, so this is said even if nobody listens for warnings.
+    if (this.#napp.onwarning) this.#napp.warn({ name: "napp:internal:job:warning", reason: "result-discarded", app: caller, key });
+    else console.warn(`nacp: discarding the outcome of the job ${JSON.stringify(name)} with the key ${JSON.stringify(key)}, which its hub has not confirmed`);
+  }
+
+  /**
+   * The link that started the attempt may have been replaced.
+   * @param {Attempt} attempt
+   * @returns {Link}
+   */
+  #hubOf({ run }) {
+    return this.#napp.links.get(run.caller) ?? run.link;
   }
 
   get #all() {
@@ -131,10 +208,7 @@ export class Attempts {
    * @param {unknown[]} payload
    */
   async #report(attempt, payload) {
-    // The link that started the attempt may have been replaced.
-    const hub = this.#napp.links.get(attempt.run.caller);
-    if (!hub) throw new RequestError("no-route");
-    return hub.request("NApp.report", payload).catch((error) => {
+    return this.#hubOf(attempt).request("NApp.report", payload).catch((error) => {
       if (error.reason === "superseded") this.#release(attempt, "superseded");
       throw error;
     });
@@ -143,13 +217,14 @@ export class Attempts {
   /**
    * A handler that is still running stays listed, because it occupies a slot.
    * @param {Attempt} attempt
-   * @param {"superseded" | "terminated"} reason
+   * @param {"superseded" | "terminated" | "cancelled"} kind
+   * @param {Error} error Rejects its checkpoints.
    */
-  #release(attempt, reason) {
-    if (attempt.isReleased) return;
-    attempt.isReleased = true;
-    attempt.reporter.close(new RequestError(reason));
-    if (attempt.isRunning) attempt.run.stop(reason);
+  #release(attempt, kind, error = new RequestError(kind)) {
+    if (attempt.releasedAs) return;
+    attempt.releasedAs = kind;
+    attempt.reporter.close(error);
+    if (attempt.isRunning) attempt.run.stop(kind);
     else this.#remove(attempt);
   }
 
@@ -162,4 +237,14 @@ export class Attempts {
     free?.();
     this.#onremove();
   }
+}
+
+/**
+ * Stops a handler that has exceeded its timeout. Unlike a released one, it can still log and store checkpoints.
+ * @param {Attempt} attempt
+ */
+function timeOut(attempt) {
+  if (!attempt.isRunning || attempt.releasedAs) return;
+  attempt.isTimedOut = true;
+  attempt.run.stop("superseded", TIMED_OUT.error);
 }

@@ -20,6 +20,51 @@ const [TAG_EPOCH, TAG_BIG, TAG_NEGATIVE_BIG, TAG_BYTES, TAG_SET, TAG_MAP] = [1, 
 const textEncoder = new TextEncoder();
 const textDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
+/** Bytes from which a message refers to an `Encoded` value instead of copying it. */
+const MIN_SHARED = 4096;
+
+/** A value as it was at one moment, which any number of messages can carry. Throws if it cannot be the payload of a message. */
+export class Encoded {
+  constructor(value) {
+    const writer = new Writer();
+    writer.value(value, 1);
+    this.bytes = writer.bytes.slice(0, writer.at);
+    this.length = writer.at;
+    /** Levels of nesting. */
+    this.height = writer.deepest - 1;
+  }
+}
+
+/** The bytes of a message around a large `Encoded` value, which it shares with other messages. */
+class Spliced {
+  #pieces;
+
+  constructor(own, at, shared) {
+    this.#pieces = [own.subarray(0, at), shared.bytes, own.subarray(at)];
+    this.shared = shared;
+    this.length = own.length + shared.length;
+  }
+
+  subarray(from, to) {
+    let start = 0;
+    const parts = this.#pieces.map((piece) => {
+      const part = piece.subarray(Math.max(from - start, 0), Math.max(to - start, 0));
+      start += piece.length;
+      return part;
+    });
+    return concat(parts.filter(({ length }) => length > 0));
+  }
+}
+
+/** Like `encode`, but the result may have only `length`, `subarray`, and the `shared` value. */
+export function encodeMessage(message) {
+  const writer = new Writer();
+  writer.maySplice = true;
+  writer.value(message, 0);
+  const own = writer.bytes.subarray(0, writer.at);
+  return writer.splice ? new Spliced(own, writer.splice.at, writer.splice.value) : own;
+}
+
 /** The CBOR of a value, as a Uint8Array. Properties that are undefined are left out, as by JSON. */
 export function encode(value) {
   const writer = new Writer();
@@ -39,6 +84,10 @@ class Writer {
   bytes = new Uint8Array(256);
   view = new DataView(this.bytes.buffer);
   at = 0;
+  deepest = 0;
+  maySplice = false;
+  /** The `value` that was left out, and where it belongs. */
+  splice;
 
   reserve(len) {
     if (this.at + len <= this.bytes.length) return;
@@ -73,8 +122,13 @@ class Writer {
     }
   }
 
-  value(value, depth) {
+  reach(depth) {
     if (depth > MAX_DEPTH) throw new RangeError("a value is nested too deeply, or is circular");
+    if (depth > this.deepest) this.deepest = depth;
+  }
+
+  value(value, depth) {
+    this.reach(depth);
     switch (typeof value) {
       case "string": return this.text(value);
       case "number": return this.number(value);
@@ -93,9 +147,19 @@ class Writer {
 
   string(major, bytes) {
     this.head(major, bytes.length);
+    this.append(bytes);
+  }
+
+  append(bytes) {
     this.reserve(bytes.length);
     this.bytes.set(bytes, this.at);
     this.at += bytes.length;
+  }
+
+  encoded(value, depth) {
+    this.reach(depth + value.height);
+    if (this.maySplice && !this.splice && value.length >= MIN_SHARED) this.splice = { at: this.at, value };
+    else this.append(value.bytes);
   }
 
   /** Integers of more than 32 bits go out as floats: peers in JavaScript would read them as BigInt. */
@@ -119,6 +183,7 @@ class Writer {
 
   object(value, depth) {
     if (value === null) return this.head(SIMPLE, 22);
+    if (value instanceof Encoded) return this.encoded(value, depth - 1);
     if (value instanceof Uint8Array) return this.string(BYTES, value);
     if (value instanceof ArrayBuffer) return this.string(BYTES, new Uint8Array(value));
     if (ArrayBuffer.isView(value)) throw new TypeError(`a ${value.constructor.name} cannot be sent: make it an Array or a Uint8Array`);
@@ -183,7 +248,7 @@ class Reader {
     const number = info === 31 ? undefined : this.number(info);
     switch (major) {
       case UINT: return given(number);
-      case NEGATIVE: return typeof number === "bigint" ? toNumber(-1n - number) : -1 - given(number);
+      case NEGATIVE: return given(number) < Number.MAX_SAFE_INTEGER ? -1 - number : -1n - BigInt(number);
       case BYTES: return this.string(BYTES, number);
       case TEXT: return this.text(number);
       case ARRAY: return this.list(number, depth + 1);

@@ -31,8 +31,16 @@ const MEANING = {
 export const ABORTED = Object.freeze({ error: "the job was aborted", kind: "aborted" });
 export const EXPIRED = Object.freeze({ error: "the worker no longer retains the outcome of the job", kind: "expired" });
 
+/** The payload of `processor-failed` for an attempt that its hub has stopped. */
+export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeout", kind: "timed-out" });
+
 /** The response of a worker that is shutting down. The caller tries another worker. */
 export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the worker is draining", isUnavailable: true } });
+
+/** The response for a handler that has failed. */
+export function failure(payload) {
+  return { isOk: false, whyNotOk: "processor-failed", payload };
+}
 
 /** A request that has no good answer. */
 export class RequestError extends Error {

@@ -2,14 +2,13 @@
 
 import { ABANDON } from "./abandon.js";
 import { Attempts } from "./attempts.js";
-import { decode, encode } from "./cbor.js";
 import { digest } from "./digest.js";
-import { ABORTED, DRAINING, EXPIRED } from "./error.js";
+import { ABORTED, DRAINING, EXPIRED, failure } from "./error.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "./limits.js";
 import { Listing } from "./listing.js";
 import { allows } from "./names.js";
-import { Run } from "./run.js";
+import { Run, seal } from "./run.js";
 import { Slots } from "./slots.js";
 import { fits, parsePayload } from "./validation.js";
 
@@ -25,9 +24,9 @@ export class Handlers {
   #hubs;
   /** Handlers that are running or queued. */
   #unfinished = 0;
-  /** Set by `drain`: a promise, and the function that resolves it. */
-  #drained;
-  #resolveDrained;
+  #isDraining = false;
+  /** Conditions that a drain waits for, as `{ isMet, resolve }`. */
+  #awaited = new Set();
   #napp;
 
   constructor(napp, { hubs, operators = [] }) {
@@ -49,24 +48,49 @@ export class Handlers {
     this.#tables[kind].set(name, { name, handler, description, atMost, slots });
   }
 
+  /** Refuses new work, and hands back the attempts that have not started. Resolves when all handlers have returned. */
+  finish() {
+    this.#isDraining = true;
+    this.#attempts.interrupt(({ name, run }) => this.#tables.event.get(name).slots.isWaiting(run));
+    return this.#until(() => this.#unfinished === 0);
+  }
+
   /** Refuses new work and interrupts attempts. Resolves when all handlers have returned and the hubs have committed the ends. */
   drain() {
-    this.#drained ??= new Promise((resolve) => (this.#resolveDrained = resolve));
+    this.#isDraining = true;
     this.#attempts.interrupt();
-    this.#checkDrained();
-    return this.#drained;
+    return this.#until(() => this.#unfinished === 0 && this.#attempts.size === 0);
+  }
+
+  /** Resolves with whether the condition was met before the app closed. */
+  #until(isMet) {
+    return new Promise((resolve) => {
+      this.#awaited.add({ isMet, resolve });
+      this.#checkDrained();
+    });
   }
 
   #checkDrained() {
-    if (this.#unfinished === 0 && this.#attempts.size === 0) this.#resolveDrained?.();
+    for (const awaited of this.#awaited) {
+      if (!awaited.isMet() && !this.#napp.isClosed) continue;
+      this.#awaited.delete(awaited);
+      awaited.resolve(awaited.isMet());
+    }
   }
 
+  /** Stops the attempts of the hubs whose links `isLost` selects, because this app will not get back to them. Returns as `close` does. */
+  cancel(isLost, reason) {
+    return this.#attempts.cancel(isLost, reason);
+  }
+
+  /** Stops all attempts. Returns a function to call after the goodbyes, which reports the outcomes that no hub has received. */
   close() {
-    this.#attempts.close();
+    this.#checkDrained();
+    return this.#attempts.close();
   }
 
   get #isAccepting() {
-    return !this.#drained && !this.#napp.isClosed;
+    return !this.#isDraining && !this.#napp.isClosed;
   }
 
   get decl() {
@@ -84,10 +108,11 @@ export class Handlers {
     if (target === "NApp.lease") return this.#lease(link, request);
     if (target === "NApp.jobs") return link.respond(id, { kind, payload: this.#listing.list(link) });
     if (target === "NApp.steer") return this.#control(link, request);
-    if (this.#drained) return link.respond(id, { ...DRAINING, kind });
+    if (this.#isDraining) return link.respond(id, { ...DRAINING, kind });
     const handler = this.#handler(link, request, target);
     if (!handler) return;
     const run = new Run({ ...request, key: undefined }, link);
+    run.join(link, id);
     this.#work(run, handler, request, (_, outcome) => run.answer(outcome));
   }
 
@@ -114,23 +139,27 @@ export class Handlers {
     const job = this.#keyed.get(name, key);
     switch (this.#keyed.decide(keyed)) {
       case "start": {
-        if (this.#drained) return link.respond(id, { ...DRAINING, kind });
+        if (this.#isDraining) return link.respond(id, { ...DRAINING, kind });
         const limit = this.#keyed.exceededLimit(link.source);
         if (limit) return link.refuse(id, { kind, reason: "limit-reached", limit });
         const run = new Run(request, link);
         const started = this.#keyed.add(keyed, link.source, run);
+        run.join(link, id, { isCreated: true });
         return void this.#work(run, handler, { ...request, payload: argument }, (state, outcome) => {
-          this.#keyed.finish(started, state, encode(outcome).slice());
-          run.answer({ ...outcome, onacked: () => (started.isReported = true) });
+          const sealed = seal(outcome);
+          this.#keyed.finish(started, state, sealed);
+          run.answer({ ...sealed, onacked: () => (started.isReported = true) });
         });
       }
-      case "join":
+      case "join": {
         if (mode === "abort") job.run.receive("abort");
-        return job.run.join(link, id, true);
+        const [creator] = job.submissions;
+        return job.run.join(link, id, { isJoined: true, isCreated: submission === creator });
+      }
       case "outcome":
-        return link.respond(id, { ...decode(job.outcome), kind, isJoined: true, onacked: () => (job.isReported = true) });
+        return link.respond(id, { ...job.outcome, kind, isJoined: true, onacked: () => (job.isReported = true) });
       case "retain-aborted":
-        this.#keyed.finish(this.#keyed.add(keyed, link.source), "aborted", encode(failure(ABORTED)));
+        this.#keyed.finish(this.#keyed.add(keyed, link.source), "aborted", seal(failure(ABORTED)));
         return link.respond(id, { ...failure(ABORTED), kind, isJoined: job !== undefined });
       case "key-in-use":
         return link.respond(id, { kind, isOk: false, whyNotOk: "key-in-use" });
@@ -158,6 +187,7 @@ export class Handlers {
     const handler = this.#handler(link, request, job.name);
     if (!handler) return;
     const attempt = this.#attempts.add(link, request, job, checkpoint);
+    attempt.run.join(link, id);
     this.#work(attempt.run, handler, { ...request, payload: argument }, (_, outcome) => this.#attempts.finish(attempt, outcome));
   }
 
@@ -165,7 +195,7 @@ export class Handlers {
     if (!this.#isHub(link)) return link.refuse(id, { kind, reason: "forbidden" });
     const lease = parsePayload(target, payload);
     if (!lease) return link.refuse(id, { kind, reason: "malformed" });
-    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting, attempts: this.#attempts.renew(link, lease) } });
+    link.respond(id, { kind, payload: { isAccepting: this.#isAccepting, canStop: true, attempts: this.#attempts.renew(link, lease) } });
   }
 
   /** The request is a `Run`, so that it counts against `maxRequests` and ends with its session. */
@@ -200,7 +230,7 @@ export class Handlers {
   /** Runs a handler when a slot is free, and passes the final state and the outcome to `answer`. */
   async #work(run, { name, handler, slots }, { id, payload: argument, size }, answer) {
     const free = run.link.account.hold(size);
-    run.join(run.link, id);
+    let stage = "succeeded";
     this.#unfinished += 1;
     if (run.kind === "event") this.#listing.add(run, { id, name, slots });
     try {
@@ -212,13 +242,14 @@ export class Handlers {
       const payload = await (isSteps ? finish(run, result) : result);
       answer("succeeded", { payload: payload === undefined ? null : payload });
     } catch (error) {
-      const { aborted } = run.signal;
+      const { aborted, reason } = run.signal;
+      stage = reason?.kind === "aborted" ? "aborted" : "failed";
       answer(aborted ? "aborted" : "failed", failure(describe(error, run.signal)));
       if (run.key && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
     } finally {
       free();
       slots.release(run);
-      this.#listing.delete(run);
+      this.#listing.end(run, stage);
       this.#unfinished -= 1;
       this.#checkDrained();
     }
@@ -233,18 +264,23 @@ function parseKeyed({ id, target, payload }) {
   return mark && { name: mark.name, mode: mark.mode, submission: `${mark.retry ?? 0}:${mark.id}`, argument: payload[1] };
 }
 
-/** Returns the payload for what a handler threw. After an abort that is usually an `AbortError` of some other API. */
+/**
+ * Returns the payload for what a handler threw. Callers and hubs act on its `kind`, so that must be about this job: the kind of a failed
+ * request is not, and only the job's own signal can tell that it was aborted.
+ */
 function describe(error, signal) {
-  const kind = typeof error?.kind === "string" ? error.kind : signal.reason?.kind;
+  const interruption = signal.reason?.kind;
   try {
-    return { error: String(error?.message ?? error), kind };
+    // By name, because the error may come from another copy of this package.
+    const isNested = error?.name === "RequestError";
+    const isOwnKind = !isNested && typeof error?.kind === "string" && error.kind !== "aborted";
+    // A message such as "the job was aborted" would be taken for this job's, too.
+    const isAboutRequest = isNested && !interruption && (error.kind !== undefined || error.reason !== "processor-failed");
+    const prefix = isAboutRequest ? "a request of the handler failed: " : "";
+    return { error: prefix + String(error?.message ?? error), kind: isOwnKind ? error.kind : interruption };
   } catch {
-    return { error: "the handler threw a value that cannot be converted to a string", kind };
+    return { error: "the handler threw a value that cannot be converted to a string", kind: interruption };
   }
-}
-
-function failure(payload) {
-  return { isOk: false, whyNotOk: "processor-failed", payload };
 }
 
 function notFound(link, { id, kind }, error) {

@@ -15,6 +15,8 @@ export interface App extends Pick<Options, "admit"> {
   memory: Memory;
   options: { grace: number };
   throttle: Throttle;
+  onwarning?: (warning: Warning) => void;
+  cancelAttempts(link: Link, reason: string): void;
   redials(link: Link): boolean;
   encode(message: object): Uint8Array;
   link(app: string): Link;

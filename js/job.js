@@ -1,12 +1,12 @@
 // A job that another app does.
 
 import { call } from "./callback.js";
-import { decode, encode } from "./cbor.js";
+import { Encoded } from "./cbor.js";
 import { ABORTED, EXPIRED, RequestError } from "./error.js";
 import { PartCounter } from "./parts.js";
 import { MAY_COME_BACK, Signals } from "./signals.js";
 import { Stream } from "./stream.js";
-import { Submission } from "./submission.js";
+import { Submission, derivedKey } from "./submission.js";
 
 /** The longest time that a timer takes, in milliseconds. */
 export const MAX_TIMER = 2 ** 31 - 1;
@@ -41,6 +41,12 @@ export class Job extends Stream {
   #confirmAcceptance;
   #acceptance = new Promise((resolve) => (this.#confirmAcceptance = resolve));
 
+  /** Whether the latest response has `isJoined`, and so is the job's outcome and no refusal. */
+  #hasOutcome = false;
+
+  name;
+  /** Whether this submission started the job, if the worker has told. */
+  isCreated;
   /** The id of the request. One with a key that is asked for again gets another. */
   id;
   /** Why no worker has it, until it is asked for again. */
@@ -58,12 +64,18 @@ export class Job extends Stream {
     super();
     this.#link = link;
     this.#options = options;
+    this.name = name === "NApp.join" ? argument : name;
     this.#response = this.#follow(name, argument).then(
       (result) => (this.#finish(), result),
       (error) => (this.#finish(error), this.#warnIfUnnoticed(name, error), Promise.reject(error)),
     );
     // Whoever does not ask for the answer need not hear that there is none.
     this.#response.catch(() => {});
+  }
+
+  /** The given key, or else the one under which a hub stores the job. */
+  get key() {
+    return this.#options.key ?? (this.id && derivedKey(this.#link.caller, this.id));
   }
 
   get missedParts() {
@@ -74,8 +86,10 @@ export class Job extends Stream {
     return this.#hasPartNumbers ? this.#parts.repeated : undefined;
   }
 
-  async #follow(name, argument) {
+  async #follow(name, given) {
     const { key, timeout = Infinity } = this.#options;
+    // A resubmission must have the same argument, even if the caller has changed the object since.
+    const argument = key ? new Encoded(given) : given;
     const until = performance.now() + timeout;
     for (let isResubmission = false; ; isResubmission = true) {
       try {
@@ -102,6 +116,7 @@ export class Job extends Stream {
     if (mode === "abort" && worker.wire === 0) throw new RequestError("processor-failed", ABORTED);
     if (mode === "abort") this.#submission.id ??= this.id;
     const { target, payload } = name === "NApp.join" ? { target: name, payload: argument } : this.#submission.request(worker, name, argument);
+    this.#hasOutcome = false;
     const response = this.#link.ask("event", target, payload, { key, headers, timeout: until - performance.now(), job: this });
     // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
     if (!this.lost && (!isResubmission || worker.wire < 2)) this.#signals.attach(this.#link, this.id);
@@ -111,7 +126,7 @@ export class Job extends Stream {
       this.isJoined = meta.isJoined;
       return result;
     } catch (error) {
-      const isUnknown = error.kind === (target === "NApp.join" ? "not-found" : "expired");
+      const isUnknown = !this.#hasOutcome && error.kind === (target === "NApp.join" ? "not-found" : "expired");
       if (isUnknown && mode === "abort") throw new RequestError("processor-failed", ABORTED);
       if (!isUnknown || mode !== "join") throw error;
       // The link may have replayed the request to a worker that restarted without a store.
@@ -189,7 +204,7 @@ export class Job extends Stream {
 
   async #steer(kind, value) {
     // The value is copied, because the signal may be encoded much later.
-    if (this.#options.key && !this.hasEnded) return this.#signals.send(kind, decode(encode({ value })).value);
+    if (this.#options.key && !this.hasEnded) return this.#signals.send(kind, value === undefined ? undefined : new Encoded(value));
     if (this.lost) throw new RequestError(this.lost);
     // After a timeout nothing follows the job, and a new session would acknowledge the signal without delivering it.
     if (this.hasEnded && !this.#isAnswered && this.#session && this.#session !== this.#link.peer.link) throw new RequestError("session-lost");
@@ -211,6 +226,15 @@ export class Job extends Stream {
     if (worker.wire < (this.#options.key ? 2 : 1)) this.#hasPartNumbers = false;
   }
 
+  /** The response has arrived. That of a finished job comes without a status. */
+  answered({ seq, isJoined }) {
+    if (seq !== undefined) this.count(seq);
+    this.#hasOutcome = isJoined !== undefined;
+    if (isJoined === false) this.isCreated = true;
+    // A resubmission also joins the job that its first request has started.
+    if (isJoined && this.#submission.id === this.id) this.isCreated ??= false;
+  }
+
   /** The request has ended without a response. */
   lose(reason) {
     this.lost = reason;
@@ -230,7 +254,8 @@ export class Job extends Stream {
   }
 
   /** The worker tells how the job stands. */
-  stands({ nextPart, ...state }) {
+  stands({ nextPart, isCreated, ...state }) {
+    if (isCreated !== undefined) this.isCreated ||= isCreated;
     const resumption = nextPart === undefined ? undefined : this.#parts.resumeAt(nextPart);
     if (resumption) this.#resumption = { ...(this.#resumption ?? resumption), next: nextPart };
     if (state.isAccepted) {

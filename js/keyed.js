@@ -14,6 +14,8 @@ const MAX_SUBMISSIONS = 16;
 /** @typedef {"unmarked" | "watch" | "join" | "reattach" | "retry" | "resume" | "abort"} Mode `watch` is a request to `NApp.join`. */
 /** @typedef {"start" | "join" | "outcome" | "retain-aborted" | "key-in-use" | "not-found" | "expired"} Decision */
 
+/** @typedef {{ isOk?: boolean, whyNotOk?: string, payload: import("./cbor.js").Encoded }} Outcome A sealed response. */
+
 /**
  * @typedef {object} KeyedRequest
  * @property {string} name
@@ -28,11 +30,11 @@ const MAX_SUBMISSIONS = 16;
  * @property {string} id
  * @property {"active" | "succeeded" | "failed" | "aborted"} state
  * @property {string} source The consumer that its outcome is charged to.
- * @property {Set<string>} submissions
+ * @property {Set<string>} submissions The first one started the job.
  * @property {boolean} isReported Whether a caller knows of the failure or abort.
  * @property {string} [digest]
  * @property {import("./run.js").Run} [run] While it is active.
- * @property {Uint8Array} [outcome] Encoded, so that its size is known and the handler cannot change it.
+ * @property {Outcome} [outcome]
  * @property {ReturnType<typeof setTimeout>} [timer]
  */
 
@@ -153,7 +155,7 @@ export class KeyedJobs {
    * Retains an outcome. A single one may exceed `maxResultBytes`.
    * @param {KeyedJob} job
    * @param {"succeeded" | "failed" | "aborted"} state
-   * @param {Uint8Array} outcome
+   * @param {Outcome} outcome
    */
   finish(job, state, outcome) {
     if (this.#jobs.get(job.id) !== job) return;
@@ -189,7 +191,7 @@ export class KeyedJobs {
    */
   #account(job, sign) {
     const share = this.#retained.get(job.source) ?? { jobs: new Set(), bytes: 0 };
-    const bytes = sign * (job.outcome?.length ?? 0);
+    const bytes = sign * (job.outcome?.payload.length ?? 0);
     this.#count += sign;
     this.#bytes += bytes;
     share.bytes += bytes;

@@ -10,6 +10,7 @@ import { PROTOCOL } from "./limits.js";
 import { Listeners } from "./listeners.js";
 import { Outbox } from "./outbox.js";
 import { Queries } from "./queries.js";
+import { flowOf } from "./sockets.js";
 import { Subscription, matches, triggersItself } from "./stream.js";
 import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
@@ -60,6 +61,8 @@ export class Link extends Queries {
   roundTrip;
   /** What the other side declares: `{ abilities, events }`, each a list of `{ name, description }`. */
   decl = { abilities: [], events: [] };
+  /** Whether the peer is a hub that has given this app a lease. */
+  isLessor = false;
   /** Called with the state whenever that has changed. */
   onstate;
 
@@ -74,6 +77,8 @@ export class Link extends Queries {
       this.lose("ack-timeout");
     };
     this.#outbox.onempty = () => this.#catchUp();
+    // A gateway forwards only whole messages, so a hub would hear nothing during an upload, and end the lease.
+    this.#outbox.interlude = () => (this.isLessor ? frames(this.#encodeControl(...this.#heartbeatRequest).bytes, this.#controlChunk) : []);
     this.#forget();
   }
 
@@ -130,16 +135,23 @@ export class Link extends Queries {
   /** Says goodbye: nothing is kept, and the app is not dialled any more. */
   async disconnect(reason = "no-route") {
     this.giveUp(reason);
+    const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
     if (this.state === "online") {
       await this.#call("unregister", {}, { payload: {}, timeout: 10_000 }).catch(() => {});
     }
     this.drop("peer-gone");
+    reportDiscarded();
   }
 
   // What follows is between the parts of this module.
 
   get id() {
     return this.#theirs.own;
+  }
+
+  /** The id of this app. */
+  get caller() {
+    return this.#napp.app;
   }
 
   get isNative() {
@@ -185,6 +197,19 @@ export class Link extends Queries {
     if (this.state === "online" && !this.#heartbeat) this.#sendHeartbeat();
   }
 
+  /** Like `probe`, but also if the last heartbeat is unanswered. */
+  showLife() {
+    if (this.#heartbeat) this.control(...this.#heartbeatRequest);
+    else this.probe();
+  }
+
+  /** Whether a transfer, in either direction, may have occupied the connection during the last `period` milliseconds. */
+  isTransferring(period) {
+    if (this.state !== "online") return false;
+    const flow = flowOf(this.#channel);
+    return flow.isReceiving || performance.now() - flow.receivedAt < period || flow.unconfirmed > CHUNK;
+  }
+
   /** What the peer announced about itself. `wire` is 0 for a foreign app. */
   get peer() {
     const { wire = 1, instance, link, session } = this.#theirs;
@@ -208,7 +233,9 @@ export class Link extends Queries {
     if (waiting === 0) return undefined;
     if (waiting >= this.#napp.limits.queueMaxCount) return "queueMaxCount";
     if (waitingBytes + size > this.#napp.limits.queueMaxBytes) return "queueMaxBytes";
-    return this.account.hasCapacity(size) ? undefined : "memoryMax";
+    // Another link may be paying for the updates that wait here. This one still gets no more room than it would have alone.
+    const isWithinShare = 2 * waitingBytes + size <= this.#napp.limits.memoryMax;
+    return isWithinShare && this.account.hasCapacity(size) ? undefined : "memoryMax";
   }
 
   reportDrop(limit) {
@@ -372,10 +399,23 @@ export class Link extends Queries {
   /** A message that overtakes all others, and is not sent again. */
   control(type, meta, payload) {
     this.#acknowledge();
+    const { id, bytes } = this.#encodeControl(type, meta, payload);
+    this.writeControl(bytes);
+    return id;
+  }
+
+  #encodeControl(type, meta, payload) {
     const message = this.#napp.message(type, this.app, meta, payload);
     if (type === "request") message.id = unqueuedId(message.id);
-    this.writeControl(this.#napp.encode(message));
-    return message.id;
+    return { id: message.id, bytes: this.#napp.encode(message) };
+  }
+
+  get #controlChunk() {
+    return Math.min(CHUNK, this.#napp.limits.chunkSize);
+  }
+
+  get #heartbeatRequest() {
+    return ["request", { kind: "ability", target: "NApp.heartbeat" }, { from: this.#napp.app }];
   }
 
   /** Handles a message of the app. */
@@ -584,7 +624,7 @@ export class Link extends Queries {
   /** Writes an encoded message ahead of the outbox. */
   writeControl(bytes) {
     if (this.#channel?.gateway) return this.#channel.gateway.writeControl(bytes);
-    for (const frame of frames(bytes, Math.min(CHUNK, this.#napp.limits.chunkSize))) this.#channel?.send(frame);
+    for (const frame of frames(bytes, this.#controlChunk)) this.#channel?.send(frame);
     // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
     this.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
   }
@@ -594,7 +634,7 @@ export class Link extends Queries {
     if (bytes.length > this.#largest) return settle?.("too-large");
     this.#acknowledge();
     // The peer is charged for what it asked for, not for this app's own calls.
-    this.#outbox.push(id, bytes, { settle, ...how, free: how.serves && this.account.hold(bytes.length) });
+    this.#outbox.push(id, bytes, { settle, ...how, free: how.serves && this.account.holdMessage(bytes) });
   }
 
   /** Sends what is answered by a response. `sent` is called with its id before it goes. */
@@ -663,8 +703,9 @@ export class Link extends Queries {
     return false;
   }
 
-  /** The other side must have answered the last heartbeat when the next one is due. */
+  /** The other side must have answered the last heartbeat when the next one is due, unless a transfer holds the answer up. */
   #beat = () => {
+    if (this.#heartbeat && this.#outbox.isDelayed) return void (this.#timers.heartbeat = setTimeout(this.#beat, 1000));
     if (this.#heartbeat) return this.lose("heartbeat-timeout");
     this.#sendHeartbeat();
     if (this.via && !this.isNative) this.#renewSentinel();
@@ -675,7 +716,7 @@ export class Link extends Queries {
     this.#timers.heartbeat = setTimeout(this.#beat, this.#napp.options.heartbeatInterval);
     const heartbeat = { sentAt: performance.now() };
     heartbeat.answered = new Promise((resolve) => (heartbeat.answer = resolve));
-    heartbeat.id = this.control("request", { kind: "ability", target: "NApp.heartbeat" }, { from: this.#napp.app });
+    heartbeat.id = this.control(...this.#heartbeatRequest);
     this.#outbox.expectAck(heartbeat.id);
     return (this.#heartbeat = heartbeat);
   }
@@ -693,7 +734,7 @@ export class Link extends Queries {
     const call = this.#calls.get(meta.parentId);
     if (!call) return this.#notices.answered(meta.parentId);
     this.#outbox.take(meta.parentId);
-    if (call.job && meta.seq !== undefined) call.job.count(meta.seq);
+    call.job?.answered(meta);
     if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
     else call.reject(new RequestError(meta.whyNotOk ?? "rejected", payload));
   }

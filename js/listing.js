@@ -1,6 +1,7 @@
 // @ts-check
 // Serves `NApp.jobs` and `NApp.steer` for the unfinished jobs of this app (specification, section 15.6).
 
+import { failure } from "./error.js";
 import { allows } from "./names.js";
 
 /** @typedef {import("./link.js").Link} Link */
@@ -9,10 +10,14 @@ import { allows } from "./names.js";
 /** Milliseconds that `NApp.steer` waits for the job to pause or end. */
 const CONTROL_TIMEOUT = 5000;
 const MAX_PROGRESS_BYTES = 1024;
+/** Ended jobs whose stage is remembered for a signal that comes too late. */
+const MAX_ENDED = 1024;
 
 export class Listing {
-  /** @type {Map<Run, { id: string, name: string, slots: import("./slots.js").Slots, startedAt: number }>} Oldest first. */
+  /** @type {Map<Run, { id: string, name: string, slots: import("./slots.js").Slots, startedAt: number, stage?: string }>} Oldest first. */
   #jobs = new Map();
+  /** @type {Map<string, { caller: string, stage: string }>} By id, oldest first. */
+  #ended = new Map();
   #operators;
 
   /** @param {string[]} operators Apps that may see and control the jobs of other callers. */
@@ -28,9 +33,18 @@ export class Listing {
     this.#jobs.set(run, { ...job, startedAt: performance.now() });
   }
 
-  /** @param {Run} run */
-  delete(run) {
+  /**
+   * @param {Run} run
+   * @param {"succeeded" | "failed" | "aborted"} stage
+   */
+  end(run, stage) {
+    const entry = this.#jobs.get(run);
+    if (!entry) return;
+    entry.stage = stage;
     this.#jobs.delete(run);
+    this.#ended.set(entry.id, { caller: run.caller, stage });
+    const [oldest] = this.#ended.keys();
+    if (this.#ended.size > MAX_ENDED) this.#ended.delete(oldest);
   }
 
   /** @param {Link} link */
@@ -50,14 +64,18 @@ export class Listing {
   /**
    * Passes a signal to a job, and resolves with the response.
    * @param {Link} link
-   * @param {{ job: string, kind: string, input: unknown, size: number }} signal
+   * @param {{ job: string, kind: string, reportsEnd?: boolean, input: unknown, size: number }} signal
    */
-  async control(link, { job, kind, input, size }) {
+  async control(link, { job, kind, reportsEnd, input, size }) {
     const [run, entry] = [...this.#jobs].find(([run, { id }]) => id === job && this.#allows(link, run)) ?? [];
-    if (!run) return { isOk: false, whyNotOk: "processor-failed", payload: { error: "no such job is unfinished here", kind: "not-found" } };
+    if (!run) {
+      const ended = reportsEnd ? this.#ended.get(job) : undefined;
+      const isVisible = ended && (ended.caller === link.app || allows(this.#operators, link.app));
+      return isVisible ? { payload: { stage: ended.stage } } : failure({ error: "no such job is unfinished here", kind: "not-found" });
+    }
     run.receive(kind, input, () => link.account.hold(size));
     const isImmediate = kind === "pause" ? run.isPaused || entry?.slots.isWaiting(run) : kind !== "abort";
-    if (isImmediate || (await halts(run))) return { payload: null };
+    if (isImmediate || (await halts(run))) return { payload: reportsEnd && entry?.stage ? { stage: entry.stage } : null };
     return { isOk: false, whyNotOk: "not-yet", payload: { error: "the job has not reached a pause point yet; the signal stays in effect" } };
   }
 

@@ -12,6 +12,8 @@ export class Memory {
   #open = new Set();
   /** @type {Map<string, number>} Includes closed accounts, because a handler can outlive its link. */
   #bySource = new Map();
+  /** @type {WeakMap<object, Set<{ account: Account }>>} The holders of each shared value. The first one pays for it. */
+  #holders = new WeakMap();
   #total = 0;
   /** The part of the total that evicting links can free. */
   #evictable = 0;
@@ -75,6 +77,25 @@ export class Memory {
     queueMicrotask(() => this.#evict());
   }
 
+  /**
+   * Charges a value once, however many hold it. Returns the function that ends this hold.
+   * @param {Account} account
+   * @param {{ length: number }} value
+   */
+  share(account, value) {
+    const holders = this.#holders.get(value) ?? new Set();
+    const holder = { account };
+    this.#holders.set(value, holders.add(holder));
+    if (holders.size === 1) this.charge(account, value.length);
+    return () => {
+      const [payer, next] = holders;
+      holders.delete(holder);
+      if (payer !== holder) return;
+      this.charge(account, -value.length);
+      if (next) this.charge(next.account, value.length);
+    };
+  }
+
   #evict() {
     /** @param {Account} account */
     const size = (account) => account.bytes;
@@ -122,6 +143,17 @@ export class Account {
       this.#memory.charge(this, -held);
       held = 0;
     };
+  }
+
+  /**
+   * Like `hold`, for an encoded message, a part of which other messages may share.
+   * @param {{ length: number, shared?: { length: number } }} message
+   * @returns {() => void}
+   */
+  holdMessage({ length, shared }) {
+    if (!shared) return this.hold(length);
+    const frees = [this.hold(length - shared.length), this.#memory.share(this, shared)];
+    return () => frees.forEach((free) => free());
   }
 
   /**

@@ -29,8 +29,9 @@ export interface Context<P = unknown, C = any> {
   /** Metadata from the caller, such as `traceparent`. */
   readonly headers: Record<string, string>;
   /**
-   * Fires when the handler should stop. `signal.reason.kind` is `aborted`, `cancelled` (the caller of a request without a key is gone)
-   * or, under a hub, `superseded` (the attempt was withdrawn) or `terminated` (this app is shutting down).
+   * Fires when the handler should stop. `signal.reason.kind` is `aborted`, `cancelled` (the caller of a request without a key is gone,
+   * or this worker has left its hub or is refused there for good) or, under a hub, `superseded` (the attempt was withdrawn) or
+   * `terminated` (this app is shutting down). An attempt that exceeds its timeout is `superseded`, but can still log and checkpoint.
    */
   readonly signal: AbortSignal;
   /**
@@ -58,7 +59,10 @@ export interface Context<P = unknown, C = any> {
    * unreachable, and rejects if the value is too large or the attempt is superseded. Without a hub nothing is stored.
    */
   checkpoint(state: C): Promise<void>;
-  /** Appends text to the job's log, without adding a newline. The hub keeps the last 64 KiB. Without a hub the text is discarded. */
+  /**
+   * Appends text to the job's log, without adding a newline. The hub keeps the last 64 KiB. Without a hub the text is discarded.
+   * Readers see the text within 200 ms. It is committed with the next checkpoint, when the handler ends, or after 5 s.
+   */
   log(text: string): void;
 }
 
@@ -147,13 +151,17 @@ export interface Limits {
 export interface Warning {
   /** The event name, such as `nacp:internal:backlog:warning` or `nacp:internal:ack:warning`. */
   name: string;
-  /** For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`. */
+  /**
+   * For example `notify-dropped`, `stream-overflow`, `timeout`, `limit-reached`, `result-evicted`, `failed` or `not-accepted`.
+   * `result-discarded` means that this worker has closed or lost its hub before that received an outcome; without `onwarning`, it is
+   * written to the console.
+   */
   reason: string;
   /** The peer concerned. */
   app?: string;
   /** The limit that applied. */
   limit?: string;
-  /** The key of the job that failed or was not accepted, and the error. */
+  /** The key of the job concerned, and its error. */
   key?: string;
   error?: unknown;
 }
@@ -237,7 +245,10 @@ export interface Options<Api = unknown> {
   origins?: string[];
   /** How long an offline link is kept; 120 000 by default. */
   grace?: number;
-  /** How long a message may stay unacknowledged before the link goes offline; 10 000 by default. */
+  /**
+   * How long a message may stay unacknowledged before the link goes offline; 10 000 by default. It counts from the last progress of a
+   * large transfer, and is multiplied by the unacknowledged MiB up to that message, at most by 8 on a direct connection.
+   */
   ackTimeout?: number;
   /** The time between heartbeats; 60 000 by default. */
   heartbeatInterval?: number;
@@ -282,8 +293,11 @@ export class NApp<Api = unknown> {
   /**
    * Shuts down gracefully: refuses new work, interrupts a hub's jobs and hands them back, waits for all other handlers, and calls
    * `close`. Resolves with `false` if work was unfinished after `timeout` (30 000 by default).
+   *
+   * With `finishWithin`, a hub's running jobs first get that long to finish without an interruption, and `timeout` counts from then.
+   * Jobs that have not started are handed back at once. Another call without the option ends the wait.
    */
-  drain(options?: { timeout?: number }): Promise<boolean>;
+  drain(options?: { timeout?: number; finishWithin?: number }): Promise<boolean>;
   /** Unregisters from all peers and closes the listeners, which lets a Node process exit. */
   close(): Promise<void>;
 }
@@ -320,15 +334,20 @@ export class Link {
   /** Lists the unfinished jobs that this app may see, oldest first. A hub lists at most 1000; see `history`. */
   jobs(options?: Timeout): Promise<JobInfo[]>;
   /** Pauses, resumes or aborts a listed job. Rejects with `not-yet` if it has not reacted within 5 s; the signal stays in effect. */
-  steer(job: { id: string }, action: "pause" | "resume" | "abort", options?: Timeout): Promise<void>;
+  steer(job: { id: string; key?: string }, action: "pause" | "resume" | "abort", options?: Timeout): Promise<void>;
+  /**
+   * Like `steer`, but resolves with the job's outcome if it has ended: an abort that resolves with `succeeded` came too late. Resolves
+   * with `undefined` if the job is unfinished, or the peer is an older release. Knowing the key suffices as permission at a hub.
+   */
+  controlJob(job: JobSelector, action: "pause" | "resume" | "abort", options?: Timeout): Promise<JobStage | undefined>;
   /** Hub only. Submits a job, and resolves once it is committed. Unlike `run`, it leaves no request open and is not resubmitted. */
   enqueue(name: string, argument: unknown, options: EnqueueOptions): Promise<JobRecord>;
   /** Hub only. Iterates over unfinished and finished jobs, newest first, fetching pages on demand. */
   history(query?: JobQuery, options?: Timeout): AsyncIterable<JobRecord>;
   /** Hub only. Reads a job's log from a byte offset. To follow it, poll with the previous `end`. */
-  log(job: { id?: string; key?: string }, options?: Timeout & { offset?: number }): Promise<JobLog>;
+  log(job: JobSelector, options?: Timeout & { offset?: number }): Promise<JobLog>;
   /** Hub only. Queues a failed or aborted job again, from its last checkpoint unless `fromStart` is set. */
-  retry(job: { id?: string; key?: string }, options?: Timeout & { fromStart?: boolean }): Promise<JobRecord>;
+  retry(job: JobSelector, options?: Timeout & { fromStart?: boolean }): Promise<JobRecord>;
   /** Hub only. Returns the job counts and the workers for each job name. */
   queues(options?: Timeout): Promise<QueueInfo[]>;
   /** Gateway only. Lists the apps that are online. */
@@ -350,6 +369,16 @@ export class Link {
 export interface Member {
   app: string;
   decl: Decl;
+}
+
+/**
+ * Names a job. A `Job`, `JobRecord`, `JobStatus` or `JobInfo` does. Without an `id`, the key is looked up among the jobs that this app may
+ * list; if several names have a job with that key, `name` is required.
+ */
+export interface JobSelector {
+  id?: string;
+  key?: string;
+  name?: string;
 }
 
 /** An unfinished job. */
@@ -385,6 +414,11 @@ export interface JobRecord<P = any> {
   place?: number;
   progress?: P;
   error?: string;
+  /** The apps that last aborted and retried the job. */
+  abortedBy?: string;
+  retriedBy?: string;
+  /** Only from `enqueue`: whether that call started the job. Older hubs do not tell. */
+  isCreated?: boolean;
   /** The last ten attempts. */
   attempts: AttemptInfo[];
 }
@@ -419,6 +453,8 @@ export interface JobLog {
   start: number;
   end: number;
   isFinished: boolean;
+  /** An unfinished line, such as a progress bar, to show after the text in place of the previous one. It is outside the offsets. */
+  redrawn?: string;
 }
 
 export interface QueueInfo extends Record<JobStage, number> {
@@ -447,6 +483,11 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
   private constructor();
   /** The id of the request. */
   readonly id: string;
+  readonly name: string;
+  /** The given key, or else the one under which a hub stores the job. With it, `join` finds the job after this handle has lost it. */
+  readonly key?: string;
+  /** Whether this submission started the job, instead of joining it. Known after `accepted`, unless the peer is an older release. */
+  readonly isCreated?: boolean;
   readonly state: JobState;
   onstate?: (state: JobState) => void;
   /** Progress updates that were lost; `undefined` if the worker does not number them or has lost its session. */
@@ -476,7 +517,10 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
   signal(value: unknown): Promise<void>;
   pause(): Promise<void>;
   resume(): Promise<void>;
-  /** Aborts the job for good. Resolves when the worker has acknowledged that, or for a stored job has committed it. */
+  /**
+   * Aborts the job for good. Resolves when the worker has acknowledged that, or for a stored job has committed it.
+   * The job may have finished first; `response` tells which side won.
+   */
   abort(): Promise<void>;
   [Symbol.asyncIterator](): AsyncIterator<P>;
 }

@@ -4,7 +4,7 @@
 import { normalizeAddress, parseTarget } from "./address.js";
 import { Throttle, Unregistered } from "./admission.js";
 import { call } from "./callback.js";
-import { decode, encode } from "./cbor.js";
+import { decode, encodeMessage } from "./cbor.js";
 import { DedupWindow } from "./collections.js";
 import { RequestError } from "./error.js";
 import { Handlers } from "./handlers.js";
@@ -46,6 +46,13 @@ const DRAIN_TIMEOUT = 30_000;
 const sleep = (time) => new Promise((resolve) => setTimeout(resolve, time));
 const isPrivate = (address) => /^(wss|tls):\/\//.test(address) || isLocal(address);
 const canHeal = (error) => error instanceof RequestError && !FINAL.has(error.reason);
+
+/** Resolves like `promise`, or with `false` after `limit` milliseconds. */
+function within(limit, promise) {
+  let timer;
+  const deadline = new Promise((resolve) => (timer = setTimeout(resolve, Math.min(limit, MAX_TIMER), false)));
+  return Promise.race([promise, deadline]).finally(() => clearTimeout(timer));
+}
 
 const rotate = (addresses) => addresses.push(addresses.shift());
 
@@ -98,8 +105,7 @@ export class NApp {
     this.tls = tls;
     this.admit = admit;
     this.origins = origins;
-    const times = Object.entries({ ...DEFAULTS, ...options });
-    this.options = Object.fromEntries(times.map(([name, time]) => [name, Math.min(time, MAX_TIMER)]));
+    this.options = Object.fromEntries(Object.entries(DEFAULTS).map(([name, time]) => [name, Math.min(options[name] ?? time, MAX_TIMER)]));
     for (const [name, handler] of Object.entries(abilities)) this.ability(name, handler);
     for (const [name, handler] of Object.entries(jobs)) this.job(name, handler);
   }
@@ -194,11 +200,9 @@ export class NApp {
   }
 
   /** Finishes or hands over the current work, and closes the app. Resolves with `false` if the timeout cut that short. */
-  async drain({ timeout = DRAIN_TIMEOUT } = {}) {
-    let timer;
-    const deadline = new Promise((resolve) => (timer = setTimeout(resolve, Math.min(timeout, MAX_TIMER), false)));
-    const isDrained = await Promise.race([this.handlers.drain().then(() => true), deadline]);
-    clearTimeout(timer);
+  async drain({ timeout = DRAIN_TIMEOUT, finishWithin = 0 } = {}) {
+    if (finishWithin > 0) await within(finishWithin, this.handlers.finish());
+    const isDrained = await within(timeout, this.handlers.drain());
     await this.close();
     return isDrained;
   }
@@ -206,7 +210,7 @@ export class NApp {
   /** Ends the app: says goodbye to all others. */
   async close() {
     this.isClosed = true;
-    this.handlers.close();
+    const reportDiscarded = this.handlers.close();
     for (const server of this.#servers) server.close();
     const links = [...this.#links.values()];
     const leave = (link) => link.disconnect("terminated");
@@ -214,12 +218,13 @@ export class NApp {
     const inUse = new Set(links.map((link) => link.channel?.gateway).filter(Boolean));
     await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
     await Promise.all([...inUse].map(leave));
+    reportDiscarded();
   }
 
   // What follows is between the parts of this module.
 
   encode(message) {
-    return encode(message);
+    return encodeMessage(message);
   }
 
   decode(bytes, budget) {
@@ -295,6 +300,14 @@ export class NApp {
     else if (this.redials(link)) this.#wishes.delete(link.app);
   }
 
+  /** The link will not be restored. Stops the attempts of the hubs that were reached only by it. */
+  cancelAttempts(lost, reason) {
+    const hasGateway = [...this.#wishes.values()].some(({ link }) => link !== lost && this.router.wasGateway(link));
+    const wasBehind = (hub) => hub.via !== undefined && !hasGateway && this.router.wasGateway(lost) && !this.redials(hub);
+    const reportDiscarded = this.handlers.cancel((hub) => hub === lost || wasBehind(hub), reason);
+    reportDiscarded();
+  }
+
   /** The app is not wanted any more. */
   forget(link) {
     if (this.redials(link)) this.#wishes.delete(link.app);
@@ -325,7 +338,9 @@ export class NApp {
       await sleep(Math.random() * wait);
       wait = Math.min(2 * wait, LONGEST_WAIT);
       await this.#attempt(wish.link, wish.place, LONGEST_TRY).catch((error) => {
-        if (!canHeal(error)) this.#stopDialling(wish.link, error.reason);
+        if (canHeal(error) || this.#wishes.get(wish.link.app) !== wish) return;
+        this.#stopDialling(wish.link, error.reason);
+        if (wish.link.state !== "online") this.cancelAttempts(wish.link, error.reason ?? "no-route");
       });
     }
   }

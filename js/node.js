@@ -123,9 +123,7 @@ function createWebServer({ origins, options }, accept) {
     })
     .on("upgrade", (request, stream, head) => upgrader.handleUpgrade(request, stream, head, (socket) => {
       clearTimeout(timers.get(stream));
-      const channel = new WebChannel(socket);
-      stream.prependListener("data", ({ length }) => channel.onbytes?.(length));
-      accept(channel, stream);
+      accept(new WebChannel(socket, stream), stream);
     }));
 }
 
@@ -133,6 +131,7 @@ export class TcpChannel {
   #socket;
   #cutter = new Cutter();
   limit = MAX_MESSAGE;
+  written = 0;
 
   constructor(socket) {
     this.#socket = socket;
@@ -160,6 +159,7 @@ export class TcpChannel {
       this.#socket.cork();
       process.nextTick(() => this.#socket.uncork());
     }
+    this.written += frame.length;
     this.#socket.write(frame);
   }
 

@@ -2,9 +2,8 @@
 // goes out again, in order, over the next connection.
 
 import { frames } from "./frames.js";
-import { FULL } from "./sockets.js";
+import { FULL, MIB, flowOf } from "./sockets.js";
 
-const MIB = 1 << 20;
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
 const RELAY_WINDOW = 4 * MIB;
 
@@ -19,10 +18,11 @@ export class Outbox {
   /** How many reliable records have been transmitted. */
   #position = 0;
   #channel;
+  #flow;
   #chunk;
   #window;
   #peer;
-  /** The heartbeat that awaits its ACK, as `{ id, sentAt }`. It is timed like a record, but never replayed. */
+  /** The heartbeat that awaits its ACK, as `{ id, sentAt, end }`. It is timed like a record, but never replayed. */
   #probe;
   /** The connection, while it takes no more. */
   #full;
@@ -37,6 +37,8 @@ export class Outbox {
   onstalled;
   /** Called when all has gone out. */
   onempty;
+  /** Returns frames to send between those of one message through a gateway. */
+  interlude;
 
   constructor(ackTimeout) {
     this.ackTimeout = ackTimeout;
@@ -57,9 +59,16 @@ export class Outbox {
     return Array.from(this.#records.values(), ({ serves }) => serves).filter(Boolean);
   }
 
+  /** Whether a transfer may be holding up answers. The ACK timeout still ends a connection on which it has stopped. */
+  get isDelayed() {
+    if (!this.#channel) return false;
+    const oldest = this.#oldest;
+    return performance.now() - this.#movedAt < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+  }
+
   /** Applies the ACK timeout to a heartbeat that was written directly to the connection. */
   expectAck(id) {
-    this.#probe = { id, sentAt: performance.now() };
+    this.#probe = { id, sentAt: performance.now(), end: this.#flow?.written ?? 0 };
     this.#startWatch();
   }
 
@@ -90,9 +99,13 @@ export class Outbox {
 
   /** It has been acknowledged, or will never be for this reason. */
   take(id, reason) {
-    if (id === this.#probe?.id) this.#probe = undefined;
+    if (this.#probe && id === this.#probe.id) {
+      this.#flow?.confirm(this.#probe.end);
+      this.#probe = undefined;
+    }
     const record = this.#records.get(id);
     if (!record) return;
+    if (!reason && this.#out.has(record)) this.#flow.confirm(record.end);
     this.#remove(record);
     record.settle?.(reason, record.sentTo);
     this.#pump();
@@ -124,12 +137,13 @@ export class Outbox {
     this.#window = window;
     this.#peer = peer;
     this.#channel = channel;
+    this.#flow = flowOf(channel);
     this.#chunk = chunk;
     this.#pump();
   }
 
   unbind() {
-    this.#channel = this.#full = this.#probe = undefined;
+    this.#channel = this.#flow = this.#full = this.#probe = undefined;
     clearTimeout(this.#watch);
     this.#watch = undefined;
     this.#out.clear();
@@ -163,6 +177,7 @@ export class Outbox {
       for (let next = record.frames.next(); !next.done; next = record.frames.next()) {
         this.#channel.send(next.value);
         record.sentTo = this.#peer;
+        if (this.#channel.gateway && record.message.length > this.#chunk) for (const frame of this.interlude()) this.#channel.send(frame);
         // A shared connection takes only whole messages.
         if (this.#channel.unsent >= FULL && !this.#channel.gateway) return this.#pause();
       }
@@ -199,32 +214,46 @@ export class Outbox {
     this.#out.set(record, performance.now());
     this.#outBytes += record.message.length;
     record.position = this.#position++;
+    // What waits in a relay has not been written to the connection yet.
+    record.end = this.#flow.written + (this.#channel.gateway ? this.#channel.unsent : 0);
     this.#startWatch();
   }
 
   #startWatch() {
-    this.#watch ??= setTimeout(this.#look, this.ackTimeout, performance.now() + this.ackTimeout);
+    if (this.#watch) return;
+    this.#flow?.lookAtSending();
+    this.#watch = setTimeout(this.#look, this.ackTimeout, performance.now() + this.ackTimeout);
+  }
+
+  /** What has waited longest for its ACK, as `{ sentAt, end }`. */
+  get #oldest() {
+    const [[record, sentAt] = []] = this.#out;
+    return !record || this.#probe?.sentAt < sentAt ? this.#probe : { sentAt, end: record.end };
+  }
+
+  /** When a transfer that an ACK may be queued behind last made progress. */
+  get #movedAt() {
+    // A gateway can lose a message, whose replay must not wait until the traffic of all other apps has ended.
+    const mayBeAhead = !this.#channel.gateway || this.#flow.isReceiving;
+    return Math.max(this.#flow.lookAtSending(), mayBeAhead ? this.#flow.receivedAt : -Infinity);
+  }
+
+  /** Transfers out of socket buffers, and from a gateway to the app, are invisible here. They get one timeout for each MiB. */
+  #scale({ end }) {
+    return Math.max(this.#flow.hiddenBefore(end), this.#channel.gateway ? Math.ceil(this.#outBytes / MIB) : 1);
   }
 
   /** Whether the oldest has been out for too long. */
-  #look = (due, unsent, buffered) => {
+  #look = (due) => {
     this.#watch = undefined;
-    const [first = Infinity] = this.#out.values();
-    const oldest = Math.min(first, this.#probe?.sentAt ?? Infinity);
-    if (oldest === Infinity || !this.#channel) return;
-    // The transfer from a gateway to the app is invisible here, so it gets time in proportion to its size.
-    const scale = this.#channel.gateway ? Math.max(Math.ceil(this.#outBytes / MIB), 1) : 1;
-    const left = Math.min(oldest + scale * this.ackTimeout - performance.now(), this.ackTimeout);
-    // This process may have slept, and the answers lie there; or the line is slow and moves.
+    const oldest = this.#oldest;
+    if (!oldest || !this.#channel) return;
+    const deadline = Math.max(oldest.sentAt, this.#movedAt) + this.#scale(oldest) * this.ackTimeout;
+    const left = Math.min(deadline - performance.now(), this.ackTimeout);
+    // This process may have slept, and the answers lie there.
     const wasAsleep = performance.now() > due + 50;
-    const isMoving = this.#channel.unsent > 0 && this.#channel.unsent !== unsent;
-    // The ACK may be queued behind a large message that is still arriving.
-    const isReceiving = this.#channel.buffered > 0 && this.#channel.buffered !== buffered;
-    if (left > 0 || wasAsleep || isMoving || isReceiving) {
-      const next = Math.max(left, 1000);
-      this.#watch = setTimeout(this.#look, next, performance.now() + next, this.#channel.unsent, this.#channel.buffered);
-    } else {
-      this.onstalled?.();
-    }
+    if (left <= 0 && !wasAsleep) return void this.onstalled?.();
+    const next = Math.max(left, 1000);
+    this.#watch = setTimeout(this.#look, next, performance.now() + next);
   };
 }

@@ -2,15 +2,57 @@
 // The built-in abilities of workers, gateways and hubs, as methods of `Link`. `nacp.d.ts` documents them.
 
 import { RequestError } from "./error.js";
+import { Job } from "./job.js";
 import { STAGES } from "./stages.js";
 
 /** @typedef {import("./nacp.js").JobRecord} JobRecord */
+/** @typedef {import("./nacp.js").JobSelector} JobSelector */
 /** @typedef {{ timeout?: number }} Options */
 
-/** @param {unknown} error */
-const isUnsupported = (error) => error instanceof RequestError && (error.kind === "not-found" || error.reason === "no-processor");
+/**
+ * A worker with permissions refuses an ability that it does not know as forbidden.
+ * @param {unknown} error
+ */
+const isUnsupported = (error) => error instanceof RequestError && (error.kind === "not-found" || ["no-processor", "forbidden"].includes(error.reason));
 
 /** @typedef {Pick<import("./nacp.js").Link, "request" | "history" | "jobs">} Self */
+
+/**
+ * Returns the id by which an app knows a job, looking it up if only the key is given.
+ * @param {Self} link
+ * @param {JobSelector} job
+ * @param {Options} [options]
+ */
+async function idOf(link, job, options) {
+  const { id, name, key } = job;
+  // The id of a handle is that of its request, which is the job's only if that request started it.
+  const isHandle = job instanceof Job && key !== undefined;
+  if (id !== undefined && !isHandle) return id;
+  if (!key) throw new TypeError("a job is named by its `id` or its `key`");
+  const found = await withKey(link, name, key, options);
+  if (found.length === 1) return found[0].id;
+  if (id !== undefined) return id;
+  if (found.length > 1) throw new Error(`${found.length} jobs have the key \`${key}\`: give the job's \`name\` or \`id\``);
+  throw new RequestError("processor-failed", { error: `this app sees no job with the key \`${key}\``, kind: "not-found" });
+}
+
+/**
+ * Returns the jobs that have a key: at a hub all of them, newest first, and elsewhere the unfinished ones.
+ * @param {Self} link
+ * @param {string | undefined} name
+ * @param {string} key
+ * @param {Options} [options]
+ */
+async function withKey(link, name, key, options) {
+  const records = [];
+  try {
+    for await (const record of link.history({ name, key }, options)) records.push(record);
+    return records;
+  } catch (error) {
+    if (!isUnsupported(error)) throw error;
+  }
+  return (await link.jobs(options)).filter((job) => job.key === key && (name === undefined || job.name === name));
+}
 
 export class Queries {
   /**
@@ -42,12 +84,32 @@ export class Queries {
 
   /**
    * @this {Self}
-   * @param {{ id: string }} job
+   * @param {{ id: string, key?: string }} job
    * @param {string} kind
    * @param {Options} [options]
    */
-  async steer({ id }, kind, options) {
-    await this.request("NApp.steer", { job: id, kind }, options);
+  async steer({ id, key }, kind, options) {
+    await this.request("NApp.steer", { job: id, kind, key }, options);
+  }
+
+  /**
+   * @this {Self}
+   * @param {JobSelector} job
+   * @param {string} kind
+   * @param {Options} [options]
+   */
+  async controlJob(job, kind, options) {
+    const { name, key } = job;
+    const id = await idOf(this, job, options);
+    try {
+      return (await this.request("NApp.steer", { job: id, kind, key, reportsEnd: true }, options))?.stage;
+    } catch (error) {
+      // A hub steers only unfinished jobs, but its history knows how the others ended.
+      const found = key && error instanceof RequestError && error.kind === "not-found" ? await withKey(this, name, key, options) : [];
+      const record = found.find((each) => each.id === id);
+      if (record && "stage" in record && ["succeeded", "failed", "aborted"].includes(record.stage)) return record.stage;
+      throw error;
+    }
   }
 
   /**
@@ -63,8 +125,7 @@ export class Queries {
       for await (const record of this.history({ name, key }, options)) return record;
       return undefined;
     } catch (error) {
-      // A worker with permissions refuses an ability that it does not know as forbidden.
-      if (!isUnsupported(error) && /** @type {RequestError} */ (error).reason !== "forbidden") throw error;
+      if (!isUnsupported(error)) throw error;
     }
     const job = (await this.jobs(options)).find((job) => job.name === name && job.key === key);
     if (job) return { id: job.id, name, key, from: job.from, stage: STAGES[job.state], place: job.place, progress: job.progress };
@@ -89,31 +150,33 @@ export class Queries {
    * @param {Options} [options]
    * @returns {AsyncGenerator<JobRecord>}
    */
-  async *history({ pageSize, ...filter } = {}, options) {
+  async *history({ pageSize, maxAgeMs: age = Infinity, ...filter } = {}, options) {
+    // A hub takes only whole numbers.
+    const maxAgeMs = age < Number.MAX_SAFE_INTEGER ? Math.max(Math.ceil(age), 0) : undefined;
     /** @type {{ jobs: JobRecord[], next?: number | bigint } | undefined} */
     let page;
     do {
-      page = await this.request("NApp.history", { ...filter, limit: pageSize, cursor: page?.next }, options);
+      page = await this.request("NApp.history", { ...filter, maxAgeMs, limit: pageSize, cursor: page?.next }, options);
       yield* page?.jobs ?? [];
     } while (page?.next !== undefined && page.next !== null);
   }
 
   /**
    * @this {Self}
-   * @param {JobRecord} job
+   * @param {JobSelector} job
    * @param {Options & { offset?: number }} options
    */
-  log({ id, key }, { offset, ...options } = {}) {
-    return this.request("NApp.log", { job: id, key, offset }, options);
+  async log(job, { offset, ...options } = {}) {
+    return this.request("NApp.log", { job: await idOf(this, job, options), key: job.key, offset }, options);
   }
 
   /**
    * @this {Self}
-   * @param {JobRecord} job
+   * @param {JobSelector} job
    * @param {Options & { fromStart?: boolean }} options
    */
-  retry({ id, key }, { fromStart, ...options } = {}) {
-    return this.request("NApp.retry", { job: id, key, fromStart }, options);
+  async retry(job, { fromStart, ...options } = {}) {
+    return this.request("NApp.retry", { job: await idOf(this, job, options), key: job.key, fromStart }, options);
   }
 
   /**

@@ -6,7 +6,7 @@ import { ofLargestSource } from "./collections.js";
 import { RequestError } from "./error.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "./frames.js";
 import { LimitError } from "./limits.js";
-import { isLocal } from "./sockets.js";
+import { flowOf, isLocal } from "./sockets.js";
 import { hasEnvelope, parsePeer } from "./validation.js";
 
 /** How long an old connection may take to prove that it lives when its app comes by another. */
@@ -29,6 +29,7 @@ function read(channel, receive, { early = [], link } = {}) {
       else channel.close(error.reason ?? "decode-failed");
     }
   };
+  const flow = flowOf(channel);
   let unframed = 0;
   const account = () => {
     channel.buffered = unframed + channel.assembler.buffered;
@@ -36,11 +37,13 @@ function read(channel, receive, { early = [], link } = {}) {
     else if (channel.buffered > 2 * channel.limit) throw new FrameError("limit-reached");
   };
   channel.onbytes = guard((length) => {
+    flow.received(length, unframed > 0);
     unframed += length + FRAGMENT_OVERHEAD;
     account();
   });
   channel.onframe = guard((frame) => {
     const bytes = channel.assembler.push(frame, channel.limit);
+    flow.received(frame.length, !bytes);
     unframed = 0;
     account();
     if (bytes) receive(bytes);

@@ -6,14 +6,22 @@ import { MAY_COME_BACK } from "./signals.js";
 /** Milliseconds before a report is repeated, and between reports that carry only log text. */
 const INTERVAL = 200;
 const MAX_LOG_BYTES = 64 << 10;
+/** A hub keeps a draft only in memory, and each draft repeats the last one's text. So text is committed at this size or age. */
+const [MAX_DRAFT_BYTES, MAX_DRAFT_AGE] = [8 << 10, 5000];
 
 /** @typedef {{ value: unknown, committed: Promise<void>, settle: (error?: unknown) => void }} Checkpoint */
 
 export class Reporter {
   #sequence = 0;
+  /** The text that is not in a numbered report yet. */
   #log = "";
-  /** Bytes that were dropped from the front of the unsent log. */
+  /** Bytes that were dropped from its front. */
   #skipped = 0;
+  /** Whether the hub shows that text as a draft. */
+  #isDrafted = false;
+  #mustCommit = false;
+  /** Whether the hub's last response was `true`. */
+  #takesDrafts = false;
   /** @type {Checkpoint | undefined} The newest unsent checkpoint. It replaces older ones. */
   #next;
   /** @type {Checkpoint | undefined} */
@@ -22,6 +30,8 @@ export class Reporter {
   #sending;
   /** @type {ReturnType<typeof setTimeout> | undefined} Delays log text. */
   #timer;
+  /** @type {ReturnType<typeof setTimeout> | undefined} Commits log text. */
+  #ageTimer;
   /** @type {Error | undefined} */
   #closedBy;
   #send;
@@ -45,15 +55,22 @@ export class Reporter {
 
   /** @param {string} text */
   log(text) {
-    if (this.#closedBy) return;
+    if (this.#closedBy || text === "") return;
     this.#log += text;
+    this.#isDrafted = false;
     // Trimming at twice the limit keeps appending amortised constant.
     if (this.#log.length > 2 * MAX_LOG_BYTES) this.#trim();
-    this.#timer ??= setTimeout(() => this.flush(), INTERVAL);
+    this.#timer ??= setTimeout(() => this.#wake(), INTERVAL);
+    this.#ageTimer ??= setTimeout(() => this.flush(), MAX_DRAFT_AGE);
   }
 
-  /** Resolves when everything so far has been answered. Never rejects. */
+  /** Resolves when everything so far is in numbered reports that have been answered. Never rejects. */
   flush() {
+    this.#mustCommit = this.#log !== "";
+    return this.#wake();
+  }
+
+  #wake() {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     if (this.#isDue) this.#sending ??= this.#sendAll();
@@ -67,25 +84,40 @@ export class Reporter {
   close(error) {
     this.#closedBy ??= error;
     clearTimeout(this.#timer);
+    clearTimeout(this.#ageTimer);
     for (const checkpoint of [this.#inFlight, this.#next]) checkpoint?.settle(error);
   }
 
   get #isDue() {
-    return !this.#closedBy && (this.#next !== undefined || (this.#log !== "" && this.#timer === undefined));
+    const hasNewText = this.#log !== "" && !this.#isDrafted && this.#timer === undefined;
+    return !this.#closedBy && (this.#next !== undefined || this.#mustCommit || hasNewText);
   }
 
   async #sendAll() {
     while (this.#isDue) {
-      this.#trim();
-      const header = { sequence: ++this.#sequence, log: this.#log || undefined, skipped: this.#skipped || undefined };
-      const checkpoint = (this.#inFlight = this.#next);
-      [this.#next, this.#log, this.#skipped] = [undefined, "", 0];
-      const error = await this.#deliver(header, checkpoint ? [checkpoint.value] : []);
-      // The text must not be lost with a refused checkpoint.
-      if (error && checkpoint && header.log) await this.#deliver({ ...header, sequence: ++this.#sequence }, []);
-      checkpoint?.settle(error);
+      const isShort = this.#trim() <= MAX_DRAFT_BYTES && this.#skipped === 0;
+      if (this.#takesDrafts && isShort && !this.#next && !this.#mustCommit) await this.#sendDraft();
+      else await this.#sendNumbered();
     }
     this.#sending = this.#inFlight = undefined;
+  }
+
+  /** A draft is not repeated. Unless the hub takes it, its text follows in a numbered report. */
+  async #sendDraft() {
+    this.#isDrafted = true;
+    await this.#sendOnce({ sequence: this.#sequence, draft: this.#log }, []);
+    this.#isDrafted &&= this.#takesDrafts;
+  }
+
+  async #sendNumbered() {
+    const header = { sequence: ++this.#sequence, log: this.#log || undefined, skipped: this.#skipped || undefined };
+    const checkpoint = (this.#inFlight = this.#next);
+    clearTimeout(this.#ageTimer);
+    [this.#next, this.#log, this.#skipped, this.#mustCommit, this.#ageTimer] = [undefined, "", 0, false, undefined];
+    const error = await this.#deliver(header, checkpoint ? [checkpoint.value] : []);
+    // The text must not be lost with a refused checkpoint.
+    if (error && checkpoint && header.log) await this.#deliver({ ...header, sequence: ++this.#sequence }, []);
+    checkpoint?.settle(error);
   }
 
   /**
@@ -95,21 +127,33 @@ export class Reporter {
    */
   async #deliver(header, checkpoint) {
     while (!this.#closedBy) {
-      const error = await this.#send(header, checkpoint).then(() => undefined, (error) => error);
+      const error = await this.#sendOnce(header, checkpoint);
       if (!MAY_COME_BACK.has(error?.reason) && error?.payload?.isUnavailable !== true) return error;
       await new Promise((resolve) => setTimeout(resolve, INTERVAL));
     }
     return this.#closedBy;
   }
 
+  /**
+   * Resolves with the error, if any.
+   * @param {object} header
+   * @param {unknown[]} checkpoint
+   */
+  #sendOnce(header, checkpoint) {
+    this.#takesDrafts = false;
+    return this.#send(header, checkpoint).then((response) => void (this.#takesDrafts = response === true), (error) => error);
+  }
+
+  /** Drops the text beyond the limit, and returns how many bytes remain. */
   #trim() {
     const bytes = new TextEncoder().encode(this.#log);
     let start = bytes.length - MAX_LOG_BYTES;
-    if (start <= 0) return;
+    if (start <= 0) return bytes.length;
     // Skips UTF-8 continuation bytes.
     while ((bytes[start] & 0xc0) === 0x80) start += 1;
     this.#skipped += start;
     this.#log = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes.subarray(start));
+    return bytes.length - start;
   }
 }
 

@@ -26,6 +26,8 @@ export class Router {
   #wanted = new Map();
   /** @type {Map<string, () => void>} Apps that await `admit`, each with the function that accepts its latest introduction. */
   #applicants = new Map();
+  /** @type {WeakSet<Link>} The links that have been uplinks. A dropped link forgets what its peer announced. */
+  #gateways = new WeakSet();
   #hasGateway = false;
   #napp;
 
@@ -37,6 +39,11 @@ export class Router {
   /** @param {Link} link */
   isGateway(link) {
     return this.#uplinks.has(link);
+  }
+
+  /** @param {Link} link */
+  wasGateway(link) {
+    return this.#gateways.has(link);
   }
 
   /** @param {Link} link */
@@ -112,6 +119,7 @@ export class Router {
   #addGateway(gateway) {
     const uplink = new Uplink(gateway, gateway.channel);
     this.#uplinks.set(gateway, uplink);
+    this.#gateways.add(gateway);
     this.#hasGateway = true;
     for (const link of this.#napp.links.values()) if (this.#isMissing(link)) this.#search(link, uplink);
   }
@@ -255,7 +263,10 @@ export class Router {
     if (link.state === "online") return;
     const introduction = this.#introductionOf(link);
     introduction.refusal = reason;
-    if (reason === "unauthorized") return this.#abandon(link, reason);
+    if (reason === "unauthorized") {
+      if (!this.#napp.redials(link)) this.#napp.cancelAttempts(link, reason);
+      return this.#abandon(link, reason);
+    }
     if (reason !== "no-route") return;
     introduction.noRoute.add(uplink);
     const next = [...this.#uplinks.values()].find((other) => !introduction.noRoute.has(other));

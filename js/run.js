@@ -1,7 +1,7 @@
 // A handler at work for others.
 
 import { GivenUp } from "./abandon.js";
-import { decode, encode } from "./cbor.js";
+import { Encoded, decode } from "./cbor.js";
 import { Stream } from "./stream.js";
 import { Turn } from "./turn.js";
 
@@ -12,6 +12,11 @@ const INTERRUPTIONS = {
   superseded: "the hub has withdrawn this attempt",
   terminated: "the worker is shutting down",
 };
+
+/** Encodes the payload of a response once for all callers, and so that the handler cannot change it. Throws if that is impossible. */
+export function seal(outcome) {
+  return { ...outcome, payload: new Encoded(outcome.payload) };
+}
 
 /** What a handler knows beside its argument. */
 export class Run {
@@ -66,9 +71,9 @@ export class Run {
   /** Resolves when the hub has committed the value. */
   async checkpoint(value = null) {
     // The value is copied, because it may be sent much later.
-    const copy = decode(encode(value));
+    const copy = new Encoded(value);
     await this.#reporter?.checkpoint(copy);
-    this.lastCheckpoint = copy;
+    this.lastCheckpoint = decode(copy.bytes);
   }
 
   log(text) {
@@ -103,8 +108,8 @@ export class Run {
   /** Tells whoever asked how far the job is. Updates are dropped only while the backlog is full; the newest always arrives. */
   progress(value) {
     // A copy, which the handler does not change. What cannot be sent is his error, and not that of whoever asks later.
-    const bytes = encode({ value });
-    this.#latest = { value: decode(bytes).value, size: bytes.length };
+    const copy = value === undefined ? undefined : new Encoded(value);
+    this.#latest = { value: copy, size: copy?.length ?? 0 };
     for (const caller of this.#callers) this.#report(caller);
   }
 
@@ -126,10 +131,10 @@ export class Run {
     this.signal.throwIfAborted();
   }
 
-  /** Somebody asks for it. */
-  join(link, id, isJoined = false) {
+  /** Somebody asks for it. `isCreated` tells the caller of a keyed job whether its submission started the job. */
+  join(link, id, { isJoined = false, isCreated } = {}) {
     // `heldBy` names the limit that holds back the newest progress update.
-    const caller = { link, id, isJoined, items: 0, heldBy: undefined };
+    const caller = { link, id, isJoined, isCreated, items: 0, heldBy: undefined };
     this.#callers.add(caller);
     link.runs(id, this);
     if (this.key) this.#sendStatus(caller);
@@ -175,9 +180,9 @@ export class Run {
     for (const notify of this.onhalt) notify();
   }
 
-  stop(reason) {
+  stop(reason, message = INTERRUPTIONS[reason]) {
     this.#inputs.end();
-    const error = new Error(INTERRUPTIONS[reason]);
+    const error = new Error(message);
     this.#abort.abort(Object.assign(error, { kind: reason }));
     this.#givenUp.fire(error);
     this.#resume();
@@ -198,7 +203,7 @@ export class Run {
   #sendStatus(caller) {
     if (caller.cancelStatus || caller.status === this.#state) return;
     caller.status = this.#state;
-    caller.cancelStatus = caller.link.tell(caller.id, this.#state, () => {
+    caller.cancelStatus = caller.link.tell(caller.id, { ...this.#state, isCreated: caller.isCreated }, () => {
       caller.cancelStatus = undefined;
       this.#sendStatus(caller);
     });

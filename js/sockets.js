@@ -1,6 +1,7 @@
-// Connections that carry frames. Each has `send(frame)`, `unsent` (bytes that wait here), `drained(callback)`, `close()`, `limit`
-// (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that was accepted has an `allowance`, too:
-// how many bytes may still come, and a `source` and `onregistered()`. Where single reads are visible, `onbytes(length)` precedes them.
+// Connections that carry frames. Each has `send(frame)`, `written` (bytes that it was given), `unsent` (those that wait here),
+// `drained(callback)`, `close()`, `limit` (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that
+// was accepted has an `allowance`, too: how many bytes may still come, and a `source` and `onregistered()`. Where single reads are
+// visible, `onbytes(length)` precedes them.
 
 import { RequestError } from "./error.js";
 import { MAX_MESSAGE } from "./frames.js";
@@ -60,6 +61,8 @@ export async function dial(address, signal, security = {}) {
   // The standard WebSocket takes neither TLS options nor headers.
   const isStandard = globalThis.WebSocket && !security.headers && !(isNode && security.tls && address.startsWith("wss:"));
   const socket = isStandard ? new WebSocket(address) : (await import("./node.js")).dialWeb(address, security);
+  let stream;
+  if (!isStandard) socket.once("upgrade", (response) => (stream = response.socket));
   signal.addEventListener("abort", () => socket.close());
   await new Promise((resolve, reject) => {
     socket.onopen = resolve;
@@ -67,7 +70,7 @@ export async function dial(address, signal, security = {}) {
     const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
     socket.onerror = socket.onclose = ({ message }) => reject(unreachable(address, message ? `: ${message}` : why));
   });
-  return new WebChannel(socket);
+  return new WebChannel(socket, stream);
 }
 
 export function unreachable(address, why) {
@@ -84,13 +87,15 @@ export async function listen(address, napp) {
   return (await import("./node.js")).listen(address, napp);
 }
 
-/** One binary message is one frame. */
+/** One binary message is one frame. Under the package `ws`, the `stream` beneath the socket shows single reads. */
 export class WebChannel {
   #socket;
   limit = MAX_MESSAGE;
+  written = 0;
 
-  constructor(socket) {
+  constructor(socket, stream) {
     this.#socket = socket;
+    stream?.prependListener("data", ({ length }) => this.onbytes?.(length));
     socket.binaryType = "arraybuffer";
     // Whatever the error is, the connection is closed then.
     socket.onerror = () => {};
@@ -106,6 +111,7 @@ export class WebChannel {
   }
 
   send(frame) {
+    this.written += frame.length;
     this.#socket.send(frame);
   }
 
@@ -126,5 +132,88 @@ export class WebChannel {
     // The package `ws` would keep the socket and its buffers for 30 seconds.
     if (this.#socket.terminate) setTimeout(() => this.#socket.terminate(), LONGEST_END).unref?.();
     tell?.(reason);
+  }
+}
+
+export const MIB = 1 << 20;
+/** Bytes from which a single read or frame counts as a part of a transfer. ACKs and heartbeats are far smaller. */
+const MIN_BULK = 4096;
+/** MiB that the socket buffers of both ends may hold together. No platform shows how those drain. */
+const MAX_HIDDEN = 8;
+
+/** @type {WeakMap<object, Flow>} */
+const flows = new WeakMap();
+
+/** @typedef {{ written?: number, unsent: number, buffered?: number, gateway?: { channel: Connection } }} Connection */
+
+/**
+ * Returns the flow of a connection, or of the gateway's connection that carries a relay.
+ * @param {Connection} channel
+ */
+export function flowOf(channel) {
+  const connection = channel.gateway?.channel ?? channel;
+  const flow = flows.get(connection) ?? new Flow(connection);
+  flows.set(connection, flow);
+  return flow;
+}
+
+/** Tells a slow connection from a dead one, by what its socket shows of transfers (specification, section 4.3). */
+class Flow {
+  /** When a part of a transfer last arrived. */
+  receivedAt = -Infinity;
+  #sentAt = -Infinity;
+  /** The bytes that the socket had taken at the last look, if more were waiting then. */
+  #taken = Infinity;
+  /** Written bytes that an ACK has shown to have arrived. */
+  #confirmed = 0;
+  #connection;
+
+  /** @param {Connection} connection */
+  constructor(connection) {
+    this.#connection = connection;
+  }
+
+  get written() {
+    return this.#connection.written ?? 0;
+  }
+
+  /** Written bytes that may still be on their way. */
+  get unconfirmed() {
+    return this.written - this.#confirmed;
+  }
+
+  /** Whether a message has begun to arrive and is not whole yet. */
+  get isReceiving() {
+    return (this.#connection.buffered ?? 0) > 0;
+  }
+
+  /**
+   * Notes a read or a frame.
+   * @param {number} length
+   * @param {boolean} isPartial Whether it continues something that is incomplete.
+   */
+  received(length, isPartial) {
+    if (isPartial || length >= MIN_BULK) this.receivedAt = performance.now();
+  }
+
+  /** @param {number} position The value of `written` behind a message that has been acknowledged. */
+  confirm(position) {
+    this.#confirmed = Math.max(this.#confirmed, position);
+  }
+
+  /** Returns when the socket was last seen to take bytes that had to wait. One with room takes bytes even if its peer is gone. */
+  lookAtSending() {
+    const { unsent } = this.#connection;
+    if (this.written - unsent > this.#taken) this.#sentAt = performance.now();
+    this.#taken = unsent >= MIN_BULK ? this.written - unsent : Infinity;
+    return this.#sentAt;
+  }
+
+  /**
+   * Returns how many MiB, rounded up and at least 1, may be draining unseen up to a position.
+   * @param {number} position
+   */
+  hiddenBefore(position) {
+    return Math.min(Math.max(Math.ceil((position - this.#confirmed) / MIB), 1), MAX_HIDDEN);
   }
 }

@@ -1,7 +1,21 @@
 // @ts-check
 // What a caller knows about its keyed job, and how it therefore resubmits it (specification, section 15.3).
 
+import { concat } from "./cbor.js";
+import { sha256 } from "./sha256.js";
+
 /** @typedef {{ wire: number, instance?: string }} Worker `wire` is 0 for a foreign app. */
+
+/**
+ * Returns the key under which a hub stores a job that was submitted without one (specification, section 16.1).
+ * @param {string} caller
+ * @param {string} id Of the request.
+ */
+export function derivedKey(caller, id) {
+  const encoder = new TextEncoder();
+  const hash = sha256(concat([encoder.encode(caller), Uint8Array.of(0xff), encoder.encode(id)]));
+  return hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "$1-$2-$3-$4-$5");
+}
 
 export class Submission {
   /** @type {string | undefined} The id of the first request that was transmitted. */

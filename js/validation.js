@@ -40,6 +40,8 @@ const isName = (value) => value !== "" && fits(value, PROTOCOL.maxNameBytes);
 /** @type {Check} */
 const isKey = (value) => fits(value, PROTOCOL.maxKeyBytes);
 /** @type {Check} */
+const isKeys = (value) => Array.isArray(value) && value.every(isKey);
+/** @type {Check} */
 const isCount = (value) => Number.isInteger(value) && Number(value) >= 0;
 
 /** @type {Check} */
@@ -74,6 +76,7 @@ const META = new Map(Object.entries({
 const PAYLOADS = {
   "NApp.state": schema({}, {
     isAccepted: isBoolean,
+    isCreated: isBoolean,
     isStored: isBoolean,
     isAborted: isBoolean,
     isPaused: isBoolean,
@@ -84,8 +87,8 @@ const PAYLOADS = {
   "NApp.resubmit": schema({ name: isString, mode: oneOf("join", "reattach", "retry", "resume", "abort"), id: isId }, { retry: isCount }),
   "NApp.locate": schema({ name: isString, keys: (keys) => Array.isArray(keys) && keys.length <= PROTOCOL.maxLocatedKeys && keys.every(isKey) }),
   "NApp.attempt": schema({ name: isString, number: isCount }, { key: isString, parts: isCount }),
-  "NApp.lease": schema({ leaseMs: isCount }, { release: (keys) => Array.isArray(keys) && keys.every(isKey), list: isBoolean }),
-  "NApp.steer": schema({ job: isId, kind: oneOf("normal", "pause", "resume", "abort") }),
+  "NApp.lease": schema({ leaseMs: isCount }, { release: isKeys, stop: isKeys, list: isBoolean }),
+  "NApp.steer": schema({ job: isId, kind: oneOf("normal", "pause", "resume", "abort") }, { reportsEnd: isBoolean }),
   "NApp.supersede": schema({ name: isString, key: isKey }),
 };
 

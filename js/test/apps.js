@@ -50,6 +50,7 @@ export class Wire {
   heard = [];
   /** Why the app has closed it. */
   closed;
+  written = 0;
   unsent = 0;
   #assembler = new Assembler();
   #waiting = [];
@@ -60,6 +61,7 @@ export class Wire {
   }
 
   send(frame) {
+    this.written += frame.length;
     const whole = this.#assembler.push(frame);
     if (!whole) return;
     const message = decode(whole);

@@ -3,11 +3,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { native } from "./apps.js";
-import { request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
+import { encode } from "../cbor.js";
+import { frames } from "../frames.js";
+import { dialled, native } from "./apps.js";
+import { ack, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
 
 const reports = (wire) => requestsTo(wire, "NApp.report");
-const attempt = (wire) => request(wire, "NApp.attempt", [{ name: "train", key: "k", number: 2, parts: 3 }, {}, 40], { kind: "event", key: "a" });
+const heartbeats = (wire) => requestsTo(wire, "NApp.heartbeat").length;
+const headers = (wire) => reports(wire).map(({ payload: [header] }) => header);
+const attempt = (wire, key = "a") => request(wire, "NApp.attempt", [{ name: "train", key: "k", number: 2, parts: 3 }, {}, 40], { kind: "event", key });
 const join = (wire) => responseTo(wire, request(wire, "NApp.join", "train", { kind: "event", key: "a" }));
 const lease = async (wire, more) => (await responseTo(wire, request(wire, "NApp.lease", { leaseMs: 8000, list: true, ...more }))).payload;
 
@@ -16,10 +20,10 @@ async function started(t) {
   const advance = virtualTime(t);
   const handler = {};
   const train = (_, context) => new Promise((resolve, reject) => Object.assign(handler, { context, resolve, reject }));
-  const { app, connect } = scenario(t, { hubs: ["peer", "other"], jobs: { train } });
+  const { app, connect, warnings } = scenario(t, { hubs: ["peer", "other"], jobs: { train } });
   const wire = await connect();
   const id = attempt(wire);
-  return { app, connect, wire, id, advance, ...handler };
+  return { app, connect, warnings, wire, id, advance, ...handler };
 }
 
 test("an app that dialled the worker cannot supply checkpoints by default", async (t) => {
@@ -107,4 +111,178 @@ test("drain hands an attempt over, and ends when the hub has released it", async
   assert.deepEqual([(await lease(wire)).isAccepting, app.isClosed], [false, false]);
   await lease(wire, { release: ["a"] });
   assert.equal(await draining, true);
+});
+
+test("an attempt that is told to stop still reports, and responds timed-out whatever it returns", async (t) => {
+  const { wire, id, context, resolve } = await started(t);
+  assert.deepEqual(await lease(wire, { stop: ["a", "unknown"] }), { isAccepting: true, canStop: true, attempts: [{ name: "train", key: "a", isRunning: true }] });
+  assert.equal(context.signal.reason.kind, "superseded");
+  context.log("last words");
+  const stored = context.checkpoint(41);
+  assert.deepEqual(reports(wire)[0].payload, [{ key: "a", sequence: 1, parts: 3, log: "last words" }, 41]);
+  wire.answer(reports(wire)[0]);
+  await stored;
+  resolve("done");
+  const { meta, payload } = await responseTo(wire, id);
+  assert.deepEqual([meta.whyNotOk, payload], ["processor-failed", { error: "the attempt exceeded its timeout", kind: "timed-out" }]);
+});
+
+test("an attempt that has returned keeps its outcome when it is told to stop", async (t) => {
+  const { wire, id, context, resolve } = await started(t);
+  context.log("text");
+  resolve("done");
+  await settled();
+  await lease(wire, { stop: ["a"] });
+  wire.answer(reports(wire)[0]);
+  assert.deepEqual([(await responseTo(wire, id)).payload, context.signal.aborted], ["done", false]);
+});
+
+/** Starts an attempt whose first report the hub has answered with `response`. `say` logs, waits 200 ms, and answers the last report. */
+async function logging(t, response = true) {
+  const session = await started(t);
+  const say = async (text, answer = response) => {
+    session.context.log(text);
+    await session.advance(200);
+    session.wire.answer(reports(session.wire).at(-1), answer);
+    await settled();
+  };
+  await say("first");
+  return { ...session, say };
+}
+
+test("log text alone goes as a draft, and is committed 5 s after its oldest part", async (t) => {
+  const { wire, say, advance } = await logging(t);
+  await say("a");
+  await say("b");
+  await advance(4599);
+  assert.deepEqual(headers(wire), [{ key: "a", sequence: 1, log: "first" }, { key: "a", sequence: 1, draft: "a" }, { key: "a", sequence: 1, draft: "ab" }]);
+  await advance(1);
+  assert.deepEqual(headers(wire).slice(3), [{ key: "a", sequence: 2, log: "ab" }]);
+});
+
+for (const [when, act, header] of [
+  ["with a checkpoint", ({ context }) => void context.checkpoint(1).catch(() => {}), { log: "a", parts: 3 }],
+  ["when the handler ends", ({ resolve }) => resolve(), { log: "a" }],
+  ["when the app closes", ({ app }) => app.close(), { log: "a" }],
+  ["beyond 8 KiB", ({ say }) => say("ä".repeat(4096)), { log: `a${"ä".repeat(4096)}` }],
+]) {
+  test(`a draft is committed ${when}`, async (t) => {
+    const session = await logging(t);
+    await session.say("a");
+    await act(session);
+    await settled();
+    assert.deepEqual(headers(session.wire).slice(2), [{ key: "a", sequence: 2, ...header }]);
+  });
+}
+
+test("an older hub gets no drafts, and the text of one that it was sent follows at once", async (t) => {
+  const { wire, say } = await logging(t);
+  await say("a", {});
+  wire.answer(reports(wire).at(-1));
+  await say("b", {});
+  assert.deepEqual(headers(wire).slice(1), [{ key: "a", sequence: 1, draft: "a" }, { key: "a", sequence: 2, log: "a" }, { key: "a", sequence: 3, log: "b" }]);
+});
+
+test("the probe is repeated each quarter of the lease only while a transfer arrives", async (t) => {
+  const { wire, advance } = await started(t);
+  await lease(wire);
+  await advance(2000);
+  await advance(2000);
+  assert.equal(heartbeats(wire), 1);
+  const large = frames(new Uint8Array(1 << 20), 1 << 16);
+  for (let count = 2; count <= 10; count++) {
+    wire.onframe(large.next().value);
+    await advance(2000);
+    assert.deepEqual([heartbeats(wire), wire.closed], [count, undefined]);
+  }
+});
+
+test("drain with finishWithin hands back a waiting attempt, and lets a running one finish", async (t) => {
+  const { app, wire, id, context, resolve, advance } = await started(t);
+  app.job("train", assert.fail, { atMost: 1 });
+  const waiting = attempt(wire, "b");
+  const draining = app.drain({ finishWithin: 5000, timeout: 1000 });
+  assert.equal((await responseTo(wire, waiting)).payload.isUnavailable, true);
+  await advance(4999);
+  assert.deepEqual([context.signal.aborted, (await lease(wire)).isAccepting], [false, false]);
+  resolve("done");
+  assert.equal((await responseTo(wire, id)).payload, "done");
+  await lease(wire, { release: ["a", "b"] });
+  assert.equal(await draining, true);
+});
+
+test("drain interrupts an attempt that outlasts finishWithin, and its timeout counts from then", async (t) => {
+  const { app, context, advance } = await started(t);
+  const draining = app.drain({ finishWithin: 5000, timeout: 1000 });
+  await advance(5000);
+  await advance(999);
+  assert.deepEqual([context.signal.reason.kind, app.isClosed], ["terminated", false]);
+  await advance(1);
+  assert.equal(await draining, false);
+});
+
+const DISCARDED = { name: "napp:internal:job:warning", reason: "result-discarded", app: "peer", key: "k" };
+
+for (const [what, isAcked, isCut, expected] of [
+  ["that the hub has not received is reported", false, false, [DISCARDED]],
+  ["whose hub has gone since its ACK is reported", true, true, [DISCARDED]],
+  ["that an online hub has received is not reported", true, false, []],
+]) {
+  test(`at shutdown, a result ${what}`, async (t) => {
+    const { app, wire, id, resolve, warnings } = await started(t);
+    resolve("done");
+    const response = await responseTo(wire, id);
+    if (isAcked) ack(wire, response.id);
+    if (isCut) wire.cut();
+    await app.close();
+    assert.deepEqual(warnings, expected);
+  });
+}
+
+test("a result that comes after the shutdown is reported on the console if nobody listens", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  const { app, resolve } = await started(t);
+  app.onwarning = undefined;
+  await app.close();
+  resolve("done");
+  await settled();
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [['nacp: discarding the outcome of the job "train" with the key "k", which its hub has not confirmed']]);
+});
+
+for (const [reason, kind] of [["unauthorized", "cancelled"], ["limit-reached", undefined]]) {
+  test(`a worker whose reconnection is refused ${reason} ${kind ? "stops" : "continues"} its attempts`, async (t) => {
+    const advance = virtualTime(t);
+    let context;
+    const { caller, wire } = await dialled({ jobs: { train: (_, given) => new Promise(() => (context = given)) } });
+    attempt(wire);
+    wire.cut();
+    const stored = watch(context.checkpoint(1));
+    await advance(200);
+    const next = await caller.dials();
+    next.answer(await next.hearsType("register"), {}, { isOk: false, whyNotOk: reason });
+    await settled();
+    assert.deepEqual([context.signal.reason?.kind, stored.state], [kind, kind ? reason : "pending"]);
+    await caller.close();
+  });
+}
+
+test("a worker that disconnects from its hub stops its attempts", async (t) => {
+  const { context } = await started(t);
+  await context.link.disconnect();
+  assert.equal(context.signal.reason.kind, "cancelled");
+});
+
+test("checkpoints, progress and results are sent as they were written", async (t) => {
+  const { wire, context, resolve } = await started(t);
+  const sent = t.mock.method(wire, "send");
+  const value = new Map([["z", 2n ** 40n], ["10", 1], ["2", 2]]);
+  const written = Buffer.from(encode(value));
+  context.progress(value);
+  context.checkpoint(value);
+  wire.answer(reports(wire)[0]);
+  resolve(value);
+  await settled();
+  value.clear();
+  await join(wire);
+  assert.equal(sent.mock.calls.filter(({ arguments: [frame] }) => Buffer.from(frame).includes(written)).length, 4);
 });

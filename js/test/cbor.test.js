@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
-import { Tagged, decode, encode } from "../cbor.js";
+import { Encoded, Tagged, decode, encode, encodeMessage } from "../cbor.js";
 
 const vectors = new URL("../../nacp-proto/tests/vectors/", import.meta.url);
 const bytes = (hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => parseInt(byte, 16));
@@ -27,7 +27,7 @@ test("recorded messages are read as the reference reads them", () => {
 test("values come back as they were", () => {
   const zoo = [
     0, -1, 23, 24, 255, 256, 65536, 4294967295, -4294967296, 2 ** 32, 2 ** 53 - 1, 0.1, -0, NaN, Infinity,
-    2n ** 63n, -(2n ** 64n), 2n ** 100n, "", "\ufeffx", "ä€😀", "x".repeat(70000), true, false, null, [], {}, [[[]]],
+    1 - 2 ** 53, -(2n ** 53n), 2n ** 53n, 2n ** 63n, -(2n ** 64n), 2n ** 100n, "", "\ufeffx", "ä€😀", "x".repeat(70000), true, false, null, [], {}, [[[]]],
     { a: { b: [1, "2"] } }, new Uint8Array([1, 2]), new Date(1.5e12), new Map([[1, "one"]]), new Set([1, 2]),
     new Tagged(1000, "?"), JSON.parse('{"__proto__": 1}'),
   ];
@@ -69,4 +69,20 @@ test("what is not well-formed is refused", () => {
   for (const item of ["", "18", "1c", "1f", "3f", "df", "ff", "81ff", "a1ff", "bf61ff", "0000", "5f01ff", "9affffffff00", deep]) {
     assert.throws(() => decode(bytes(item)), SyntaxError, item.slice(0, 20));
   }
+});
+
+test("a message that shares an encoded value has the same bytes as one that does not", () => {
+  const payload = (length) => Uint8Array.from({ length }, (_, n) => n);
+  for (const length of [10, 5000]) {
+    const plain = encode({ before: 1, payload: [payload(length), payload(length)], after: 2 });
+    const message = encodeMessage({ before: 1, payload: [new Encoded(payload(length)), new Encoded(payload(length))], after: 2 });
+    assert.equal(message.length, plain.length);
+    for (const [from, to] of [[0, 1e6], [3, 9], [9, 40], [40, 50], [4000, 6000]]) assert.deepEqual(message.subarray(from, to), plain.subarray(from, to));
+  }
+});
+
+test("an encoded value counts towards the depth of its message", () => {
+  const deepest = new Encoded(JSON.parse("[".repeat(128) + "]".repeat(128)));
+  assert.doesNotThrow(() => decode(encode({ payload: deepest })));
+  assert.throws(() => encode({ payload: [deepest] }), RangeError);
 });

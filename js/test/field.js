@@ -8,6 +8,7 @@ import { connect, createServer } from "node:net";
 
 import { decode, encode } from "cbor-x";
 
+import { Encoded } from "../cbor.js";
 import { DedupWindow } from "../collections.js";
 import { Link } from "../link.js";
 import { NApp } from "../nacp.js";
@@ -65,7 +66,8 @@ export class FieldApp extends NApp {
   }
 
   encode(message) {
-    return encode(message);
+    const { payload } = message;
+    return encode(payload instanceof Encoded ? { ...message, payload: decode(payload.bytes) } : message);
   }
 
   /** What it does not know of an app it does not see. */

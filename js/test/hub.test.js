@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { collect, crash, eventually, hub, member } from "./network.js";
+import { collect, crash, eventually, hub, member, run } from "./network.js";
 
 /** Checkpoints each input, until it is `finish` or `fail`. */
 async function* train(_, { attempt, key, lastCheckpoint, inputs, checkpoint, log, signal }) {
@@ -130,4 +130,85 @@ test("pause, resume and abort pass through the hub", async (t) => {
   await job.abort();
   await assert.rejects(job.response(), { kind: "aborted" });
   assert.deepEqual(await attempts(), ["one aborted"]);
+});
+
+test("a job whose child was aborted has failed, and is retried", async (t) => {
+  const { link, worker, attempts } = await setUp(t, "--job", "child", "--retries", "1", "--retry-delay", "1ms");
+  await worker("one", async (_, { link, attempt }) => {
+    if (attempt > 1) return "done";
+    const child = link.run("child", {}, { key: "child" });
+    await child.accepted();
+    await child.abort();
+    return child.response();
+  });
+  assert.equal(await link.run("train", {}, { key: "k" }).response(), "done");
+  assert.deepEqual(await attempts(), ["one failed", "one succeeded"]);
+});
+
+test("log and retry find a job by its key or a handle, and do not guess among names", async (t) => {
+  const { link, worker } = await setUp(t, "--job", "other");
+  await worker("one", (_, { log, attempt }) => (log(`${attempt};`), assert.fail()));
+  await assert.rejects(link.run("train", {}, { key: "k" }).response());
+  assert.equal((await link.log({ key: "k" })).text, "1;");
+  await link.retry({ key: "k" });
+  const joined = link.join("train", "k");
+  await assert.rejects(joined.response());
+  await link.enqueue("other", {}, { key: "k" });
+  assert.deepEqual([(await link.log(joined)).text, (await link.log({ name: "train", key: "k" })).text], ["1;2;", "1;2;"]);
+  await assert.rejects(link.retry({ key: "k" }), { message: "2 jobs have the key `k`: give the job's `name` or `id`" });
+  await assert.rejects(link.log({ key: "unknown" }), { kind: "not-found" });
+  await assert.rejects(link.log({}), TypeError);
+  for (const maxAgeMs of [60_000.5, Infinity]) assert.equal((await collect(link.history({ maxAgeMs }))).length, 2);
+});
+
+test("enqueue delivers headers and tells whether it created the job, and the record names who aborted and retried it", async (t) => {
+  const { link, worker } = await setUp(t);
+  const enqueue = async () => (await link.enqueue("train", {}, { key: "k", headers: { tenant: "t" } })).isCreated;
+  assert.deepEqual([await enqueue(), await enqueue()], [true, false]);
+  assert.equal(await link.controlJob({ key: "k" }, "abort"), "aborted");
+  assert.equal((await link.status("train", "k")).abortedBy, "caller");
+  assert.equal((await link.retry({ key: "k" })).retriedBy, "caller");
+  await worker("one", (_, { headers }) => headers.tenant);
+  assert.equal(await link.join("train", "k").response(), "t");
+  assert.equal(await link.controlJob({ key: "k" }, "abort"), "succeeded");
+});
+
+test("an attempt that times out stops before the next starts, which gets its last checkpoint", async (t) => {
+  const { link, worker, attempts } = await setUp(t, "--attempt-timeout", "1s", "--retries", "1", "--retry-delay", "1ms", "--lease", "4s");
+  await worker("one", async (_, { attempt, signal, checkpoint, lastCheckpoint }) => {
+    if (attempt > 1) return lastCheckpoint;
+    await once(signal, "abort");
+    await checkpoint("last words");
+  });
+  assert.equal(await link.run("train", {}, { key: "k" }).response(), "last words");
+  assert.deepEqual(await attempts(), ["one timed-out", "one succeeded"]);
+});
+
+test("a job without a key is found under the key of its handle", async (t) => {
+  const { link } = await setUp(t);
+  const job = link.run("train");
+  const { key } = job;
+  await job.accepted();
+  assert.equal((await link.status("train", key)).id, job.id);
+});
+
+test("a job is found by its key behind more than 1000 others", async (t) => {
+  const { link } = await setUp(t);
+  await Promise.all(Array.from({ length: 1101 }, (_, n) => link.enqueue("train", {}, { key: `${n}` })));
+  for (const key of ["0", "1100"]) {
+    await link.controlJob({ key }, "abort");
+    assert.equal((await link.status("train", key)).stage, "aborted");
+  }
+  assert.equal((await collect(link.history({ stages: ["queued"] }))).length, 1099);
+});
+
+test("results and progress keep the value of a big integer", async (t) => {
+  const { server, link, worker } = await setUp(t);
+  const value = [2n ** 40n, -(2n ** 53n), 2n ** 63n];
+  const json = "[1099511627776,-9007199254740992,9223372036854775808]";
+  await worker("one", async (_, { progress, inputs }) => (progress(value), await inputs.next(), value));
+  const job = link.run("train", {}, { key: "k" });
+  assert.deepEqual((await job.next()).value, [2 ** 40, -(2n ** 53n), 2n ** 63n]);
+  await job.signal(1);
+  assert.equal((await run("result", "k", "-t", server.target)).replace(/\s/g, ""), json);
 });

@@ -114,7 +114,7 @@ test("at most one status is unanswered", async (t) => {
   const statuses = () => requestsTo(wire, "NApp.state");
   assert.equal(statuses().length, 1);
   wire.answer(statuses()[0]);
-  assert.deepEqual(statuses().map(({ payload }) => payload), [{ isAccepted: true }, { isAccepted: true, isPaused: true }]);
+  assert.deepEqual(statuses().map(({ payload }) => payload), [{ isAccepted: true, isCreated: true }, { isAccepted: true, isCreated: true, isPaused: true }]);
 });
 
 test("a handler that is added later reaches connected peers", async () => {

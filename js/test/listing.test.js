@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { NApp } from "../nacp.js";
 import { pair } from "./apps.js";
 import { eventually, member, run, server } from "./network.js";
 import { watch } from "./scenario.js";
@@ -94,4 +95,48 @@ test("atMost on an ability logs a warning, and the declaration stays valid", asy
   worker.ability("sub", () => {}, { description: "subtracts" });
   assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [["nacp: `atMost` is ignored for the ability `add`: only jobs can be limited"]]);
   assert.deepEqual((await link.introduce()).abilities, [{ name: "add", description: "add" }, { name: "sub", description: "subtracts" }]);
+});
+
+test("controlJob reports which side won the race between an abort and the job", async (t) => {
+  const stubborn = (_, { signal }) => new Promise((resolve) => (signal.onabort = () => resolve("done")));
+  const { link, address } = await pair({ jobs: { wait, stubborn, quick: () => 1 } });
+  const jobs = ["wait", "stubborn", "quick"].map((name) => link.run(name, {}, { key: name }));
+  await jobs[2].response();
+  assert.equal(await link.controlJob({ key: "wait" }, "resume"), undefined);
+  assert.deepEqual(await Promise.all(jobs.map((job) => link.controlJob(job, "abort"))), ["aborted", "succeeded", "succeeded"]);
+  await assert.rejects(link.steer(jobs[2], "abort"), { kind: "not-found" });
+  await assert.rejects((await (await member(t)).connect(address)).controlJob(jobs[2], "abort"), { kind: "not-found" });
+});
+
+test("a submission learns whether it created the job", async () => {
+  const { link } = await pair({ jobs: { wait } });
+  const jobs = [link.run("wait", {}, { key: "k" }), link.run("wait", {}, { key: "k" }), link.join("wait", "k")];
+  await Promise.all(jobs.map((job) => job.accepted()));
+  assert.deepEqual(jobs.map(({ name, key, isCreated }) => [name, key, isCreated]), [["wait", "k", true], ["wait", "k", false], ["wait", "k", false]]);
+  await jobs[0].signal(1);
+  await jobs[0].response();
+  const late = link.run("wait", {}, { key: "k" });
+  await late.accepted();
+  assert.equal(late.isCreated, false);
+});
+
+test("the kind of a nested error is never the handler's own", async () => {
+  const fail = (kind) => Promise.reject(Object.assign(new Error("no"), { kind }));
+  const parent = ([name, kind], { link }) => link.request(name, kind, { timeout: name === "slow" ? 1 : undefined });
+  const { link, caller } = await pair({ jobs: { parent, fail } }, { abilities: { fail, slow: () => new Promise(() => {}) } });
+  const payloadOf = (name, argument) => link.run(name, argument).response().catch(({ reason, payload }) => ({ reason, ...payload }));
+  const nested = (error) => ({ reason: "processor-failed", error: `a request of the handler failed: ${error}` });
+  for (const kind of ["bad-argument", "timed-out", "expired", "panicked"]) assert.deepEqual(await payloadOf("parent", ["fail", kind]), nested("no"));
+  assert.deepEqual(await payloadOf("parent", ["missing"]), nested("no ability handler registered for 'missing'"));
+  assert.deepEqual(await payloadOf("parent", ["slow"]), nested("the request timed out"));
+  assert.deepEqual(await payloadOf("parent", ["fail", null]), { reason: "processor-failed", error: "no" });
+  assert.deepEqual(await payloadOf("fail", "bad-argument"), { reason: "processor-failed", error: "no", kind: "bad-argument" });
+  assert.deepEqual(await payloadOf("fail", "aborted"), { reason: "processor-failed", error: "no" });
+  const draining = caller.drain();
+  assert.deepEqual(await payloadOf("parent", ["fail"]), nested("the worker is draining"));
+  await Promise.all([caller.close(), draining]);
+});
+
+test("an option that is undefined has its default", () => {
+  assert.deepEqual(new NApp("app", { grace: undefined, ackTimeout: undefined }).options, new NApp("app").options);
 });

@@ -164,3 +164,41 @@ test("a dropped call is named through a gateway, and one that waits for a route 
   const [polls, notices] = ["poll", "NApp.abandon"].map((target) => requestsTo(wire, target));
   assert.deepEqual([polls.length, notices.map(({ to, payload }) => [to, payload])], [1, [["peer", [polls[0].id]]]]);
 });
+
+/** Makes `peer` a hub that has given the app a lease and an attempt. */
+async function working(t, names) {
+  const handler = {};
+  const session = await setUp(t, { jobs: { train: (_, context) => new Promise((resolve) => Object.assign(handler, { context, resolve })) } }, names);
+  await session.reach();
+  request(session.wire, "NApp.lease", { leaseMs: 8000 });
+  request(session.wire, "NApp.attempt", [{ name: "train", number: 1 }, {}], { kind: "event", key: "a" });
+  return { ...session, ...handler };
+}
+
+test("attempts stop when the last gateway refuses the worker for good", async (t) => {
+  const { app, wires, context, advance } = await working(t, ["one", "two"]);
+  for (const [wire, kind] of [[wires[0], undefined], [wires[1], "cancelled"]]) {
+    wire.cut();
+    await advance(200);
+    const next = await app.dials();
+    next.answer(await next.hearsType("register"), {}, { isOk: false, whyNotOk: "unauthorized" });
+    await settled();
+    assert.equal(context.signal.reason?.kind, kind);
+  }
+});
+
+test("attempts stop when a hub behind a gateway refuses the worker", async (t) => {
+  const { app, wire, context } = await working(t);
+  app.links.get("peer").lose("disconnected");
+  wire.answer(introductions(wire).at(-1), {}, { isOk: false, whyNotOk: "unauthorized" });
+  assert.equal(context.signal.reason?.kind, "cancelled");
+});
+
+test("a hub hears a heartbeat for each frame of an upload to the gateway", async (t) => {
+  const { wire, resolve } = await working(t);
+  const before = wire.heard.length;
+  resolve(new Uint8Array(1_000_000));
+  await settled();
+  const heard = wire.heard.slice(before).filter(({ type }) => type !== "ack").map(({ type, meta }) => meta.target ?? type);
+  assert.deepEqual(heard, [...Array(3).fill("NApp.heartbeat"), "response", "NApp.heartbeat"]);
+});

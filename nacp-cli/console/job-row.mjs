@@ -22,10 +22,12 @@ export class JobRow {
   #alert = h("div", { className: "error", role: "alert" });
   #attempts = h("pre", { ariaLabel: "Attempts" });
   #log = h("pre", { className: "log", role: "log", tabIndex: 0 });
+  /** The unfinished line at the end of the log. */
+  #redrawn = document.createTextNode("");
   #details = h("details", { ontoggle: () => this.#followLog() }, h("summary", {}, "Attempts and log"), this.#attempts, this.#log);
-  #pause = this.#button("Pause", (job) => job.link.steer(job, "pause"));
-  #resume = this.#button("Resume", (job) => job.link.steer(job, "resume"));
-  #abort = this.#button("Abort", (job) => job.link.steer(job, "abort"), "Confirm abort");
+  #pause = this.#button("Pause", (job) => control(job, "pause"));
+  #resume = this.#button("Resume", (job) => control(job, "resume"));
+  #abort = this.#button("Abort", (job) => control(job, "abort"), "Confirm abort");
   #retry = this.#button("Retry", (job) => job.link.retry(job));
   #progress = new Progress();
   #logOffset = 0;
@@ -75,14 +77,17 @@ export class JobRow {
     this.#isReadingLog = true;
     const log = this.#log;
     try {
-      const { text, start, end } = await this.#job.link.log(this.#job, { offset: this.#logOffset, ...TIMEOUT });
+      const { text, start, end, redrawn } = await this.#job.link.log(this.#job, { offset: this.#logOffset, ...TIMEOUT });
       const isAtEnd = log.scrollTop + log.clientHeight >= log.scrollHeight - 1;
+      this.#redrawn.remove();
       if (start > this.#logOffset) log.append(`[${number(start - this.#logOffset)} bytes were dropped]\n`);
       if (text) log.append(text);
       while ((log.textContent ?? "").length > MAX_LOG_LENGTH) log.firstChild?.remove();
+      this.#redrawn.data = redrawn ?? "";
+      log.append(this.#redrawn);
       if (isAtEnd) log.scrollTop = log.scrollHeight;
       this.#logOffset = end;
-      log.dataset.note = end === 0 ? "The log is empty." : "";
+      log.dataset.note = end === 0 && !redrawn ? "The log is empty." : "";
     } catch (error) {
       log.dataset.note = `Cannot read the log: ${messageOf(error)}.`;
     }
@@ -112,10 +117,21 @@ export class JobRow {
 }
 
 /**
+ * Rejects if the job ended before the signal could take effect.
+ * @param {Job} job
+ * @param {"pause" | "resume" | "abort"} action
+ */
+async function control(job, action) {
+  const stage = await job.link.controlJob(job, action);
+  if (stage === undefined || (stage === "aborted" && action === "abort")) return;
+  throw new Error(`Too late to ${action} the job: it has ${stage === "aborted" ? "been aborted" : stage}.`);
+}
+
+/**
  * @param {Job} job
  * @param {number} [eta]
  */
-function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, retryAt, attempts }, eta) {
+function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, retryAt, abortedBy, retriedBy, attempts }, eta) {
   const now = Date.now();
   const latest = attempts.at(-1);
   return [
@@ -123,6 +139,8 @@ function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, ret
     latest && `attempt ${latest.number} on ${latest.worker}`,
     link.via && !hasHistory && `on ${link.app}`,
     from && `from ${from}`,
+    abortedBy && `aborted by ${abortedBy}`,
+    retriedBy && `retried by ${retriedBy}`,
     finishedAt ? `finished ${age(now - finishedAt)} ago` : submittedAt && `submitted ${age(now - submittedAt)} ago`,
     retryAt && `retry in ${age(retryAt - now)}`,
     eta && `ETA ${age(eta)}`,

@@ -1,0 +1,102 @@
+// Large messages on slow connections, and followers that have stopped reading.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { frames } from "../frames.js";
+import { native } from "./apps.js";
+import { ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime } from "./scenario.js";
+
+const MIB = 1 << 20;
+
+/** Starts an app that has sent its peer a request with `length` bytes. `pass` lets time go by, and returns why the connection closed. */
+async function sending(t, length, options, unsent = 0) {
+  const advance = virtualTime(t);
+  const { app, connect } = scenario(t, options);
+  const wire = Object.assign(await connect(), { unsent });
+  const link = app.links.get("peer");
+  link.request("store", new Uint8Array(length)).catch(() => {});
+  const pass = async (seconds) => {
+    for (let n = 0; n < seconds; n++) await advance(1000);
+    return wire.closed;
+  };
+  return { wire, link, pass };
+}
+
+test("a message that may be draining from socket buffers gets one ACK timeout for each MiB, up to 8", async (t) => {
+  for (const [length, seconds] of [[100, 10], [2.5 * MIB, 30], [10 * MIB, 80]]) {
+    await t.test(`${length} bytes`, async (t) => {
+      const { pass } = await sending(t, length);
+      assert.deepEqual([await pass(seconds - 1), await pass(1)], [undefined, "ack-timeout"]);
+    });
+  }
+});
+
+test("an acknowledged transfer gives later messages no extra time", async (t) => {
+  const { wire, link, pass } = await sending(t, 5 * MIB);
+  ack(wire, requestsTo(wire, "store")[0].id);
+  link.request("small").catch(() => {});
+  assert.deepEqual([await pass(9), await pass(1)], [undefined, "ack-timeout"]);
+});
+
+test("no timeout ends a connection whose socket keeps taking waiting bytes", async (t) => {
+  const { wire, pass } = await sending(t, 900_000, { heartbeatInterval: 20_000 }, 900_000);
+  for (let n = 0; n < 10; n++) {
+    wire.unsent -= 10_000;
+    assert.equal(await pass(10), undefined);
+  }
+  assert.notEqual(await pass(11), undefined);
+});
+
+test("no timeout ends a connection on which the frames of a message keep arriving", async (t) => {
+  const { wire, pass } = await sending(t, 100, { heartbeatInterval: 20_000 });
+  const large = frames(new Uint8Array(MIB), 1 << 16);
+  for (let n = 0; n < 10; n++) {
+    wire.onframe(large.next().value);
+    assert.equal(await pass(9), undefined);
+  }
+  assert.notEqual(await pass(1), undefined);
+});
+
+/** Starts a keyed job with one caller that reads, and 50 followers whose connections are full. */
+async function followed(t, limits) {
+  const handler = {};
+  const film = (_, context) => new Promise((resolve) => Object.assign(handler, { context, resolve }));
+  const { app, connect, warnings } = scenario(t, { jobs: { film }, limits });
+  const wire = await connect();
+  const id = request(wire, "film", {}, { kind: "event", key: "k" });
+  for (const n of range(50)) {
+    const follower = await connect(native("1"), `follower-${n}`);
+    request(follower, "NApp.join", "film", { kind: "event", key: "k" });
+    await settled();
+    Object.assign(follower, { unsent: MIB, drained() {} });
+  }
+  return { app, wire, id, warnings, ...handler };
+}
+
+test("stalled followers share one copy of each update and of the result", async (t) => {
+  const { app, wire, id, context, resolve } = await followed(t);
+  const before = process.memoryUsage().arrayBuffers;
+  for (let n = 0; n < 20; n++) context.progress(new Uint8Array(MIB / 2));
+  resolve(new Uint8Array(10 * MIB));
+  assert.equal((await responseTo(wire, id)).payload.length, 10 * MIB);
+  // The values take 20 MiB, and 1000 messages about 1 KiB each.
+  assert.equal(Math.floor(app.memory.total / MIB), 21);
+  // A copy for each follower would take 1000 MiB.
+  assert.ok(process.memoryUsage().arrayBuffers - before < 200 * MIB);
+  app.links.forEach((link) => link.drop("peer-gone"));
+  assert.equal(app.memory.total, 0);
+});
+
+test("stalled followers cost another caller neither an update nor its link", async (t) => {
+  const { app, wire, id, context, resolve, warnings } = await followed(t, { memoryMax: 64 * MIB });
+  for (let n = 0; n < 60; n++) {
+    context.progress(new Uint8Array(MIB));
+    await settled();
+  }
+  resolve(new Uint8Array(4 * MIB));
+  await responseTo(wire, id);
+  await settled();
+  const online = [...app.links.values()].filter(({ state }) => state === "online");
+  assert.deepEqual([ofType(wire, "notify").length, online.length, warnings.filter(({ app }) => app === "peer")], [60, 51, []]);
+});
