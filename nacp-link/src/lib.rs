@@ -136,6 +136,7 @@ mod record;
 mod report;
 mod request;
 mod rights;
+mod sharing;
 mod tell;
 mod timers;
 mod transmit;

@@ -21,6 +21,7 @@ mod suspicion;
 mod abandoning;
 mod beating;
 mod compact;
+mod delays;
 mod incoming;
 mod joining;
 mod overflow;
@@ -37,6 +38,7 @@ pub(crate) use beating::{BeatDue, HEARTBEAT};
 pub(crate) use introduction::Made;
 pub(crate) use sending::{signal_body, subscribe_body};
 pub(crate) use submitting::Turn;
+pub(crate) use weight::Unread;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -48,6 +50,7 @@ use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
 use crate::legacy_wire::LegacySession;
 use crate::link::abandoning::Abandoned;
 use crate::link::calls::Calls;
+use crate::link::delays::Delay;
 use crate::link::early::Early;
 use crate::link::heartbeat::Heartbeat;
 use crate::link::introduction::Introduction;
@@ -57,7 +60,7 @@ use crate::link::sentinel::Sentinel;
 use crate::link::served::Served;
 use crate::link::streams::Streams;
 use crate::link::suspicion::Suspicion;
-use crate::link::weight::cost_of;
+use crate::link::weight::{Neighbours, cost_of};
 use crate::out::Out;
 use crate::record::Record;
 use crate::report::Reason;
@@ -151,6 +154,7 @@ pub(crate) struct Link {
     received: Received<MessageId>,
     heartbeat: Heartbeat,
     probes: Option<Box<Probes>>,
+    delay: Option<Box<Delay>>,
     introduction: Introduction,
     sentinel: Sentinel,
     /// Advances when everything received so far is known to come from the app's present or an earlier session.
@@ -163,6 +167,10 @@ pub(crate) struct Link {
     claims: Vec<PeerId>,
     /// What is known of the app and waits for it, as far as it is no message that came.
     weight: Charge,
+    /// `Some` if it shares the account of its source.
+    neighbours: Option<Box<Neighbours>>,
+    /// Counts the payloads in the outbox that are charged once for all links that hold them.
+    discounts: Option<Account>,
     /// Its declarations, in bytes.
     declared: u64,
     /// Of the longest id that it has sent, in bytes.
@@ -210,6 +218,7 @@ impl Link {
             received: Received::new(dedup_window),
             heartbeat: Heartbeat::default(),
             probes: None,
+            delay: None,
             introduction: Introduction::default(),
             sentinel: Sentinel::default(),
             epoch: 0,
@@ -218,6 +227,8 @@ impl Link {
             look_again: None,
             claims: Vec::new(),
             weight: account.charge(0),
+            neighbours: None,
+            discounts: None,
             declared: 0,
             longest_id: 0,
             messages_in: 0,
@@ -323,6 +334,10 @@ impl Link {
         self.claims.push(peer);
     }
 
+    pub(crate) const fn is_claimed(&self) -> bool {
+        !self.claims.is_empty()
+    }
+
     pub(crate) fn take_claims(&mut self) -> Vec<PeerId> {
         std::mem::take(&mut self.claims)
     }
@@ -366,7 +381,7 @@ impl Link {
         self.look_again = None;
         self.introduction.rest();
         self.heartbeat.start(first_heartbeat);
-        self.probes = None;
+        (self.probes, self.delay) = (None, None);
         self.check_sentinel(out);
         self.repeat_reports();
         if lifecycle::next(self.state, Cause::Registered).is_some() {

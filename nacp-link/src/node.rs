@@ -2,6 +2,7 @@
 
 mod dialling;
 mod ending;
+mod eviction;
 mod fabric;
 mod gateway;
 mod links;
@@ -151,8 +152,10 @@ impl Node {
         if let Some(fabric) = &mut fabric {
             out.timers.set(&mut fabric.alarm, Some(now));
         }
+        let memory = Memory::new(&config);
+        out.sharing = memory.sharing();
         Ok(Self {
-            memory: Memory::new(&config),
+            memory,
             watchers: Watchers::new(config.memory_limit()),
             fabric: fabric.map(Box::new),
             instance: out.instance(),
@@ -363,24 +366,6 @@ impl Node {
             // Whatever is due has the link looked at.
             Due::Room => {}
         }
-    }
-
-    /// The other side has missed a limit; unless it shows life, its link goes offline.
-    fn limit_passed(&mut self, key: LinkKey, cause: Cause, is_late: bool) {
-        let Some(link) = self.links.get_mut(key) else {
-            return;
-        };
-        // What a gateway brings of others says nothing of this app.
-        let peer = link.own_peer().and_then(|peer| self.peers.get(peer));
-        if is_late || peer.is_some_and(|peer| peer.is_receiving(self.out.now())) {
-            return link.look_again(&self.out);
-        }
-        if cause == Cause::AckTimeout {
-            link.report_ack_timeout(&mut self.out);
-        } else {
-            link.report_heartbeat_ack_timeout(&mut self.out);
-        }
-        self.take_offline(key, cause);
     }
 
     /// Sends a heartbeat. With a `limit`, it is a probe that must be answered within that time.

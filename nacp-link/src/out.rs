@@ -17,6 +17,7 @@ use crate::arena::Arena;
 use crate::ids::LinkKey;
 use crate::info::Totals;
 use crate::report::{Interest, MessageReport, Reason, Report, Subject};
+use crate::sharing::Sharing;
 use crate::timers::{Alarm, Timer, Timers};
 use crate::{
     DialError, Event, PeerId, RunningId, Settlement, StreamEnd, StreamId, Token, Transmit,
@@ -30,7 +31,7 @@ const CONTROL_BUFFER: usize = 4096;
 const ACK_DELAY: Duration = Duration::from_millis(1);
 
 /// The sequence number in the ids of messages outside an outbox, whose ACKs are ignored.
-const NO_PLACE: u64 = (1 << MessageId::SEQUENCE_BITS) - 1;
+pub(crate) const NO_PLACE: u64 = (1 << MessageId::SEQUENCE_BITS) - 1;
 
 #[derive(Debug)]
 pub(crate) struct Out {
@@ -66,6 +67,7 @@ pub(crate) struct Out {
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
     pub(crate) refuses_calls: bool,
     pub(crate) arena: Arena,
+    pub(crate) sharing: Sharing,
     pub(crate) timers: Timers,
     pub(crate) totals: Totals,
 }
@@ -96,6 +98,7 @@ impl Out {
             has_fast_path: false,
             refuses_calls: false,
             arena: Arena::default(),
+            sharing: Sharing::default(),
             timers: Timers::default(),
             totals: Totals::default(),
         }

@@ -1,6 +1,7 @@
 //! One connection: its registration state, lanes and acceptance counters.
 
 mod acks;
+mod transfers;
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -20,6 +21,8 @@ use crate::timers::{Alarm, Timer};
 use crate::{AuthorizeId, Source, Transmit};
 use acks::Acks;
 pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
+use transfers::Transfers;
+pub(crate) use transfers::{LATELY, RECEIPT, is_within};
 
 /// Bytes that a peer may have submitted and unaccepted, or one larger message alone.
 const WINDOW: u64 = 4 << 20;
@@ -32,9 +35,6 @@ const MAX_RELAYED_CONTROL: u64 = 1 << 20;
 
 /// Bytes kept beside a register that waits for its answer.
 const MAX_KEPT: u64 = 1 << 20;
-
-/// A partial message that has progressed within this time proves the peer alive.
-const LATELY: Duration = Duration::from_secs(1);
 
 /// A connection that accepts no relayed message for this long counts as stalled when memory is short.
 const STALLED: Duration = Duration::from_secs(1);
@@ -125,6 +125,13 @@ struct Relayed {
     progress: Option<(u64, Instant)>,
 }
 
+/// The messages that arrived beside a register. They stay undecoded, so that an unauthenticated peer cannot amplify its memory use.
+#[derive(Debug, Default)]
+struct Kept {
+    messages: VecDeque<Bytes>,
+    bytes: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct Peer {
     id: PeerId,
@@ -149,11 +156,9 @@ pub(crate) struct Peer {
     acks: Option<Acks>,
     awaits_ack_timer: bool,
     has_compact_acks: bool,
-    /// Stored undecoded, so that an unauthenticated peer cannot amplify its memory use.
-    kept: VecDeque<Bytes>,
-    kept_bytes: u64,
+    kept: Option<Box<Kept>>,
     is_paused: bool,
-    progress: Option<Instant>,
+    transfers: Option<Box<Transfers>>,
     /// When a peer that is not bound is given up.
     limit: Option<Instant>,
     alarm: Alarm,
@@ -178,10 +183,9 @@ impl Peer {
             acks: None,
             awaits_ack_timer: false,
             has_compact_acks: false,
-            kept: VecDeque::new(),
-            kept_bytes: 0,
+            kept: None,
             is_paused: false,
-            progress: None,
+            transfers: None,
             limit: None,
             alarm: Alarm::of(Timer::Peer(id)),
         }
@@ -403,6 +407,9 @@ impl Peer {
 
     /// Returns the relayed bytes that are waiting because the app has stopped reading.
     pub(crate) fn stalled_bytes(&self, now: Instant) -> u64 {
+        if self.has_moved(STALLED, now) {
+            return 0;
+        }
         let is_stalled = |(count, since)| {
             count == self.accepted.bulk && now.saturating_duration_since(since) >= STALLED
         };
@@ -543,23 +550,16 @@ impl Peer {
 
     /// Keeps a message until the register beside it is answered; `false` if it is too much.
     pub(crate) fn keep(&mut self, message: Bytes) -> bool {
-        self.kept_bytes = self.kept_bytes.saturating_add(message.len() as u64);
-        self.kept.push_back(message);
-        self.kept_bytes <= MAX_KEPT
+        let kept = self.kept.get_or_insert_default();
+        kept.bytes = kept.bytes.saturating_add(message.len() as u64);
+        kept.messages.push_back(message);
+        kept.bytes <= MAX_KEPT
     }
 
     pub(crate) fn take_kept(&mut self) -> VecDeque<Bytes> {
-        self.kept_bytes = 0;
-        std::mem::take(&mut self.kept)
-    }
-
-    pub(crate) fn progressed(&mut self, out: &Out) {
-        self.progress = Some(out.now());
-    }
-
-    /// Whether an unfinished message keeps coming.
-    pub(crate) fn is_receiving(&self, now: Instant) -> bool {
-        self.progress
-            .is_some_and(|at| now.saturating_duration_since(at) < LATELY)
+        self.kept
+            .take()
+            .map(|kept| kept.messages)
+            .unwrap_or_default()
     }
 }

@@ -4,6 +4,7 @@ use nacp_proto::{Encoded, MessageId, MessageType};
 use nacp_queue::Rank;
 
 use crate::Token;
+use crate::sharing::Share;
 
 /// One outgoing message, encoded once: a replay sends the same bytes again.
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub(crate) struct Record {
     pub(crate) is_given_up: bool,
     /// Whether it must not be replayed to a new instance of the app.
     pub(crate) is_at_most_once: bool,
+    /// Keeps a large payload charged while other links hold it too.
+    pub(crate) _share: Option<Box<Share>>,
 }
 
 impl nacp_queue::Record for Record {

@@ -284,6 +284,44 @@ async fn one_frame_of_sixty_four_mebibytes_counts_as_life_while_it_comes() -> Ou
     Ok(())
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_transfer_whose_frames_outlast_the_ack_timeout_takes_no_link_offline() -> Outcome {
+    // At 15 kB/s a frame takes 17 s, and no ACK passes it.
+    const LEN: usize = 1 << 20;
+    for has_gateway in [false, true] {
+        let net = Net::Wire(Wire::default());
+        let start = |builder| examining(builder, &Heard::default()).start();
+        let near = start(net.server("near")).await?;
+        let far = start(net.node("far")).await?;
+        let gateway = start(net.server("gateway").gateway()).await?;
+        let line = net
+            .line_to(if has_gateway { &gateway } else { &near })
+            .await;
+        line.slow(15_000);
+        far.connect(line.target()).await?;
+        near.connect(target(&gateway)).await?;
+        assert_eq!(far.request::<u32>("near", "echo", &0).await?, 0);
+        let mut watches = [near.watch_links(), far.watch_links(), gateway.watch_links()];
+        for (from, to) in [(&near, "far"), (&far, "near")] {
+            let large = under_way(send(from, to, LEN));
+            let mut small = Vec::new();
+            for _ in 0..14 {
+                tokio::time::sleep(Duration::from_secs(5)).await;
+                small.push(under_way(near.request::<u32>("far", "echo", &1)));
+                small.push(under_way(far.request::<u32>("near", "echo", &1)));
+            }
+            for watch in &mut watches {
+                assert_eq!(changes(watch), [], "to {to}, gateway: {has_gateway}");
+            }
+            assert_eq!(within("the large call", large).await??, (LEN, true));
+            for call in small {
+                assert_eq!(within("a small call", call).await??, 1);
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Lets another app examine a large payload.
 fn send(
     from: &NApp,

@@ -348,7 +348,7 @@ impl Link {
         message: &Message,
         out: &mut Out,
     ) {
-        if self.probe_answered(&response.parent_id) {
+        if self.probe_answered(&response.parent_id) || self.marker_arrived(&response.parent_id) {
             return;
         }
         let is_granted = response.outcome.is_ok()

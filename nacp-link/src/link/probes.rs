@@ -8,7 +8,7 @@ use nacp_proto::MessageId;
 use crate::link::Link;
 use crate::link::beating::heartbeat;
 use crate::out::Out;
-use crate::peer::Peer;
+use crate::peer::{LATELY, Peer, is_within};
 
 /// The most probes whose response is still recognised.
 const MAX_OPEN: usize = 64;
@@ -25,10 +25,10 @@ impl Link {
     /// Sends a probe, unless the last one may still be answered promptly.
     pub(crate) fn probe(&mut self, peer: &mut Peer, out: &mut Out) {
         let probes = self.probes.get_or_insert_default();
-        // A gateway may have dropped the last one, and an incoming message may be delaying its ACK.
-        let is_recent =
-            |since| out.now().saturating_duration_since(since) < self.config.ack_timeout;
-        if probes.waits_since.is_some_and(is_recent) && !peer.is_receiving(out.now()) {
+        // A gateway may have dropped the last one, and a transfer may be delaying its ACK.
+        let (now, window) = (out.now(), self.config.ack_timeout);
+        let is_delayed = peer.is_receiving(now) || peer.has_moved(LATELY, now);
+        if is_within(probes.waits_since, window, now) && !is_delayed {
             return;
         }
         if probes.open.len() == MAX_OPEN {

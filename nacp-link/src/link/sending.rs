@@ -12,6 +12,7 @@ use crate::link::{LOOK_AGAIN, Link};
 use crate::out::Out;
 use crate::record::Record;
 use crate::report::{MessageReport, Reason, Subject};
+use crate::sharing::MIN_SHARED;
 use crate::{Answer, Event, LinkState, Refused, Request, StreamEnd, Token, Undelivered, Wish};
 
 impl Link {
@@ -32,7 +33,7 @@ impl Link {
         }
         if rank == Rank::Usual && evicts && !self.has_memory() {
             // It comes in the place of others, as far as there are any.
-            self.evict(least, out);
+            self.make_way(least, out);
         }
         let record = self.encode(body, rank, token, out)?;
         let (id, bytes) = (record.id.clone(), record.encoded.len() as u64);
@@ -48,7 +49,7 @@ impl Link {
     /// Builds the record for the next position of the outbox.
     #[inline]
     pub(super) fn encode(
-        &self,
+        &mut self,
         body: Body,
         rank: Rank,
         token: Option<Token>,
@@ -57,11 +58,15 @@ impl Link {
         let id = out.id_at(self.outbox.next_place());
         let message = out.message(id.clone(), &self.app, body);
         let encoded = self.encode_message(&message, token.is_some(), out);
-        if encoded.len() as u64 > self.max_message_bytes() {
+        let len = encoded.len();
+        if len as u64 > self.max_message_bytes() {
             out.route_error(&message, Reason::TooLarge);
             return Err(Undelivered::TooLarge);
         }
+        let share =
+            (len >= MIN_SHARED).then(|| out.sharing.share(self.key, &encoded, &mut self.discounts));
         Ok(Record {
+            _share: share.flatten(),
             id,
             message_type: message.message_type(),
             rank,

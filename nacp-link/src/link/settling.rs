@@ -65,7 +65,7 @@ impl Link {
             self.probe_acked(id);
             return true;
         }
-        self.acknowledged(id, out)
+        self.acknowledged(id, out) || self.marker_arrived(id)
     }
 
     /// The oldest record has not been acknowledged in time.

@@ -4,6 +4,7 @@ use super::*;
 use crate::fabric::Place;
 use crate::link::HEARTBEAT;
 use crate::out::is_aside;
+use crate::peer::RECEIPT;
 use crate::report::{MessageReport, Reason};
 use crate::{Admittance, LinkState, Undelivered};
 use nacp_proto::{
@@ -140,7 +141,11 @@ impl Node {
         let EnvelopeRef { id, from, .. } = decoded.envelope();
         let known = self.link_of(from);
         if known.is_some_and(|link| link.own_peer().is_some()) {
-            self.reject(peer, decoded, Reason::SourceMismatch);
+            // A gateway goes on sending receipts after the app has connected directly.
+            if !matches!(decoded.body(), Some(Body::Ack { parent_id, .. }) if *parent_id == RECEIPT)
+            {
+                self.reject(peer, decoded, Reason::SourceMismatch);
+            }
             return None;
         }
         let is_free = match decoded.body() {
@@ -474,8 +479,8 @@ fn establishes_route(decoded: &Decoded) -> bool {
         || matches!(decoded.body(), Some(Body::Response(response)) if is_aside(&response.parent_id))
 }
 
-/// ACKs and heartbeats overtake at a gateway, too.
-fn lane_of(decoded: &Decoded, bytes: usize) -> Lane {
+/// ACKs, heartbeats and their responses overtake at a gateway, too.
+pub(super) fn lane_of(decoded: &Decoded, bytes: usize) -> Lane {
     // A heartbeat from an outbox is an ordinary call. If it overtook the response to an introduction, it would be dropped.
     if let Decoded::Message(Message { id, body, .. }) = decoded
         && matches!(body, Body::Request { .. })
@@ -487,6 +492,9 @@ fn lane_of(decoded: &Decoded, bytes: usize) -> Lane {
     let is_control = match decoded.body() {
         Some(Body::Ack { .. }) => true,
         Some(Body::Request { target, .. }) => target.as_deref() == Some(HEARTBEAT),
+        Some(Body::Response(response)) => {
+            is_aside(&response.parent_id) && response.payload.decode::<bool>().is_ok()
+        }
         Some(_) | None => false,
     };
     if is_control && bytes <= MAX_CONTROL_BYTES {

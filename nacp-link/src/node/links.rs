@@ -113,7 +113,9 @@ impl Node {
         };
         if known.source().is_elsewhere() && self.config.admittance == Admittance::All {
             // Whoever may have any name may have many.
-            link.belongs_to(&self.memory.of_source(known.source()));
+            let source = known.source();
+            let account = self.memory.of_source(source);
+            link.belongs_to(source, &account, self.memory.outboxes_of(source));
         }
         known.belongs_to(link.account());
         self.unregistered.retain(|other| *other != peer);

@@ -1,10 +1,96 @@
-//! Signs of life of linked apps (specification, sections 4.3 and 4.7).
+//! Signs of life of linked apps (specification, sections 4.3, 4.7 and 4.8).
 
 use super::*;
+use crate::peer::LATELY;
+
+/// The first `wire` level whose apps all ignore a receipt if they do not understand it.
+const WIRE: u64 = 2;
 
 impl Node {
-    /// Returns a counter that changes whenever anything arrives from an app: a message of any type, or more bytes of an
-    /// incomplete one on the app's own connection. `None` unless the link is online.
+    /// Reports that more bytes of an incomplete message have arrived, which defers timeouts on both sides.
+    pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {
+        self.out.set_now(now);
+        let known = self.peers.get_mut(peer);
+        let Some(known) = known.filter(|_| !self.config.legacy.ignores_progress) else {
+            return;
+        };
+        let is_receipt_due = known.progressed(self.out.now());
+        if let Stage::Bound(key) = *known.stage()
+            && let Some(link) = self.links.get_mut(key)
+        {
+            link.count_other_input();
+            if is_receipt_due {
+                if link.native().is_some_and(|native| native.wire >= WIRE) {
+                    known.send_receipt((&self.config.app_id, link.app()), &mut self.out);
+                }
+                self.announce_transfer(peer, key);
+            }
+        }
+        self.update_touched();
+    }
+
+    /// Handles a receipt from the app of a link, or from its gateway in its name.
+    #[cold]
+    pub(super) fn handle_receipt(&mut self, peer: PeerId, key: LinkKey) {
+        let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
+            return;
+        };
+        if link.own_peer() == Some(peer) {
+            known.handle_receipt(self.out.now());
+            self.announce_transfer(peer, key);
+        } else if link.peer() == Some(peer) {
+            link.handle_receipt(self.out.now());
+        }
+    }
+
+    /// At a gateway, tells an app's watchers that a slow transfer on its connection advances. They cannot see it themselves.
+    fn announce_transfer(&mut self, peer: PeerId, key: LinkKey) {
+        let Some(app) = self.links.get(key).map(|link| link.app()) else {
+            return;
+        };
+        let (watchers, known) = (self.watchers.of(app), self.peers.get_mut(peer));
+        let is_due = known.is_some_and(|known| known.begin_announcement(self.out.now()));
+        for &id in watchers.filter(|_| is_due).into_iter().flatten() {
+            if let Some(to) = self.watcher_at(id).filter(|to| *to != app).cloned()
+                && let Some(watcher) = self.peers.get_mut(id)
+            {
+                watcher.send_receipt((app, &to), &mut self.out);
+            }
+        }
+    }
+
+    /// The other side has missed a limit. Its link goes offline unless a slow transfer explains that.
+    pub(super) fn limit_passed(&mut self, key: LinkKey, cause: Cause, is_late: bool) {
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        let now = self.out.now();
+        let route = link.peer().and_then(|peer| self.peers.get_mut(peer));
+        let is_delayed = route.is_some_and(|route| {
+            if link.gateway().is_some() {
+                return link.is_delayed(route, &mut self.out);
+            }
+            // An app that registers again must not wait for the transfer that its crash has ended.
+            let window = if link.is_claimed() {
+                LATELY
+            } else {
+                self.config.ack_timeout
+            };
+            route.is_receiving(now) || route.has_moved(window, now)
+        });
+        if is_late || is_delayed {
+            return link.look_again(&self.out);
+        }
+        if cause == Cause::AckTimeout {
+            link.report_ack_timeout(&mut self.out);
+        } else {
+            link.report_heartbeat_ack_timeout(&mut self.out);
+        }
+        self.take_offline(key, cause);
+    }
+
+    /// Returns a counter that changes whenever anything arrives from an app: a message of any type, more bytes of an
+    /// incomplete one on the app's own connection, or its gateway's report of such bytes. `None` unless the link is online.
     pub fn activity(&self, app: &AppId) -> Option<u64> {
         let link = self.link_of(app)?;
         (link.state() == LinkState::Online).then(|| link.activity())
@@ -14,7 +100,7 @@ impl Node {
     /// It works with heartbeats disabled, and never takes the link offline.
     ///
     /// Nothing is sent unless the link is online. An unacknowledged probe suppresses further ones for up to
-    /// [`Config::ack_timeout`], except while the node [is receiving](Self::is_receiving).
+    /// [`Config::ack_timeout`], except while a transfer on the route may be delaying it.
     pub fn probe(&mut self, now: Instant, app: &AppId) {
         self.out.set_now(now);
         if let Some(link) = self

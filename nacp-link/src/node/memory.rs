@@ -1,9 +1,8 @@
-//! Memory accounting and eviction across links (specification, section 6).
-
-use std::cmp::Reverse;
+//! Memory accounting across links (specification, section 6).
 
 use super::*;
 use crate::report::Reason;
+use crate::sharing::Sharing;
 use nacp_proto::{Account, Decoded, MessageType};
 
 /// Relayed bytes that may wait for a destination even when memory is short.
@@ -16,6 +15,8 @@ enum Holder {
     App(AppId),
     /// All connections from one source.
     Source(Source),
+    /// Their outboxes, which are counted a second time, outside the total.
+    Outboxes(Source),
 }
 
 /// The memory held for peers.
@@ -29,13 +30,6 @@ pub(super) struct Memory {
     most_holders: usize,
     /// The usage at which to evict again, since evicted memory may not be freed immediately.
     next_look: u64,
-}
-
-/// A candidate for eviction.
-#[derive(Debug, Clone, Copy)]
-enum Debtor {
-    Link(LinkKey),
-    Stranger(PeerId),
 }
 
 impl Memory {
@@ -66,6 +60,15 @@ impl Memory {
         account.or_insert_with(|| all.part()).part()
     }
 
+    /// Returns the account that counts what waits for the apps of a source.
+    pub(super) fn outboxes_of(&mut self, source: Source) -> &Account {
+        self.holders.entry(Holder::Outboxes(source)).or_default()
+    }
+
+    pub(super) fn sharing(&self) -> Sharing {
+        Sharing::new(self.all.part())
+    }
+
     /// An app is dropped. Handlers may still have what it has sent, and it may come back.
     pub(super) fn dropped(&mut self, app: &AppId, account: Account) {
         if account.payer().is_none() && account.used() > 0 {
@@ -92,8 +95,13 @@ impl Memory {
         self.mark / 16
     }
 
+    /// Returns how much to evict if apps hold too much.
+    pub(super) fn excess(&self, held: u64) -> Option<u64> {
+        (held > self.mark).then(|| held - self.mark + self.step())
+    }
+
     /// Returns whether an eviction is due.
-    fn runs_short(&mut self) -> bool {
+    pub(super) fn runs_short(&mut self) -> bool {
         let used = self.all.used();
         let is_short = used > self.next_look;
         let next = self.mark.max(used + self.step());
@@ -118,68 +126,6 @@ impl Node {
     /// Returns the account that is charged for memory held for an app, including memory outside the node.
     pub fn account_of(&self, app: &AppId) -> Option<&Account> {
         self.link_of(app).map(|link| link.account())
-    }
-
-    /// Evicts the largest consumer when memory is short, rather than failing the next allocation.
-    /// Returns `true` if anything may have been evicted.
-    pub(super) fn relieve(&mut self) -> bool {
-        if !self.memory.runs_short() {
-            return false;
-        }
-        let mut debtors = self.debtors();
-        // What is held for apps that are gone, or by our gateways for others, is nobody's fault who is here.
-        let held: u64 = debtors.iter().map(|((_, own), _)| own).sum();
-        if held <= self.memory.mark {
-            return false;
-        }
-        let mut missing = held - self.memory.mark + self.memory.step();
-        let peers: Vec<_> = self.peers.keys().collect();
-        for peer in peers {
-            missing = missing.saturating_sub(self.expel_if_stalled(peer));
-            if missing == 0 {
-                return true;
-            }
-        }
-        debtors.sort_unstable_by_key(|(held, _)| Reverse(*held));
-        for ((_, own), debtor) in debtors {
-            missing = missing.saturating_sub(self.collect(debtor, own, missing));
-            if missing == 0 {
-                break;
-            }
-        }
-        true
-    }
-
-    /// Returns the eviction candidates, each with its owner's usage and its own.
-    fn debtors(&self) -> Vec<((u64, u64), Debtor)> {
-        let links = self.links.iter();
-        let links = links.filter(|(key, _)| !self.gateways.contains(key));
-        let links = links.map(|(key, link)| (link.account(), Debtor::Link(key)));
-        let strangers = self
-            .unregistered
-            .iter()
-            .filter_map(|id| self.peers.get(*id));
-        let strangers = strangers.map(|peer| (peer.account(), Debtor::Stranger(peer.id())));
-        let debtors = links.chain(strangers).map(|(account, debtor)| {
-            let payer = account.payer().unwrap_or(account);
-            ((payer.used(), account.used()), debtor)
-        });
-        debtors.collect()
-    }
-
-    /// Reclaims `bytes` from a candidate, or everything that it holds. Returns the bytes freed.
-    fn collect(&mut self, debtor: Debtor, holds: u64, bytes: u64) -> u64 {
-        match debtor {
-            Debtor::Link(key) => {
-                let link = self.links.get_mut(key);
-                if link.is_some_and(|link| link.evict(bytes, &mut self.out)) {
-                    return bytes;
-                }
-                self.expel_for_memory(key, holds, "it is the largest consumer");
-            }
-            Debtor::Stranger(peer) => self.close_for(peer, Reason::LimitReached.as_str()),
-        }
-        holds
     }
 
     /// Relayed bytes are charged to their sender, which must not be disconnected because a destination is slow. So near the
@@ -208,7 +154,7 @@ impl Node {
     }
 
     /// Disconnects an app that does not read what is relayed to it. Returns the bytes that this frees.
-    fn expel_if_stalled(&mut self, peer: PeerId) -> u64 {
+    pub(super) fn expel_if_stalled(&mut self, peer: PeerId) -> u64 {
         let Some(peer) = self.peers.get(peer) else {
             return 0;
         };
@@ -222,7 +168,7 @@ impl Node {
         0
     }
 
-    fn expel_for_memory(&mut self, key: LinkKey, bytes: u64, why: &str) {
+    pub(super) fn expel_for_memory(&mut self, key: LinkKey, bytes: u64, why: &str) {
         if let Some(link) = self.links.get(key) {
             tracing::warn!(target: "nacp::refused", app = %link.app(), bytes, why, "disconnected to stay within memory_max");
         }

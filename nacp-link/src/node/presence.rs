@@ -42,7 +42,7 @@ impl Node {
     }
 
     /// Returns the app of a connection if it understands notices.
-    fn watcher_at(&self, peer: PeerId) -> Option<&AppId> {
+    pub(super) fn watcher_at(&self, peer: PeerId) -> Option<&AppId> {
         let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
             return None;
         };

@@ -1,8 +1,9 @@
 //! The receive path (specification, section 8).
 
-use super::gateway::INTRODUCE;
+use super::gateway::{INTRODUCE, lane_of};
 use super::*;
 use crate::link::HEARTBEAT;
+use crate::peer::RECEIPT;
 use crate::report::{MessageReport, Reason};
 use nacp_proto::{
     Body, Decoded, EnvelopeRef, Message, MessageType, Payload, RequestKind, Response,
@@ -17,7 +18,8 @@ impl Node {
     /// An invalid message affects at most that peer. Messages from unknown peers are ignored.
     pub fn handle_message(&mut self, now: Instant, peer: PeerId, inbound: Inbound) {
         self.out.set_now(now);
-        if self.peers.contains_key(peer) {
+        if let Some(known) = self.peers.get_mut(peer) {
+            known.completed(|| lane_of(&inbound.decoded, inbound.bytes.len()));
             self.out.inbound(peer, &inbound.decoded);
             // An ACK may free memory that the next request needs.
             let is_small = Compact::matches(&inbound.bytes)
@@ -25,22 +27,6 @@ impl Node {
                 && inbound.decoded.message_type() != Some(MessageType::Ack);
             self.sort(peer, inbound);
             self.update_or_defer(is_small);
-        }
-    }
-
-    /// Reports that more bytes of an incomplete message have arrived, which defers the link's timeouts.
-    pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {
-        self.out.set_now(now);
-        if let Some(peer) = self.peers.get_mut(peer)
-            && !self.config.legacy.ignores_progress
-        {
-            peer.progressed(&self.out);
-            if let Stage::Bound(key) = peer.stage()
-                && let Some(link) = self.links.get_mut(*key)
-            {
-                link.count_other_input();
-            }
-            self.update_touched();
         }
     }
 
@@ -163,6 +149,9 @@ impl Node {
         };
         link.count_in();
         if let Some(Body::Ack { parent_id, more }) = decoded.body() {
+            if *parent_id == RECEIPT {
+                return self.handle_receipt(peer, key);
+            }
             let mut is_known = true;
             for id in std::iter::once(parent_id).chain(more) {
                 is_known &= link.handle_ack(id, &mut self.out);

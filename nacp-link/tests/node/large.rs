@@ -54,8 +54,10 @@ fn parts_of_an_unfinished_message_are_a_sign_of_life() {
     hand.ack_line(&mut world, "signal m1");
     world.run();
     assert_eq!(world.outcome(0, token), "delivered");
-    // Without them its heartbeats, long overdue, are looked at again a second later.
-    world.advance_to(secs(62));
+    // Its heartbeats are long overdue, and get one more ACK timeout.
+    world.advance_to(secs(69));
+    assert_eq!(world.state(0, "a"), Some(LinkState::Online));
+    world.advance_to(secs(71));
     assert_eq!(world.state(0, "a"), Some(LinkState::Offline));
 }
 

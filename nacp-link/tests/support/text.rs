@@ -42,6 +42,9 @@ pub(crate) fn settlement(settlement: &Settlement) -> String {
     }
 }
 
+/// The parent id of a receipt (specification, section 4.8).
+const RECEIPT: MessageId = MessageId::sequenced(u64::MAX, 0);
+
 /// Short for a payload: how its text begins, or nothing.
 fn label(payload: &Payload, otherwise: &str) -> String {
     let text = payload.decode::<String>();
@@ -118,6 +121,9 @@ fn describe_message(labels: &mut HashMap<MessageId, String>, message: &Message) 
                 label(payload, "notify")
             };
             (format!("notify {label}"), label)
+        }
+        Body::Ack { parent_id, .. } if *parent_id == RECEIPT => {
+            ("receipt".to_owned(), "receipt".to_owned())
         }
         Body::Ack { parent_id, more } => {
             let mut line = format!("ack {}", of(labels, parent_id));

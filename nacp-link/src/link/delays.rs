@@ -1,0 +1,81 @@
+//! Behind a gateway: tells a message that waits behind a slow transfer from one that is lost (specification, section 4.8).
+
+use std::time::{Duration, Instant};
+
+use nacp_proto::MessageId;
+use nacp_queue::Place;
+
+use crate::link::Link;
+use crate::link::beating::heartbeat;
+use crate::out::Out;
+use crate::peer::{Peer, is_within};
+
+#[derive(Debug, Default)]
+pub(super) struct Delay {
+    /// When the gateway last reported a slow transfer on the app's connection.
+    receipt: Option<Instant>,
+    /// When the last marker was sent.
+    marked: Option<Instant>,
+    /// The id of the markers that follow the overdue record at this place.
+    marker: Option<(MessageId, Place)>,
+    /// Whether a marker has arrived although that record has not.
+    is_overtaken: bool,
+}
+
+impl Link {
+    /// The gateway has sent a receipt in the app's name.
+    pub(crate) fn handle_receipt(&mut self, now: Instant) {
+        self.delay.get_or_insert_default().receipt = Some(now);
+    }
+
+    /// Returns whether a slow transfer on the app's connection to its gateway has advanced within `window`.
+    pub(crate) fn has_moved(&self, window: Duration, now: Instant) -> bool {
+        let delay = self.delay.as_ref();
+        delay.is_some_and(|delay| is_within(delay.receipt, window, now))
+    }
+
+    /// Returns whether a slow transfer on either connection explains the timeout that has expired.
+    pub(crate) fn is_delayed(&mut self, route: &mut Peer, out: &mut Out) -> bool {
+        let (now, window) = (out.now(), self.config.ack_timeout);
+        let limits = [
+            self.outbox.next_deadline(),
+            self.heartbeat.limit(),
+            self.heartbeat.next(),
+        ];
+        // Our own connection says nothing of the app, so it must not excuse a silent one for ever.
+        let first = limits.into_iter().flatten().min();
+        let is_route_busy =
+            route.has_moved(window, now) && is_within(first, self.config.reconnect_grace, now);
+        (is_route_busy || self.has_moved(window, now)) && !self.is_record_lost(route, out)
+    }
+
+    /// Sends a marker after an overdue record: a heartbeat that overtakes nothing. If it arrives first, the record is lost.
+    fn is_record_lost(&mut self, route: &mut Peer, out: &mut Out) -> bool {
+        let Some((place, _)) = self.outbox.due(out.now()) else {
+            return false;
+        };
+        let delay = self.delay.get_or_insert_default();
+        let known = delay.marker.take().filter(|(_, marked)| *marked == place);
+        delay.is_overtaken &= known.is_some();
+        // A gateway keeps a heartbeat in order if its id has a place.
+        let (id, _) = delay
+            .marker
+            .insert(known.unwrap_or_else(|| (out.id_at(place), place)));
+        if !delay.is_overtaken && !is_within(delay.marked, self.config.ack_timeout, out.now()) {
+            delay.marked = Some(out.now());
+            let message = out.message(id.clone(), &self.app, heartbeat(out));
+            route.resend_bulk(message.encode(), out);
+        }
+        delay.is_overtaken
+    }
+
+    /// Handles an ACK or a response that nothing else waits for. Returns `false` unless it is for a marker.
+    pub(super) fn marker_arrived(&mut self, id: &MessageId) -> bool {
+        let Some(delay) = &mut self.delay else {
+            return false;
+        };
+        let is_marker = delay.marker.as_ref().is_some_and(|(own, _)| own == id);
+        delay.is_overtaken |= is_marker;
+        is_marker
+    }
+}

@@ -1,0 +1,164 @@
+//! The choice of whom to evict when memory is short (specification, section 6.2).
+
+use std::cmp::Reverse;
+
+use super::*;
+use crate::link::Unread;
+use crate::peer::LATELY;
+use crate::report::Reason;
+
+/// A candidate for eviction.
+#[derive(Debug, Clone, Copy)]
+enum Debtor {
+    Link(LinkKey),
+    Stranger(PeerId),
+}
+
+/// What a candidate holds, in bytes.
+#[derive(Debug, Clone, Copy)]
+struct Debt {
+    debtor: Debtor,
+    /// The source whose account it shares.
+    source: Option<Source>,
+    /// The usage of the largest consumer that it is part of: itself, its source or its group.
+    rank: u64,
+    /// Readers that are behind in the same way form a group. Many small ones are as harmful as one large one.
+    group: Option<Unread>,
+    own: u64,
+    /// The part of `own` that is in its outbox.
+    outgoing: u64,
+    /// The payloads in its outbox that other links hold too, which are not part of `own`.
+    shared: u64,
+}
+
+impl Node {
+    /// Evicts the largest consumer when memory is short, rather than failing the next allocation.
+    /// Returns `true` if anything may have been evicted.
+    pub(super) fn relieve(&mut self) -> bool {
+        self.memory.runs_short() && self.evict()
+    }
+
+    #[cold]
+    fn evict(&mut self) -> bool {
+        let mut debts = self.debts();
+        // What is held for apps that are gone, or by our gateways for others, is nobody's fault who is here.
+        let sum = |of: fn(&Debt) -> u64| debts.iter().map(of).sum::<u64>();
+        let held = sum(|debt| debt.own) + sum(|debt| debt.shared).min(self.out.sharing.used());
+        let Some(mut missing) = self.memory.excess(held) else {
+            return false;
+        };
+        let peers: Vec<_> = self.peers.keys().collect();
+        for peer in peers {
+            missing = missing.saturating_sub(self.expel_if_stalled(peer));
+            if missing == 0 {
+                return true;
+            }
+        }
+        rank(&mut debts, self.out.sharing.used());
+        debts.sort_by_key(|debt| Reverse((debt.rank, debt.group, debt.own + debt.shared)));
+        for consumer in debts.chunk_by_mut(|a, b| (a.rank, a.group) == (b.rank, b.group)) {
+            for debt in consumer.iter_mut() {
+                missing = missing.saturating_sub(self.shed(debt, missing));
+            }
+            for debt in consumer.iter() {
+                if missing == 0 {
+                    return true;
+                }
+                missing = missing.saturating_sub(self.collect(debt, missing));
+            }
+        }
+        true
+    }
+
+    fn debts(&self) -> Vec<Debt> {
+        let debt = |debtor, source, account: &nacp_proto::Account| Debt {
+            debtor,
+            source,
+            rank: account.payer().unwrap_or(account).used(),
+            group: None,
+            own: account.used(),
+            outgoing: 0,
+            shared: 0,
+        };
+        let links = self.links.iter();
+        let links = links.filter(|(key, _)| !self.gateways.contains(key));
+        let links = links.map(|(key, link)| {
+            let now = self.out.now();
+            let own = link.own_peer().and_then(|peer| self.peers.get(peer));
+            let is_moving = own.is_some_and(|peer| peer.has_moved(LATELY, now));
+            Debt {
+                group: link.unread(is_moving || link.has_moved(LATELY, now), now),
+                outgoing: link.outgoing(),
+                shared: link.shared(),
+                ..debt(Debtor::Link(key), link.source(), link.account())
+            }
+        });
+        let strangers = self.unregistered.iter();
+        let strangers = strangers.filter_map(|id| self.peers.get(*id)).map(|peer| {
+            let source = Some(peer.source());
+            debt(Debtor::Stranger(peer.id()), source, peer.account())
+        });
+        links.chain(strangers).collect()
+    }
+
+    /// Drops up to `bytes` of the notifies that are queued for a candidate. Returns the bytes freed.
+    fn shed(&mut self, debt: &mut Debt, bytes: u64) -> u64 {
+        let Debtor::Link(key) = debt.debtor else {
+            return 0;
+        };
+        let Some(link) = self.links.get_mut(key) else {
+            return 0;
+        };
+        let (own, shared) = (link.outgoing(), self.out.sharing.used());
+        link.evict_notifies(bytes, &mut self.out);
+        let own = own.saturating_sub(link.outgoing());
+        debt.own = debt.own.saturating_sub(own);
+        own + shared.saturating_sub(self.out.sharing.used())
+    }
+
+    /// Reclaims `bytes` from a candidate, or everything that it holds. Returns the bytes freed.
+    fn collect(&mut self, debt: &Debt, bytes: u64) -> u64 {
+        let shared = self.out.sharing.used();
+        match debt.debtor {
+            Debtor::Link(key) => {
+                let link = self.links.get_mut(key);
+                if link.is_some_and(|link| link.evict(bytes, &mut self.out)) {
+                    return bytes;
+                }
+                let why = match debt.group {
+                    Some(_) if debt.outgoing + debt.shared > debt.own / 2 => {
+                        "it does not read its messages"
+                    }
+                    Some(_) | None => "it is the largest consumer",
+                };
+                self.expel_for_memory(key, debt.own + debt.shared, why);
+            }
+            Debtor::Stranger(peer) => self.close_for(peer, Reason::LimitReached.as_str()),
+        }
+        debt.own + shared.saturating_sub(self.out.sharing.used())
+    }
+}
+
+/// Moves the unread messages of each group from the rank of their sources to that of the group's members.
+fn rank(debts: &mut [Debt], all_shared: u64) {
+    let mut groups = HashMap::<Unread, (u64, u64)>::new();
+    let mut sources = HashMap::<Source, u64>::new();
+    for debt in debts.iter() {
+        let Some(group) = debt.group else { continue };
+        let (outgoing, shared) = groups.entry(group).or_default();
+        *outgoing += debt.outgoing;
+        *shared += debt.shared;
+        if let Some(source) = debt.source {
+            *sources.entry(source).or_default() += debt.outgoing;
+        }
+    }
+    for debt in debts {
+        let moved = debt.source.and_then(|source| sources.get(&source));
+        let of_source = debt.rank.saturating_sub(moved.copied().unwrap_or(0));
+        let group = debt.group.and_then(|group| groups.get(&group));
+        let of_group = group.map_or(0, |(outgoing, shared)| outgoing + all_shared.min(*shared));
+        debt.rank = of_source
+            .max(of_group)
+            .max(debt.own + debt.shared.min(all_shared));
+    }
+}

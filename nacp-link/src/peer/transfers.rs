@@ -1,0 +1,113 @@
+//! Slow transfers on a connection, and the receipts that report them (specification, section 4.8).
+
+use std::time::{Duration, Instant};
+
+use nacp_proto::{AppId, Body, Lane, MessageId};
+
+use super::Peer;
+use crate::out::{self, Out};
+
+/// A partial message that has progressed within this time proves the peer alive.
+pub(crate) const LATELY: Duration = Duration::from_secs(1);
+
+/// A message that is incomplete for this long is a slow transfer. Also the least time between two receipts.
+const SLOW: Duration = Duration::from_millis(500);
+
+/// Behind so many unaccepted control messages, a receipt would come too late.
+const MAX_CONTROL_AHEAD: u64 = 256;
+
+/// What is known of a connection's incomplete messages.
+#[derive(Debug, Default)]
+pub(super) struct Transfers {
+    /// When bytes of one last arrived.
+    progress: Option<Instant>,
+    /// When the first bytes of the present one did.
+    since: Option<Instant>,
+    /// When a slow transfer was last seen to advance, in either direction.
+    moved: Option<Instant>,
+    /// When the app was last sent a receipt.
+    confirmed: Option<Instant>,
+    /// When its watchers were.
+    announced: Option<Instant>,
+}
+
+/// The parent id of a receipt. An app that does not know receipts ignores the ACK of such an id.
+pub(crate) const RECEIPT: MessageId = MessageId::sequenced(out::NO_PLACE, 0);
+
+/// Returns whether `at` lies less than `window` before `now`.
+pub(crate) fn is_within(at: Option<Instant>, window: Duration, now: Instant) -> bool {
+    at.is_some_and(|at| now.saturating_duration_since(at) < window)
+}
+
+/// Sets `last` to `now` and returns `true`, unless it is too recent.
+fn renew(last: &mut Option<Instant>, now: Instant) -> bool {
+    let is_due = !is_within(*last, SLOW, now);
+    if is_due {
+        *last = Some(now);
+    }
+    is_due
+}
+
+impl Peer {
+    /// More bytes of an incomplete message have arrived. Returns `true` if a receipt is due.
+    pub(crate) fn progressed(&mut self, now: Instant) -> bool {
+        let transfers = self.transfers.get_or_insert_default();
+        transfers.progress = Some(now);
+        transfers.since.get_or_insert(now);
+        if is_within(transfers.since, SLOW, now) {
+            return false;
+        }
+        transfers.moved = Some(now);
+        renew(&mut transfers.confirmed, now)
+    }
+
+    /// The app has sent a receipt.
+    pub(crate) fn handle_receipt(&mut self, now: Instant) {
+        self.transfers.get_or_insert_default().moved = Some(now);
+    }
+
+    /// A message is complete. `lane` tells whether it can have overtaken the incomplete one.
+    #[inline]
+    pub(crate) fn completed(&mut self, lane: impl FnOnce() -> Lane) {
+        if let Some(transfers) = &mut self.transfers
+            && transfers.since.is_some()
+            && lane() == Lane::Bulk
+        {
+            transfers.since = None;
+        }
+    }
+
+    /// Returns whether an incomplete message keeps arriving.
+    pub(crate) fn is_receiving(&self, now: Instant) -> bool {
+        let transfers = self.transfers.as_ref();
+        transfers.is_some_and(|transfers| is_within(transfers.progress, LATELY, now))
+    }
+
+    /// Returns whether a slow transfer has advanced within `window`, in either direction.
+    pub(crate) fn has_moved(&self, window: Duration, now: Instant) -> bool {
+        let transfers = self.transfers.as_ref();
+        transfers.is_some_and(|transfers| is_within(transfers.moved, window, now))
+    }
+
+    /// Returns whether the app's watchers are due a receipt, and counts it as sent.
+    pub(crate) fn begin_announcement(&mut self, now: Instant) -> bool {
+        renew(&mut self.transfers.get_or_insert_default().announced, now)
+    }
+
+    /// Tells `to` that a slow transfer on the connection of `from` advances.
+    pub(crate) fn send_receipt(&mut self, (from, to): (&AppId, &AppId), out: &mut Out) {
+        if self.unaccepted_control() < MAX_CONTROL_AHEAD {
+            let body = Body::Ack {
+                parent_id: RECEIPT,
+                more: Vec::new(),
+            };
+            let id = out.id();
+            let message = out.message_from(id, (from, to), body);
+            out.outbound(Some(self.id), &message);
+            out.totals.sent(Some(message.message_type()));
+            // Never compact, since a gateway sends it in another app's name.
+            let encoded = out.encode(&message);
+            self.transmit(Lane::Control, encoded, out);
+        }
+    }
+}
