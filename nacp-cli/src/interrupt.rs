@@ -26,6 +26,8 @@ struct State {
     is_observed: AtomicBool,
     /// Whether the command bounds its own shutdown, so that no deadline applies before a second signal.
     is_slow: AtomicBool,
+    /// Whether the first signal is only a notice, which `times` does not count.
+    has_notice: AtomicBool,
     /// Notified regularly after an interrupt, as long as the command's thread is not blocked.
     alive: Notify,
 }
@@ -60,7 +62,14 @@ impl Interrupt {
         self.0.is_slow.store(true, Ordering::Relaxed);
     }
 
-    /// Makes SIGHUP a first interrupt, unless it is ignored as under `nohup`. It never counts towards a second one: a closing
+    /// Makes the first signal a mere notice, and waits for it. Interrupts are counted from the next signal.
+    pub(crate) async fn notice(&self) {
+        self.0.has_notice.store(true, Ordering::Relaxed);
+        // Cannot fail: `self` holds the sender.
+        let _ = self.0.times.subscribe().wait_for(|count| *count > 0).await;
+    }
+
+    /// Makes SIGHUP a first signal, unless it is ignored as under `nohup`. It never counts towards a second one: a closing
     /// terminal sends it twice, and systemd can send it along with SIGTERM.
     pub(crate) fn include_hangup(&self) -> std::io::Result<()> {
         #[cfg(unix)]
@@ -134,6 +143,10 @@ impl Interrupt {
 }
 
 impl State {
+    fn interrupts(&self, signals: u32) -> u32 {
+        signals.saturating_sub(self.has_notice.load(Ordering::Relaxed).into())
+    }
+
     fn raise_to(&self, times: u32) {
         self.times.send_modify(|count| *count = times.max(*count));
     }
@@ -143,19 +156,20 @@ impl State {
         let _ = self
             .times
             .subscribe()
-            .wait_for(|count| *count >= times)
+            .wait_for(|count| self.interrupts(*count) >= times)
             .await;
     }
 }
 
 async fn count(mut signals: Signals, state: Arc<State>) {
-    let mut times = 0;
+    let mut received = 0;
     while let Some(wish) = signals.recv().await {
         let is_of_system = wish == Wish::Terminate;
         state.is_of_system.fetch_or(is_of_system, Ordering::Relaxed);
-        times += 1;
-        state.raise_to(times);
-        if state.is_slow.load(Ordering::Relaxed) && times == 1 {
+        received += 1;
+        state.raise_to(received);
+        let times = state.interrupts(received);
+        if state.is_slow.load(Ordering::Relaxed) && times <= 1 {
             continue;
         }
         // No command waits for more than two presses.

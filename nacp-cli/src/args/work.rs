@@ -26,8 +26,10 @@ the log. The program may also use these environment variables:
   NACP_CHECKPOINT  a file with the last committed checkpoint, or null
   NACP_JOB_NAME, NACP_JOB_KEY, NACP_ATTEMPT
 
-SIGTERM or Ctrl-C drains the worker: programs get SIGTERM, and their jobs resume
-from the last checkpoint on the next worker. A second signal kills them."#;
+SIGTERM, SIGHUP or Ctrl-C drains the worker: programs get SIGTERM, and their
+jobs resume from the last checkpoint on the next worker. A second signal kills
+them. With --finish-within, programs may finish first; a second signal then
+stops them, and a third kills them."#;
 
 /// Run a command for each job
 #[derive(Debug, Clone, Args)]
@@ -48,6 +50,10 @@ pub(crate) struct WorkArgs {
     /// Exit after this long without a job
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) idle_exit: Option<Duration>,
+
+    /// On a drain, let running programs finish for this long before stopping them
+    #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
+    pub(crate) finish_within: Option<Duration>,
 
     /// Time between SIGTERM and SIGKILL when a program is stopped
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10s", hide_short_help = true)]

@@ -32,6 +32,7 @@ use uuid::Uuid;
 
 use crate::args::WorkArgs;
 use crate::dial::{Plan, Session, part, wait_until};
+use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::output::{Notes, Output};
@@ -95,11 +96,13 @@ async fn work(
             }
         };
         let served = tokio::select! {
-            () = interrupt.times(1) => Ok("draining; a second signal kills running commands"),
-            () = idle(node, &mut load, args.idle_exit) => Ok("idle; exiting"),
+            () = signalled(node, args.finish_within, notes, interrupt) => Ok(()),
+            () = idle(node, &mut load, args.idle_exit) => {
+                notes.note("idle; exiting");
+                Ok(())
+            }
             failure = connected => Err(failure),
         };
-        let served = served.map(|reason| notes.note(reason));
         served.and(drain(node, args.kill_after + COMMIT_TIMEOUT, interrupt).await)
     };
     let (Some(place), Some(store)) = (&args.listen, &args.store) else {
@@ -155,10 +158,43 @@ async fn idle(node: &NApp, load: &mut watch::Receiver<Load>, limit: Option<Durat
     }
 }
 
+/// Completes when a signal requires the running commands to stop.
+async fn signalled(
+    node: &NApp,
+    finish_within: Option<Duration>,
+    notes: Notes,
+    interrupt: &Interrupt,
+) {
+    let Some(limit) = finish_within else {
+        interrupt.times(1).await;
+        return notes.note("draining; a second signal kills running commands");
+    };
+    interrupt.notice().await;
+    let limit_text = humantime::format_duration(limit);
+    notes.note(format_args!(
+        "draining; running commands have {limit_text} to finish, and a second signal stops them"
+    ));
+    tokio::select! {
+        () = node.finish_jobs(limit) => {}
+        () = interrupt.times(1) => notes.note("stopping running commands; a third signal kills them"),
+    }
+}
+
+/// Stops the running commands and hands their jobs back. Fails if that loses a result.
 async fn drain(node: &NApp, limit: Duration, interrupt: &Interrupt) -> Result<(), Failure> {
     tokio::select! {
         biased;
-        () = node.drain(limit) => Ok(()),
-        () = interrupt.times(2) => Err(Failure::interrupted("work")),
+        () = node.drain(limit) => {}
+        () = interrupt.times(2) => return Err(Failure::interrupted("work")),
     }
+    let health = node.health(node.app_id()).await;
+    let message = match health.map_or(0, |health| health.discarded_results) {
+        0 => return Ok(()),
+        1 => "discarded 1 result that the hub has not confirmed; its job may run again".to_owned(),
+        count => format!(
+            "discarded {count} results that the hub has not confirmed; their jobs may run again"
+        ),
+    };
+    let failure = Failure::new(Exit::LinkLost, "work", "peer-gone", message);
+    Err(failure.hint("with --finish-within, a draining worker waits longer for its hub"))
 }

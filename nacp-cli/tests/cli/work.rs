@@ -1,5 +1,6 @@
 //! `work`: commands as workers.
 
+mod hub;
 mod output;
 mod processes;
 mod shutdown;
@@ -342,7 +343,7 @@ fn a_database_url_is_refused_without_its_password() {
     ] {
         let mut command = farm.command("work train --json --listen unix:own --store");
         let run = finish(command.args([store, "--", "cat"]).spawn().unwrap());
-        assert_fails(&run, 2, "--store must be a file name");
+        assert_fails(&run, 2, "the store must be a file name");
         assert!(!format!("{run:?}").contains("sesame"));
     }
 }
@@ -385,10 +386,12 @@ fn a_worker_waits_for_its_hub_and_survives_its_restarts() {
 
 #[test]
 fn without_a_hub_a_job_and_its_log_survive_a_crash() {
-    let mut farm = Farm::standalone(&format!("echo $NACP_ATTEMPT >&2; {RESUMES}"));
+    let mut farm = Farm::standalone(&format!("echo $NACP_ATTEMPT >&2; gate logged; {RESUMES}"));
     farm.submit("k");
-    farm.read("pid");
     assert_eq!(farm.spawn("logs -f k").line(), "1");
+    // Log text is committed with the next checkpoint.
+    farm.open_gate("logged");
+    farm.read("pid");
     farm.restart();
     assert_eq!(farm.ok("result k"), "7\n");
     assert_eq!(farm.ok("logs k"), "1\n2\n");

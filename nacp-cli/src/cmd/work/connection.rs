@@ -16,6 +16,9 @@ use crate::output::Notes;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// How long a link may be offline before the worker checks whether it is being refused.
+const REFUSAL_CHECK: Duration = Duration::from_secs(3);
+
 /// Connects, and returns only if the worker cannot get jobs from the target.
 pub(super) async fn maintain(
     session: &Session,
@@ -33,15 +36,32 @@ pub(super) async fn maintain(
             own,
             app: app.as_str().to_owned(),
         });
-        // The library reconnects by itself, but stops after a refusal. Dialling again surfaces that.
-        let mut changes = session.node.watch_links();
-        while session
-            .node
-            .link(&app)
-            .is_some_and(|link| link.state != LinkState::Dropped)
-            && changes.next().await.is_some()
-        {}
+        until_dropped(session, plan, &app).await?;
         sleep(RETRY_DELAY).await;
+    }
+}
+
+/// Waits for the end of the link, and fails if the worker is no longer admitted.
+///
+/// The library reconnects by itself, but after a refusal it leaves the link offline. Dialling again surfaces that.
+async fn until_dropped(session: &Session, plan: &Plan, app: &AppId) -> Result<(), Failure> {
+    let mut changes = session.node.watch_links();
+    loop {
+        let is_offline = match session.node.link(app).map(|link| link.state) {
+            None | Some(LinkState::Dropped) => return Ok(()),
+            Some(LinkState::Offline) => true,
+            Some(LinkState::Online) => false,
+        };
+        tokio::select! {
+            change = changes.next() => if change.is_none() {
+                return Ok(());
+            },
+            () = sleep(REFUSAL_CHECK), if is_offline => {
+                if let Err(failure) = session.register(plan.deadline()).await && failure.reason == "unauthorized" {
+                    return Err(failure);
+                }
+            }
+        }
     }
 }
 

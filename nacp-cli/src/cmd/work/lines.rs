@@ -40,14 +40,14 @@ impl Lines {
         complete
     }
 
-    /// Returns the unfinished line if it has had a carriage return, as a progress bar does.
+    /// Returns the unfinished line if it has had a carriage return, as a progress bar does. An erased bar is empty.
     pub(super) fn redrawn(&self) -> Option<String> {
-        self.is_redrawn.then(|| self.text())
+        self.is_redrawn.then(|| self.text().trim_end().to_owned())
     }
 
     /// Returns the unfinished line with a newline, or nothing if it is empty or a bar that was erased.
     pub(super) fn finish(self) -> String {
-        if self.line.is_empty() || self.redrawn().is_some_and(|line| line.trim().is_empty()) {
+        if self.line.is_empty() || self.redrawn().is_some_and(|line| line.is_empty()) {
             return String::new();
         }
         self.text() + "\n"

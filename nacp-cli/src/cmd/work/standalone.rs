@@ -6,14 +6,14 @@ use std::path::Path;
 use async_trait::async_trait;
 use nacp::transport::Options;
 use nacp::{
-    AppId, Builder, Certificates, Channel, HubConfig, JobStore, Listener, NApp, Proof, Rights,
-    Stages, StartError, Target, Transport, TransportError, Wish,
+    AppId, Builder, Certificates, Channel, HubConfig, Listener, NApp, Proof, Rights, Stages,
+    StartError, Target, Transport, TransportError, Wish,
 };
 
 use crate::args::WorkArgs;
 use crate::dial::Plan;
 use crate::failure::Failure;
-use crate::password::is_connection_string;
+use crate::password::open_store_file;
 use crate::target::Place;
 
 /// The id is fixed, so that a restarted hub resumes its jobs without waiting for a lease to expire.
@@ -28,13 +28,7 @@ pub(super) async fn start_hub(
     args.dial
         .tls
         .check_to_listen(&plan.own, std::slice::from_ref(place))?;
-    if is_connection_string(&store.to_string_lossy()) {
-        // The value is not quoted, because it may hold a password.
-        let failure = Failure::usage("--store must be a file name");
-        return Err(failure.hint("to store jobs in PostgreSQL, run `nacp-cli hub`"));
-    }
-    let store =
-        JobStore::open(store).map_err(|error| Failure::local("store", error.to_string()))?;
+    let store = open_store_file(store)?;
     let mut builder = NApp::builder(plan.own.clone())
         .listen(place)
         .tls(plan.tls.clone())

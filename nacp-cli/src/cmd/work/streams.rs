@@ -55,6 +55,9 @@ pub(super) async fn log(
     };
     while let Some(bytes) = pipe.read().await? {
         append(lines.push(&bytes));
+        if let Some(line) = lines.redrawn() {
+            ctx.redraw_log(&line);
+        }
     }
     append(lines.finish());
     Ok(last)

@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REAP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Enough for a loop that signals every process of a service.
-const MIN_SHUTDOWN_LAG: Duration = Duration::from_millis(10);
+const SHORT_SHUTDOWN_LAG: Duration = Duration::from_millis(10);
 
 /// One JSON line from the supervisor to the worker.
 #[derive(Debug, Serialize, Deserialize)]
@@ -208,12 +208,12 @@ async fn settled_exit(program: Pid, mut children: unix::Signal) -> WaitStatus {
     pending().await
 }
 
-/// Any exit code can be the answer to a signal, so every run waits: for a twentieth of its duration, unless the code shows a signal.
+/// Any exit code can be the answer to a signal, so every run waits. Unless the code shows a signal, the wait is in proportion to the run.
 fn shutdown_lag(code: Option<i32>, duration: Duration) -> Duration {
     if code.is_none_or(|code| code > 128) {
         return SHUTDOWN_LAG;
     }
-    (duration / 20).clamp(MIN_SHUTDOWN_LAG, SHUTDOWN_LAG)
+    (duration / 20).clamp(SHORT_SHUTDOWN_LAG.min(duration), SHUTDOWN_LAG)
 }
 
 #[cfg(test)]
@@ -223,7 +223,8 @@ mod tests {
     #[test]
     fn only_long_or_signalled_runs_wait_long_for_a_shutdown() {
         for (code, ran_ms, lag_ms) in [
-            (Some(0), 1, 10),
+            (Some(0), 1, 1),
+            (Some(0), 50, 10),
             (Some(1), 2_000, 100),
             (Some(0), 3_600_000, 1_000),
             (Some(143), 1, 1_000),

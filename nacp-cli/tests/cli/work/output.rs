@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 
-use crate::support::farm::Farm;
+use crate::support::farm::{Farm, eventually};
 use crate::support::{finish, signal};
 
 #[test]
@@ -39,6 +39,20 @@ fn a_progress_bar_leaves_only_its_last_state_in_the_log() {
     );
     farm.ok("call train {} --job-key k");
     assert_eq!(farm.ok("logs k"), "first\n20000/20000\nlast\n");
+}
+
+#[test]
+fn a_progress_bar_is_visible_while_the_command_runs() {
+    let farm = Farm::new();
+    let _worker = farm.worker(
+        "",
+        r"printf 'first\n\r1/9\r2/9' >&2; gate go; printf '\r   \rdone\n' >&2",
+    );
+    farm.submit("k");
+    eventually(|| farm.ok("logs k").trim_end() == "first\n2/9");
+    farm.open_gate("go");
+    farm.ok("result k");
+    assert_eq!(farm.ok("logs k"), "first\ndone\n");
 }
 
 /// Returns an output whose buffer is full, and the reader that keeps it open.

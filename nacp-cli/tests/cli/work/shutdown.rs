@@ -1,8 +1,11 @@
 //! Drains, and shutdowns of the whole machine.
 
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command};
+
 use super::{RESUMES, stat, state, wrapped};
 use crate::support::farm::{Farm, eventually};
-use crate::support::signal;
+use crate::support::{finish, signal};
 
 #[test]
 fn a_command_that_a_shutdown_reaches_first_is_handed_back_whatever_its_exit_code() {
@@ -71,4 +74,109 @@ fn under_nohup_a_hangup_affects_no_process() {
     farm.open_gate("go");
     assert_eq!(farm.ok("result k"), "1\n");
     assert_eq!(farm.ok("call train"), "1\n");
+}
+
+/// Tells that it has started, waits for the test, and returns the number of its attempt.
+const HELD: &str = "echo $$ >$NACP_JOB_KEY; gate go; echo $NACP_ATTEMPT";
+
+/// Starts a worker, and returns it with the lines of its standard error.
+fn with_notes(mut command: Command, script: &str) -> (Child, impl Iterator<Item = String> + use<>) {
+    let script = format!("gate() {{ until [ -e $1 ]; do sleep 0.02; done; }}; {script}");
+    let mut worker = command.args(["--", "sh", "-c", &script]).spawn().unwrap();
+    let notes = BufReader::new(worker.stderr.take().unwrap()).lines();
+    (worker, notes.map(Result::unwrap))
+}
+
+#[test]
+fn finish_within_lets_a_command_finish_and_takes_no_new_job() {
+    let farm = Farm::new();
+    let (worker, mut notes) = with_notes(
+        farm.command("work train --at-most 2 --finish-within 1h"),
+        HELD,
+    );
+    farm.submit("a");
+    farm.read("a");
+    signal(worker.id(), "TERM");
+    assert_eq!(
+        notes.next().unwrap(),
+        "draining; running commands have 1h to finish, and a second signal stops them"
+    );
+    farm.submit("b");
+    farm.open_gate("go");
+    assert_eq!(finish(worker).code, 0);
+    assert_eq!(farm.ok("result a"), "1\n");
+    assert!(!farm.path("b").exists());
+}
+
+#[test]
+fn finish_within_stores_the_result_without_a_hub() {
+    let farm = Farm::new();
+    let listen = format!(
+        "work train --listen unix:{} --store own.redb",
+        farm.path("own").display()
+    );
+    let target = format!("-t worker@unix:{}", farm.path("own").display());
+    let (worker, mut notes) =
+        with_notes(farm.command(&format!("{listen} --finish-within 1h")), HELD);
+    eventually(|| farm.path("own").exists());
+    farm.ok(&format!("call train {{}} {target} --job-key k --detach"));
+    farm.read("k");
+    signal(worker.id(), "TERM");
+    notes.next();
+    farm.open_gate("go");
+    assert_eq!(finish(worker).code, 0);
+    let next = farm.spawn(&format!("{listen} -- false"));
+    next.line();
+    assert_eq!(farm.ok(&format!("result k {target}")), "1\n");
+}
+
+#[test]
+fn the_limit_or_a_second_signal_ends_the_wait_with_a_handover() {
+    for (limit, signals) in [("10ms", 1), ("1h", 2)] {
+        let farm = Farm::new();
+        let (worker, mut notes) = with_notes(
+            farm.command(&format!("work train --finish-within {limit}")),
+            HELD,
+        );
+        farm.submit("k");
+        farm.read("k");
+        for _ in 0..signals {
+            signal(worker.id(), "TERM");
+            notes.next();
+        }
+        assert_eq!(finish(worker).code, 0);
+        assert_eq!(farm.job()["attempts"][0]["end"], "handed-over");
+    }
+}
+
+#[test]
+fn with_finish_within_a_third_signal_kills() {
+    let farm = Farm::new();
+    let command = farm.command("work train --finish-within 1h --kill-after 1h");
+    let (worker, mut notes) = with_notes(command, &format!("trap '' TERM; {HELD}"));
+    farm.submit("k");
+    let pid = farm.read("k");
+    for _ in 0..3 {
+        signal(worker.id(), "TERM");
+        notes.next();
+    }
+    assert_eq!(finish(worker).code, 130);
+    eventually(|| state(&pid).is_none());
+}
+
+#[test]
+fn a_worker_that_discards_a_result_says_so_and_fails() {
+    let mut farm = Farm::new();
+    let mut worker = farm.worker("--json --kill-after 1ms", HELD);
+    farm.submit("k");
+    farm.read("k");
+    farm.server.kill();
+    farm.open_gate("go");
+    while worker.json()["outcome"] != "succeeded" {}
+    worker.signal("TERM");
+    assert_eq!(
+        worker.json()["error"]["message"],
+        "discarded 1 result that the hub has not confirmed; its job may run again"
+    );
+    assert_eq!(worker.exit_code(), 6);
 }

@@ -1,0 +1,86 @@
+//! What a worker does when its hub times it out, refuses it or changes.
+
+use std::fs;
+
+use super::state;
+use crate::support::farm::{Daemon, Farm};
+
+/// Starts a second hub in the farm's directory. `config` continues its `[hub]` table.
+fn hub(farm: &Farm, config: &str) -> (Daemon, String) {
+    configure(farm, config);
+    let hub = farm.spawn("hub hub.toml");
+    let target = format!("-t {}", hub.line());
+    (hub, target)
+}
+
+fn configure(farm: &Farm, config: &str) {
+    let socket = farm.path("second");
+    let everybody = !config.contains("[apps");
+    let top = format!(
+        "listen = ['unix:{}']\neverybody = {everybody}",
+        socket.display()
+    );
+    fs::write(
+        farm.path("hub.toml"),
+        format!("{top}\n[hub]\nstore = 'second.redb'\n{config}"),
+    )
+    .unwrap();
+}
+
+#[test]
+fn the_retry_of_a_timed_out_command_follows_its_last_log_and_checkpoint() {
+    let farm = Farm::new();
+    let (_hub, target) = hub(
+        &farm,
+        "[hub.jobs.train]\nattempt-timeout = '2s'\nretries = 1\nretry-delay = '1ms'",
+    );
+    let script = r#"
+        [ $NACP_ATTEMPT = 1 ] || exec cat $NACP_CHECKPOINT
+        last() { sleep 0.3; echo stuck >&2; echo '{"checkpoint":5}' >$NACP_FIFO; exit 0; }
+        trap last TERM; echo partial; sleep 600 & wait"#;
+    let _worker = farm.worker(&format!("{target} --at-most 2"), script);
+    assert_eq!(
+        farm.ok(&format!("call train {{}} {target} --job-key k")),
+        "5\n"
+    );
+    assert_eq!(
+        farm.ok(&format!("logs k {target}")),
+        "stuck\nnacp-cli: standard output:\npartial\n"
+    );
+}
+
+#[test]
+fn stored_jobs_of_a_name_that_left_the_configuration_can_be_worked_off() {
+    let farm = Farm::new();
+    let (first, target) = hub(&farm, "[hub.jobs.train]");
+    farm.ok(&format!("call train 5 {target} --job-key k --detach"));
+    drop(first);
+    let (_second, target) = hub(&farm, "[hub.jobs.renamed]");
+    let _worker = farm.worker(&target, "cat");
+    assert_eq!(farm.ok(&format!("result k {target}")), "5\n");
+}
+
+#[test]
+fn a_revoked_worker_stops_its_command_and_exits() {
+    let farm = Farm::new();
+    fs::write(farm.path("secret"), "sesame").unwrap();
+    let admin = "[hub.jobs.train]\n[apps.admin]\nsecret-file = 'secret'\n";
+    let (hub, target) = hub(
+        &farm,
+        &format!("{admin}[apps.w]\nsecret-file = 'secret'\noffer = ['train']"),
+    );
+    let target = format!("{target} --auth-file secret");
+    // Neither the limits nor a checkpoint that cannot be committed may delay the exit.
+    let mut worker = farm.worker(
+        &format!("{target} --as w --finish-within 1h --kill-after 1h"),
+        r#"trap 'echo "{\"checkpoint\":1}" >$NACP_FIFO; echo TERM >got; exit' TERM; echo $$ >pid; gate never"#,
+    );
+    farm.ok(&format!(
+        "call train {{}} {target} --as admin --job-key k --detach"
+    ));
+    let pid = farm.read("pid");
+    configure(&farm, admin);
+    hub.signal("HUP");
+    assert_eq!(worker.exit_code(), 4);
+    assert_eq!((&*farm.read("got"), state(&pid)), ("TERM", None));
+}
