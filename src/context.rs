@@ -181,7 +181,7 @@ impl JobContext {
     }
 
     /// Appends text to the job's [log](NApp::job_log) as it is, without waiting. A hub keeps the last 64 KiB; text that has not
-    /// reached it is lost with this process. Without a hub the text goes to `tracing`.
+    /// reached it is lost with this process, and the last 5 s are if both crash. Without a hub the text goes to `tracing`.
     pub fn log(&self, text: &str) {
         self.invocation.log(text);
     }

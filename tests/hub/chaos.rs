@@ -1,5 +1,5 @@
 //! Checkpointing jobs on real processes, while workers are killed for good, frozen and drained, hubs are killed, frozen and
-//! drained, and PostgreSQL restarts.
+//! drained, and PostgreSQL restarts. One more worker fails every job, and another has a slow link.
 //!
 //! By default each fault happens once, with short leases. `NACP_CHAOS` asks for a full run: at least 1,000 jobs over that many
 //! seconds. `NACP_SEED` fixes the sequence of faults, though not their timing. A failed run leaves `history.log` behind.
@@ -15,6 +15,7 @@ mod roles;
 #[path = "../../nacp-store/tests/postgres/server.rs"]
 #[expect(dead_code, reason = "shared with the tests of nacp-store")]
 mod server;
+mod slow_link;
 mod supervisor;
 
 use std::collections::BTreeMap;
@@ -101,7 +102,9 @@ async fn run(server: Option<Server>) -> Outcome {
         counts["resumed after a loss"] > 0,
         "the faults interrupted no job"
     );
+    assert!(counts["failed on the broken worker"] > 0);
     if !pace.duration.is_zero() {
+        assert!(counts["succeeded after a slow transfer"] > 0);
         assert!(outcomes.len() >= 1000);
         // Only the lease of a full run outlasts the reconnect backoff.
         oracle.check_reattachment(&records);
@@ -116,6 +119,7 @@ async fn inject_faults(
     pace: Pace,
 ) -> BTreeMap<Fault, usize> {
     let end = Instant::now() + pace.duration;
+    supervisor.add_impaired_workers().await;
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let faults = supervisor.faults();
     let mut counts = BTreeMap::new();

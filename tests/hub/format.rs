@@ -60,7 +60,7 @@ async fn record(cluster: &mut Cluster, path: &Path) -> Outcome {
             "succeeded" => attempt.succeed("done"),
             "failed" => {
                 attempt.fail("first");
-                cluster.attempt(101).await.fail("second");
+                cluster.attempt(126).await.fail("second");
             }
             "aborted" => tokio::join!(job.abort(), attempt.stop()).0?,
             "delayed" => attempt.fail("first"),

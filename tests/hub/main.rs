@@ -15,6 +15,8 @@ mod network;
 #[expect(dead_code, reason = "shared with the facade tests")]
 mod wire;
 
+mod answers;
+mod blame;
 mod callers;
 #[cfg(target_os = "linux")]
 mod chaos;
@@ -25,6 +27,7 @@ mod history;
 mod isolation;
 mod leases;
 mod limits;
+mod logging;
 mod outages;
 mod oversized;
 mod retention;

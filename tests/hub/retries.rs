@@ -23,12 +23,12 @@ async fn retries_back_off_across_a_restart_until_they_are_used_up(
     attempt.fail("first");
     cluster.no_attempt(99).await;
     assert_eq!(cluster.record("k").await.stage, JobStage::Delayed);
-    cluster.attempt(2).await.fail("second");
+    // Jitter adds up to a quarter.
+    cluster.attempt(27).await.fail("second");
     pass(1).await;
     cluster.restart_hub().await;
     cluster.no_attempt(195).await;
-    // The wall clock, which a restart relies on, does not follow virtual time.
-    let attempt = cluster.attempt(110).await;
+    let attempt = cluster.attempt(56).await;
     assert_eq!(attempt.origin(), (3, Some(1)));
     attempt.fail("third");
     cluster.no_attempt(600).await;
@@ -55,6 +55,8 @@ async fn an_attempt_that_times_out_is_stopped_and_retried(cluster: &mut Cluster)
     let second = cluster.attempt(5).await;
     cluster.restart_hub().await;
     within(50, second.interrupted()).await;
+    // A result that comes after the stop does not count.
+    second.succeed("late");
     assert_eq!(kind(&assert_fails!(result(job).await, Failed)), "timed-out");
     assert_eq!(cluster.ends("k").await, [AttemptEnd::TimedOut; 2]);
     Ok(())

@@ -6,10 +6,10 @@ use std::time::Duration;
 use nacp_link::{Refused, Request, RunningId};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
-use super::blame::Cause;
+use super::blame::{Cause, Company};
 use super::record::{self, Field, Record};
 use super::reports::Draft;
-use super::scheduler::Claim;
+use super::scheduler::{Claim, MAX_WAIT};
 use super::state::Input;
 use super::{Commit, Hub, Read};
 use crate::history::{AttemptEnd, AttemptInfo};
@@ -70,7 +70,10 @@ pub(super) struct Attempt {
     /// Whether this run of the hub has sent it, or has had a status for it.
     pub(super) is_witnessed: bool,
     /// Set once its worker has lost an attempt, until the worker confirms this one.
-    pub(super) is_sole_suspect: Option<bool>,
+    pub(super) company: Option<Company>,
+    /// Whether its job is a suspect. Unlike the claim, that ends only with a checkpoint.
+    pub(super) is_suspect: bool,
+    pub(super) since: u64,
     /// How long its job waits if it is handed over.
     pub(super) delay_after: Option<Duration>,
     /// The number of the next part from the worker, and of the first that has not been received.
@@ -107,7 +110,9 @@ impl Attempt {
             due: None,
             excused: 0,
             is_witnessed: false,
-            is_sole_suspect: None,
+            company: None,
+            is_suspect: claim.is_suspect,
+            since: 0,
             delay_after: None,
             next_part: 0,
             received_parts: 0,
@@ -145,7 +150,8 @@ impl Hub {
         }
     }
 
-    fn insert_attempt(&mut self, io: &Io, id: JobId, name: &Text, attempt: Attempt) {
+    fn insert_attempt(&mut self, io: &Io, id: JobId, name: &Text, mut attempt: Attempt) {
+        attempt.since = self.clock.now(io);
         let (app, now) = (&attempt.worker, self.clock.now(io));
         self.workers.change_or_insert(app).attempts.insert(id);
         self.scheduler.occupy(app, name, attempt.claim, now);
@@ -171,11 +177,18 @@ impl Hub {
                     .add_orphan(attempt.worker.clone(), record.name.clone(), key(attempt));
             }
         }
+        if let Some(last) = record.attempts.last()
+            && matches!(last.end, None | Some(AttemptEnd::Succeeded))
+        {
+            self.scheduler
+                .expect(&last.worker, &record.name, self.clock.now(io));
+        }
         let Some(last) = record.current_attempt() else {
             return;
         };
         let claim = Claim {
             is_suspect: record.tally().is_suspect(),
+            is_solitary: false,
             in_transit: 0,
         };
         let mut attempt = Attempt::new(
@@ -190,6 +203,16 @@ impl Hub {
         let worker = self.workers.change_or_insert(&last.worker);
         (worker.via_gateway, worker.was_unreachable) = (record.via_gateway, true);
         self.schedule(id);
+    }
+
+    /// Lets other jobs join the suspects that have run for long, since those may be waiting for them.
+    pub(super) fn end_isolations(&mut self, io: &Io) {
+        let now = self.clock.now(io);
+        for attempt in self.attempts.values_mut() {
+            if now - attempt.since >= MAX_WAIT {
+                self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
+            }
+        }
     }
 
     /// Gives queued jobs to the free slots.
@@ -227,6 +250,8 @@ impl Hub {
                 .read(id, record, &Field::INPUTS, Read::Inputs(id, number));
             let claim = Claim {
                 is_suspect: record.tally().is_suspect(),
+                is_solitary: record.tally().is_suspect()
+                    && record.tally().is_last_chance(self.config.max_losses),
                 in_transit: if bytes > SMALL_INPUTS { bytes } else { 0 },
             };
             let key = self.store.meta.attempt_key(record.run, id, number);

@@ -19,12 +19,20 @@ pub(super) enum Cause {
     /// Its argument or its result is unusable, so that another attempt would fail too.
     Hopeless,
     TimedOut,
-    /// Its worker was lost, and the job may be the only one that can have caused that.
-    Lost {
-        is_sole_suspect: bool,
-    },
+    /// Its worker was lost.
+    Lost(Company),
     /// Its worker drained, did not start it, or may no longer run it.
     HandedOver,
+}
+
+/// What else a lost worker was running.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Company {
+    Nothing,
+    /// Only jobs that are not suspects, while this one is.
+    Bystanders,
+    /// Jobs that are as likely to be the cause, or the hub does not know.
+    Suspects,
 }
 
 /// What a job has used.
@@ -67,7 +75,7 @@ impl Cause {
             Self::Aborted => AttemptEnd::Aborted,
             Self::Failed | Self::Hopeless => AttemptEnd::Failed,
             Self::TimedOut => AttemptEnd::TimedOut,
-            Self::Lost { .. } => AttemptEnd::Lost,
+            Self::Lost(_) => AttemptEnd::Lost,
             Self::HandedOver => AttemptEnd::HandedOver,
         }
     }
@@ -77,7 +85,7 @@ impl Cause {
             Self::Succeeded => Evidence::Success,
             // A machine on which everything hangs is as broken as one on which everything fails.
             Self::Failed | Self::TimedOut => Evidence::Failure,
-            Self::Aborted | Self::Hopeless | Self::Lost { .. } | Self::HandedOver => Evidence::None,
+            Self::Aborted | Self::Hopeless | Self::Lost(_) | Self::HandedOver => Evidence::None,
         }
     }
 
@@ -88,11 +96,11 @@ impl Cause {
             Self::Aborted => Next::Finish(Verdict::Aborted),
             _ if allowance.is_aborted => Next::Finish(Verdict::Aborted),
             Self::HandedOver => Next::Requeue,
-            Self::Lost { is_sole_suspect } if !is_sole_suspect => {
+            Self::Lost(company) if !tally.pays_for(company, allowance.max_losses) => {
                 tally.shared_losses = tally.shared_losses.saturating_add(1);
                 Next::Requeue
             }
-            Self::Lost { .. } => {
+            Self::Lost(_) => {
                 tally.losses = tally.losses.saturating_add(1);
                 match tally.losses < allowance.max_losses {
                     true => Next::Requeue,
@@ -113,6 +121,23 @@ impl Cause {
 }
 
 impl Tally {
+    /// Returns whether one more loss of its own fails the job.
+    pub(super) const fn is_last_chance(self, max_losses: u32) -> bool {
+        self.losses.saturating_add(1) >= max_losses
+    }
+
+    fn pays_for(self, company: Company, max_losses: u32) -> bool {
+        match company {
+            Company::Nothing => true,
+            // A bystander may be a new poison job. The benefit of that doubt must end, or a busy hub would never stop this one.
+            Company::Bystanders => {
+                !self.is_last_chance(max_losses)
+                    || self.shared_losses >= max_losses.saturating_mul(3)
+            }
+            Company::Suspects => false,
+        }
+    }
+
     /// Returns whether the job may be what kills its workers.
     pub(super) const fn is_suspect(self) -> bool {
         self.losses.saturating_add(self.shared_losses) >= SUSPICIOUS
@@ -149,13 +174,16 @@ mod tests {
     fn a_job_pays_only_for_its_own_behaviour() {
         let failed = Next::Finish(Verdict::Failed);
         let [first, second] = [1, 2].map(|secs| Next::Retry(Duration::from_secs(secs)));
-        let lost = |is_sole_suspect| Cause::Lost { is_sole_suspect };
         for (cause, expected) in [
             (Cause::Failed, [first, second, failed]),
             (Cause::TimedOut, [first, second, failed]),
             (Cause::Hopeless, [failed; 3]),
-            (lost(true), [Next::Requeue, failed, failed]),
-            (lost(false), [Next::Requeue; 3]),
+            (
+                Cause::Lost(Company::Nothing),
+                [Next::Requeue, failed, failed],
+            ),
+            (Cause::Lost(Company::Bystanders), [Next::Requeue; 3]),
+            (Cause::Lost(Company::Suspects), [Next::Requeue; 3]),
             (Cause::HandedOver, [Next::Requeue; 3]),
         ] {
             assert_eq!(repeat(cause, false), expected, "{cause:?}");

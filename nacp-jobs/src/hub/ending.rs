@@ -5,7 +5,7 @@ use nacp_proto::{AppId, Outcome, Payload, Response, Signal, Text};
 use sha2::{Digest as _, Sha256};
 
 use super::attempts::Channel;
-use super::blame::{self, Allowance, Cause, Next};
+use super::blame::{self, Allowance, Cause, Company, Next};
 use super::lifecycle::error_text;
 use super::state::State;
 use super::workers::Kind;
@@ -111,7 +111,8 @@ impl Hub {
         let Some(job) = self.catalog.get(id) else {
             return;
         };
-        self.scheduler.note_refusal(app, &job.record.name);
+        let is_full = answer.why() == Some("limit-reached");
+        self.scheduler.note_refusal(app, &job.record.name, is_full);
         let mut delay = None;
         if answer.why() == Some("forbidden") {
             tracing::warn!(job = %job.record.name, key = job.record.key.as_str(), worker = %app, "the worker does not let the hub start this job");
@@ -134,29 +135,32 @@ impl Hub {
     pub(super) fn weigh_suspects(&mut self, app: &AppId) {
         let mut ids = self.workers.attempts_of(app);
         ids.retain(|id| self.catalog.state(*id) != Some(State::Starting));
-        let is_suspect = |id: &&JobId| self.attempts.get(id).is_some_and(|it| it.claim.is_suspect);
-        let mut suspects = ids.iter().filter(is_suspect);
-        let sole = match (suspects.next(), suspects.next()) {
-            (Some(id), None) => Some(*id),
-            // An attempt that this hub has never seen may have been lost with a write of the store.
-            _ => ids.first().copied().filter(|id| {
-                ids.len() == 1 && self.attempts.get(id).is_some_and(|it| it.is_witnessed)
-            }),
-        };
-        for id in ids {
-            if let Some(attempt) = self.attempts.get_mut(&id) {
-                attempt.is_sole_suspect.get_or_insert(sole == Some(id));
-            }
+        let attempts = ids.iter().filter_map(|id| self.attempts.get(id));
+        let suspects = attempts.filter(|attempt| attempt.is_suspect).count();
+        for id in &ids {
+            let Some(attempt) = self.attempts.get_mut(id) else {
+                continue;
+            };
+            attempt.company.get_or_insert(match ids.len() {
+                // An attempt that this hub has never seen may have been lost with a write of the store.
+                1 if attempt.is_suspect || attempt.is_witnessed => Company::Nothing,
+                _ if attempt.is_suspect && suspects == 1 => Company::Bystanders,
+                _ => Company::Suspects,
+            });
         }
     }
 
     /// Ends an attempt of a lost worker, whose suspects have been [weighed](Self::weigh_suspects).
     pub(super) fn lose(&mut self, io: &mut Io, id: JobId, reason: &str) {
-        let is_sole_suspect =
-            self.attempts.get(&id).and_then(|it| it.is_sole_suspect) == Some(true);
+        let company = self.attempts.get(&id).and_then(|attempt| attempt.company);
         match self.catalog.state(id) {
             Some(State::Starting) => self.give_up(io, id, Cause::HandedOver, NOT_STARTED),
-            _ => self.give_up(io, id, Cause::Lost { is_sole_suspect }, reason),
+            _ => self.give_up(
+                io,
+                id,
+                Cause::Lost(company.unwrap_or(Company::Suspects)),
+                reason,
+            ),
         }
     }
 
@@ -186,12 +190,12 @@ impl Hub {
             self.store.after_commit(release);
         }
         let (cause, answer) = match cause {
-            Cause::Lost { .. } if job.state() != State::Stopping => (
+            Cause::Lost(_) if job.state() != State::Stopping => (
                 cause,
                 Failure::new(reason).of_kind(Failure::WORKER_LOST).failed(),
             ),
             // A stopping attempt had used up its time while its worker was well.
-            Cause::Lost { .. } | Cause::TimedOut => (Cause::TimedOut, failure::timed_out()),
+            Cause::Lost(_) | Cause::TimedOut => (Cause::TimedOut, failure::timed_out()),
             Cause::Succeeded
             | Cause::Aborted
             | Cause::Failed

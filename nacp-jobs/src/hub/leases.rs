@@ -10,6 +10,7 @@ use super::blame::Cause;
 use super::config::TICKS;
 use super::ending::NOT_STARTED;
 use super::record::job_of_attempt;
+use super::scheduler::Presence;
 use super::state::State;
 use super::workers::Kind;
 use super::{Commit, Hub};
@@ -23,6 +24,8 @@ use crate::wire::{self, Held, Lease, Leased};
 /// The slots of a worker that declares no limit, and the most of any worker.
 const DEFAULT_SLOTS: u64 = 256;
 const MAX_SLOTS: u64 = 4096;
+/// For so many milliseconds, other traffic stands in for a response to `NApp.lease`. A stuck worker may still send ACKs.
+const MAX_TRANSFER: u64 = 3_600_000;
 /// The most keys released in one request, and taken from one list.
 const MAX_RELEASED: usize = 2048;
 
@@ -44,6 +47,10 @@ impl Hub {
         worker.is_reachable = member.is_some();
         worker.via_gateway = member.map_or(worker.via_gateway, |(gateway, _)| gateway.is_some());
         worker.was_unreachable |= member.is_none();
+        if member.is_none() {
+            self.scheduler
+                .set_presence(app, Presence::Absent, self.clock.now(io));
+        }
         let offers = offers.into_iter().map(|entry| {
             let slots = entry.at_most.unwrap_or(DEFAULT_SLOTS).min(MAX_SLOTS);
             (entry.name.clone(), slots)
@@ -97,7 +104,8 @@ impl Hub {
             // Its response to `NApp.lease` may be waiting behind a large message, in either direction.
             let activity = io.node.activity(&app);
             let before = std::mem::replace(&mut worker.activity, activity);
-            if worker.lease.is_some() {
+            let waited = worker.asked_at.map(|at| self.clock.now(io) - at);
+            if waited.is_some_and(|waited| waited < MAX_TRANSFER) {
                 io.node.probe(io.now, &app);
                 if activity
                     .zip(before)
@@ -126,6 +134,7 @@ impl Hub {
             }
         }
         self.save_progress();
+        self.end_isolations(io);
         self.ticks = (self.ticks + 1) % TICKS;
         if self.ticks == 0 {
             self.save_run_time(io);
@@ -148,7 +157,8 @@ impl Hub {
             }
         }
         self.send_lease(io, app);
-        self.workers.update(app, &mut self.scheduler);
+        self.workers
+            .update(app, &mut self.scheduler, self.clock.now(io));
     }
 
     fn send_lease(&mut self, io: &mut Io, app: &AppId) {

@@ -86,13 +86,21 @@ impl Hub {
             return;
         };
         attempt.next_part = status.next_part.unwrap_or(attempt.next_part);
-        (attempt.is_witnessed, attempt.is_sole_suspect) = (true, None);
+        (attempt.is_witnessed, attempt.company) = (true, None);
+        // The time that its inputs took to arrive was not the handler's.
+        let has_arrived = attempt.claim.in_transit > 0;
+        if status.is_paused {
+            self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
+        }
         self.scheduler.deliver(&attempt.worker, &mut attempt.claim);
         if let Channel::Attached { is_accepted, .. } = &mut attempt.channel
             && !std::mem::replace(is_accepted, true)
             && self.mailboxes.contains_key(&id)
         {
             self.schedule(id);
+        }
+        if has_arrived {
+            self.restart_timeout(io, id);
         }
         if status.is_paused {
             self.apply(io, id, Input::Pause);

@@ -5,6 +5,7 @@ use nacp_proto::Payload;
 
 use super::attempts::Attempt;
 use super::record::Field;
+use super::state::State;
 use super::timeouts::STALL;
 use super::{Commit, Hub, Read};
 use crate::argument;
@@ -95,6 +96,7 @@ impl Hub {
             if checkpoint.is_some() {
                 (record.parts, record.losses, record.shared_losses) = (report.parts, 0, 0);
                 self.store.set(id, record, Field::Checkpoint, checkpoint);
+                attempt.is_suspect = false;
                 self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
             }
             attempt.is_progress_unsaved = false;
@@ -113,7 +115,7 @@ impl Hub {
         since: u64,
     ) {
         let waited = self.clock.now(io) - since;
-        if waited > STALL {
+        if waited > STALL && self.catalog.state(id) != Some(State::Stopping) {
             self.extend_timeout(io, id, waited);
         }
         let record = self.catalog.get(id).map(|job| &job.record);

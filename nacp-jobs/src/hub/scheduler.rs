@@ -17,6 +17,14 @@ pub(super) use lanes::Needs;
 /// A worker that has yet to receive so many bytes of its attempts gets no more.
 const WINDOW: u64 = 8 << 20;
 
+/// How long a healthy worker is waited for after it has gone, in milliseconds. It outlasts the longest reconnect delay.
+const RETURN_PERIOD: u64 = 5000;
+/// The most such workers remembered for one name. One is enough to hold a retry back.
+const MAX_EXPECTED: usize = 16;
+
+/// The longest wait for another attempt to end, in milliseconds. That attempt may itself be waiting for the queued job.
+pub(super) const MAX_WAIT: u64 = 600_000;
+
 /// How far a worker can be given attempts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Presence {
@@ -32,6 +40,8 @@ pub(super) enum Presence {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Claim {
     pub(super) is_suspect: bool,
+    /// Whether its worker gets no other attempt, so that the next loss is certainly its own.
+    pub(super) is_solitary: bool,
     /// The bytes of its inputs, until the worker has received them.
     pub(super) in_transit: u64,
 }
@@ -39,7 +49,10 @@ pub(super) struct Claim {
 #[derive(Debug, Default)]
 struct Member {
     presence: Presence,
+    /// When it last became present.
+    since: u64,
     suspects: u32,
+    solitary: u32,
     in_transit: u64,
     slots: BTreeMap<Text, Slots>,
 }
@@ -67,6 +80,8 @@ struct Name {
     /// The workers that are worth waiting for, and those of them that do not seem broken.
     able: BTreeSet<AppId>,
     healthy: BTreeSet<AppId>,
+    /// Healthy workers that may be about to reconnect, and until when. A broken one must not gain by reconnecting first.
+    expected: BTreeMap<AppId, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +93,22 @@ pub(super) struct Scheduler {
     in_transit: u64,
     /// The names whose next job waits until fewer bytes are in transit.
     starved: BTreeSet<Text>,
+}
+
+impl Name {
+    fn healthy(&self, now: u64) -> impl Iterator<Item = &AppId> {
+        let expected = self.expected.iter().filter(move |(_, until)| **until > now);
+        self.healthy.iter().chain(expected.map(|(app, _)| app))
+    }
+
+    fn expect(&mut self, app: &AppId, now: u64) {
+        if self.expected.len() >= MAX_EXPECTED {
+            self.expected.retain(|_, until| *until > now);
+        }
+        if self.expected.len() < MAX_EXPECTED {
+            self.expected.insert(app.clone(), now + RETURN_PERIOD);
+        }
+    }
 }
 
 impl Scheduler {
@@ -112,14 +143,12 @@ impl Scheduler {
         needs: &Needs,
         now: u64,
     ) -> Option<&'a AppId> {
-        let has_healthy = !entry.healthy.is_empty();
-        let mut alternatives = if has_healthy {
-            &entry.healthy
-        } else {
-            &entry.able
-        }
-        .iter();
-        let has_untried = alternatives.any(|app| !needs.failed_on.contains(app));
+        let is_untried = |app| !needs.failed_on.contains(app);
+        let has_healthy = entry.healthy(now).next().is_some();
+        let has_untried = match has_healthy {
+            true => entry.healthy(now).any(is_untried),
+            false => entry.able.iter().any(is_untried),
+        };
         let mut tried = None;
         for (_, app) in &entry.free {
             let member = self.members.get(app)?;
@@ -131,10 +160,12 @@ impl Scheduler {
             if is_resting || (needs.is_suspect && member.suspects > 0) {
                 continue;
             }
-            if !needs.failed_on.contains(app) {
+            if is_untried(app) {
                 return Some(app);
             }
-            if streak.is_empty() || !has_untried {
+            let has_waited =
+                !streak.is_long() && now >= member.since.max(streak.failed_at()) + MAX_WAIT;
+            if streak.is_proven() || !has_untried || has_waited {
                 tried = tried.or(Some(app));
             }
         }
@@ -155,10 +186,11 @@ impl Scheduler {
         let is_probe = self
             .names
             .get(name)
-            .is_some_and(|name| !name.healthy.is_empty());
+            .is_some_and(|name| name.healthy(now).next().is_some());
         self.in_transit += claim.in_transit;
         self.change(app, |member| {
             member.suspects += u32::from(claim.is_suspect);
+            member.solitary += u32::from(claim.is_solitary);
             member.in_transit += claim.in_transit;
             let slots = member.slots.entry(name.clone()).or_default();
             slots.used += 1;
@@ -178,10 +210,14 @@ impl Scheduler {
         }
     }
 
-    /// Notes that an attempt has made progress, so that another suspect may join it.
+    /// Lets any other job join an attempt at its worker.
     pub(super) fn acquit(&mut self, app: &AppId, claim: &mut Claim) {
         if std::mem::take(&mut claim.is_suspect) {
-            self.change(app, |member| member.suspects -= 1);
+            let was_solitary = std::mem::take(&mut claim.is_solitary);
+            self.change(app, |member| {
+                member.suspects -= 1;
+                member.solitary -= u32::from(was_solitary);
+            });
         }
     }
 
@@ -205,11 +241,11 @@ impl Scheduler {
         });
     }
 
-    /// Gives the worker no attempt of this name until the next tick.
-    pub(super) fn note_refusal(&mut self, app: &AppId, name: &Text) {
+    /// Gives the worker no attempt of this name until the next tick. One that is only full stays worth waiting for.
+    pub(super) fn note_refusal(&mut self, app: &AppId, name: &Text, is_full: bool) {
         self.change(app, |member| {
             if let Some(slots) = member.slots.get_mut(name) {
-                (slots.has_refused, slots.is_refusing) = (true, true);
+                (slots.has_refused, slots.is_refusing) = (true, !is_full);
             }
         });
     }
@@ -243,19 +279,34 @@ impl Scheduler {
         });
     }
 
-    pub(super) fn set_presence(&mut self, app: &AppId, presence: Presence) {
+    /// Waits briefly for a worker that served this name before the hub's start.
+    pub(super) fn expect(&mut self, app: &AppId, name: &Text, now: u64) {
+        self.names.entry(name.clone()).or_default().expect(app, now);
+    }
+
+    pub(super) fn set_presence(&mut self, app: &AppId, presence: Presence, now: u64) {
+        if presence == Presence::Absent {
+            let names = self.names.values_mut();
+            for name in names.filter(|name| name.healthy.contains(app)) {
+                name.expect(app, now);
+            }
+        }
         if self
             .members
             .get(app)
             .is_none_or(|member| member.presence != presence)
         {
-            self.change(app, |member| member.presence = presence);
+            self.change(app, |member| {
+                if std::mem::replace(&mut member.presence, presence) == Presence::Absent {
+                    member.since = now;
+                }
+            });
         }
     }
 
     /// Forgets a worker that has no attempts.
-    pub(super) fn forget(&mut self, app: &AppId) {
-        self.set_presence(app, Presence::Absent);
+    pub(super) fn forget(&mut self, app: &AppId, now: u64) {
+        self.set_presence(app, Presence::Absent, now);
         self.members.remove(app);
     }
 
@@ -263,7 +314,9 @@ impl Scheduler {
     fn change(&mut self, app: &AppId, change: impl FnOnce(&mut Member)) {
         let member = self.members.entry(app.clone()).or_default();
         change(member);
-        let has_room = member.presence == Presence::Ready && member.in_transit < WINDOW;
+        let has_room = member.presence == Presence::Ready
+            && member.in_transit < WINDOW
+            && member.solitary == 0;
         for (name, slots) in &mut member.slots {
             let entry = self.names.entry(name.clone()).or_default();
             let load = Some(slots.used + slots.stale)
@@ -277,6 +330,9 @@ impl Scheduler {
             let is_able =
                 member.presence != Presence::Absent && slots.limit > 0 && !slots.is_refusing;
             include(&mut entry.able, app, is_able);
+            if is_able {
+                entry.expected.remove(app);
+            }
             include(&mut entry.healthy, app, is_able && !slots.streak.is_long());
             if !entry.queue.is_empty() {
                 self.changed.insert(name.clone());

@@ -82,7 +82,9 @@ impl Hub {
             let due = self.attempts.get(&id).and_then(|attempt| attempt.due);
             match self.catalog.state(id) {
                 // Its checkpoints may be waiting for the store, and are committed first.
-                Some(State::Overdue) => self.store.after_commit(Commit::Overdue(id, number)),
+                Some(State::Overdue) if self.store.error().is_none() => {
+                    self.store.after_commit(Commit::Overdue(id, number))
+                }
                 Some(State::Stopping) if due.is_some_and(|due| due <= self.clock.now(io)) => {
                     tracing::warn!(worker = %app, "an attempt that timed out has not stopped within `stop_timeout`");
                     self.lingering.insert(id, app, 0);

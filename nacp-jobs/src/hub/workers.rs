@@ -142,15 +142,15 @@ impl Workers {
     }
 
     /// Passes a worker's changes on to the scheduler, and forgets a worker that has left.
-    pub(super) fn update(&mut self, app: &AppId, scheduler: &mut Scheduler) {
+    pub(super) fn update(&mut self, app: &AppId, scheduler: &mut Scheduler, now: u64) {
         self.changed.remove(app);
         match self.all.get(app) {
             Some(worker) if worker.is_reachable || !worker.attempts.is_empty() => {
-                scheduler.set_presence(app, worker.presence());
+                scheduler.set_presence(app, worker.presence(), now);
             }
             Some(_) | None => {
                 self.all.remove(app);
-                scheduler.forget(app);
+                scheduler.forget(app, now);
             }
         }
     }

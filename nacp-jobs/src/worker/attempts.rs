@@ -121,10 +121,15 @@ impl Worker {
 
     pub(crate) fn handle_hub_silent(&mut self, io: &mut Io, hub: &AppId) {
         let silence = self.hubs.silence.remove(hub);
-        io.node.probe(io.now, hub);
-        // The lease request waits behind a large message, and only the probes tell the hub that this is arriving.
-        if let Some((_, interval)) = silence.filter(|_| io.node.is_receiving(io.now, hub)) {
-            self.await_lease(io, hub, interval);
+        match silence.filter(|_| io.node.is_receiving(io.now, hub)) {
+            // The lease request waits behind a large message, and only probes tell the hub that this is arriving.
+            Some((_, interval)) => {
+                io.node.probe(io.now, hub);
+                self.await_lease(io, hub, interval);
+            }
+            // This one has an ACK timeout, which detects a frozen hub.
+            None if io.is_online(hub) => io.probe(hub),
+            None => {}
         }
     }
 

@@ -62,7 +62,9 @@ impl UnsentLog {
         let is_urgent = has_ended || is_long || !self.takes_drafts;
         match self.deadline() {
             Some(at) if is_urgent || at <= now => Some(Due::Report),
-            _ if !self.is_changed || has_ended => None,
+            _ if !self.is_changed => None,
+            // The hub would otherwise keep a redrawn line that has been erased.
+            _ if has_ended => self.has_reported.then_some(Due::Report),
             _ if self.takes_drafts => Some(Due::Draft),
             // Only a response tells whether the hub shows a redrawn line.
             _ => (!self.has_reported).then_some(Due::Report),

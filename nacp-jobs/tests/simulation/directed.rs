@@ -25,6 +25,7 @@ fn cluster(workers: usize) -> Scenario {
     config.keep_results = Duration::from_secs(20);
     let cluster = Cluster {
         hub: None,
+        bandwidth: None,
         callers: &CALLERS[..2],
         workers: &WORKERS[..workers],
         stored: &WORKERS,
@@ -56,6 +57,7 @@ fn with_hub() -> Scenario {
         hosts: &HUBS[..1],
         config,
         plain: None,
+        broken: None,
     });
     (scenario.cluster.stored, scenario.cluster.heartbeat) = (&[], Some(5000));
     scenario

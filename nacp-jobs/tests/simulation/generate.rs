@@ -34,7 +34,7 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
         add_work(rng, &mut scenario, index as usize, at);
     }
     match faults {
-        Faults::None | Faults::Poison => {}
+        Faults::None | Faults::Poison | Faults::Rewind => {}
         Faults::Brief => add_brief_faults(rng, &mut scenario),
         Faults::Severe => add_severe_faults(rng, &mut scenario),
     }
@@ -65,6 +65,7 @@ fn cluster(rng: &mut Rng, faults: Faults) -> Cluster {
     let gateways = &GATEWAYS[..rng.pick(&[0, 0, 0, 1, 1, 2])];
     Cluster {
         hub: None,
+        bandwidth: None,
         callers: &CALLERS[..rng.pick(&[1, 2, 2, 3])],
         workers,
         stored: if faults != Faults::Poison && rng.one_in(4) {

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use nacp_jobs::{Failure, Interrupted, Outcome};
+use nacp_jobs::{Failure, Interrupted, JobStage, Outcome};
 use nacp_link::{LinkState, Undelivered};
-use nacp_proto::MessageId;
+use nacp_proto::{MessageId, Payload};
 
 use crate::scenario::{Action, Boundary, Host, Key};
 use crate::stored::Record;
@@ -59,6 +59,12 @@ pub(crate) enum Fact {
         missed: Option<u64>,
         is_repeat: bool,
     },
+    Created {
+        call: usize,
+        is_created: bool,
+    },
+    /// An operator's abort of the job with this key has been answered with its outcome.
+    Steered(String, JobStage),
     AbortConfirmed {
         call: usize,
     },
@@ -141,6 +147,12 @@ pub(crate) enum Reply {
     NoWorker,
 }
 
+/// Returns the run that a result names. A large result is an array that starts with it.
+pub(crate) fn run_of(result: &Payload) -> Option<usize> {
+    let first = result.items().next();
+    first.as_ref().unwrap_or(result).decode().ok()
+}
+
 impl Reply {
     pub(crate) fn of(outcome: &Outcome) -> Self {
         match outcome {
@@ -162,7 +174,7 @@ impl Reply {
                     _ => Self::error(why),
                 }
             }
-            Outcome::Response { payload, .. } => Self::Ok(payload.decode().unwrap()),
+            Outcome::Response { payload, .. } => Self::Ok(run_of(payload).unwrap()),
             Outcome::Unanswered(reason) => Self::Unanswered(*reason),
             Outcome::NoWorker => Self::NoWorker,
             other => panic!("unknown outcome: {other:?}"),

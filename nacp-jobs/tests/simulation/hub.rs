@@ -1,18 +1,29 @@
 //! The simulation with a hub between the callers and the workers (specification, section 16).
 
+mod fairness;
 mod format;
 mod generate;
+mod hardships;
 mod oracle;
+mod rewinds;
 
 use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage};
 use nacp_proto::{Headers, Payload};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::history::Fact;
+use crate::history::{Entry, Fact, run_of};
+use crate::scenario::{Action, Faults, Scenario};
 use crate::stored::Entries;
 pub(crate) use generate::scenario;
-pub(crate) use oracle::check;
+
+pub(crate) fn check(scenario: &Scenario, history: &[Entry]) {
+    if scenario.faults == Faults::Rewind {
+        return rewinds::check(scenario, history);
+    }
+    oracle::check(scenario, history);
+    fairness::check(scenario, history);
+}
 
 /// A job as it is in the hub's store.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -26,6 +37,13 @@ pub(crate) struct Stored {
     #[serde(default)]
     is_aborted: bool,
     pause: Option<bool>,
+    since: u64,
+    at: Option<u64>,
+    #[serde(default)]
+    failures: u32,
+    #[serde(default)]
+    shared_losses: u32,
+    chunks: Option<(u8, u32)>,
     /// The call that created it, until it has succeeded.
     #[serde(skip)]
     pub(crate) call: Option<usize>,
@@ -48,10 +66,10 @@ impl Stored {
         Some(Self {
             call: decode::<Headers>(value(1)).map(|headers| headers["call"].parse().unwrap()),
             checkpoint: decode(value(2)),
-            result: decode(value(3)),
-            log: decode::<Log>(value(4))
-                .map(|log| log.text)
-                .unwrap_or_default(),
+            result: decode::<Payload>(value(3)).and_then(|result| run_of(&result)),
+            log: (4..=68)
+                .map_while(|field| Some(decode::<Log>(value(field))?.text))
+                .collect(),
             ..decode(entries.get(&[b"HR", &job.to_be_bytes()[..]].concat()))?
         })
     }
@@ -92,6 +110,23 @@ fn every_seed_keeps_the_invariants_of_a_hub() {
             ),
             ("a resumed attempt", |fact| {
                 matches!(fact, Fact::Started { step: 1.., .. })
+            }),
+            (
+                "an appended log",
+                |fact| matches!(fact, Fact::HubStored(_, Some(job)) if job.chunks.is_some()),
+            ),
+            (
+                "a shared loss",
+                |fact| matches!(fact, Fact::HubStored(_, Some(job)) if job.shared_losses > 1),
+            ),
+            ("a rewind", |fact| {
+                matches!(fact, Fact::Did(Action::Rewind { .. }))
+            }),
+            ("an abort that wins", |fact| {
+                matches!(fact, Fact::Steered(_, JobStage::Aborted))
+            }),
+            ("an abort that loses", |fact| {
+                matches!(fact, Fact::Steered(_, JobStage::Succeeded))
             }),
             ("input", |fact| matches!(fact, Fact::Input { .. })),
             ("a fenced write", |fact| *fact == Fact::Fenced),

@@ -8,6 +8,8 @@ pub(crate) type Host = &'static str;
 pub(crate) type Key = &'static str;
 
 pub(crate) const CALLERS: [Host; 3] = ["caller/a", "caller/b", "caller/c"];
+/// May watch jobs but not control them.
+pub(crate) const WATCHER: Host = "caller/watcher";
 pub(crate) const WORKERS: [Host; 3] = ["worker/a", "worker/b", "worker/c"];
 pub(crate) const GATEWAYS: [Host; 2] = ["gateway/a", "gateway/b"];
 /// Both have the app id and the store of the first.
@@ -36,6 +38,8 @@ pub(crate) enum Faults {
     Brief,
     /// One job crashes its worker, and nothing else fails.
     Poison,
+    /// The hub's store goes back in time, and nothing else fails.
+    Rewind,
     Severe,
 }
 
@@ -51,6 +55,8 @@ pub(crate) struct Cluster {
     pub(crate) slots: Option<usize>,
     pub(crate) config: Config,
     pub(crate) max_latency: u64,
+    /// The bytes per millisecond of each worker's connections.
+    pub(crate) bandwidth: Option<u64>,
     pub(crate) max_write_time: u64,
     pub(crate) grace: u64,
     pub(crate) heartbeat: Option<u64>,
@@ -64,6 +70,8 @@ pub(crate) struct HubSetup {
     pub(crate) config: HubConfig,
     /// A worker that refuses `NApp.attempt`.
     pub(crate) plain: Option<Host>,
+    /// A worker on which every attempt fails.
+    pub(crate) broken: Option<Host>,
 }
 
 pub(crate) fn app_of(host: Host) -> Host {
@@ -116,6 +124,10 @@ pub(crate) enum Quirk {
     RespondsEarly,
     /// Returns a result that no disk takes.
     Oversized,
+    /// Logs enough for a hub to append to its log.
+    Chatty,
+    /// Has an argument and a result that outlast a lease on a slow link.
+    Large,
     /// Crashes the process after its first step.
     Poison,
 }
@@ -199,6 +211,14 @@ pub(crate) enum Action {
     },
     /// Adds a damaged copy of a record to the store, and crashes.
     Damage,
+    /// Crashes the hub, and undoes the last commits of its store.
+    Rewind {
+        commits: usize,
+    },
+    /// As the hub's operator, aborts one of its unfinished jobs.
+    Steer {
+        nth: usize,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

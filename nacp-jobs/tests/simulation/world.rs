@@ -39,6 +39,8 @@ struct Env {
     events: BTreeMap<(u64, u32), (Host, Event)>,
     machines: BTreeMap<Host, Machine>,
     active_hub: Host,
+    /// What the hub's store held before each commit, if it may be rewound.
+    backups: Vec<Entries>,
     network: Network,
     history: Vec<Entry>,
 }
@@ -76,6 +78,7 @@ impl World {
                 .map(|host| (*host, Machine::default()))
                 .collect(),
             active_hub: HUBS[0],
+            backups: Vec::new(),
             network: Network::default(),
             history: Vec::new(),
             scenario,

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nacp::{AttemptEnd, JobRecord, RequestError};
+use nacp::{AttemptEnd, AttemptInfo, JobRecord, RequestError};
 
-use super::history::{Event, STEPS, Trail, fails};
+use super::history::{BROKEN, Event, SLOW, STEPS, Trail, fails, is_large};
 
 struct Attempt {
     start: Trail,
@@ -57,7 +57,11 @@ impl Oracle {
         records: &[JobRecord],
     ) -> BTreeMap<&'static str, usize> {
         assert_eq!(records.len(), outcomes.len());
-        let mut counts = BTreeMap::from([("resumed after a loss", 0)]);
+        let mut counts = BTreeMap::from([
+            ("resumed after a loss", 0),
+            ("failed on the broken worker", 0),
+            ("succeeded after a slow transfer", 0),
+        ]);
         for (job, (outcome, record)) in outcomes.iter().zip(records).enumerate() {
             let attempts = &self.jobs[&job];
             // This also fails if the hub confirmed a checkpoint of a superseded attempt.
@@ -73,13 +77,28 @@ impl Oracle {
             let (&number, last) = attempts.last_key_value().unwrap();
             assert_eq!(last.committed.len(), STEPS, "job {job}: {outcome:?}");
             let trail = [&last.committed[..], &[number]].concat();
+            let is_broken = |it: &&AttemptInfo| {
+                it.worker.as_str() == BROKEN && it.end == Some(AttemptEnd::Failed)
+            };
+            let broken = record.attempts.iter().filter(is_broken).count();
+            assert!(broken <= 1, "{record:?}");
+            *counts.entry("failed on the broken worker").or_default() += broken;
+            let final_worker = record.attempts.last().unwrap().worker.as_str();
+            *counts.entry("succeeded after a slow transfer").or_default() +=
+                usize::from(final_worker == SLOW && is_large(job));
             let (expected, verdicts) = if fails(job) {
-                (
-                    Err(Some(format!("{trail:?}"))),
-                    &[AttemptEnd::Failed; 2][..],
-                )
+                // Its own failure comes first or second.
+                let error = if final_worker == BROKEN {
+                    BROKEN.to_owned()
+                } else {
+                    format!("{trail:?}")
+                };
+                (Err(Some(error)), &[AttemptEnd::Failed; 2][..])
             } else {
-                (Ok(trail), &[AttemptEnd::Succeeded][..])
+                (
+                    Ok(trail),
+                    &[AttemptEnd::Failed, AttemptEnd::Succeeded][1 - broken..],
+                )
             };
             assert_eq!(
                 outcome.clone().map_err(|error| error.remote_error()),

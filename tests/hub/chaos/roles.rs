@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::history::{Event, Position, STEPS, Trail, fails};
+use super::history::{BROKEN, Event, Position, SLOW, STEPS, Trail, fails, is_large};
+use super::slow_link;
 use crate::cluster::{Outcome, secs, within};
 
 pub(super) const NAME: &str = "NACP_CHAOS_NAME";
@@ -20,6 +21,8 @@ pub(super) const HUBS: [&str; 2] = ["hub-a", "hub-b"];
 #[derive(Serialize, Deserialize)]
 pub(super) enum Order {
     Worker,
+    BrokenWorker,
+    SlowWorker,
     FileHub,
     PostgresHub(String),
 }
@@ -89,6 +92,14 @@ async fn subprocess_main() -> Outcome {
     let hub = builder("hub").listen(address(&folder, &name));
     let app = match order {
         Order::Worker => connect(builder(&name).job("work", work).at_most(6), &folder).await,
+        Order::BrokenWorker => {
+            let fail = async |_: JobContext, _: usize| Err::<(), _>(HandlerError::failed(BROKEN));
+            connect(builder(&name).job("work", fail).at_most(6), &folder).await
+        }
+        Order::SlowWorker => {
+            let relays = slow_link::start(&folder)?;
+            connect(builder(&name).job("work", work).at_most(2), &relays).await
+        }
         Order::FileHub => {
             hub.hub(JobStore::open(folder.join("jobs.redb"))?, config)
                 .start()
@@ -140,6 +151,10 @@ async fn work(ctx: JobContext, job: usize) -> Result<Trail, HandlerError> {
         at.trail.push(at.attempt);
         ctx.checkpoint(&at.trail).await?;
         Event::Checkpointed(at.clone()).write(stdout());
+    }
+    if at.worker == SLOW && is_large(job) {
+        // The result waits behind it.
+        ctx.progress(&"x".repeat(slow_link::bytes_in(Pace::from_environment().lease * 3 / 2)))?;
     }
     at.trail.push(at.attempt);
     if fails(job) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
-use super::history::Event;
+use super::history::{BROKEN, Event, SLOW};
 use super::process::Process;
 use super::recorder::History;
 use super::roles::{HUBS, Order, Pace};
@@ -37,6 +37,8 @@ pub(super) struct Supervisor {
     /// The first is the next to suffer a fault.
     workers: VecDeque<(String, Process)>,
     workers_started: usize,
+    /// The broken worker and the slow one, which suffer no other fault.
+    impaired: Vec<Process>,
     server: Option<Server>,
     pub(super) slowest_takeover: Duration,
 }
@@ -69,6 +71,7 @@ impl Supervisor {
             hubs: BTreeMap::new(),
             workers: VecDeque::new(),
             workers_started: 0,
+            impaired: Vec::new(),
             server,
             slowest_takeover: Duration::ZERO,
         };
@@ -77,6 +80,16 @@ impl Supervisor {
             .await;
         this.replace_workers();
         this
+    }
+
+    /// Adds the broken and the slow worker. A hub can tell a broken worker only once it has seen a healthy one.
+    pub(super) async fn add_impaired_workers(&mut self) {
+        self.progress().await;
+        let orders = [(BROKEN, Order::BrokenWorker), (SLOW, Order::SlowWorker)];
+        self.impaired = orders
+            .iter()
+            .map(|(name, order)| self.spawn(name, order))
+            .collect();
     }
 
     pub(super) fn faults(&self) -> Vec<Fault> {

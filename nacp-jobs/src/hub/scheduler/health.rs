@@ -15,13 +15,20 @@ const MAX_INTERVAL: u64 = 600_000;
 pub(super) struct Streak {
     /// The numbers of its first [`SEVERAL`] jobs, which may have been deleted since.
     jobs: Vec<u64>,
+    has_succeeded: bool,
+    failed_at: u64,
     interval: u64,
     probe_at: u64,
 }
 
 impl Streak {
-    pub(super) const fn is_empty(&self) -> bool {
-        self.jobs.is_empty()
+    /// Returns whether the worker's last attempt has succeeded. One that has just connected may have been failing before.
+    pub(super) const fn is_proven(&self) -> bool {
+        self.has_succeeded && self.jobs.is_empty()
+    }
+
+    pub(super) const fn failed_at(&self) -> u64 {
+        self.failed_at
     }
 
     pub(super) const fn is_long(&self) -> bool {
@@ -34,8 +41,14 @@ impl Streak {
 
     /// Returns whether the streak has become long.
     pub(super) fn note(&mut self, job: JobId, evidence: Evidence, now: u64) -> bool {
+        if evidence == Evidence::Failure {
+            self.failed_at = now;
+        }
         match evidence {
-            Evidence::Success => self.jobs.clear(),
+            Evidence::Success => {
+                self.jobs.clear();
+                self.has_succeeded = true;
+            }
             Evidence::Failure if !self.is_long() && !self.jobs.contains(&job.0) => {
                 self.jobs.push(job.0);
                 (self.interval, self.probe_at) = (FIRST_INTERVAL, now + FIRST_INTERVAL);

@@ -38,6 +38,7 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
     cluster.hub = Some(HubSetup {
         config,
         hosts,
+        broken: None,
         plain: (is_severe && rng.one_in(5)).then_some(WORKERS[0]),
     });
     (cluster.stored, cluster.heartbeat) = (&[], Some(5000));
@@ -84,6 +85,7 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
     if is_severe && rng.one_in(2) {
         outlast_lease(&mut scenario, rng, lease);
     }
+    super::hardships::add(&mut scenario, rng);
     scenario.actions.sort_by_key(|(at, ..)| *at);
     scenario
 }

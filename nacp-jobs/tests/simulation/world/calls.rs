@@ -9,15 +9,24 @@ use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 use super::Env;
 use super::process::{Input, Process, Waiter};
 use crate::history::{Fact, Reply};
-use crate::scenario::{ABILITY, Action, Command, Scenario};
+use crate::scenario::{ABILITY, Action, Command, Quirk, Scenario};
 
 /// Returns the call that a request belongs to.
 pub(super) fn call_of(headers: &Headers) -> usize {
     headers["call"].parse().unwrap()
 }
 
+/// Pads a value to the size of [`Quirk::Large`].
+pub(super) fn large(value: usize) -> Payload {
+    Payload::new(&(value, "x".repeat(60_000))).unwrap()
+}
+
 /// Encodes `{w: work, f: 30}` in one of three equivalent ways.
-pub(super) fn argument(work: usize, call: usize) -> Payload {
+pub(super) fn argument(scenario: &Scenario, call: usize) -> Payload {
+    let work = scenario.calls[call].work;
+    if scenario.works[work].quirk == Some(Quirk::Large) {
+        return large(work);
+    }
     let cbor = match call % 3 {
         0 => format!("a2617718{work:02x}6166181e"),
         1 => format!("a26166f94f80617718{work:02x}"),
@@ -31,7 +40,7 @@ fn submission(scenario: &Scenario, index: usize) -> Submission {
     let work = scenario.works[call.work];
     let (target, payload) = match call.is_join {
         true => (wire::JOIN, Payload::new(work.name).unwrap()),
-        false => (work.name, argument(call.work, index)),
+        false => (work.name, argument(scenario, index)),
     };
     let mut submission = Submission::new(Request {
         to: AppId::new(call.worker.unwrap_or(call.caller)).unwrap(),
@@ -126,6 +135,10 @@ impl Process {
                 is_accepted: true,
                 ..
             } => Fact::Accepted { call: index(call) },
+            Effect::Created { call, is_created } => Fact::Created {
+                call: index(call),
+                is_created,
+            },
             Effect::Part {
                 call,
                 part,

@@ -7,7 +7,7 @@ use nacp_jobs::{Change, Endpoint};
 use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::history::Fact;
-use crate::scenario::{Boundary, DAMAGED, HUBS, Host, app_of};
+use crate::scenario::{Boundary, DAMAGED, Faults, HUBS, Host, app_of};
 use crate::stored::{self, ARGUMENT, Entries, RESULT, UPTIME};
 
 /// A write with a longer value fails.
@@ -83,6 +83,9 @@ impl Process {
 
 impl Env {
     fn commit(&mut self, host: Host, changes: &[Change]) {
+        if self.scenario.faults == Faults::Rewind {
+            self.backups.push(self.machines[host].disk.entries.clone());
+        }
         let entries = &mut self.machine(host).disk.entries;
         for (key, value) in changes {
             match value {

@@ -18,6 +18,8 @@ impl World {
         match action {
             Action::Call(..) => {}
             Action::Damage => self.act(host, Action::Crash { time: 100 }),
+            Action::Rewind { commits } => self.rewind(commits),
+            Action::Steer { nth } => self.steer(nth),
             Action::Crash { time } => {
                 self.with(host, |process, _| process.exit = Some((time, None)))
             }

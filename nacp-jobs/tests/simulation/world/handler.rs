@@ -7,7 +7,7 @@ use nacp_link::{Answer, Requested};
 use nacp_proto::{MessageId, Payload, Signal};
 
 use super::Env;
-use super::calls::{argument, call_of};
+use super::calls::{argument, call_of, large};
 use super::disk::MAX_VALUE;
 use super::process::{Input, Process, Waiter};
 use crate::history::{End, Fact};
@@ -138,7 +138,7 @@ impl Process {
                 },
                 &start.argument
             ),
-            (work.key, &argument(index, call)),
+            (work.key, &argument(&env.scenario, call)),
             "15.7.10 a job starts with wrong data"
         );
         let busy = self
@@ -162,8 +162,12 @@ impl Process {
         let earlier = env.history.iter().filter(
             |entry| matches!(entry.fact, Fact::Started { call, .. } if calls[call].work == index),
         );
+        let hub = env.scenario.cluster.hub.as_ref();
         let program = match self.is_bad_release {
             true => [Operation::Return(End::Undecodable)].into(),
+            false if hub.is_some_and(|hub| hub.broken == Some(self.host)) => {
+                [Operation::Return(End::Failed)].into()
+            }
             false => program(&work, step, earlier.count()),
         };
         if self.is_bad_release && step > 0 {
@@ -208,6 +212,10 @@ impl Process {
             *run.current.insert(run.program.pop_front().unwrap()),
         );
         if env.scenario.cluster.hub.is_some() && operation != Operation::PausePoint {
+            if run.work.quirk == Some(Quirk::Chatty) {
+                let line = format!("{name} {} {}\n", run.program.len(), ".".repeat(1500));
+                self.endpoint.log(now, id, &line);
+            }
             self.endpoint.log(
                 now,
                 id,
@@ -259,6 +267,7 @@ impl Process {
                     Some(Quirk::Oversized) => {
                         Answer::ok(Payload::new(&"x".repeat(MAX_VALUE)).unwrap())
                     }
+                    Some(Quirk::Large) if end == End::Succeeded => Answer::ok(large(name)),
                     _ => answer(name, end),
                 };
                 env.record(self.host, Fact::Ended { run: name, end });

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use nacp_jobs::wire::Control;
 use nacp_jobs::{Change, HubIndex, JobStage, Start};
 use nacp_proto::Signal;
 
-use super::process::{Input, Process};
+use super::process::{Input, Process, Waiter};
 use super::{Env, Event, World};
 use crate::history::Fact;
 use crate::hub::{Stored, job_of};
@@ -34,6 +35,27 @@ impl World {
         }
         self.env.active_hub = host;
         true
+    }
+
+    pub(super) fn rewind(&mut self, commits: usize) {
+        self.with(self.env.active_hub, |process, _| process.fence());
+        let kept = self.env.backups.len().saturating_sub(commits);
+        if let Some(backup) = self.env.backups.split_off(kept).into_iter().next() {
+            *self.store(HUBS[0]) = backup;
+        }
+    }
+
+    pub(super) fn steer(&mut self, nth: usize) {
+        let hub = self.env.active_hub;
+        let jobs = self.jobs(hub);
+        let Some(job) = jobs.get(nth % jobs.len().max(1)) else {
+            return;
+        };
+        self.with(hub, |process, env| {
+            let token = process.token(Waiter::Steer(job.key.clone().unwrap()));
+            let control = Control::with_outcome(&job.id, None, Signal::Abort);
+            process.endpoint.control_with(env.now(), &control, token);
+        });
     }
 
     /// Resumes paused jobs, and aborts those whose parts have no reader left.

@@ -10,7 +10,7 @@ use super::calls::call_of;
 use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::history::Fact;
-use crate::scenario::{Host, app_of};
+use crate::scenario::{Host, WORKERS, app_of};
 
 #[derive(Default)]
 pub(super) struct Network {
@@ -27,9 +27,14 @@ struct Socket {
     peer: Option<PeerId>,
     is_closed: bool,
     sent: Accepted,
+    /// Until when a slow connection is sending.
+    busy_until: u64,
     /// Messages with their arrival times. `None` ends the stream.
     inbox: VecDeque<(u64, Option<Encoded>)>,
 }
+
+/// The interval at which the parts of a message arrive on a slow connection.
+const CHUNK_TIME: u64 = 100;
 
 impl Network {
     fn blocked_until(&self, a: Host, b: Host) -> u64 {
@@ -92,13 +97,30 @@ impl Env {
     }
 
     fn send(&mut self, from: usize, message: Option<Encoded>) {
+        let sent_at = self.network.sockets[from].busy_until.max(self.at);
         let to = &mut self.network.sockets[from ^ 1];
         let (host, last) = (to.host, to.inbox.back().map_or(0, |(at, _)| *at));
-        let arrival = last.max(self.at + self.rng.range(1..=self.scenario.cluster.max_latency));
+        let arrival = last.max(sent_at + self.rng.range(1..=self.scenario.cluster.max_latency));
         to.inbox.push_back((arrival, message));
         if arrival > last {
             self.wake(arrival - self.at, host, Input::Read(from ^ 1));
         }
+    }
+
+    /// Occupies a slow connection with a message, which nothing overtakes. Returns the time until it has been sent.
+    fn occupy(&mut self, from: usize, bytes: usize) -> u64 {
+        let (a, b) = self.network.hosts(from);
+        let is_slow = WORKERS.contains(&a) || WORKERS.contains(&b);
+        let Some(bandwidth) = self.scenario.cluster.bandwidth.filter(|_| is_slow) else {
+            return 0;
+        };
+        let start = self.network.sockets[from].busy_until.max(self.at);
+        let end = start + bytes as u64 / bandwidth;
+        for at in (start..end).step_by(CHUNK_TIME as usize).skip(1) {
+            self.wake(at - self.at, b, Input::Progress(from ^ 1));
+        }
+        self.network.sockets[from].busy_until = end;
+        end - self.at
     }
 
     fn is_reachable(&self, host: Host, target: Host) -> bool {
@@ -172,9 +194,14 @@ impl Process {
                     let Some(&socket) = self.sockets.get(&peer) else {
                         continue;
                     };
+                    let time = env.occupy(socket, encoded.len());
                     env.send(socket, Some(encoded));
                     env.network.sockets[socket].sent.count(lane);
-                    node.handle_accepted(env.now(), peer, env.network.sockets[socket].sent);
+                    let sent = env.network.sockets[socket].sent;
+                    match time {
+                        0 => node.handle_accepted(env.now(), peer, sent),
+                        _ => env.wake(time, self.host, Input::Accepted(peer, sent)),
+                    }
                 }
                 Transmit::Close { peer, .. } => self
                     .sockets
@@ -183,6 +210,13 @@ impl Process {
                     .for_each(|socket| env.close(socket)),
                 _ => {}
             }
+        }
+    }
+
+    pub(super) fn read_part(&mut self, env: &Env, index: usize) {
+        let socket = &env.network.sockets[index];
+        if let Some(peer) = socket.peer.filter(|_| !socket.is_closed) {
+            self.endpoint.node_mut().handle_progress(env.now(), peer);
         }
     }
 

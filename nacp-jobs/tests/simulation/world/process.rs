@@ -4,14 +4,18 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use nacp_jobs::wire::Control;
 use nacp_jobs::{CallId, Change, Effect, Endpoint, RunId};
-use nacp_link::{Config, DialId, Event, Node, PeerId, Rights, RunningId, Settlement, Token, Wish};
-use nacp_proto::{AppId, Decl, Entry};
+use nacp_link::{
+    Config, DialId, Event, JobAccess, JobAction, Node, PeerId, Rights, RunningId, Settlement,
+    Token, Wish,
+};
+use nacp_proto::{Accepted, AppId, Decl, Entry};
 
 use super::handler::Run;
 use super::{Env, known_key};
 use crate::history::Fact;
-use crate::scenario::{ABILITY, Boundary, GATEWAYS, Host, JOBS, WORKERS, app_of};
+use crate::scenario::{ABILITY, Boundary, GATEWAYS, HUBS, Host, JOBS, WATCHER, WORKERS, app_of};
 
 /// How long each phase of a graceful shutdown may take.
 const SHUTDOWN_TIMEOUT: u64 = 500;
@@ -40,6 +44,9 @@ pub(super) struct Process {
 pub(super) enum Input {
     Dial(Host),
     Read(usize),
+    /// A slow connection has taken so many messages, or brought a part of one.
+    Accepted(PeerId, Accepted),
+    Progress(usize),
     Written(Vec<Change>),
     Loaded(Vec<Vec<u8>>),
     Fenced,
@@ -62,6 +69,8 @@ pub(super) enum Waiter {
     Run(RunId),
     Abort(usize),
     Signal,
+    /// With the key of the job.
+    Steer(String),
     Shutdown(Shutdown),
 }
 
@@ -154,6 +163,12 @@ impl Process {
         match input {
             Input::Dial(target) => self.dial(env, target),
             Input::Read(socket) => self.read(env, socket),
+            Input::Accepted(peer, sent) => {
+                self.endpoint
+                    .node_mut()
+                    .handle_accepted(env.now(), peer, sent)
+            }
+            Input::Progress(socket) => self.read_part(env, socket),
             Input::Written(changes) => self.complete_write(env, &changes),
             Input::Loaded(keys) => self.complete_read(env, &keys),
             Input::Fenced => self.fence(),
@@ -219,7 +234,14 @@ impl Process {
                 self.host,
                 Fact::Link(env.host(change.app.as_str()), change.state),
             ),
-            Effect::Controlled { token, .. } => self.settle(env, token, true),
+            Effect::Controlled { token, answer } => {
+                if let Some(Waiter::Steer(key)) = self.waiters.get(&token.0)
+                    && let Some(stage) = answer.result().and_then(Control::outcome)
+                {
+                    env.record(self.host, Fact::Steered(key.clone(), stage));
+                }
+                self.settle(env, token, true);
+            }
             Effect::HubRead(keys) => {
                 let time = env.rng.range(0..=env.scenario.cluster.max_write_time);
                 env.wake(time, self.host, Input::Loaded(keys));
@@ -245,13 +267,41 @@ impl Process {
         {
             Waiter::Run(run) => self.complete_operation(env, run, is_ok),
             Waiter::Abort(call) if is_ok => env.record(self.host, Fact::AbortConfirmed { call }),
-            Waiter::Abort(_) | Waiter::Signal => {}
+            Waiter::Abort(_) | Waiter::Signal | Waiter::Steer(_) => {}
             Waiter::Shutdown(phase) => env.wake(0, self.host, Input::Shutdown(phase)),
         }
     }
 }
 
+/// Allows everything, except that [`WATCHER`] only watches. At a worker, each app has a credential of its own.
+struct Permissions {
+    is_hub: bool,
+}
+
+impl Rights for Permissions {
+    fn allow(&self, _: &AppId, _: Wish<'_>) -> bool {
+        true
+    }
+
+    fn allow_offer(&self, _: &AppId, _: &str) -> Option<bool> {
+        Some(true)
+    }
+
+    fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
+        Some(app.as_str() != WATCHER || access.action == JobAction::Watch)
+    }
+
+    fn principal(&self, app: &AppId) -> Option<AppId> {
+        (!self.is_hub).then(|| app.clone())
+    }
+}
+
 fn rights(env: &Env, host: Host) -> Option<Arc<dyn Rights>> {
+    let (cluster, is_hub) = (&env.scenario.cluster, HUBS.contains(&host));
+    let has_shares = cluster.config.max_results < nacp_jobs::Config::default().max_results;
+    if has_shares || (is_hub && cluster.callers.contains(&WATCHER)) {
+        return Some(Arc::new(Permissions { is_hub }));
+    }
     env.scenario
         .cluster
         .hub
