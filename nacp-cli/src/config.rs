@@ -14,8 +14,8 @@ use serde::{Deserialize, Deserializer, de};
 use crate::args::{TlsArgs, duration};
 use crate::escape::escaped;
 use crate::failure::Failure;
-use crate::service::from_toml;
 use crate::target::Target;
+use crate::toml_text::from_toml;
 
 pub(crate) use secret::Secret;
 

@@ -25,7 +25,9 @@ mod run;
 #[cfg(test)]
 mod scaling;
 mod service;
+mod store_file;
 mod target;
+mod toml_text;
 mod usage;
 mod value;
 

@@ -2,13 +2,9 @@
 
 use std::env;
 use std::ffi::OsString;
-use std::path::Path;
 use std::sync::LazyLock;
 
-use nacp::JobStore;
-
 use crate::escape::escaped;
-use crate::failure::Failure;
 
 /// Replaces a whole connection string: in a malformed one, any part may belong to the password.
 const MASK: &str = "<connection string>";
@@ -100,15 +96,6 @@ fn has_key(text: &str, keys: &[&str]) -> bool {
     let text = text.to_ascii_lowercase();
     let mut before_values = text.rsplit('=').skip(1);
     before_values.any(|before| keys.iter().any(|key| before.trim_end().ends_with(key)))
-}
-
-/// Opens the store of a command that supports only files.
-pub(crate) fn open_store_file(path: &Path) -> Result<JobStore, Failure> {
-    if is_connection_string(&path.to_string_lossy()) {
-        return Err(Failure::usage("the store must be a file name")
-            .hint("only `nacp-cli hub` can store jobs in PostgreSQL"));
-    }
-    JobStore::open(path).map_err(|error| Failure::local("store", error.to_string()))
 }
 
 #[cfg(test)]

@@ -25,7 +25,6 @@ use self::access::{Access, Rules};
 pub(crate) use self::config::{Config, Role};
 use self::monitor::Monitor;
 use self::system::{Hangup, State};
-pub(crate) use self::values::from_toml;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::output::{Notes, Output};

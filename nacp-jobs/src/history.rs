@@ -5,8 +5,6 @@ use std::fmt;
 use nacp_proto::{AppId, MessageId, Payload};
 use serde::{Deserialize, Serialize};
 
-use crate::record::Verdict;
-
 macro_rules! named {
     ($(#[$doc:meta])+ $name:ident { $($(#[$variant_doc:meta])+ $variant:ident = $text:literal,)+ }) => {
         $(#[$doc])+
@@ -59,14 +57,6 @@ impl JobStage {
         Self::Failed,
         Self::Aborted,
     ];
-
-    pub(crate) const fn of(verdict: Verdict) -> Self {
-        match verdict {
-            Verdict::Succeeded => Self::Succeeded,
-            Verdict::Failed => Self::Failed,
-            Verdict::Aborted => Self::Aborted,
-        }
-    }
 
     /// Returns whether the job has an outcome.
     pub const fn is_finished(self) -> bool {

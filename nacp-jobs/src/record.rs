@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::digest::Digest;
+use crate::history::JobStage;
 use crate::ids::JobKey;
 use crate::uptime::Ledger;
 
@@ -79,6 +80,16 @@ pub(crate) enum Verdict {
     Succeeded,
     Failed,
     Aborted,
+}
+
+impl Verdict {
+    pub(crate) const fn stage(self) -> JobStage {
+        match self {
+            Self::Succeeded => JobStage::Succeeded,
+            Self::Failed => JobStage::Failed,
+            Self::Aborted => JobStage::Aborted,
+        }
+    }
 }
 
 /// A finished job.

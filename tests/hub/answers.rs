@@ -21,9 +21,10 @@ async fn an_abort_reports_which_side_won(cluster: &mut Cluster) -> Outcome {
         let attempt = cluster.attempt(1).await;
         let handler = async {
             attempt.interrupted().await;
-            match stage {
-                JobStage::Aborted => attempt.stop().await,
-                _ => attempt.succeed("done"),
+            if stage == JobStage::Aborted {
+                attempt.stop().await;
+            } else {
+                attempt.succeed("done");
             }
         };
         let abort = caller.control_job("hub", &id, None, Signal::Abort);

@@ -122,8 +122,8 @@ async fn one_caller_cannot_take_all_slots_and_a_refusal_names_the_limit(
 }
 
 async fn one_caller_cannot_evict_the_results_of_another(cluster: &mut Cluster) -> Outcome {
-    let grants = nacp::Grants::new(nacp::Allowed::everything());
-    grants.set(nacp::AppId::new("modest")?, nacp::Allowed::everything());
+    let grants = Grants::new(Allowed::everything());
+    grants.set(nacp::AppId::new("modest")?, Allowed::everything());
     cluster
         .worker_with("a", |builder| builder.max_results(4).rights(grants))
         .await;

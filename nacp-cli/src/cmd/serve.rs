@@ -20,7 +20,7 @@ use crate::args::ServeArgs;
 use crate::failure::{Failure, Stop};
 use crate::interrupt::Interrupt;
 use crate::output::Output;
-use crate::password::open_store_file;
+use crate::store_file::open_store_file;
 
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]

@@ -6,6 +6,7 @@ mod connection;
 mod error;
 mod event;
 mod handler;
+mod limits;
 mod lines;
 mod non_finite;
 mod pipe;

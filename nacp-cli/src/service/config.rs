@@ -18,6 +18,7 @@ use crate::args::TlsArgs;
 use crate::failure::Failure;
 use crate::output::Notes;
 use crate::target::Place;
+use crate::toml_text::from_toml;
 
 /// The configuration without a file.
 const DEFAULT: &str = "listen = ['127.0.0.1:7420']\neverybody = true";
@@ -77,7 +78,7 @@ impl Config {
         let Some(path) = path else {
             return Ok(Self {
                 role,
-                ..values::from_toml(DEFAULT).map_err(Failure::usage)?
+                ..from_toml(DEFAULT).map_err(Failure::usage)?
             });
         };
         if path.to_string_lossy().contains("://") {
@@ -86,8 +87,8 @@ impl Config {
         let shown = path.display();
         let text = text::read(path)
             .map_err(|error| Failure::local("config", format!("{shown}: {error}")))?;
-        let config: Self = values::from_toml(&text)
-            .map_err(|error| Failure::usage(format!("{shown}: {error}")))?;
+        let config: Self =
+            from_toml(&text).map_err(|error| Failure::usage(format!("{shown}: {error}")))?;
         let folder = path.parent().map(Path::to_owned).unwrap_or_default();
         Ok(Self {
             role,

@@ -8,7 +8,6 @@ use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
 use super::blame::{Cause, Company};
 use super::record::{self, Field, Record};
-use super::reports::Draft;
 use super::scheduler::{Claim, MAX_WAIT};
 use super::state::Input;
 use super::{Commit, Hub, Read};
@@ -46,6 +45,13 @@ pub(super) enum Channel {
     },
     /// May be running, but the hub has no request for it.
     Detached,
+}
+
+/// What readers see after the stored log of a running job.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Draft {
+    pub(super) text: String,
+    pub(super) redrawn: Option<String>,
 }
 
 /// A part that waits for a caller.

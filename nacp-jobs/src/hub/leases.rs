@@ -176,7 +176,7 @@ impl Hub {
         let release = worker
             .release
             .split_off(worker.release.len().saturating_sub(MAX_RELEASED));
-        worker.asked_at.get_or_insert(self.clock.now(io));
+        worker.asked_at.get_or_insert_with(|| self.clock.now(io));
         let stopping = worker
             .attempts
             .iter()

@@ -141,7 +141,7 @@ impl Hub {
         };
         let (from, record) = (job.state(), &mut job.record);
         let stored = match to {
-            State::Committing(verdict, _) => (JobStage::of(verdict), Some(self.clock.date(io.now))),
+            State::Committing(verdict, _) => (verdict.stage(), Some(self.clock.date(io.now))),
             State::Finished(_) | State::Overdue | State::Stopping => (record.stage, record.at),
             State::Running | State::Delayed => {
                 (to.stage(), deadline.map(|at| self.clock.date_of(at)))

@@ -3,7 +3,7 @@
 use nacp_link::{Answer, Requested, RunningId};
 use nacp_proto::Payload;
 
-use super::attempts::Attempt;
+use super::attempts::{Attempt, Draft};
 use super::record::Field;
 use super::state::State;
 use super::timeouts::STALL;
@@ -15,13 +15,6 @@ use crate::io::Io;
 use crate::log::{self, Log, MAX_BYTES};
 use crate::owner::controls::Operator;
 use crate::wire::{self, Report, encode};
-
-/// What readers see after the stored log of a running job.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Draft {
-    text: String,
-    redrawn: Option<String>,
-}
 
 /// A request for a log, which waits for the stored text.
 #[derive(Debug)]

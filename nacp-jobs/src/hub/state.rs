@@ -98,7 +98,7 @@ impl State {
             Self::Held | Self::Paused => JobStage::Paused,
             Self::Starting | Self::Running | Self::Overdue | Self::Stopping => JobStage::Running,
             Self::Committing(_, stage) => stage,
-            Self::Finished(verdict) => JobStage::of(verdict),
+            Self::Finished(verdict) => verdict.stage(),
         }
     }
 

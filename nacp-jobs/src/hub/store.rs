@@ -17,7 +17,7 @@ use crate::wire::encode;
 const BATCH_KEYS: usize = 256;
 const BATCH_BYTES: u64 = 16 << 20;
 
-/// A log that fits in a page is as cheap to rewrite as to append to.
+/// A log that fits in a page, or is mostly new, is as cheap to rewrite as to append to.
 const SHORT_LOG: usize = 4096;
 const MAX_CHUNKS: u8 = 64;
 
@@ -128,7 +128,8 @@ impl<C, R> Store<C, R> {
         log.append(skipped, &text);
         let (count, bytes) = record.chunks.unwrap_or_default();
         let bytes = text.len().saturating_add(bytes as usize);
-        if log.text.len() <= SHORT_LOG || count >= MAX_CHUNKS || bytes > MAX_BYTES {
+        let is_cheap = log.text.len() <= SHORT_LOG.max(2 * text.len());
+        if is_cheap || count >= MAX_CHUNKS || bytes > 2 * MAX_BYTES {
             return self.rewrite_log(id, record, log);
         }
         let chunk = Log {

@@ -7,7 +7,6 @@ use super::job::Job;
 use super::state::{Input, State, Stop};
 use crate::effect::Effect;
 use crate::failure::{self, Failure};
-use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{Io, Purpose};
 use crate::journal::Waiter;
@@ -194,7 +193,7 @@ impl Worker {
         }
         if job.attempt().is_some() {
             // Its hub commits the outcome, and then releases it.
-            self.controls.end(io, id, JobStage::of(verdict));
+            self.controls.end(io, id, verdict.stage());
             return None;
         }
         if job.key.is_some() {
@@ -225,8 +224,7 @@ impl Worker {
                 .rejected()
         });
         if has_outcome {
-            self.controls
-                .end(io, id, JobStage::of(job.verdict(&answer)));
+            self.controls.end(io, id, job.verdict(&answer).stage());
         }
         let mut token = detail.on_response;
         match (key, detail.outcome.filter(|_| has_outcome)) {

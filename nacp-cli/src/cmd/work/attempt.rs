@@ -12,11 +12,13 @@ use tokio::time::{Instant, timeout};
 
 use super::checkpoint::Checkpoint;
 use super::error::AttemptError;
+use super::limits::SHUTDOWN_LAG;
 use super::pipe::Pipe;
 use super::program::Program;
-use super::result::{self, Decoded, MAX_RESULT};
+use super::result::{self, Decoded};
 use super::scratch::Scratch;
 use super::streams;
+use super::streams::MAX_RESULT;
 use super::sys::{self, Process};
 use crate::args::StdoutMode;
 use crate::value::Json;
@@ -26,9 +28,6 @@ const LINGER: Duration = Duration::from_secs(1);
 
 /// How long pipes are read after the program's processes have ended.
 const PIPE_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// A machine's shutdown signals the program, its supervisor and the worker in no fixed order. This is how far apart they may be.
-pub(super) const SHUTDOWN_LAG: Duration = Duration::from_secs(1);
 
 /// Runs the program, and returns once its processes have ended and its last checkpoint is committed.
 pub(super) async fn run(

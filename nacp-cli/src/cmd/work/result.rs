@@ -10,9 +10,6 @@ use super::streams::warn;
 use crate::args::StdoutMode;
 use crate::value::{self, ValueError};
 
-/// A hub's default limit for one value.
-pub(super) const MAX_RESULT: usize = 16 << 20;
-
 /// Half of the log that a job retains, which leaves the other half to standard error.
 const MAX_LOGGED: usize = 32 << 10;
 

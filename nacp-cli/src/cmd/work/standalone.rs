@@ -13,7 +13,7 @@ use nacp::{
 use crate::args::WorkArgs;
 use crate::dial::Plan;
 use crate::failure::Failure;
-use crate::password::open_store_file;
+use crate::store_file::open_store_file;
 use crate::target::Place;
 
 /// The id is fixed, so that a restarted hub resumes its jobs without waiting for a lease to expire.

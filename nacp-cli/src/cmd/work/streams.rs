@@ -10,12 +10,14 @@ use tokio::sync::watch;
 use super::checkpoint::Checkpoint;
 use super::lines::Lines;
 use super::pipe::Pipe;
-use super::result::MAX_RESULT;
 use super::scratch::Scratch;
 use super::update::{MAX_LINE, Update, UpdateError};
 use crate::args::StdoutMode;
 use crate::escape::escaped;
 use crate::value::ValueError;
+
+/// A hub's default limit for one value.
+pub(super) const MAX_RESULT: usize = 16 << 20;
 
 /// More warnings about invalid lines would displace the program's own log.
 const MAX_WARNINGS: u64 = 10;

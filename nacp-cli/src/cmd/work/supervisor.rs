@@ -23,7 +23,7 @@ use tokio::net::UnixStream;
 use tokio::signal::unix::{self, SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::attempt::SHUTDOWN_LAG;
+use super::limits::SHUTDOWN_LAG;
 use super::scratch::ARGUMENT;
 use super::tree::Tree;
 use crate::interrupt::hangups;
