@@ -7,6 +7,7 @@ use nacp_link::{Refused, Request, RunningId};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
 use super::blame::{Cause, Company};
+use super::clock::millis;
 use super::record::{self, Field, Record};
 use super::scheduler::{Claim, MAX_WAIT};
 use super::state::Input;
@@ -186,8 +187,11 @@ impl Hub {
         if let Some(last) = record.attempts.last()
             && matches!(last.end, None | Some(AttemptEnd::Succeeded))
         {
+            // After a takeover, a busy worker needs part of its lease to notice that the previous hub is frozen.
+            let lease = last.end.is_none().then(|| millis(self.config.lease));
+            let now = self.clock.now(io);
             self.scheduler
-                .expect(&last.worker, &record.name, self.clock.now(io));
+                .expect(&last.worker, &record.name, now, lease.unwrap_or(0));
         }
         let Some(last) = record.current_attempt() else {
             return;

@@ -5,7 +5,7 @@
 //! | `HM` | [`Meta`] |
 //! | `HR`, job number | [`Record`] |
 //! | `HV`, job number, [`Field`] | that value |
-//! | `HV`, job number, 5 + n | the nth chunk appended to the log; format 2 |
+//! | `HW`, job number, n | the nth chunk appended to the log; format 2 |
 //!
 //! A start reads only the first two kinds. A store has format 1 until it first holds a chunk.
 
@@ -97,9 +97,9 @@ impl Field {
     }
 }
 
+/// Chunks sort apart from the log that they follow, so that adding one does not rewrite its page.
 pub(super) fn chunk_key(job: JobId, index: u8) -> Vec<u8> {
-    let tag = index.saturating_add(Field::Log as u8 + 1);
-    [VALUES, &job.0.to_be_bytes(), &[tag]].concat()
+    [b"HW", &job.0.to_be_bytes()[..], &[index]].concat()
 }
 
 pub(super) fn record_key(job: JobId) -> Vec<u8> {

@@ -19,7 +19,7 @@ const WINDOW: u64 = 8 << 20;
 
 /// How long a healthy worker is waited for after it has gone, in milliseconds. It outlasts the longest reconnect delay.
 const RETURN_PERIOD: u64 = 5000;
-/// The most such workers remembered for one name. One is enough to hold a retry back.
+/// The most idle such workers remembered for one name. One is enough to hold a retry back.
 const MAX_EXPECTED: usize = 16;
 
 /// The longest wait for another attempt to end, in milliseconds. That attempt may itself be waiting for the queued job.
@@ -101,12 +101,13 @@ impl Name {
         self.healthy.iter().chain(expected.map(|(app, _)| app))
     }
 
-    fn expect(&mut self, app: &AppId, now: u64) {
+    fn expect(&mut self, app: &AppId, now: u64, at_least: u64) {
         if self.expected.len() >= MAX_EXPECTED {
             self.expected.retain(|_, until| *until > now);
         }
-        if self.expected.len() < MAX_EXPECTED {
-            self.expected.insert(app.clone(), now + RETURN_PERIOD);
+        if self.expected.len() < MAX_EXPECTED || at_least > 0 {
+            let until = self.expected.entry(app.clone()).or_default();
+            *until = now.saturating_add(RETURN_PERIOD.max(at_least)).max(*until);
         }
     }
 }
@@ -279,16 +280,19 @@ impl Scheduler {
         });
     }
 
-    /// Waits briefly for a worker that served this name before the hub's start.
-    pub(super) fn expect(&mut self, app: &AppId, name: &Text, now: u64) {
-        self.names.entry(name.clone()).or_default().expect(app, now);
+    /// Waits for a worker that served this name before the hub's start: briefly, or `at_least` so many milliseconds.
+    pub(super) fn expect(&mut self, app: &AppId, name: &Text, now: u64, at_least: u64) {
+        self.names
+            .entry(name.clone())
+            .or_default()
+            .expect(app, now, at_least);
     }
 
     pub(super) fn set_presence(&mut self, app: &AppId, presence: Presence, now: u64) {
         if presence == Presence::Absent {
             let names = self.names.values_mut();
             for name in names.filter(|name| name.healthy.contains(app)) {
-                name.expect(app, now);
+                name.expect(app, now, 0);
             }
         }
         if self

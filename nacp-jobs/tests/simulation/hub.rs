@@ -63,12 +63,14 @@ impl Stored {
             text: String,
         }
         let value = |field| entries.get(&[b"HV", &job.to_be_bytes()[..], &[field]].concat());
+        let chunk = |index| entries.get(&[b"HW", &job.to_be_bytes()[..], &[index]].concat());
         Some(Self {
             call: decode::<Headers>(value(1)).map(|headers| headers["call"].parse().unwrap()),
             checkpoint: decode(value(2)),
             result: decode::<Payload>(value(3)).and_then(|result| run_of(&result)),
-            log: (4..=68)
-                .map_while(|field| Some(decode::<Log>(value(field))?.text))
+            log: std::iter::once(value(4))
+                .chain((0..=64).map(chunk))
+                .map_while(|part| Some(decode::<Log>(part)?.text))
                 .collect(),
             ..decode(entries.get(&[b"HR", &job.to_be_bytes()[..]].concat()))?
         })
