@@ -1,4 +1,4 @@
-//! Finds out why an attempt has ended, and carries out what [`blame`](super::blame) makes of that (specification, 16.3).
+//! Finds out why an attempt has ended, and carries out what [`blame`] makes of that (specification, 16.3).
 
 use nacp_link::{ANSWER_LOST, Answer, Settlement, Undelivered};
 use nacp_proto::{AppId, Outcome, Payload, Response, Signal, Text};
