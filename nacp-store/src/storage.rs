@@ -44,7 +44,7 @@ pub trait JobStorage: Send + Sync + 'static {
 /// therefore never take effect after a later one.
 #[async_trait]
 pub trait HubStorage: JobStorage {
-    /// Waits as a standby until this handle is the only writer. The hub calls it before any other method.
+    /// Waits as a standby until this handle is the only writer. The hub calls it before it reads or writes.
     ///
     /// The default completes at once, which suits a storage that only one process can open.
     ///
@@ -61,6 +61,18 @@ pub trait HubStorage: JobStorage {
     /// The default never completes. Implementations must be cancel safe.
     async fn fenced(&self) {
         std::future::pending().await
+    }
+
+    /// Reports whether the storage can be reached and would accept a write, without changing it.
+    ///
+    /// A hub calls it every few seconds, also as a standby, so that an outage shows while nothing is written. It may overlap
+    /// any other call. The default succeeds. Implementations must be cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the reason why the storage is unavailable.
+    async fn check(&self) -> Result<(), StorageError> {
+        Ok(())
     }
 
     /// Returns the value of each key, in the order of `keys`.
