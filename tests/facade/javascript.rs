@@ -12,8 +12,8 @@ use nacp::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, BufReader};
-use tokio::process::{Child, Command};
+use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
 
 use crate::proxy::Proxy;
 use crate::support::{Heard, Outcome, app, quick, sees, target, until, within};
@@ -41,24 +41,38 @@ struct Pair {
     proxy: Proxy,
     /// What the app under Node was started with.
     arguments: Value,
-    child: Child,
+    child: Peer,
+}
+
+/// The process of the app under Node.
+struct Peer {
+    process: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+}
+
+impl Peer {
+    async fn next_line(&mut self) -> String {
+        let line = within("the app under node", self.lines.next_line()).await;
+        line.unwrap().expect("the app under node has exited")
+    }
 }
 
 const JS: &str = "js";
 
 /// Starts the app under Node, and waits until it says something.
-async fn start(arguments: &Value) -> (Child, String) {
+async fn start(arguments: &Value) -> (Peer, String) {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/js/test/peer.js");
-    let mut child = Command::new("node")
+    let mut process = Command::new("node")
         .args([script, &arguments.to_string()])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    let line = within("the app under node", lines.next_line()).await;
-    (child, line.unwrap().expect("it says where it is"))
+    let lines = BufReader::new(process.stdout.take().unwrap()).lines();
+    let mut peer = Peer { process, lines };
+    let line = peer.next_line().await;
+    (peer, line)
 }
 
 impl Pair {
@@ -122,7 +136,7 @@ impl Pair {
 
     /// Kills the app under Node, and starts another in its place.
     async fn restart(&mut self) {
-        self.child.kill().await.unwrap();
+        self.child.process.kill().await.unwrap();
         self.child = start(&self.arguments).await.0;
         sees(&self.rust, JS, LinkState::Online).await;
     }
@@ -354,9 +368,9 @@ with_each! {
     }
 
     async fn beyond_the_grace_all_that_waits_ends(kind: Kind) -> Outcome {
-        let grace = json!({"grace": 200});
+        let grace = json!({"grace": 200, "printsDrops": true});
         let short = |builder: Builder| builder.reconnect_grace(Duration::from_millis(200));
-        let pair = Pair::with(kind, grace, short).await;
+        let mut pair = Pair::with(kind, grace, short).await;
         let mut job = pair.rust.run(JS, "sum", &()).await?;
         within("the start", job.next()).await;
         let asked = pair.rust.request::<Value>(JS, "run", &json!({"job": "sum", "argument": null}));
@@ -366,6 +380,8 @@ with_each! {
         let gone = within("the end", job.response::<u32>()).await.unwrap_err();
         assert!(matches!(gone, RequestError::Gone(Undelivered::PeerGone)), "{gone:?}");
         assert!(asked.await?.is_err());
+        // If its own grace period ended during a register, it would close that connection, which we would have seen online.
+        while pair.child.next_line().await != "dropped rust" {}
         pair.proxy.refuse(false);
         sees(&pair.rust, JS, LinkState::Online).await;
         assert_eq!(pair.call::<u64>("add", json!({"a": 1, "b": 2})).await?, 3);
