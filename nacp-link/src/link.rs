@@ -123,6 +123,8 @@ pub(crate) struct Link {
     id: LinkId,
     /// The app's register information; `None` until it has identified itself.
     info: Option<PeerInfo>,
+    /// The last session that another instance of the app has replaced. Its process may be alive, and unaware.
+    displaced: Option<Box<Native>>,
     state: LinkState,
     /// While it is online.
     way: Option<Way>,
@@ -198,6 +200,7 @@ impl Link {
             app,
             id,
             info: None,
+            displaced: None,
             state: LinkState::Offline,
             way: None,
             was_online: false,

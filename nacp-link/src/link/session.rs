@@ -45,6 +45,7 @@ impl Link {
         if !same_instance {
             self.outbox.forget_accepted();
             self.received.clear();
+            self.displaced = before.map(Box::new);
         }
         if has_forgotten {
             self.begin_epoch();
@@ -59,6 +60,12 @@ impl Link {
     pub(crate) fn knows(&self, theirs: &Native) -> bool {
         self.native()
             .is_some_and(|native| is_same_link(native, theirs))
+    }
+
+    /// Whether this session has ended here because another instance came, while the app still has it.
+    pub(crate) fn has_displaced(&self, theirs: &Native) -> bool {
+        let displaced = self.displaced.as_deref();
+        displaced.is_some_and(|displaced| is_same_link(displaced, theirs))
     }
 
     /// Marks everything received so far as obsolete, should the app turn out to have forgotten us.

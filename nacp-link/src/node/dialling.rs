@@ -188,7 +188,7 @@ impl Node {
         if info.is_gateway && self.config.is_gateway {
             return self.fail_dial(id, Reason::DualGateway.into());
         }
-        if self.finish_leaving(app) {
+        if self.finish_leaving(app) || self.drop_if_displaced(app, info.native) {
             // The app was told the id of that link: the attempt dials anew.
             return;
         }

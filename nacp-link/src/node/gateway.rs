@@ -322,11 +322,25 @@ impl Node {
             let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
             if is_small && link.own_peer().is_none() && !is_there {
-                let resumed = link.learn(info, &mut self.out);
-                self.come_online_by(key, gateway, resumed);
+                self.bind_by(key, gateway, info);
             }
         }
         true
+    }
+
+    /// An app has answered our introduction through this gateway.
+    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo) {
+        let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
+            return;
+        };
+        if self.drop_if_displaced(&app, info.native) {
+            if let Ok(key) = self.find_or_open_link(&app) {
+                self.send_introduction(key, Some(gateway));
+            }
+        } else if let Some(link) = self.links.get_mut(key) {
+            let resumed = link.learn(info, &mut self.out);
+            self.come_online_by(key, gateway, resumed);
+        }
     }
 
     /// Messages to an app leave by this gateway from now on, the oldest first.

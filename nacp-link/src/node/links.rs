@@ -106,6 +106,18 @@ impl Node {
         }
     }
 
+    /// Drops the link if the app returns with a session that another instance has replaced, because only a new link id
+    /// shows it that its requests are forgotten. Returns whether it did.
+    pub(super) fn drop_if_displaced(&mut self, app: &AppId, theirs: Option<Native>) -> bool {
+        let found = self.find(app).zip(theirs);
+        let displaced = found.filter(|((_, link), theirs)| link.has_displaced(theirs));
+        let Some(((key, _), _)) = displaced else {
+            return false;
+        };
+        self.drop_link(key, Cause::Reintroduced);
+        true
+    }
+
     /// An app has registered on a peer, or has answered our register there.
     pub(super) fn bind(&mut self, peer: PeerId, key: LinkKey, info: PeerInfo, was_dialled: bool) {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {

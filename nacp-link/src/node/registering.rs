@@ -242,6 +242,7 @@ impl Node {
         } else if let Some(gateway) = self.has_other_elsewhere(&app, native.as_ref()) {
             self.claim_elsewhere(peer, &app, gateway);
         } else {
+            self.drop_if_displaced(&app, native);
             self.accept(peer, &app);
         }
     }

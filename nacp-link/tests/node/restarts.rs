@@ -49,6 +49,41 @@ fn a_new_instance_may_reuse_ids_and_gets_no_response_of_the_old_handler() {
 }
 
 #[test]
+fn an_instance_that_returns_after_another_is_given_a_new_link_id() {
+    let mut world = World::with([quiet("b")]);
+    let ids = [1, 2, 1, 1].map(|instance| {
+        let mut hand = world.hand(0, "a");
+        hand.native.as_mut().unwrap().instance.0[15] = instance;
+        hand.come(&mut world);
+        let id = hand.registered(&world).unwrap().native.unwrap().link;
+        hand.hang_up(&mut world);
+        world.run();
+        id
+    });
+    assert_eq!(ids.map(|id| id == ids[0]), [true, true, false, false]);
+    assert_eq!(ids[2], ids[3]);
+}
+
+#[test]
+fn an_instance_that_is_dialled_again_after_another_must_answer_a_new_link_id() {
+    let mut world = World::with([quiet("b")]);
+    let kept = [1, 2, 1, 1].map(|instance| {
+        let (mut hand, _) = world.dialled_by(0, "a");
+        hand.native.as_mut().unwrap().instance.0[15] = instance;
+        world.run();
+        hand.admit(&mut world);
+        world.run();
+        let is_kept = hand.is_open(&world);
+        if is_kept {
+            hand.hang_up(&mut world);
+        }
+        world.run();
+        is_kept
+    });
+    assert_eq!(kept, [true, true, false, true]);
+}
+
+#[test]
 fn a_new_instance_behind_a_gateway_may_reuse_ids() {
     let mut world = World::with([quiet("a")]);
     for instance in [1, 2] {
