@@ -156,8 +156,10 @@ pub(crate) fn aborted() -> Answer {
         .failed()
 }
 
+pub(crate) const TIMEOUT_EXCEEDED: &str = "the attempt exceeded its timeout";
+
 pub(crate) fn timed_out() -> Answer {
-    Failure::new("the attempt exceeded its timeout")
+    Failure::new(TIMEOUT_EXCEEDED)
         .of_kind(Failure::TIMED_OUT)
         .failed()
 }

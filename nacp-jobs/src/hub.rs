@@ -156,6 +156,9 @@ impl Hub {
         for (id, job) in index.jobs {
             hub.restore(io, id, job);
         }
+        for (name, jobs) in hub.catalog.unconfigured() {
+            tracing::warn!(job = %name, jobs, "this name is not configured, but has unfinished jobs; they still need a worker that may offer it");
+        }
         hub.save_run_time(io);
         hub.evict(io);
         if has_outcomes {

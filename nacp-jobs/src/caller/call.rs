@@ -56,6 +56,8 @@ pub(super) struct Call {
     pub(super) wire: u64,
     pub(super) instance: Option<Instance>,
     pub(super) status: Status,
+    /// The state under an earlier request, which holds until the worker has accepted the current one.
+    presumed: JobState,
     is_created: Option<bool>,
     /// The status and acceptance as last reported to the driver.
     shown: (JobState, bool),
@@ -96,6 +98,7 @@ impl Call {
             wire: 0,
             instance: None,
             status: Status::default(),
+            presumed: JobState::Runs,
             is_created: None,
             shown: (JobState::Runs, false),
             abort: None,
@@ -166,6 +169,9 @@ impl Call {
         }
         self.parts.begin(self.has_key(), self.first.is_some());
         self.first.get_or_insert_with(|| sent.0.clone());
+        if self.status.is_accepted {
+            self.presumed = self.status.state();
+        }
         self.status = Status::default();
         if self.abort.is_some() {
             self.signals.push(io, Signal::Abort, None);
@@ -242,6 +248,8 @@ impl Call {
 
         let state = if is_away {
             JobState::Away
+        } else if self.wire >= wire::MARKED && self.status == Status::default() {
+            self.presumed
         } else {
             self.status.state()
         };

@@ -57,6 +57,9 @@ impl Caller {
                 call.void(&request);
             } else if call.is_dispatched && call.has_key() && is_transient(reason) {
                 self.notes.push_back((id, lost));
+            } else if call.is_dispatched && reason != Undelivered::SessionLost {
+                // The worker cancels the run only when it drops the link too.
+                call.leave_behind(call.worker().clone());
             }
             call.after_loss(reason, was_sent.then_some(lost))
         };

@@ -19,8 +19,6 @@ use crate::log::Log;
 use crate::owner::readers::Item;
 use crate::wire::{self, Assignment};
 
-/// The attempts remembered for each job.
-const HISTORY: usize = 10;
 /// Inputs of at most so many bytes do not wait for memory. The slots bound them.
 const SMALL_INPUTS: u64 = 16 << 10;
 
@@ -173,9 +171,7 @@ impl Hub {
         record: &Record,
         due: Option<u64>,
     ) {
-        // Earlier attempts may be of other runs, whose keys are not stored.
-        let key =
-            |attempt: &AttemptInfo| self.store.meta.attempt_key(record.run, id, attempt.number);
+        let key = |attempt: &AttemptInfo| self.store.meta.attempt_key(id, record, attempt.number);
         for attempt in &record.attempts {
             if let Some(AttemptEnd::Lost | AttemptEnd::TimedOut | AttemptEnd::HandedOver) =
                 attempt.end
@@ -191,7 +187,7 @@ impl Hub {
             let lease = last.end.is_none().then(|| millis(self.config.lease));
             let now = self.clock.now(io);
             self.scheduler
-                .expect(&last.worker, &record.name, now, lease.unwrap_or(0));
+                .await_return(&last.worker, &record.name, now, lease.unwrap_or(0));
         }
         let Some(last) = record.current_attempt() else {
             return;
@@ -242,29 +238,26 @@ impl Hub {
                 .attempts
                 .last()
                 .map_or(1, |last| last.number.saturating_add(1));
-            record
-                .attempts
-                .drain(..record.attempts.len().saturating_sub(HISTORY - 1));
-            record.attempts.reserve_exact(1);
-            record.attempts.push(AttemptInfo {
+            let attempt = AttemptInfo {
                 number,
                 worker: worker.clone(),
                 started_at: self.clock.date(io.now),
                 ended_at: None,
                 end: None,
                 error: None,
-            });
-            (record.reports, record.pause, record.run) = (0, None, Some(self.run));
+            };
+            record.push_attempt(self.run, attempt);
+            (record.reports, record.pause) = (0, None);
             record.via_gateway = self.workers.get(&worker).is_some_and(|it| it.via_gateway);
             self.store
                 .read(id, record, &Field::INPUTS, Read::Inputs(id, number));
+            let tally = record.tally();
             let claim = Claim {
-                is_suspect: record.tally().is_suspect(),
-                is_solitary: record.tally().is_suspect()
-                    && record.tally().is_last_chance(self.config.max_losses),
+                is_suspect: tally.is_suspect(),
+                is_solitary: tally.is_suspect() && tally.is_last_chance(self.config.max_losses),
                 in_transit: if bytes > SMALL_INPUTS { bytes } else { 0 },
             };
-            let key = self.store.meta.attempt_key(record.run, id, number);
+            let key = self.store.meta.attempt_key(id, record, number);
             let channel = Channel::Preparing {
                 is_committed: false,
                 inputs: None,

@@ -167,6 +167,16 @@ impl Catalog {
         self.queues.keys()
     }
 
+    /// Returns the names that are only found in the store and have unfinished jobs, with the number of those.
+    pub(super) fn unconfigured(&self) -> impl Iterator<Item = (&Text, usize)> {
+        let queues = self.queues.iter().filter(|(_, it)| it.policy.is_none());
+        queues.filter_map(|(name, queue)| {
+            let stages = JobStage::ALL.into_iter().filter(|it| !it.is_finished());
+            let jobs = stages.map(|stage| queue.jobs(stage).len()).sum();
+            (jobs > 0).then_some((name, jobs))
+        })
+    }
+
     pub(super) fn has_name(&self, name: &str) -> bool {
         self.queues.contains_key(name)
     }

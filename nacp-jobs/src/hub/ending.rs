@@ -247,6 +247,15 @@ impl Hub {
             Next::Finish(Verdict::Aborted) if cause != Cause::Aborted => {
                 self.finish(io, id, Verdict::Aborted, failure::aborted())
             }
+            Next::Finish(Verdict::Failed) if matches!(cause, Cause::Lost(_)) => {
+                let (max, last) = (self.config.max_losses, error_text(&answer));
+                let error = format!(
+                    "the job has lost its worker too often (`max_losses` is {max}); the last time, {}",
+                    last.unwrap_or_default()
+                );
+                let answer = Failure::new(&error).of_kind(Failure::WORKER_LOST).failed();
+                self.finish(io, id, Verdict::Failed, answer)
+            }
             Next::Finish(verdict) => self.finish(io, id, verdict, answer),
             Next::Requeue => self.requeue(io, id, attempt.delay_after),
             Next::Retry(delay) => {

@@ -26,6 +26,9 @@ pub(super) const META: &[u8] = b"HM";
 pub(super) const RECORDS: &[u8] = b"HR";
 pub(super) const VALUES: &[u8] = b"HV";
 
+/// The attempts remembered for each job.
+const HISTORY: usize = 10;
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Meta {
@@ -53,8 +56,8 @@ impl Meta {
         }
     }
 
-    pub(super) fn attempt_key(&self, run: Option<u64>, job: JobId, number: u32) -> Text {
-        match run {
+    pub(super) fn attempt_key(&self, job: JobId, record: &Record, number: u32) -> Text {
+        match record.run_of(number) {
             Some(run) => format!("{run:012x}-{}-{number}", job.0).into(),
             None => format!("{}-{}-{number}", self.id, job.0).into(),
         }
@@ -131,7 +134,10 @@ pub(super) struct Record {
     pub(super) attempts: Vec<AttemptInfo>,
     /// The run of the hub that made the last attempt; `None` before 0.2.2.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) run: Option<u64>,
+    run: Option<u64>,
+    /// The runs before that, oldest first, each with the number of its last attempt.
+    #[serde(default, skip_serializing_if = "is_default")]
+    earlier_runs: Box<[(u32, Option<u64>)]>,
     /// The three parts of a [`Tally`].
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) failures: u32,
@@ -206,6 +212,7 @@ impl Record {
             failures: 0,
             losses: 0,
             run: None,
+            earlier_runs: Box::default(),
             shared_losses: 0,
             chunks: None,
             operators: None,
@@ -240,6 +247,26 @@ impl Record {
 
     pub(super) fn current_attempt(&self) -> Option<&AttemptInfo> {
         self.attempts.last().filter(|last| last.end.is_none())
+    }
+
+    /// Adds an attempt that this run of the hub makes, and forgets the oldest.
+    pub(super) fn push_attempt(&mut self, run: u64, attempt: AttemptInfo) {
+        let previous = std::mem::replace(&mut self.run, Some(run));
+        let last = self.attempts.last().filter(|_| previous != self.run);
+        let ended = last.map(|last| (last.number, previous));
+        self.attempts
+            .drain(..self.attempts.len().saturating_sub(HISTORY - 1));
+        let oldest = self.attempts.first().map_or(0, |first| first.number);
+        let runs = self.earlier_runs.iter().copied().chain(ended);
+        self.earlier_runs = runs.filter(|(last, _)| *last >= oldest).collect();
+        self.attempts.reserve_exact(1);
+        self.attempts.push(attempt);
+    }
+
+    /// Returns the run of the hub that made an attempt.
+    pub(super) fn run_of(&self, number: u32) -> Option<u64> {
+        let earlier = self.earlier_runs.iter().find(|(last, _)| number <= *last);
+        earlier.map_or(self.run, |(_, run)| *run)
     }
 
     pub(super) const fn tally(&self) -> Tally {

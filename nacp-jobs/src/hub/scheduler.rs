@@ -101,7 +101,7 @@ impl Name {
         self.healthy.iter().chain(expected.map(|(app, _)| app))
     }
 
-    fn expect(&mut self, app: &AppId, now: u64, at_least: u64) {
+    fn await_return(&mut self, app: &AppId, now: u64, at_least: u64) {
         if self.expected.len() >= MAX_EXPECTED {
             self.expected.retain(|_, until| *until > now);
         }
@@ -281,18 +281,18 @@ impl Scheduler {
     }
 
     /// Waits for a worker that served this name before the hub's start: briefly, or `at_least` so many milliseconds.
-    pub(super) fn expect(&mut self, app: &AppId, name: &Text, now: u64, at_least: u64) {
+    pub(super) fn await_return(&mut self, app: &AppId, name: &Text, now: u64, at_least: u64) {
         self.names
             .entry(name.clone())
             .or_default()
-            .expect(app, now, at_least);
+            .await_return(app, now, at_least);
     }
 
     pub(super) fn set_presence(&mut self, app: &AppId, presence: Presence, now: u64) {
         if presence == Presence::Absent {
             let names = self.names.values_mut();
             for name in names.filter(|name| name.healthy.contains(app)) {
-                name.expect(app, now, 0);
+                name.await_return(app, now, 0);
             }
         }
         if self

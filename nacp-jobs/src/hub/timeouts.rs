@@ -8,6 +8,7 @@ use super::blame::Cause;
 use super::clock::millis;
 use super::state::{Input, State};
 use super::{Commit, Hub};
+use crate::failure::TIMEOUT_EXCEEDED;
 use crate::ids::JobId;
 use crate::io::Io;
 
@@ -88,7 +89,7 @@ impl Hub {
                 Some(State::Stopping) if due.is_some_and(|due| due <= self.clock.now(io)) => {
                     tracing::warn!(worker = %app, "an attempt that timed out has not stopped within `stop_timeout`");
                     self.lingering.insert(id, app, 0);
-                    self.give_up(io, id, Cause::TimedOut, TIMED_OUT);
+                    self.give_up(io, id, Cause::TimedOut, TIMEOUT_EXCEEDED);
                 }
                 _ => {}
             }
@@ -110,7 +111,7 @@ impl Hub {
             }
             None => {
                 self.expect_lingering(io, id);
-                self.give_up(io, id, Cause::TimedOut, TIMED_OUT);
+                self.give_up(io, id, Cause::TimedOut, TIMEOUT_EXCEEDED);
             }
         }
     }
@@ -123,5 +124,3 @@ impl Hub {
         }
     }
 }
-
-const TIMED_OUT: &str = "the attempt exceeded its timeout";

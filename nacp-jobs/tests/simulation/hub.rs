@@ -96,6 +96,15 @@ fn ends(fact: &Fact, end: AttemptEnd) -> bool {
     matches!(fact, Fact::HubStored(_, Some(job)) if job.attempts.iter().any(|attempt| attempt.end == Some(end)))
 }
 
+/// Beyond the default seeds: a plain worker's lost attempt outlives two hubs, and a worker meets the standby, the frozen hub
+/// and the standby again.
+#[test]
+fn rare_seeds_keep_the_invariants_of_a_hub() {
+    for seed in [44_085, 66_478] {
+        assert_eq!(crate::simulate(scenario(seed)).1, None, "seed {seed}");
+    }
+}
+
 #[test]
 fn every_seed_keeps_the_invariants_of_a_hub() {
     crate::run_seeds(

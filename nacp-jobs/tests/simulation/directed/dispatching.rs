@@ -171,6 +171,26 @@ fn an_abort_is_confirmed_only_once_the_absent_holder_has_stored_it() {
 }
 
 #[test]
+fn an_abort_without_a_key_stays_pending_when_the_link_is_dropped_before_a_failover() {
+    let mut scenario = cluster(1);
+    scenario.cluster.grace = 1000;
+    scenario.works[0] = Work {
+        key: None,
+        step_time: 5000,
+        ..work(0)
+    };
+    let mut call = dispatched();
+    call.placement.is_idempotent = true;
+    scenario.submit(4000, call);
+    scenario.at(5000, CALLER, isolate(10_000));
+    scenario.at(5100, CALLER, Action::Call(0, Command::Abort));
+    let world = scenario.run();
+    assert_eq!(world.finished(0), (6000, Reply::error("aborted")));
+    let mut facts = world.history().iter().map(|entry| &entry.fact);
+    assert!(!facts.any(|fact| *fact == Fact::AbortConfirmed { call: 0 }));
+}
+
+#[test]
 fn an_aborted_call_that_meets_a_removed_handler_ends_as_aborted() {
     let mut scenario = cluster(1);
     scenario.works[0].key = None;

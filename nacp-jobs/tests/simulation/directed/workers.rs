@@ -2,7 +2,7 @@
 
 use super::{CALLER, WORKER, cluster, direct, isolate, join, work};
 use crate::history::{Fact, Reply};
-use crate::scenario::{Action, Boundary, CALLERS, Call, Command, Faults, JOBS, Quirk, Work};
+use crate::scenario::{Action, Boundary, CALLERS, Call, Command, Faults, HUBS, JOBS, Quirk, Work};
 use crate::world::World;
 
 #[test]
@@ -219,4 +219,30 @@ fn an_abort_frees_a_store_that_cannot_take_the_result() {
             );
         }
     }
+}
+
+#[test]
+fn a_queued_job_is_not_shown_as_running_after_its_hub_has_restarted() {
+    let mut scenario = super::with_hub();
+    scenario.cluster.slots = Some(1);
+    scenario.works[0].step_time = 2000;
+    scenario.works.push(work(1));
+    for work in 0..2 {
+        let worker = Some(HUBS[0]);
+        scenario.submit(
+            100,
+            Call {
+                work,
+                worker,
+                ..direct()
+            },
+        );
+    }
+    scenario.at(1000, HUBS[0], Action::Crash { time: 500 });
+    let world = scenario.run();
+    // Each change of its state is recorded as an acceptance: away, and waiting again.
+    let changes = world.history().iter().filter(|entry| {
+        (1000..5000).contains(&entry.at) && entry.fact == Fact::Accepted { call: 1 }
+    });
+    assert_eq!(changes.count(), 2);
 }

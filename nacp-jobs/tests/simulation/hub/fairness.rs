@@ -1,12 +1,12 @@
 //! Checks that jobs pay only for what they did, and that answers are true (specification, 16.6.7 to 16.6.11).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_jobs::{AttemptEnd, AttemptInfo, HubJob, JobStage};
 
 use super::Stored;
 use super::hardships::{STALL, own_time};
-use crate::history::{Entry, Fact};
+use crate::history::{End, Entry, Fact};
 use crate::oracle::require;
 use crate::scenario::{Action, Command, Faults, HubSetup, KEYS, Quirk, Scenario, WATCHER, Work};
 
@@ -46,6 +46,22 @@ pub(super) fn check(scenario: &Scenario, history: &[Entry]) {
 impl<'a> Oracle<'a> {
     fn work(&self, call: usize) -> &'a Work {
         &self.scenario.works[self.scenario.calls[call].work]
+    }
+
+    /// Returns whether three jobs have failed on sound workers, which can make one of those look like the broken one.
+    fn has_several_bad_jobs(&self, entry: &Entry) -> bool {
+        let failures = self.history[..entry.seq].iter().filter_map(|earlier| {
+            let Fact::Ended {
+                run,
+                end: End::Failed | End::Declined,
+            } = earlier.fact
+            else {
+                return None;
+            };
+            let (job, _) = self.runs.get(&run)?;
+            (self.hub.broken != Some(earlier.host)).then_some(job)
+        });
+        failures.collect::<BTreeSet<_>>().len() >= 3
     }
 
     fn is_calm(&self) -> bool {
@@ -193,7 +209,8 @@ impl<'a> Oracle<'a> {
                             .count()
                             == 1
                         || work.failures > 0
-                        || work.quirk == Some(Quirk::DeclinesOnce),
+                        || work.quirk == Some(Quirk::DeclinesOnce)
+                        || self.has_several_bad_jobs(entry),
                     "16.6.7 a broken worker uses up a job's retries",
                     entry,
                 )

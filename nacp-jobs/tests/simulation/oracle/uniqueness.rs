@@ -114,8 +114,14 @@ impl Oracle<'_> {
                 && self
                     .runs_before(run.start)
                     .any(|other| other.key == run.key && other.start.host != run.start.host));
+            // A stored job that a release could not decode runs again by itself, after its caller was sent a failure.
+            let was_undecodable = self
+                .runs_before(earlier.start)
+                .any(|other| other.call == run.call && other.end == Some(End::Undecodable));
+            let is_late_retry =
+                was_undecodable && !self.is_within_retention(earlier.stop, run.start);
             require(
-                earlier.end != Some(End::Succeeded) || may_retry,
+                earlier.end != Some(End::Succeeded) || may_retry || is_late_retry,
                 "15.7.6 a resubmission repeats finished work",
                 run.start,
             );

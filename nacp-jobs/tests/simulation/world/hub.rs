@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nacp_jobs::wire::Control;
 use nacp_jobs::{Change, HubIndex, JobStage, Start};
+use nacp_link::LinkState;
 use nacp_proto::Signal;
 
 use super::process::{Input, Process, Waiter};
@@ -94,6 +95,28 @@ impl World {
                 self.control(hub, &job, Signal::Resume);
             } else if work(creator).has_parts && !has_reader {
                 self.control(hub, &job, Signal::Abort);
+            }
+        }
+        self.abort_forgotten_attempts();
+    }
+
+    /// A plain worker cannot list its attempts, so a hub cannot stop one whose record was gone before the two met (16.3.3).
+    fn abort_forgotten_attempts(&mut self) {
+        let Some(plain) = self.env.scenario.cluster.hub.as_ref().unwrap().plain else {
+            return;
+        };
+        let hub = self.env.active_hub;
+        let process = (hub, self.env.machines[hub].boot);
+        for job in self.jobs(plain) {
+            let number = job.key.as_ref().and_then(|key| key.split('-').nth(1));
+            let deletion = Fact::HubStored(number.unwrap().parse().unwrap(), None);
+            let meeting = Fact::Link(plain, LinkState::Online);
+            let mut earlier =
+                self.env.history.iter().take_while(|entry| {
+                    (entry.host, entry.boot) != process || entry.fact != meeting
+                });
+            if earlier.any(|entry| entry.fact == deletion) {
+                self.control(plain, &job, Signal::Abort);
             }
         }
     }
