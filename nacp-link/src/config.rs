@@ -177,6 +177,8 @@ impl Config {
     /// Limits the bytes held for peers: received data, queued messages and link state. At half of the limit the largest
     /// consumer is evicted; one link can queue three eighths of it.
     ///
+    /// The process can be larger: glibc keeps freed memory in an arena for each thread, unless `MALLOC_ARENA_MAX=1` is set.
+    ///
     /// The default fits a full backlog and a full ack-pending table: six times [`queue_max_bytes`](Self::queue_max_bytes) or
     /// 4 GiB, whichever is more, but at most half of [`system_memory`](Self::system_memory). If that is unknown, it is 4 GiB.
     #[must_use]

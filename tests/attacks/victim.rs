@@ -15,7 +15,7 @@ use nacp::{
 };
 use tokio::net::TcpListener;
 
-/// What others may make it keep, in bytes, and the most that the whole process may have.
+/// Its `memory_max`, in bytes. With one allocator arena, that also bounds the whole process.
 pub(crate) const MEMORY: u64 = 256 << 20;
 
 /// The test that is the victim.
@@ -138,6 +138,8 @@ impl Victim {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "--nocapture", ITSELF])
             .env("NACP_DOOR", format!("{door:?}"))
+            // Otherwise glibc keeps freed buffers for each thread, and the peak depends on the cores and their scheduling.
+            .env("MALLOC_ARENA_MAX", "1")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

@@ -33,8 +33,8 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    /// Eviction begins at half of the limit, because fragmentation and per-thread allocator caches
-    /// can double the resident size. The shared budget is slightly larger, to leave headroom.
+    /// Eviction begins at half of the limit, because fragmentation can double the
+    /// resident size. The shared budget is slightly larger, to leave headroom.
     pub(super) fn new(config: &Config) -> Self {
         let mark = config.memory_limit() / 2;
         Self {
