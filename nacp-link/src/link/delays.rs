@@ -1,4 +1,4 @@
-//! Behind a gateway: tells a message that waits behind a slow transfer from one that is lost (specification, section 4.8).
+//! Behind a gateway: distinguishes a message that a slow transfer delays from a lost one (specification, section 4.8).
 
 use std::time::{Duration, Instant};
 

@@ -41,7 +41,7 @@ impl Node {
     #[cold]
     fn evict(&mut self) -> bool {
         let mut debts = self.debts();
-        // What is held for apps that are gone, or by our gateways for others, is nobody's fault who is here.
+        // Memory held for dropped apps, or for apps behind our gateways, is no reason to evict a candidate.
         let sum = |of: fn(&Debt) -> u64| debts.iter().map(of).sum::<u64>();
         let held = sum(|debt| debt.own) + sum(|debt| debt.shared).min(self.out.sharing.used());
         let Some(mut missing) = self.memory.excess(held) else {

@@ -43,7 +43,7 @@ impl Node {
         }
     }
 
-    /// At a gateway, tells an app's watchers that a slow transfer on its connection advances. They cannot see it themselves.
+    /// At a gateway, reports a slow transfer on an app's connection to its watchers, which cannot see it themselves.
     fn announce_transfer(&mut self, peer: PeerId, key: LinkKey) {
         let Some(app) = self.links.get(key).map(|link| link.app()) else {
             return;

@@ -66,7 +66,7 @@ impl Peer {
         self.transfers.get_or_insert_default().moved = Some(now);
     }
 
-    /// A message is complete. `lane` tells whether it can have overtaken the incomplete one.
+    /// A message is complete. One in the control lane may have overtaken the incomplete one.
     #[inline]
     pub(crate) fn completed(&mut self, lane: impl FnOnce() -> Lane) {
         if let Some(transfers) = &mut self.transfers
@@ -94,7 +94,7 @@ impl Peer {
         renew(&mut self.transfers.get_or_insert_default().announced, now)
     }
 
-    /// Tells `to` that a slow transfer on the connection of `from` advances.
+    /// Reports to `to` that a slow transfer on the connection of `from` advances.
     pub(crate) fn send_receipt(&mut self, (from, to): (&AppId, &AppId), out: &mut Out) {
         if self.unaccepted_control() < MAX_CONTROL_AHEAD {
             let body = Body::Ack {

@@ -100,8 +100,8 @@ fn an_unanswered_probe_suppresses_the_next_and_never_takes_the_link_offline() {
 fn a_node_reports_its_memory_limit_and_its_policy() {
     let guarded = quiet("b").memory_max(1 << 20).admittance(Admittance::Ask);
     let mut world = World::with([quiet("a"), guarded]);
-    let told = [0, 1].map(|site| (world.node(site).memory_max(), world.node(site).has_policy()));
-    assert_eq!(told, [(4 << 30, false), (1 << 20, true)]);
+    let seen = [0, 1].map(|site| (world.node(site).memory_max(), world.node(site).has_policy()));
+    assert_eq!(seen, [(4 << 30, false), (1 << 20, true)]);
 }
 
 #[test]
