@@ -20,7 +20,7 @@ const MIN_PROBE_INTERVAL = 10;
  * @property {Reporter} reporter
  * @property {boolean} isRunning Whether the handler has yet to return.
  * @property {string} [releasedAs] The kind of interruption with which it was released.
- * @property {boolean} [isTimedOut] Whether the hub has told it to stop.
+ * @property {boolean} [isTimedOut] Whether the hub has stopped it for its timeout.
  * @property {boolean} [hasResult] Whether the handler has ended by itself, so that the hub would miss its outcome.
  * @property {any} [outcome] The sealed response. Set once all reports are answered.
  * @property {string} [receivedBy] The instance of the hub that has acknowledged the outcome.
@@ -185,7 +185,7 @@ export class Attempts {
   /** @param {Attempt} attempt */
   #reportDiscarded({ name, run: { caller, key }, hasResult }) {
     if (!hasResult) return;
-    // Finished work is lost, so this is said even if nobody listens for warnings.
+    // Finished work is lost, so this is reported even without `onwarning`.
     if (this.#napp.onwarning) this.#napp.warn({ name: "napp:internal:job:warning", reason: "result-discarded", app: caller, key });
     else console.warn(`nacp: discarding the outcome of the job ${JSON.stringify(name)} with the key ${JSON.stringify(key)}, which its hub has not confirmed`);
   }
@@ -244,7 +244,7 @@ export class Attempts {
  * @param {Attempt} attempt
  */
 function timeOut(attempt) {
-  if (!attempt.isRunning || attempt.releasedAs) return;
+  if (!attempt.isRunning || attempt.releasedAs || attempt.run.signal.reason?.kind === "aborted") return;
   attempt.isTimedOut = true;
   attempt.run.stop("superseded", TIMED_OUT.error);
 }

@@ -266,7 +266,7 @@ function parseKeyed({ id, target, payload }) {
 
 /**
  * Returns the payload for what a handler threw. Callers and hubs act on its `kind`, so that must be about this job: the kind of a failed
- * request is not, and only the job's own signal can tell that it was aborted.
+ * request is not, and only the job's own signal shows that it was aborted.
  */
 function describe(error, signal) {
   const interruption = signal.reason?.kind;

@@ -45,7 +45,7 @@ export class Job extends Stream {
   #hasOutcome = false;
 
   name;
-  /** Whether this submission started the job, if the worker has told. */
+  /** Whether this submission started the job, if the worker has reported that. */
   isCreated;
   /** The id of the request. One with a key that is asked for again gets another. */
   id;
@@ -75,7 +75,12 @@ export class Job extends Stream {
 
   /** The given key, or else the one under which a hub stores the job. */
   get key() {
-    return this.#options.key ?? (this.id && derivedKey(this.#link.caller, this.id));
+    return this.#options.key || (this.id && derivedKey(this.#link.caller, this.id));
+  }
+
+  /** Earlier releases had no such property, so applications may have their own. */
+  set key(value) {
+    Object.defineProperty(this, "key", { value, writable: true, enumerable: true, configurable: true });
   }
 
   get missedParts() {

@@ -4,13 +4,13 @@ import { ABANDON, Notices, onAbort, parseNotice } from "./abandon.js";
 import { call } from "./callback.js";
 import { RequestError } from "./error.js";
 import { FrameError, frames } from "./frames.js";
-import { unqueuedId } from "./ids.js";
+import { RECEIPT, unqueuedId } from "./ids.js";
 import { Job, MAX_TIMER } from "./job.js";
 import { PROTOCOL } from "./limits.js";
 import { Listeners } from "./listeners.js";
 import { Outbox } from "./outbox.js";
 import { Queries } from "./queries.js";
-import { flowOf } from "./sockets.js";
+import { FULL, flowOf } from "./sockets.js";
 import { Subscription, matches, triggersItself } from "./stream.js";
 import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
@@ -70,7 +70,7 @@ export class Link extends Queries {
     super();
     this.#napp = napp;
     this.app = app;
-    this.#outbox = new Outbox(napp.options.ackTimeout);
+    this.#outbox = new Outbox(napp.options);
     this.#listeners = new Listeners(napp.limits);
     this.#outbox.onstalled = () => {
       this.#warn("nacp:internal:ack:warning", "timeout");
@@ -79,6 +79,7 @@ export class Link extends Queries {
     this.#outbox.onempty = () => this.#catchUp();
     // A gateway forwards only whole messages, so a hub would hear nothing during an upload, and end the lease.
     this.#outbox.interlude = () => (this.isLessor ? frames(this.#encodeControl(...this.#heartbeatRequest).bytes, this.#controlChunk) : []);
+    this.#outbox.encodeMarker = () => this.#message(...this.#heartbeatRequest);
     this.#forget();
   }
 
@@ -201,6 +202,11 @@ export class Link extends Queries {
   showLife() {
     if (this.#heartbeat) this.control(...this.#heartbeatRequest);
     else this.probe();
+  }
+
+  /** Reports that a slow transfer from the peer advances. Behind a full connection that would come too late. */
+  sendReceipt() {
+    if (this.peer.wire >= 2 && this.#channel.unsent < FULL) this.control("ack", { parentId: RECEIPT });
   }
 
   /** Whether a transfer, in either direction, may have occupied the connection during the last `period` milliseconds. */
@@ -456,6 +462,7 @@ export class Link extends Queries {
 
   #acknowledged({ parentId, more }) {
     if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
+    if (parentId === RECEIPT) return this.#outbox.handleReceipt();
     for (const id of [parentId, ...(more ?? [])]) this.#outbox.take(id);
   }
 
@@ -705,7 +712,7 @@ export class Link extends Queries {
 
   /** The other side must have answered the last heartbeat when the next one is due, unless a transfer holds the answer up. */
   #beat = () => {
-    if (this.#heartbeat && this.#outbox.isDelayed) return void (this.#timers.heartbeat = setTimeout(this.#beat, 1000));
+    if (this.#heartbeat && this.#outbox.isDelayed(this.#heartbeat.sentAt)) return void (this.#timers.heartbeat = setTimeout(this.#beat, 1000));
     if (this.#heartbeat) return this.lose("heartbeat-timeout");
     this.#sendHeartbeat();
     if (this.via && !this.isNative) this.#renewSentinel();

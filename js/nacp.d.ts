@@ -247,7 +247,7 @@ export interface Options<Api = unknown> {
   grace?: number;
   /**
    * How long a message may stay unacknowledged before the link goes offline; 10 000 by default. It counts from the last progress of a
-   * large transfer, and is multiplied by the unacknowledged MiB up to that message, at most by 8 on a direct connection.
+   * slow transfer, and is multiplied by the unacknowledged MiB up to that message, at most by 8 on a direct connection.
    */
   ackTimeout?: number;
   /** The time between heartbeats; 60 000 by default. */
@@ -417,7 +417,7 @@ export interface JobRecord<P = any> {
   /** The apps that last aborted and retried the job. */
   abortedBy?: string;
   retriedBy?: string;
-  /** Only from `enqueue`: whether that call started the job. Older hubs do not tell. */
+  /** Only from `enqueue`: whether that call started the job. Older hubs omit it. */
   isCreated?: boolean;
   /** The last ten attempts. */
   attempts: AttemptInfo[];
@@ -519,7 +519,7 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
   resume(): Promise<void>;
   /**
    * Aborts the job for good. Resolves when the worker has acknowledged that, or for a stored job has committed it.
-   * The job may have finished first; `response` tells which side won.
+   * The job may have finished first; `response` shows which side won.
    */
   abort(): Promise<void>;
   [Symbol.asyncIterator](): AsyncIterator<P>;

@@ -6,6 +6,8 @@ import { FULL, MIB, flowOf } from "./sockets.js";
 
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
 const RELAY_WINDOW = 4 * MIB;
+/** Bytes of a message between two interludes. Each takes a place in the receiver's deduplication window. */
+const INTERLUDE_BYTES = 256 << 10;
 
 export class Outbox {
   /** All that is not over, by id, in the order of sending. */
@@ -27,6 +29,11 @@ export class Outbox {
   /** The connection, while it takes no more. */
   #full;
   #watch;
+  /** Through a gateway: when it last sent a receipt in the app's name, and when the oldest record was last seen waiting in the relay. */
+  #receiptAt = -Infinity;
+  #relayedAt = -Infinity;
+  /** The heartbeat that follows an overdue record through a gateway, as `{ id, bytes, record, hasArrived }`. */
+  #marker;
 
   /** Bytes of the messages that wait to go out. */
   waitingBytes = 0;
@@ -39,9 +46,12 @@ export class Outbox {
   onempty;
   /** Returns frames to send between those of one message through a gateway. */
   interlude;
+  /** Returns the `id` and `bytes` of a heartbeat that a gateway keeps in order. */
+  encodeMarker;
 
-  constructor(ackTimeout) {
+  constructor({ ackTimeout, grace }) {
     this.ackTimeout = ackTimeout;
+    this.grace = grace;
   }
 
   /** How many messages wait to go out. */
@@ -59,11 +69,17 @@ export class Outbox {
     return Array.from(this.#records.values(), ({ serves }) => serves).filter(Boolean);
   }
 
-  /** Whether a transfer may be holding up answers. The ACK timeout still ends a connection on which it has stopped. */
-  get isDelayed() {
+  /** Whether a transfer may be delaying the response to a message. The ACK timeout still ends a connection on which it has stopped. */
+  isDelayed(sentAt) {
     if (!this.#channel) return false;
     const oldest = this.#oldest;
-    return performance.now() - this.#movedAt < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+    return performance.now() - this.#movedAt(sentAt) < this.ackTimeout || (oldest !== undefined && this.#scale(oldest) > 1);
+  }
+
+  /** The peer, or its gateway in its name, has reported that a slow transfer advances. */
+  handleReceipt() {
+    if (this.#channel?.gateway) this.#receiptAt = performance.now();
+    else this.#flow?.handleReceipt();
   }
 
   /** Applies the ACK timeout to a heartbeat that was written directly to the connection. */
@@ -103,6 +119,7 @@ export class Outbox {
       this.#flow?.confirm(this.#probe.end);
       this.#probe = undefined;
     }
+    if (this.#marker && id === this.#marker.id) this.#marker.hasArrived = true;
     const record = this.#records.get(id);
     if (!record) return;
     if (!reason && this.#out.has(record)) this.#flow.confirm(record.end);
@@ -143,7 +160,8 @@ export class Outbox {
   }
 
   unbind() {
-    this.#channel = this.#flow = this.#full = this.#probe = undefined;
+    this.#channel = this.#flow = this.#full = this.#probe = this.#marker = undefined;
+    this.#receiptAt = -Infinity;
     clearTimeout(this.#watch);
     this.#watch = undefined;
     this.#out.clear();
@@ -161,6 +179,7 @@ export class Outbox {
     this.#records.delete(record.id);
     this.#dequeue(record);
     if (this.#out.delete(record)) this.#outBytes -= record.message.length;
+    if (this.#marker?.record === record) this.#marker = undefined;
     if (record.isResponse) this.responses -= 1;
     record.free?.();
   }
@@ -174,10 +193,15 @@ export class Outbox {
     for (const record of this.#waiting) {
       if (!this.#channel || (record.isReliable && !this.#fitsWindow(record))) return;
       record.frames ??= frames(record.message, this.#chunk);
+      let sinceInterlude = 0;
       for (let next = record.frames.next(); !next.done; next = record.frames.next()) {
+        if (this.#channel.gateway && sinceInterlude >= INTERLUDE_BYTES) {
+          for (const frame of this.interlude()) this.#channel.send(frame);
+          sinceInterlude = 0;
+        }
         this.#channel.send(next.value);
+        sinceInterlude += next.value.length;
         record.sentTo = this.#peer;
-        if (this.#channel.gateway && record.message.length > this.#chunk) for (const frame of this.interlude()) this.#channel.send(frame);
         // A shared connection takes only whole messages.
         if (this.#channel.unsent >= FULL && !this.#channel.gateway) return this.#pause();
       }
@@ -216,6 +240,7 @@ export class Outbox {
     record.position = this.#position++;
     // What waits in a relay has not been written to the connection yet.
     record.end = this.#flow.written + (this.#channel.gateway ? this.#channel.unsent : 0);
+    record.relayEnd = this.#channel.written;
     this.#startWatch();
   }
 
@@ -231,11 +256,24 @@ export class Outbox {
     return !record || this.#probe?.sentAt < sentAt ? this.#probe : { sentAt, end: record.end };
   }
 
-  /** When a transfer that an ACK may be queued behind last made progress. */
-  get #movedAt() {
-    // A gateway can lose a message, whose replay must not wait until the traffic of all other apps has ended.
-    const mayBeAhead = !this.#channel.gateway || this.#flow.isReceiving;
-    return Math.max(this.#flow.lookAtSending(), mayBeAhead ? this.#flow.receivedAt : -Infinity);
+  /** Returns when a transfer that may be delaying the ACK of a message last advanced. */
+  #movedAt(sentAt) {
+    const [flow, channel] = [this.#flow, this.#channel];
+    if (!channel.gateway) return Math.max(flow.lookAtSending(), flow.receivedAt);
+    const [record] = this.#out.keys();
+    if (channel.written - channel.unsent < record?.relayEnd) this.#relayedAt = performance.now();
+    // The gateway's connection says nothing of the app, so the traffic of others must not excuse a silent one for ever.
+    const shared = Math.max(flow.lookAtSending(), flow.isReceiving ? flow.receivedAt : -Infinity);
+    const excused = Math.min(shared, Math.max(sentAt, this.#relayedAt) + this.grace);
+    return this.#marker?.hasArrived ? excused : Math.max(excused, this.#receiptAt);
+  }
+
+  /** Sends a marker after the oldest record while receipts defer its timeout. If the marker arrives first, the gateway has dropped it. */
+  #mark() {
+    const [record] = this.#out.keys();
+    if (!record || performance.now() - this.#receiptAt >= this.ackTimeout) return;
+    this.#marker ??= { ...this.encodeMarker(), record, hasArrived: false };
+    for (const frame of frames(this.#marker.bytes, this.#chunk)) this.#channel.send(frame);
   }
 
   /** Transfers out of socket buffers, and from a gateway to the app, are invisible here. They get one timeout for each MiB. */
@@ -248,11 +286,12 @@ export class Outbox {
     this.#watch = undefined;
     const oldest = this.#oldest;
     if (!oldest || !this.#channel) return;
-    const deadline = Math.max(oldest.sentAt, this.#movedAt) + this.#scale(oldest) * this.ackTimeout;
+    const deadline = Math.max(oldest.sentAt, this.#movedAt(oldest.sentAt)) + this.#scale(oldest) * this.ackTimeout;
     const left = Math.min(deadline - performance.now(), this.ackTimeout);
     // This process may have slept, and the answers lie there.
     const wasAsleep = performance.now() > due + 50;
     if (left <= 0 && !wasAsleep) return void this.onstalled?.();
+    this.#mark();
     const next = Math.max(left, 1000);
     this.#watch = setTimeout(this.#look, next, performance.now() + next);
   };

@@ -36,17 +36,23 @@ function read(channel, receive, { early = [], link } = {}) {
     if (link) link.account.set("reassembly", channel.buffered);
     else if (channel.buffered > 2 * channel.limit) throw new FrameError("limit-reached");
   };
+  const progressed = () => {
+    if (flow.progressed() && link?.channel === channel) link.sendReceipt();
+  };
   channel.onbytes = guard((length) => {
     flow.received(length, unframed > 0);
     unframed += length + FRAGMENT_OVERHEAD;
     account();
+    progressed();
   });
   channel.onframe = guard((frame) => {
     const bytes = channel.assembler.push(frame, channel.limit);
     flow.received(frame.length, !bytes);
     unframed = 0;
     account();
+    if (bytes && channel.buffered === 0) flow.completed();
     if (bytes) receive(bytes);
+    else progressed();
   });
   for (const bytes of early.splice(0)) if (channel.onframe) guard(receive)(bytes);
 }

@@ -53,6 +53,7 @@ export class Uplink {
 export class Relay {
   /** Bytes of this link that wait for the connection. */
   unsent = 0;
+  written = 0;
   /** @type {(() => void) | undefined} */
   #ondrained;
   #uplink;
@@ -65,6 +66,7 @@ export class Relay {
 
   /** @param {Uint8Array} frame */
   send(frame) {
+    this.written += frame.length;
     this.unsent += frame.length;
     this.#uplink.push(frame, () => {
       this.unsent -= frame.length;

@@ -3,7 +3,7 @@
 
 import { RequestError } from "./error.js";
 import { frames } from "./frames.js";
-import { isNativeId, unqueuedId } from "./ids.js";
+import { RECEIPT, isNativeId, unqueuedId } from "./ids.js";
 import { Introduction } from "./introduction.js";
 import { reserveLink } from "./registering.js";
 import { Relay, Uplink } from "./relay.js";
@@ -139,6 +139,8 @@ export class Router {
     }
     if (type === "request" && meta?.target === INTRODUCE && payload?.link) return this.#handleIntroduction(uplink, message);
     const link = this.#napp.links.get(from);
+    // A gateway goes on sending receipts after the app has connected directly.
+    if (type === "ack" && meta?.parentId === RECEIPT && link?.channel?.gateway !== gateway) return;
     if (type === "register" || link?.isDirect) return this.#warn("source-mismatch", from);
     if (link && type === "response") {
       if (this.#introductions.get(link)?.takeResponse(meta?.parentId)) return this.#handleResponse(uplink, link, message);

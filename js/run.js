@@ -131,7 +131,7 @@ export class Run {
     this.signal.throwIfAborted();
   }
 
-  /** Somebody asks for it. `isCreated` tells the caller of a keyed job whether its submission started the job. */
+  /** Attaches a request. For a keyed job, `isCreated` is whether its submission started the job. */
   join(link, id, { isJoined = false, isCreated } = {}) {
     // `heldBy` names the limit that holds back the newest progress update.
     const caller = { link, id, isJoined, isCreated, items: 0, heldBy: undefined };

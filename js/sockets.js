@@ -140,6 +140,8 @@ export const MIB = 1 << 20;
 const MIN_BULK = 4096;
 /** MiB that the socket buffers of both ends may hold together. No platform shows how those drain. */
 const MAX_HIDDEN = 8;
+/** Milliseconds after which an incomplete message is a slow transfer, and between its receipts. */
+const SLOW = 500;
 
 /** @type {WeakMap<object, Flow>} */
 const flows = new WeakMap();
@@ -157,7 +159,7 @@ export function flowOf(channel) {
   return flow;
 }
 
-/** Tells a slow connection from a dead one, by what its socket shows of transfers (specification, section 4.3). */
+/** Distinguishes a slow connection from a dead one, by its socket and by receipts (specification, section 4.8). */
 class Flow {
   /** When a part of a transfer last arrived. */
   receivedAt = -Infinity;
@@ -166,6 +168,8 @@ class Flow {
   #taken = Infinity;
   /** Written bytes that an ACK has shown to have arrived. */
   #confirmed = 0;
+  /** @type {number | undefined} When the incomplete message is next due a receipt. */
+  #receiptDue;
   #connection;
 
   /** @param {Connection} connection */
@@ -196,12 +200,30 @@ class Flow {
     if (isPartial || length >= MIN_BULK) this.receivedAt = performance.now();
   }
 
+  /** Notes bytes that may leave a message incomplete. Returns whether its sender is due a receipt. */
+  progressed() {
+    const now = performance.now();
+    const isDue = now >= (this.#receiptDue ??= now + SLOW);
+    if (isDue) this.#receiptDue = now + SLOW;
+    return isDue;
+  }
+
+  /** Notes that no message is incomplete. */
+  completed() {
+    this.#receiptDue = undefined;
+  }
+
+  /** Notes a receipt, which shows that the socket buffers drain. */
+  handleReceipt() {
+    this.#sentAt = performance.now();
+  }
+
   /** @param {number} position The value of `written` behind a message that has been acknowledged. */
   confirm(position) {
     this.#confirmed = Math.max(this.#confirmed, position);
   }
 
-  /** Returns when the socket was last seen to take bytes that had to wait. One with room takes bytes even if its peer is gone. */
+  /** Returns when sending last advanced. Only bytes that had to wait count, since a socket with room takes them even if its peer is gone. */
   lookAtSending() {
     const { unsent } = this.#connection;
     if (this.written - unsent > this.#taken) this.#sentAt = performance.now();

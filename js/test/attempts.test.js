@@ -113,7 +113,7 @@ test("drain hands an attempt over, and ends when the hub has released it", async
   assert.equal(await draining, true);
 });
 
-test("an attempt that is told to stop still reports, and responds timed-out whatever it returns", async (t) => {
+test("an attempt that its hub stops still reports, and responds timed-out whatever it returns", async (t) => {
   const { wire, id, context, resolve } = await started(t);
   assert.deepEqual(await lease(wire, { stop: ["a", "unknown"] }), { isAccepting: true, canStop: true, attempts: [{ name: "train", key: "a", isRunning: true }] });
   assert.equal(context.signal.reason.kind, "superseded");
@@ -127,7 +127,15 @@ test("an attempt that is told to stop still reports, and responds timed-out what
   assert.deepEqual([meta.whyNotOk, payload], ["processor-failed", { error: "the attempt exceeded its timeout", kind: "timed-out" }]);
 });
 
-test("an attempt that has returned keeps its outcome when it is told to stop", async (t) => {
+test("an attempt that is stopping for an abort does not time out", async (t) => {
+  const { wire, id, context, reject } = await started(t);
+  wire.say("signal", { meta: { parentId: id, kind: "abort" } });
+  await lease(wire, { stop: ["a"] });
+  reject(context.signal.reason);
+  assert.deepEqual((await responseTo(wire, id)).payload, { error: "the job was aborted", kind: "aborted" });
+});
+
+test("an attempt that has returned keeps its outcome when its hub stops it", async (t) => {
   const { wire, id, context, resolve } = await started(t);
   context.log("text");
   resolve("done");

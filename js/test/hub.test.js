@@ -161,7 +161,7 @@ test("log and retry find a job by its key or a handle, and do not guess among na
   for (const maxAgeMs of [60_000.5, Infinity]) assert.equal((await collect(link.history({ maxAgeMs }))).length, 2);
 });
 
-test("enqueue delivers headers and tells whether it created the job, and the record names who aborted and retried it", async (t) => {
+test("enqueue delivers headers and reports whether it created the job, and the record names who aborted and retried it", async (t) => {
   const { link, worker } = await setUp(t);
   const enqueue = async () => (await link.enqueue("train", {}, { key: "k", headers: { tenant: "t" } })).isCreated;
   assert.deepEqual([await enqueue(), await enqueue()], [true, false]);

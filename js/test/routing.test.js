@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { frames } from "../frames.js";
 import { Wire, WireApp, native } from "./apps.js";
 import { crash } from "./network.js";
-import { ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
+import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";
 
 const NO_ROUTE = { isOk: false, whyNotOk: "no-route" };
 const introductions = (wire) => requestsTo(wire, "NApp.introduce");
@@ -166,9 +166,9 @@ test("a dropped call is named through a gateway, and one that waits for a route 
 });
 
 /** Makes `peer` a hub that has given the app a lease and an attempt. */
-async function working(t, names) {
+async function working(t, names, limits) {
   const handler = {};
-  const session = await setUp(t, { jobs: { train: (_, context) => new Promise((resolve) => Object.assign(handler, { context, resolve })) } }, names);
+  const session = await setUp(t, { jobs: { train: (_, context) => new Promise((resolve) => Object.assign(handler, { context, resolve })) }, limits }, names);
   await session.reach();
   request(session.wire, "NApp.lease", { leaseMs: 8000 });
   request(session.wire, "NApp.attempt", [{ name: "train", number: 1 }, {}], { kind: "event", key: "a" });
@@ -194,11 +194,71 @@ test("attempts stop when a hub behind a gateway refuses the worker", async (t) =
   assert.equal(context.signal.reason?.kind, "cancelled");
 });
 
-test("a hub hears a heartbeat for each frame of an upload to the gateway", async (t) => {
-  const { wire, resolve } = await working(t);
-  const before = wire.heard.length;
-  resolve(new Uint8Array(1_000_000));
+test("a hub receives a heartbeat for each 256 KiB of an upload to the gateway, however small its frames are", async (t) => {
+  for (const chunkSize of [1 << 10, 1 << 20]) {
+    await t.test(`frames of ${chunkSize} bytes`, async (t) => {
+      const { wire, resolve } = await working(t, undefined, { chunkSize });
+      const before = wire.heard.length;
+      resolve(new Uint8Array(1_000_000));
+      await settled();
+      const heard = wire.heard.slice(before).filter(({ type }) => type !== "ack").map(({ type, meta }) => meta.target ?? type);
+      assert.deepEqual(heard, [...Array(3).fill("NApp.heartbeat"), "response"]);
+    });
+  }
+});
+
+/** Sends `peer` a request that it does not acknowledge. `survives` acts once a second, and returns for how many the link stayed online. */
+async function unacknowledged(t, argument = {}, unsent = 0) {
+  const { wire, advance, reach } = await setUp(t, { heartbeatInterval: 1e9 });
+  const link = await reach();
+  wire.unsent = unsent;
+  wire.drained = () => {};
+  link.request("store", argument).catch(() => {});
+  const survives = async (limit, act) => {
+    let seconds = 0;
+    for (; seconds < limit && link.state === "online"; seconds++) {
+      act();
+      await advance(1000);
+    }
+    return seconds;
+  };
+  return { wire, survives };
+}
+
+test("receipts in an app's name defer its ACK timeout for as long as they arrive", async (t) => {
+  const { wire, survives } = await unacknowledged(t);
+  assert.equal(await survives(300, () => ack(wire, RECEIPT)), 300);
+  assert.equal(await survives(300, () => {}), 9);
+});
+
+test("a message that a gateway has dropped times out despite receipts", async (t) => {
+  const { wire, survives } = await unacknowledged(t);
+  const markers = () => requestsTo(wire, "NApp.heartbeat").filter(({ to }) => to === "peer");
+  assert.equal(await survives(10, () => ack(wire, RECEIPT)), 10);
+  // A gateway would let a heartbeat with an unqueued id overtake the message.
+  assert.deepEqual(markers().map(({ id }) => id.startsWith("ffffffff-ffff")), [false]);
+  ack(wire, markers()[0].id);
+  assert.equal(await survives(300, () => ack(wire, RECEIPT)), 9);
+});
+
+test("a transfer from the gateway excuses a silent app for one grace period at most", async (t) => {
+  const { wire, survives } = await unacknowledged(t);
+  const large = frames(new Uint8Array(1 << 20), 1 << 10);
+  assert.equal(await survives(300, () => wire.onframe(large.next().value)), 130);
+});
+
+test("an upload to the gateway may take longer than the grace period", async (t) => {
+  const { wire, survives } = await unacknowledged(t, new Uint8Array(500_000), 5_000_000);
+  assert.equal(await survives(300, () => (wire.unsent -= 10_000)), 300);
+});
+
+test("a gateway's receipt for an app that has connected directly is no source mismatch", async (t) => {
+  const { app, wire } = await setUp(t);
+  const warnings = [];
+  app.onwarning = ({ reason }) => warnings.push(reason);
+  await new Wire("peer", "app").register(app, native("1"));
+  ack(wire, RECEIPT);
+  ack(wire, "other");
   await settled();
-  const heard = wire.heard.slice(before).filter(({ type }) => type !== "ack").map(({ type, meta }) => meta.target ?? type);
-  assert.deepEqual(heard, [...Array(3).fill("NApp.heartbeat"), "response", "NApp.heartbeat"]);
+  assert.deepEqual(warnings, ["source-mismatch"]);
 });

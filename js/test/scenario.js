@@ -6,6 +6,9 @@ import { Wire, made, native } from "./apps.js";
 /** Resolves once all pending microtasks have run. A `Wire` is synchronous, so the app has then reacted completely. */
 export const settled = () => new Promise(setImmediate);
 
+/** The parent id of a receipt (specification, section 4.8). */
+export const RECEIPT = "ffffffff-ffff-8ffc-8000-000000000000";
+
 export const range = (length) => Array.from({ length }, (_, n) => n);
 export const ack = (wire, id) => wire.say("ack", { meta: { parentId: id } });
 export const ofType = (wire, wanted) => wire.heard.filter(({ type }) => type === wanted);

@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { encode } from "../cbor.js";
 import { frames } from "../frames.js";
 import { native } from "./apps.js";
-import { ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime } from "./scenario.js";
+import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime } from "./scenario.js";
 
 const MIB = 1 << 20;
 
@@ -45,7 +46,7 @@ test("no timeout ends a connection whose socket keeps taking waiting bytes", asy
     wire.unsent -= 10_000;
     assert.equal(await pass(10), undefined);
   }
-  assert.notEqual(await pass(11), undefined);
+  assert.equal(await pass(11), "ack-timeout");
 });
 
 test("no timeout ends a connection on which the frames of a message keep arriving", async (t) => {
@@ -55,8 +56,42 @@ test("no timeout ends a connection on which the frames of a message keep arrivin
     wire.onframe(large.next().value);
     assert.equal(await pass(9), undefined);
   }
-  assert.notEqual(await pass(1), undefined);
+  assert.equal(await pass(1), "ack-timeout");
 });
+
+test("a message in socket buffers times out only after its last receipt", async (t) => {
+  const { wire, pass } = await sending(t, 500_000);
+  for (let n = 0; n < 3; n++) {
+    assert.equal(await pass(9), undefined);
+    ack(wire, RECEIPT);
+  }
+  assert.deepEqual([await pass(9), await pass(1)], [undefined, "ack-timeout"]);
+});
+
+/** Returns the times at which a peer is sent receipts while its messages arrive, one frame every 100 ms. */
+async function receiptTimes(t, info, lengths) {
+  const advance = virtualTime(t);
+  const wire = await scenario(t).connect(info);
+  const times = [];
+  for (const length of lengths) {
+    const message = encode({ v: { major: 2, minor: 1 }, type: "notify", id: "n", from: "peer", to: "app", meta: {}, payload: new Uint8Array(length) });
+    for (const frame of frames(message, 10_000)) {
+      wire.onframe(frame);
+      if (wire.heard.splice(0).some(({ meta }) => meta.parentId === RECEIPT)) times.push(performance.now());
+      await advance(100);
+    }
+  }
+  assert.equal(wire.closed, undefined);
+  return times;
+}
+
+for (const [rule, info, lengths, expected] of [
+  ["a slow message gets two receipts a second", native("1", { wire: 2 }), [175_000], [500, 1000, 1500]],
+  ["an app below wire 2 gets no receipts", native("1"), [175_000], []],
+  ["messages that complete quickly get no receipt", native("1", { wire: 2 }), Array(5).fill(35_000), []],
+]) {
+  test(rule, async (t) => assert.deepEqual(await receiptTimes(t, info, lengths), expected));
+}
 
 /** Starts a keyed job with one caller that reads, and 50 followers whose connections are full. */
 async function followed(t, limits) {
