@@ -12,6 +12,9 @@ in_each_topology! {
     bad_jobs_drain_at_full_speed_on_the_only_worker,
     retries_of_jobs_that_failed_together_are_spread,
     a_job_that_kills_its_worker_fails_alone,
+    a_job_that_checkpoints_and_kills_its_worker_fails_no_other,
+    a_repeated_checkpoint_does_not_excuse_a_loss,
+    a_retry_avoids_a_broken_worker_that_returns_under_a_new_id,
     a_retry_starts_after_the_stop_and_from_its_checkpoint,
     an_attempt_that_never_stops_is_given_up,
     a_dead_worker_is_a_loss_and_not_a_timeout,
@@ -126,6 +129,65 @@ async fn a_job_that_kills_its_worker_fails_alone(cluster: &mut Cluster) -> Outco
         kind(&assert_fails!(join(&caller, "poison").await, Failed)),
         "worker-lost"
     );
+    Ok(())
+}
+
+async fn a_job_that_checkpoints_and_kills_its_worker_fails_no_other(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.config.max_losses = 2;
+    let caller = cluster.start().await;
+    for key in ["poison", "good"] {
+        caller.enqueue("hub", "work", key, key).await?;
+    }
+    for step in 0..3 {
+        cluster.worker_with("a", |builder| builder.at_most(2)).await;
+        let attempts = [cluster.attempt(5).await, cluster.attempt(5).await];
+        let poison = attempts.iter().find(|it| it.argument == "poison");
+        within(1, poison.unwrap().checkpoint(&step)).await?;
+        cluster.crash("a").await;
+        pass(40).await;
+    }
+    // At its last chance the other goes first, and alone.
+    cluster.worker_with("a", |builder| builder.at_most(2)).await;
+    let good = cluster.attempt(5).await;
+    assert_eq!(good.argument, "good");
+    cluster.no_attempt(60).await;
+    good.succeed("done");
+    assert_eq!(cluster.attempt(1).await.origin(), (4, Some(2)));
+    Ok(())
+}
+
+async fn a_repeated_checkpoint_does_not_excuse_a_loss(cluster: &mut Cluster) -> Outcome {
+    cluster.config.max_losses = 2;
+    let (_caller, job, _first) = cluster.running().await;
+    cluster.crash("a").await;
+    cluster.worker("b").await;
+    let second = cluster.attempt(40).await;
+    within(1, second.checkpoint(&1)).await?;
+    cluster.crash("b").await;
+    pass(40).await;
+    let error = assert_fails!(result(job).await, Failed);
+    assert_eq!(kind(&error), "worker-lost");
+    assert!(error.to_string().contains("`max_losses` is 2"), "{error}");
+    Ok(())
+}
+
+async fn a_retry_avoids_a_broken_worker_that_returns_under_a_new_id(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.config.jobs[0].retries = 1;
+    let (caller, _job, busy) = cluster.running().await;
+    cluster.worker("broken/1").await;
+    let _second = submit(&caller, "second").await;
+    cluster.attempt(1).await.fail("no such tool");
+    pass(1).await;
+    cluster.crash("broken/1").await;
+    pass(15).await;
+    cluster.worker("broken/2").await;
+    cluster.no_attempt(60).await;
+    busy.succeed("done");
+    assert_eq!(cluster.attempt(1).await.napp().app_id().as_str(), "a");
     Ok(())
 }
 

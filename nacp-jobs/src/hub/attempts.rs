@@ -12,6 +12,7 @@ use super::record::{self, Field, Record};
 use super::scheduler::{Claim, MAX_WAIT};
 use super::state::Input;
 use super::{Commit, Hub, Read};
+use crate::digest::Digest;
 use crate::history::{AttemptEnd, AttemptInfo};
 use crate::ids::JobId;
 use crate::io::{HubPurpose, Io, Outstanding, Purpose, is_transient};
@@ -76,8 +77,10 @@ pub(super) struct Attempt {
     pub(super) is_witnessed: bool,
     /// Set once its worker has lost an attempt, until the worker confirms this one.
     pub(super) company: Option<Company>,
-    /// Whether its job is a suspect. Unlike the claim, that ends only with a checkpoint.
+    /// Whether its job is a suspect. Unlike the claim, that ends only with a new checkpoint.
     pub(super) is_suspect: bool,
+    /// The checkpoint that it resumes from after a loss. Saving that again is no progress.
+    pub(super) resumed_from: Option<Digest>,
     pub(super) since: u64,
     /// How long its job waits if it is handed over.
     pub(super) delay_after: Option<Duration>,
@@ -104,6 +107,15 @@ pub(super) fn join_request(worker: &AppId, name: &Text, key: &Text) -> Request {
     }
 }
 
+fn claim(record: &Record, max_losses: u32, in_transit: u64) -> Claim {
+    Claim {
+        is_suspect: record.tally().is_suspect(),
+        is_solitary: record.tally().is_solitary(max_losses),
+        is_survivor: record.has_lost_worker(),
+        in_transit,
+    }
+}
+
 impl Attempt {
     fn new(worker: AppId, number: u32, key: Text, channel: Channel, claim: Claim) -> Self {
         Self {
@@ -117,6 +129,7 @@ impl Attempt {
             is_witnessed: false,
             company: None,
             is_suspect: claim.is_suspect,
+            resumed_from: None,
             since: 0,
             delay_after: None,
             next_part: 0,
@@ -192,11 +205,7 @@ impl Hub {
         let Some(last) = record.current_attempt() else {
             return;
         };
-        let claim = Claim {
-            is_suspect: record.tally().is_suspect(),
-            is_solitary: false,
-            in_transit: 0,
-        };
+        let claim = claim(record, self.config.max_losses, 0);
         let mut attempt = Attempt::new(
             last.worker.clone(),
             last.number,
@@ -216,7 +225,8 @@ impl Hub {
         let now = self.clock.now(io);
         for attempt in self.attempts.values_mut() {
             if now - attempt.since >= MAX_WAIT {
-                self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
+                self.scheduler
+                    .end_isolation(&attempt.worker, &mut attempt.claim);
             }
         }
     }
@@ -251,12 +261,8 @@ impl Hub {
             record.via_gateway = self.workers.get(&worker).is_some_and(|it| it.via_gateway);
             self.store
                 .read(id, record, &Field::INPUTS, Read::Inputs(id, number));
-            let tally = record.tally();
-            let claim = Claim {
-                is_suspect: tally.is_suspect(),
-                is_solitary: tally.is_suspect() && tally.is_last_chance(self.config.max_losses),
-                in_transit: if bytes > SMALL_INPUTS { bytes } else { 0 },
-            };
+            let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
+            let claim = claim(record, self.config.max_losses, in_transit);
             let key = self.store.meta.attempt_key(id, record, number);
             let channel = Channel::Preparing {
                 is_committed: false,
@@ -297,9 +303,12 @@ impl Hub {
             .into_iter()
             .zip(&values)
             .find(|(field, value)| job.record.size(*field) > 0 && value.is_none());
-        let Some(Channel::Preparing { inputs, .. }) = self
-            .attempt_mut(id, number)
-            .map(|attempt| &mut attempt.channel)
+        let Some(Attempt {
+            channel: Channel::Preparing { inputs, .. },
+            claim,
+            resumed_from,
+            ..
+        }) = self.attempt_mut(id, number)
         else {
             return;
         };
@@ -307,6 +316,10 @@ impl Hub {
             return self.end_attempt(io, id, Cause::Hopeless, record::damaged(field));
         }
         let [argument, headers, checkpoint]: [_; 3] = values.try_into().unwrap_or_default();
+        *resumed_from = checkpoint
+            .as_ref()
+            .filter(|_| claim.is_survivor)
+            .map(Digest::of);
         *inputs = Some(Box::new(Inputs {
             argument: argument.unwrap_or_default(),
             headers: headers

@@ -122,7 +122,7 @@ impl Cause {
 
 impl Tally {
     /// Returns whether one more loss of its own fails the job.
-    pub(super) const fn is_last_chance(self, max_losses: u32) -> bool {
+    const fn is_last_chance(self, max_losses: u32) -> bool {
         self.losses.saturating_add(1) >= max_losses
     }
 
@@ -136,6 +136,11 @@ impl Tally {
             }
             Company::Suspects => false,
         }
+    }
+
+    /// Returns whether its next attempt must have a worker to itself.
+    pub(super) const fn is_solitary(self, max_losses: u32) -> bool {
+        self.is_suspect() && self.is_last_chance(max_losses)
     }
 
     /// Returns whether the job may be what kills its workers.

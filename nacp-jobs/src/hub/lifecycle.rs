@@ -42,12 +42,13 @@ pub(super) fn error_text(answer: &Answer) -> Option<String> {
     Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned())
 }
 
-fn needs(record: &Record) -> Needs {
+fn needs(record: &Record, max_losses: u32) -> Needs {
     let failed = record.attempts.iter().rev();
     let failed =
         failed.filter(|it| matches!(it.end, Some(AttemptEnd::Failed | AttemptEnd::TimedOut)));
     Needs {
         is_suspect: record.tally().is_suspect(),
+        is_solitary: record.tally().is_solitary(max_losses),
         // An operator's retry starts afresh.
         failed_on: failed
             .take(record.failures as usize)
@@ -100,8 +101,11 @@ impl Hub {
 
     pub(super) fn insert(&mut self, io: &Io, id: JobId, job: Box<Job>, deadline: Option<u64>) {
         if job.state() == State::Queued {
-            self.scheduler
-                .push(&job.record.name, id, needs(&job.record));
+            self.scheduler.push(
+                &job.record.name,
+                id,
+                needs(&job.record, self.config.max_losses),
+            );
         }
         self.catalog.insert(io, id, job, deadline);
     }
@@ -125,7 +129,8 @@ impl Hub {
         if from == State::Queued {
             self.scheduler.remove(&record.name, id);
         } else if to == State::Queued {
-            self.scheduler.push(&record.name, id, needs(record));
+            self.scheduler
+                .push(&record.name, id, needs(record, self.config.max_losses));
         }
         let due = || self.attempts.get(&id).filter(|_| to == State::Running)?.due;
         self.enter(io, id, to, deadline.or_else(due));

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blame::Tally;
 use crate::digest::Digest;
-use crate::history::{AttemptInfo, JobStage};
+use crate::history::{AttemptEnd, AttemptInfo, JobStage};
 use crate::ids::{JobId, JobKey};
 use crate::log::Log;
 use crate::record::{SubmissionId, is_default};
@@ -267,6 +267,12 @@ impl Record {
     pub(super) fn run_of(&self, number: u32) -> Option<u64> {
         let earlier = self.earlier_runs.iter().find(|(last, _)| number <= *last);
         earlier.map_or(self.run, |(_, run)| *run)
+    }
+
+    /// Returns whether the last attempt that has run to an end was lost.
+    pub(super) fn has_lost_worker(&self) -> bool {
+        let mut ends = self.attempts.iter().rev().filter_map(|it| it.end);
+        ends.find(|end| *end != AttemptEnd::HandedOver) == Some(AttemptEnd::Lost)
     }
 
     pub(super) const fn tally(&self) -> Tally {

@@ -90,7 +90,8 @@ impl Hub {
         // The time that its inputs took to arrive was not the handler's.
         let has_arrived = attempt.claim.in_transit > 0;
         if status.is_paused {
-            self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
+            self.scheduler
+                .end_isolation(&attempt.worker, &mut attempt.claim);
         }
         self.scheduler.deliver(&attempt.worker, &mut attempt.claim);
         if let Channel::Attached { is_accepted, .. } = &mut attempt.channel

@@ -9,6 +9,7 @@ use super::state::State;
 use super::timeouts::STALL;
 use super::{Commit, Hub, Read};
 use crate::argument;
+use crate::digest::Digest;
 use crate::failure::Failure;
 use crate::ids::JobId;
 use crate::io::Io;
@@ -86,11 +87,18 @@ impl Hub {
                 self.store
                     .append_log(id, record, log, report.skipped, report.log);
             }
-            if checkpoint.is_some() {
-                (record.parts, record.losses, record.shared_losses) = (report.parts, 0, 0);
-                self.store.set(id, record, Field::Checkpoint, checkpoint);
-                attempt.is_suspect = false;
-                self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
+            if let Some(checkpoint) = checkpoint {
+                if attempt
+                    .resumed_from
+                    .is_none_or(|old| old != Digest::of(&checkpoint))
+                {
+                    (record.losses, record.shared_losses) = (0, 0);
+                    (attempt.is_suspect, attempt.resumed_from) = (false, None);
+                    self.scheduler.acquit(&attempt.worker, &mut attempt.claim);
+                }
+                record.parts = report.parts;
+                self.store
+                    .set(id, record, Field::Checkpoint, Some(checkpoint));
             }
             attempt.is_progress_unsaved = false;
             self.store.save(id, record);

@@ -42,6 +42,8 @@ pub(super) struct Claim {
     pub(super) is_suspect: bool,
     /// Whether its worker gets no other attempt, so that the next loss is certainly its own.
     pub(super) is_solitary: bool,
+    /// Whether its job has lost its previous worker. Unlike suspicion, a checkpoint does not end that.
+    pub(super) is_survivor: bool,
     /// The bytes of its inputs, until the worker has received them.
     pub(super) in_transit: u64,
 }
@@ -51,8 +53,11 @@ struct Member {
     presence: Presence,
     /// When it last became present.
     since: u64,
+    /// Whether it came soon after a failing worker had left, and so may be that machine under a new id.
+    is_successor: bool,
     suspects: u32,
     solitary: u32,
+    survivors: u32,
     in_transit: u64,
     slots: BTreeMap<Text, Slots>,
 }
@@ -93,6 +98,8 @@ pub(super) struct Scheduler {
     in_transit: u64,
     /// The names whose next job waits until fewer bytes are in transit.
     starved: BTreeSet<Text>,
+    /// When a worker last left in a streak.
+    failing_left_at: Option<u64>,
 }
 
 impl Name {
@@ -130,7 +137,7 @@ impl Scheduler {
         self.changed.pop_first()
     }
 
-    /// Returns the oldest job that can start, and its worker. `now` is in milliseconds.
+    /// Returns the first job that can start, and its worker. `now` is in milliseconds.
     pub(super) fn next(&self, name: &Text, now: u64) -> Option<(JobId, AppId)> {
         let entry = self.names.get(name).filter(|name| !name.free.is_empty())?;
         let mut heads = entry.queue.heads();
@@ -144,7 +151,9 @@ impl Scheduler {
         needs: &Needs,
         now: u64,
     ) -> Option<&'a AppId> {
-        let is_untried = |app| !needs.failed_on.contains(app);
+        let has_left = needs.failed_on.iter().any(|app| !entry.able.contains(app));
+        let is_untried =
+            |app| !needs.failed_on.contains(app) && !(has_left && self.may_be_renamed(app, name));
         let has_healthy = entry.healthy(now).next().is_some();
         let has_untried = match has_healthy {
             true => entry.healthy(now).any(is_untried),
@@ -158,7 +167,9 @@ impl Scheduler {
             let is_resting = has_healthy
                 && streak.is_long()
                 && (!streak.is_probe_due(now) || !needs.failed_on.is_empty());
-            if is_resting || (needs.is_suspect && member.suspects > 0) {
+            let is_crowded = (needs.is_suspect && member.suspects > 0)
+                || (needs.is_solitary && member.survivors > 0);
+            if is_resting || is_crowded {
                 continue;
             }
             if is_untried(app) {
@@ -171,6 +182,12 @@ impl Scheduler {
             }
         }
         tried
+    }
+
+    fn may_be_renamed(&self, app: &AppId, name: &Text) -> bool {
+        let successor = self.members.get(app).filter(|member| member.is_successor);
+        let slots = successor.and_then(|member| member.slots.get(name));
+        slots.is_some_and(|slots| !slots.streak.is_proven())
     }
 
     /// Returns the bytes of inputs that no worker has received yet.
@@ -192,6 +209,7 @@ impl Scheduler {
         self.change(app, |member| {
             member.suspects += u32::from(claim.is_suspect);
             member.solitary += u32::from(claim.is_solitary);
+            member.survivors += u32::from(claim.is_survivor);
             member.in_transit += claim.in_transit;
             let slots = member.slots.entry(name.clone()).or_default();
             slots.used += 1;
@@ -212,6 +230,14 @@ impl Scheduler {
     }
 
     /// Lets any other job join an attempt at its worker.
+    pub(super) fn end_isolation(&mut self, app: &AppId, claim: &mut Claim) {
+        self.acquit(app, claim);
+        if std::mem::take(&mut claim.is_survivor) {
+            self.change(app, |member| member.survivors -= 1);
+        }
+    }
+
+    /// Notes that an attempt's job is no longer a suspect.
     pub(super) fn acquit(&mut self, app: &AppId, claim: &mut Claim) {
         if std::mem::take(&mut claim.is_suspect) {
             let was_solitary = std::mem::take(&mut claim.is_solitary);
@@ -231,7 +257,7 @@ impl Scheduler {
         now: u64,
     ) {
         self.deliver(app, &mut claim);
-        self.acquit(app, &mut claim);
+        self.end_isolation(app, &mut claim);
         self.change(app, |member| {
             let slots = member.slots.entry(name.clone()).or_default();
             slots.used -= 1;
@@ -300,11 +326,17 @@ impl Scheduler {
             .get(app)
             .is_none_or(|member| member.presence != presence)
         {
+            let is_successor = self.failing_left_at.is_some_and(|at| now < at + MAX_WAIT);
+            let mut is_failing = false;
             self.change(app, |member| {
                 if std::mem::replace(&mut member.presence, presence) == Presence::Absent {
-                    member.since = now;
+                    (member.since, member.is_successor) = (now, is_successor);
                 }
+                is_failing = member.slots.values().any(|slots| !slots.streak.is_empty());
             });
+            if is_failing && presence == Presence::Absent {
+                self.failing_left_at = Some(now);
+            }
         }
     }
 

@@ -10,6 +10,8 @@ use crate::ids::JobId;
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::hub) struct Needs {
     pub(in crate::hub) is_suspect: bool,
+    /// Whether it is a suspect whose next loss is its last.
+    pub(in crate::hub) is_solitary: bool,
     pub(in crate::hub) failed_on: BTreeSet<AppId>,
 }
 
@@ -27,9 +29,19 @@ impl Lanes {
         self.heads.is_empty()
     }
 
-    /// Returns the oldest job of each lane, oldest first.
+    /// Returns the oldest job of each lane, oldest first. Solitary jobs precede the others, which may be what has killed them.
     pub(super) fn heads(&self) -> impl Iterator<Item = (JobId, &Needs)> {
-        self.heads.iter().map(|(id, needs)| (*id, needs))
+        let heads = self.heads.iter().map(|(id, needs)| (*id, needs));
+        // Their lanes sort last, so a hub without any looks at no other.
+        let has_solitary = self
+            .lanes
+            .keys()
+            .next_back()
+            .is_some_and(|it| it.is_solitary);
+        let solitary = heads.clone().take_while(move |_| has_solitary);
+        solitary
+            .filter(|(_, needs)| needs.is_solitary)
+            .chain(heads.filter(|(_, needs)| !needs.is_solitary))
     }
 
     pub(super) fn push(&mut self, id: JobId, needs: Needs) {
