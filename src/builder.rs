@@ -409,6 +409,8 @@ impl Builder {
         let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
         decl.events.extend_from_slice(&hub_jobs);
         let config = self.config?;
+        // A generated id may differ at each start, so a hub's store belongs to the prefix.
+        let owner = config.app_id().clone();
         let (config, name) = match config.app_id() {
             kind if kind.is_kind() => {
                 let drawn = Name::draw(kind, self.names.as_deref());
@@ -437,7 +439,7 @@ impl Builder {
             None => None,
         };
         let index = match &self.hub {
-            Some(hub) => Some(hub.take_over().await.map_err(StartError::Jobs)?),
+            Some(hub) => Some(hub.take_over_as(&owner).await.map_err(StartError::Jobs)?),
             None => None,
         };
         let listeners = bind(&*transport, self.listens).await?;

@@ -27,6 +27,9 @@ use state::{Input, State};
 /// The delays between attempts to reach a worker that has no link.
 const PROBE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
 
+/// The bounds of the interval at which a hub may ask to be probed.
+const WATCH: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+
 /// How long the abort of a job that was given up waits for the worker.
 const LATE_ABORT: Duration = Duration::from_secs(120);
 
@@ -60,6 +63,9 @@ struct Route {
     ready: BTreeSet<CallId>,
     probe: Alarm,
     probes: u32,
+    /// When to check next that a hub is not frozen, and at what interval.
+    watch: Alarm,
+    watch_interval: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -219,6 +225,7 @@ impl Caller {
         route.ready.remove(&id);
         if route.calls.is_empty() {
             io.set(&mut route.probe, Timer::Probe(worker.clone()), None);
+            io.set(&mut route.watch, Timer::Watch(worker.clone()), None);
             self.routes.remove(worker);
         }
     }
@@ -330,6 +337,17 @@ impl Caller {
         }
     }
 
+    /// A caller that only waits sends nothing, so no ACK timeout would move it from a frozen hub to the standby.
+    pub(crate) fn handle_watch_due(&mut self, io: &mut Io, hub: &AppId) {
+        if let Some(route) = self.routes.get_mut(hub) {
+            let next = io.after(route.watch_interval);
+            io.set(&mut route.watch, Timer::Watch(hub.clone()), Some(next));
+            if io.is_online(hub) && !io.node.is_receiving(io.now, hub) {
+                io.probe(hub);
+            }
+        }
+    }
+
     pub(crate) fn handle_room(&mut self, app: &AppId) {
         if self.routes.contains_key(app) {
             self.due.insert(app.clone());
@@ -417,6 +435,17 @@ impl Caller {
             ..Status::default()
         });
         call.note_created(io, id, call.status.is_created);
+        if let Some(interval) = call.status.probe_ms
+            && let Some(route) = self.routes.get_mut(call.worker())
+            && !route.watch.is_set()
+        {
+            route.watch_interval = Duration::from_millis(interval.into()).clamp(WATCH.0, WATCH.1);
+            let (timer, at) = (
+                Timer::Watch(call.worker().clone()),
+                io.after(route.watch_interval),
+            );
+            io.set(&mut route.watch, timer, Some(at));
+        }
         if let Some(next) = call.status.next_part {
             call.parts.seek(next);
         }

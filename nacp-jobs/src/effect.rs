@@ -30,6 +30,9 @@ pub enum Effect {
     /// Read these keys from the hub's store, then call [`handle_hub_read`](crate::Endpoint::handle_hub_read). At most one is
     /// outstanding; it may overlap a write of other keys.
     HubRead(Vec<Vec<u8>>),
+    /// The hub's store has lost a write that it had confirmed. The hub uses it no more: call
+    /// [`Node::terminate_now`](nacp_link::Node::terminate_now), and start a new hub from the store.
+    HubRewound,
     /// A new job of this caller will start once it is committed. The driver may hold its place in the start order.
     Starting(AppId),
     /// Start a handler, and call [`handle_returned`](crate::Endpoint::handle_returned) when it returns.

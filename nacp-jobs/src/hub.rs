@@ -103,6 +103,8 @@ pub(crate) struct Hub {
     run: u64,
     uptime: Uptime,
     store: Store<Commit, Read>,
+    /// Why the last check of the store has failed. Only a failed read or write refuses jobs.
+    outage: Option<String>,
     catalog: Catalog,
     scheduler: Scheduler,
     attempts: BTreeMap<JobId, Attempt>,
@@ -137,6 +139,7 @@ impl Hub {
             clock: Clock::new(io.now, unix),
             run: record::run_of(io.node.instance()),
             store: Store::new(meta),
+            outage: None,
             catalog: Catalog::new(&config.jobs),
             scheduler: Scheduler::default(),
             lingering: Lingering::default(),
@@ -153,6 +156,10 @@ impl Hub {
             is_closed: false,
             config,
         };
+        if index.owner.is_some() && index.owner != hub.store.meta.owner {
+            hub.store.meta.owner = index.owner;
+            hub.store.save_meta();
+        }
         for (id, job) in index.jobs {
             hub.restore(io, id, job);
         }
@@ -179,7 +186,16 @@ impl Hub {
     }
 
     pub(crate) fn store_error(&self) -> Option<&str> {
-        self.store.error()
+        self.store.error().or(self.outage.as_deref())
+    }
+
+    pub(crate) fn handle_checked(&mut self, result: Result<(), &str>) {
+        match (result, &self.outage) {
+            (Err(error), None) => tracing::error!(error, "the job store is unavailable"),
+            (Ok(()), Some(_)) => tracing::warn!("the job store is available again"),
+            (Err(_), Some(_)) | (Ok(()), None) => {}
+        }
+        self.outage = result.err().map(str::to_owned);
     }
 
     /// Returns whether a shutdown must wait for the store.
@@ -343,6 +359,7 @@ impl Hub {
 
     pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
         if result.is_ok() && self.store.is_write_failing() {
+            self.outage = None;
             for id in self.attempts.keys().copied().collect::<Vec<_>>() {
                 self.restart_timeout(io, id);
             }

@@ -67,6 +67,7 @@ pub(crate) enum Timer {
     Control(JobId),
     Call(CallId),
     Probe(AppId),
+    Watch(AppId),
     Members(AppId),
     Feed,
     Declare(AppId),

@@ -85,6 +85,8 @@ pub(crate) struct Status {
     pub(crate) next_part: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) is_created: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) probe_ms: Option<u32>,
 }
 
 impl Status {

@@ -25,8 +25,8 @@ impl Builder {
     ///
     /// This app can be a caller too: it addresses the hub's jobs to its own id, and needs no permission.
     ///
-    /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. All hubs of a
-    /// storage must have the same app id. See also [`NApp::fenced`](crate::NApp::fenced).
+    /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. A storage
+    /// refuses a hub with another name than its first, unless that is [renamed](HubConfig::renamed_from). See also [`NApp::fenced`](crate::NApp::fenced).
     ///
     /// For a deploy, stop a hub with [`terminate_now`](crate::NApp::terminate_now): it loses nothing that was confirmed, and
     /// callers' new requests wait for the next hub. After an unregister they fail until the caller has reconnected.

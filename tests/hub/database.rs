@@ -52,6 +52,16 @@ impl Database {
         handle
     }
 
+    /// Returns a function that puts the present entries back, unnoticed by the storage.
+    pub(crate) fn back_up(&self) -> impl FnOnce() + use<> {
+        let (entries, copy) = (self.entries.clone(), self.entries.lock().unwrap().clone());
+        move || *entries.lock().unwrap() = copy
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
+        self.entries.lock().unwrap().get(key).cloned()
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.entries
             .lock()
@@ -130,6 +140,10 @@ impl HubStorage for Handle {
             .wait_for(|epoch| *epoch > self.epoch)
             .await
             .unwrap();
+    }
+
+    async fn check(&self) -> Result<(), StorageError> {
+        self.entries().map(drop)
     }
 
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {

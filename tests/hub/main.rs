@@ -28,6 +28,7 @@ mod isolation;
 mod leases;
 mod limits;
 mod logging;
+mod operations;
 mod outages;
 mod oversized;
 mod retention;

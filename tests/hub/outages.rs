@@ -199,6 +199,24 @@ async fn idle_workers_and_callers_move_from_a_silent_hub_to_its_standby() -> Out
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_waiting_caller_is_at_the_standby_20_s_after_its_hub_froze() -> Outcome {
+    Cluster::test(false, async |cluster| {
+        cluster.target = "hub@hub,standby";
+        let (_caller, mut job, attempt) = cluster.running().await;
+        pass(1).await;
+        cluster.network.mute("hub");
+        let standby = cluster.builder("hub", "standby");
+        let standby = standby.rights(cluster.grants.clone());
+        let standby = standby.hub(cluster.database.open(), cluster.config.clone());
+        let _standby = standby.start().await?;
+        attempt.succeed("done");
+        assert_eq!(within(20, job.response::<String>()).await?, "done");
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_standby_replaces_a_silent_hub_at_the_gateway() -> Outcome {
     Cluster::test(true, async |cluster| {
         let (_caller, job, attempt) = cluster.running().await;

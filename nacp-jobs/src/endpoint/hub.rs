@@ -43,6 +43,12 @@ impl Endpoint {
         self.with_hub(|hub, io| hub.handle_read(io, result));
     }
 
+    /// Reports whether the hub's store is available, so that [`health`](Self::health) shows an outage while the hub is idle.
+    /// It has no effects.
+    pub fn handle_hub_checked(&mut self, result: Result<(), &str>) {
+        self.with_hub(|hub, _| hub.handle_checked(result));
+    }
+
     /// Calls one of this hub's own abilities, such as [`HISTORY`](crate::wire::HISTORY).
     /// [`Effect::Controlled`](crate::Effect::Controlled) follows.
     pub fn call_hub(&mut self, now: Instant, ability: &str, argument: &Payload, token: Token) {

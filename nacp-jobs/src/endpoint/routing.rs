@@ -106,6 +106,7 @@ impl Endpoint {
             Timer::Control(job) => self.worker.complete_controls(io, job),
             Timer::Call(call) => self.caller.handle_call_due(io, call),
             Timer::Probe(app) => self.caller.handle_probe_due(io, &app),
+            Timer::Watch(app) => self.caller.handle_watch_due(io, &app),
             Timer::Members(gateway) => self.directory.handle_gateway_due(io, &gateway),
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),

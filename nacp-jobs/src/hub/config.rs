@@ -35,6 +35,8 @@ pub struct HubConfig {
     pub max_value_bytes: usize,
     /// How long a job waits for a reachable worker to stop an attempt that has timed out or been given up. Default 30 s.
     pub stop_timeout: Duration,
+    /// The hub's previous name. A store records the name of its hub and refuses any other, unless it is that hub renamed.
+    pub renamed_from: Option<String>,
 }
 
 impl Default for HubConfig {
@@ -51,6 +53,7 @@ impl Default for HubConfig {
             max_job_bytes: 4 << 30,
             max_value_bytes: 16 << 20,
             stop_timeout: Duration::from_secs(30),
+            renamed_from: None,
         }
     }
 }
@@ -66,6 +69,11 @@ impl HubConfig {
 
     pub(super) fn tick(&self) -> Duration {
         (self.lease / TICKS).max(MIN_TICK)
+    }
+
+    /// Returns how often a waiting caller checks that the hub is not frozen, in milliseconds.
+    pub(super) fn probe_interval(&self) -> u32 {
+        u32::try_from((self.lease / 6).as_millis()).unwrap_or(u32::MAX)
     }
 
     /// Returns the error message if a value is too large.

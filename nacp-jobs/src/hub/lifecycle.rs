@@ -17,6 +17,7 @@ use crate::ids::JobId;
 use crate::io::{HubPurpose, Io, Purpose};
 use crate::owner::readers::Ending;
 use crate::record::Verdict;
+use crate::wire::Status;
 
 /// The deadlines handled before other work gets a turn.
 const DEADLINE_BATCH: usize = 1024;
@@ -292,7 +293,11 @@ impl Hub {
             .filter(|job| job.is_accepted && !job.stage().is_finished())
         {
             for reader in self.readers.ids(id) {
-                self.readers.set_status(reader, job.status());
+                let status = Status {
+                    probe_ms: Some(self.config.probe_interval()),
+                    ..job.status()
+                };
+                self.readers.set_status(reader, status);
             }
         }
     }

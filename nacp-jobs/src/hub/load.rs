@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
-use nacp_proto::Payload;
+use nacp_proto::{AppId, Payload};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::catalog::Job;
+use super::config::HubConfig;
 use super::record::{FORMAT, META, Meta, RECORDS, VALUES};
 use crate::ids::JobId;
 
@@ -26,6 +27,11 @@ pub enum HubStoreError {
     /// The entry that describes the store cannot be read.
     #[error("the hub's metadata is missing or damaged: restore the store from a backup")]
     Damaged,
+    /// The store belongs to the hub with this name. See [`HubConfig::renamed_from`].
+    #[error(
+        "the store belongs to the hub `{0}`: give this hub a store of its own, or set `renamed_from` if it is that hub"
+    )]
+    OtherOwner(String),
 }
 
 /// The part of a store that a hub keeps in memory. Arguments, checkpoints, results and logs are not in it.
@@ -33,6 +39,7 @@ pub enum HubStoreError {
 pub struct HubIndex {
     pub(super) meta: Option<Meta>,
     pub(super) jobs: Vec<(JobId, Box<Job>)>,
+    pub(super) owner: Option<AppId>,
     next_key: Vec<u8>,
 }
 
@@ -72,6 +79,22 @@ impl HubIndex {
                 ),
             }
         }
+        Ok(())
+    }
+
+    /// Has the store record `name` as its hub when that starts. Call it once the index is complete.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the store belongs to a hub with another name than this or [`HubConfig::renamed_from`].
+    pub fn claim(&mut self, name: &AppId, config: &HubConfig) -> Result<(), HubStoreError> {
+        if let Some(owner) = self.meta.as_ref().and_then(|meta| meta.owner.as_ref())
+            && owner != name
+            && config.renamed_from.as_deref() != Some(owner.as_str())
+        {
+            return Err(HubStoreError::OtherOwner(owner.to_string()));
+        }
+        self.owner = Some(name.clone());
         Ok(())
     }
 }

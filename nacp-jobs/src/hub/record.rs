@@ -35,7 +35,11 @@ pub(super) struct Meta {
     pub(super) format: u32,
     /// The start of the attempt keys that releases up to 0.2.1 make.
     id: Text,
+    /// No job has a higher number.
     pub(super) last_job: u64,
+    /// The name of the hub. Releases up to 0.2.1 drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) owner: Option<AppId>,
     /// Releases up to 0.2.1 drop it and [`Record::boot`], which only extends retention.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) uptime: Option<Ledger>,
@@ -51,6 +55,7 @@ impl Meta {
             format: 1,
             id: format!("{id:012x}").into(),
             last_job: 0,
+            owner: None,
             uptime: None,
             seen: None,
         }
@@ -130,6 +135,9 @@ pub(super) struct Record {
     pub(super) at: Option<u64>,
     /// The bytes of each [`Field`]; 0 if it is absent.
     pub(super) sizes: [u32; 5],
+    /// Which of them this run of the hub has written.
+    #[serde(skip)]
+    pub(super) is_fresh: [bool; 5],
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) attempts: Vec<AttemptInfo>,
     /// The run of the hub that made the last attempt; `None` before 0.2.2.
@@ -208,6 +216,7 @@ impl Record {
             stage: JobStage::Queued,
             at: None,
             sizes: [0; 5],
+            is_fresh: [false; 5],
             attempts: Vec::new(),
             failures: 0,
             losses: 0,

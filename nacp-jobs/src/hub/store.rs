@@ -21,11 +21,32 @@ const BATCH_BYTES: u64 = 16 << 20;
 const SHORT_LOG: usize = 4096;
 const MAX_CHUNKS: u8 = 64;
 
+/// The most job numbers reserved in advance.
+const MAX_RESERVED: u64 = 4096;
+
 #[derive(Debug)]
 enum Value {
     Known(Option<Payload>),
-    /// With its key and size.
-    Stored(Vec<u8>, u64),
+    Stored(Entry),
+}
+
+#[derive(Debug)]
+struct Entry {
+    key: Vec<u8>,
+    /// 0 if it is absent.
+    size: u64,
+    /// Whether this run of the hub has written it, with exactly that size.
+    is_fresh: bool,
+}
+
+impl Entry {
+    fn of(id: JobId, record: &Record, field: Field) -> Self {
+        Self {
+            key: field.key(id),
+            size: record.size(field),
+            is_fresh: record.is_fresh[field as usize],
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,12 +54,16 @@ enum Reading {
     Idle,
     Keys(usize),
     Backoff,
+    /// Nothing is read or written any more, since memory and the store disagree.
+    Rewound,
 }
 
 /// `C` waits for a commit and `R` for a read. Each kind completes in order.
 #[derive(Debug)]
 pub(super) struct Store<C, R> {
     pub(super) meta: Meta,
+    /// The last job numbers at the start and now.
+    numbers: (u64, u64),
     journal: Journal<C>,
     reads: VecDeque<(R, Vec<Value>)>,
     /// How many reads wait for each key.
@@ -53,6 +78,7 @@ pub(super) struct Store<C, R> {
 impl<C, R> Store<C, R> {
     pub(super) fn new(meta: Meta) -> Self {
         Self {
+            numbers: (meta.last_job, meta.last_job),
             meta,
             journal: Journal::default(),
             reads: VecDeque::new(),
@@ -85,10 +111,15 @@ impl<C, R> Store<C, R> {
         self.error().is_none() && !(self.journal.is_idle() && self.reads.is_empty())
     }
 
+    /// Reserves numbers in growing blocks. A database keeps each version of a row while another session holds a snapshot.
     pub(super) fn next_job(&mut self) -> JobId {
-        self.meta.last_job += 1;
-        self.save_meta();
-        JobId(self.meta.last_job)
+        self.numbers.1 += 1;
+        let (first, last) = self.numbers;
+        if last > self.meta.last_job {
+            self.meta.last_job = last + MAX_RESERVED.min((last - first) / 4);
+            self.save_meta();
+        }
+        JobId(last)
     }
 
     pub(super) fn save_meta(&mut self) {
@@ -113,6 +144,7 @@ impl<C, R> Store<C, R> {
         record.sizes[field as usize] = value
             .as_ref()
             .map_or(0, |value| u32::try_from(value.len()).unwrap_or(u32::MAX));
+        record.is_fresh[field as usize] = true;
         self.put(field.key(id), value);
     }
 
@@ -181,9 +213,7 @@ impl<C, R> Store<C, R> {
     }
 
     pub(super) fn read(&mut self, id: JobId, record: &Record, fields: &[Field], read: R) {
-        let entries = fields
-            .iter()
-            .map(|field| (field.key(id), record.size(*field)));
+        let entries = fields.iter().map(|field| Entry::of(id, record, *field));
         self.read_entries(entries, read);
     }
 
@@ -191,22 +221,25 @@ impl<C, R> Store<C, R> {
     pub(super) fn read_log(&mut self, id: JobId, record: &Record, read: R) {
         let (count, bytes) = record.chunks.unwrap_or_default();
         let size = || u64::from(bytes) / u64::from(count) + 1;
-        let chunks = (0..count).map(|index| (chunk_key(id, index), size()));
-        let start = (Field::Log.key(id), record.size(Field::Log));
+        let chunks = (0..count).map(|index| Entry {
+            key: chunk_key(id, index),
+            size: size(),
+            is_fresh: false,
+        });
+        let start = Entry::of(id, record, Field::Log);
         self.read_entries(std::iter::once(start).chain(chunks), read);
     }
 
-    /// Each entry is a key and its size, which is 0 if it is absent.
-    fn read_entries(&mut self, entries: impl Iterator<Item = (Vec<u8>, u64)>, read: R) {
-        let values = entries.map(|(key, size)| {
-            if size == 0 {
+    fn read_entries(&mut self, entries: impl Iterator<Item = Entry>, read: R) {
+        let values = entries.map(|entry| {
+            if entry.size == 0 {
                 return Value::Known(None);
             }
-            if let Some(value) = self.journal.uncommitted(&key) {
+            if let Some(value) = self.journal.uncommitted(&entry.key) {
                 return Value::Known(value.clone());
             }
-            *self.pinned.entry(key.clone()).or_default() += 1;
-            Value::Stored(key, size)
+            *self.pinned.entry(entry.key.clone()).or_default() += 1;
+            Value::Stored(entry)
         });
         self.reads.push_back((read, values.collect()));
     }
@@ -223,10 +256,13 @@ impl<C, R> Store<C, R> {
     }
 
     pub(super) fn flush(&mut self, io: &mut Io) {
+        if self.reading == Reading::Rewound {
+            return;
+        }
         if self.reading == Reading::Idle {
             let (mut keys, mut bytes) = (Vec::new(), 0);
             for value in self.reads.iter().flat_map(|(_, values)| values) {
-                if let Value::Stored(key, size) = value {
+                if let Value::Stored(Entry { key, size, .. }) = value {
                     keys.push(key.clone());
                     bytes += size;
                 }
@@ -268,6 +304,12 @@ impl<C, R> Store<C, R> {
             return;
         };
         let error = match result {
+            Ok(found) if found.len() == count && self.has_lost_writes(&found) => {
+                let error = "the store has lost a write that it had confirmed";
+                tracing::error!("{error}; stopping, so that a restart loads what it has");
+                (self.reading, self.read_error) = (Reading::Rewound, Some(error.to_owned()));
+                return io.emit(Effect::HubRewound);
+            }
             Ok(found) if found.len() == count => return self.fill(found),
             Ok(found) => format!(
                 "the storage returned {} values for {count} keys",
@@ -285,6 +327,18 @@ impl<C, R> Store<C, R> {
         (self.reading, self.read_error) = (Reading::Backoff, Some(error));
     }
 
+    /// Returns whether the values of the outstanding read contradict what this run has committed.
+    fn has_lost_writes(&self, found: &[Option<Vec<u8>>]) -> bool {
+        let values = self.reads.iter().flat_map(|(_, values)| values);
+        let entries = values.filter_map(|value| match value {
+            Value::Stored(entry) => Some(entry),
+            Value::Known(_) => None,
+        });
+        entries.zip(found).any(|(entry, bytes)| {
+            entry.is_fresh && bytes.as_ref().map_or(0, Vec::len) as u64 != entry.size
+        })
+    }
+
     fn fill(&mut self, found: Vec<Option<Vec<u8>>>) {
         (self.reading, self.read_failures, self.read_error) = (Reading::Idle, 0, None);
         let waiting = self
@@ -294,7 +348,7 @@ impl<C, R> Store<C, R> {
             .filter(|value| matches!(value, Value::Stored(..)));
         for (bytes, value) in found.into_iter().zip(waiting) {
             let known = Value::Known(bytes.and_then(|bytes| Payload::from_received(bytes).ok()));
-            if let Value::Stored(key, _) = std::mem::replace(value, known) {
+            if let Value::Stored(Entry { key, .. }) = std::mem::replace(value, known) {
                 self.pinned
                     .entry(key)
                     .and_replace_entry_with(|_, count| (count > 1).then(|| count - 1));

@@ -67,8 +67,10 @@ fn an_instance_that_returns_after_another_is_given_a_new_link_id() {
 #[test]
 fn an_instance_that_is_dialled_again_after_another_must_answer_a_new_link_id() {
     let mut world = World::with([quiet("b")]);
+    let mut unfinished = None;
     let kept = [1, 2, 1, 1].map(|instance| {
-        let (mut hand, _) = world.dialled_by(0, "a");
+        let dial = unfinished.unwrap_or_else(|| world.connect(0, Some(app("a"))).0);
+        let mut hand = world.dialled_for(0, dial, "a");
         hand.native.as_mut().unwrap().instance.0[15] = instance;
         world.run();
         hand.admit(&mut world);
@@ -76,6 +78,8 @@ fn an_instance_that_is_dialled_again_after_another_must_answer_a_new_link_id() {
         let is_kept = hand.is_open(&world);
         if is_kept {
             hand.hang_up(&mut world);
+        } else {
+            unfinished = Some(dial);
         }
         world.run();
         is_kept

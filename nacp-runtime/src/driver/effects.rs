@@ -145,6 +145,7 @@ impl State {
             Effect::Write(changes) => driver.spawn_write(changes),
             Effect::HubWrite(changes) => driver.spawn_hub_write(changes),
             Effect::HubRead(keys) => driver.spawn_hub_read(keys),
+            Effect::HubRewound => driver.spawn_fence(),
             Effect::Starting(caller) => self.reserve_start(now, &caller),
             Effect::Start(start) => self.launch_job(*start, deferred),
             Effect::Signal {

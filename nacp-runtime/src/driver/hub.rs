@@ -1,12 +1,17 @@
 //! A hub's store: taking it over, loading it, reading and writing, and stopping when it is fenced.
 
+use std::convert::Infallible;
 use std::fmt;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use futures_util::future::select;
 use nacp_jobs::{Change, HubConfig, HubIndex};
 use nacp_link::{Answer, Undelivered};
-use nacp_proto::{Entry, Payload};
+use nacp_proto::{AppId, Entry, Payload};
 use nacp_store::{HubStorage, StorageError, WriteError};
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::Driver;
@@ -15,6 +20,10 @@ use crate::clock::wall_clock_at;
 
 /// The records loaded with one scan.
 const PAGE: usize = 16_384;
+
+/// The pause between checks of the storage, and the longest wait for one.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A hub's storage and options, for [`Options::hub`](crate::Options::hub).
 pub struct Hub {
@@ -71,6 +80,17 @@ impl Hub {
             index.extend(page)?;
         }
     }
+
+    /// Like [`take_over`](Self::take_over), and makes `name` the store's owner.
+    ///
+    /// # Errors
+    ///
+    /// Also fails if the store belongs to a hub with another name.
+    pub async fn take_over_as(&self, name: &AppId) -> Result<HubIndex, StorageError> {
+        let mut index = self.take_over().await?;
+        index.claim(name, &self.config)?;
+        Ok(index)
+    }
 }
 
 impl fmt::Debug for Hub {
@@ -100,13 +120,24 @@ impl Driver {
         let driver = Arc::clone(self);
         self.spawn(async move {
             if let Ok(storage) = driver.hub().and_then(Hub::storage) {
-                storage.fenced().await;
+                select(storage.fenced(), pin!(driver.check_repeatedly(&*storage))).await;
                 driver.fence();
             }
         });
     }
 
-    /// Waits until another hub has taken over the store, and this node has ended. Cancel safe.
+    async fn check_repeatedly(&self, storage: &dyn HubStorage) -> Infallible {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let checked = timeout(CHECK_TIMEOUT, guarded(storage.check())).await;
+            let checked = checked.unwrap_or_else(|_| Err("the storage does not answer".into()));
+            let error = checked.err().map(|error| error.to_string());
+            let result = error.as_deref().map_or(Ok(()), Err);
+            self.lock().endpoint.handle_hub_checked(result);
+        }
+    }
+
+    /// Waits until another hub has taken over the store or that has gone back in time, and this node has ended. Cancel safe.
     pub async fn fenced(&self) {
         let Ok(hub) = self.hub() else {
             return std::future::pending().await;
@@ -136,10 +167,18 @@ impl Driver {
         if let Ok(hub) = self.hub()
             && !hub.fenced.is_cancelled()
         {
-            tracing::error!("another hub has taken over the store; closing all connections");
+            tracing::error!(
+                "another hub has taken over the store, or it has gone back in time; closing all connections"
+            );
             hub.fenced.cancel();
         }
         self.terminate_now();
+    }
+
+    /// For callers that hold the lock.
+    pub(super) fn spawn_fence(self: &Arc<Self>) {
+        let driver = Arc::clone(self);
+        self.scheduler.spawn(async move { driver.fence() });
     }
 
     pub(super) fn spawn_hub_write(self: &Arc<Self>, changes: Vec<Change>) {

@@ -142,6 +142,8 @@ impl Process {
         {
             index.extend(vec![(key.clone(), value.clone())]).unwrap();
         }
+        let name = self.endpoint.node().app_id();
+        index.claim(name, &setup.config).unwrap();
         self.endpoint.start_hub(
             env.now(),
             env.wall_clock(self.host),
