@@ -119,11 +119,13 @@ impl Driver {
         what: &str,
         payload: impl FnOnce() -> Payload,
     ) {
-        if self.has_audience() {
-            self.emit(
-                &format!("nacp:{kind}:{}:{what}", escape_segment(&id.to_text())),
-                payload(),
-            );
+        if !self.has_audience() {
+            return;
+        }
+        let name = format!("nacp:{kind}:{}:{what}", escape_segment(&id.to_text()));
+        // Building the payload takes many times the memory of a structured result.
+        if self.has_remotes() || self.bus.has_listener(&name) {
+            self.emit(&name, payload());
         }
     }
 
