@@ -209,7 +209,7 @@ pub(crate) fn hangups() -> std::io::Result<Option<tokio::signal::unix::Signal>> 
         .transpose()
 }
 
-/// `sigaction` would tell, but has no safe interface.
+/// `sigaction` reports this, but has no safe interface.
 #[cfg(unix)]
 fn is_hangup_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();

@@ -43,7 +43,7 @@ pub(crate) fn rules_out_job(error: &RequestError) -> bool {
         || crate::value::shown(&rejection.payload)["kind"] == "bad-argument"
 }
 
-/// Permissions may restrict keys, and still allow a job without one.
+/// Returns whether permissions refused a submission. They may restrict keys, and still allow a job without one.
 pub(crate) fn is_forbidden(error: &RequestError) -> bool {
     let why = error
         .rejection()

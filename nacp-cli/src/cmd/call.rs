@@ -22,7 +22,7 @@ use crate::interrupt::Interrupt;
 use crate::job_key;
 use crate::latency::millis;
 use crate::output::{Notes, Output};
-use crate::value;
+use crate::value::Json;
 use items::Items;
 use reminder::KeyReminder;
 
@@ -40,7 +40,7 @@ struct Called<'a> {
     #[serde(flatten)]
     items: Option<Items>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    result: Option<serde_json::Value>,
+    result: Option<Json>,
     took_ms: f64,
     #[serde(skip)]
     reminder: KeyReminder,
@@ -320,7 +320,7 @@ impl Called<'_> {
         match response {
             Ok(Some(payload)) => output.human(format_args!(
                 "{:#}",
-                self.result.insert(value::shown(&payload))
+                self.result.insert(Json::printed(&payload))
             ))?,
             Ok(None) => {
                 self.items = None;

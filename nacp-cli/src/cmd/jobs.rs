@@ -145,7 +145,7 @@ async fn connect_native(
     Err(Failure::new(Exit::SaidNo, command, "foreign", message))
 }
 
-pub(super) async fn is_hub(session: &Session, app: &AppId, deadline: Instant) -> bool {
+async fn is_hub(session: &Session, app: &AppId, deadline: Instant) -> bool {
     session
         .answer("jobs", deadline, session.node.queues(app))
         .await

@@ -22,7 +22,7 @@ use crate::interrupt::Interrupt;
 use crate::missed::{Missed, gap_text};
 use crate::output::{Format, Notes, Output};
 use crate::target::foreign_wildcard;
-use crate::value;
+use crate::value::Json;
 
 use template::Template;
 
@@ -42,7 +42,7 @@ const ALL: [&str; 8] = [
 struct Event<'a> {
     app: &'a str,
     name: &'a str,
-    payload: serde_json::Value,
+    payload: Json,
     /// Events before this one that did not arrive; null if the peer does not count.
     missed: Option<u64>,
 }
@@ -268,11 +268,11 @@ impl Listening<'_> {
             None if self.is_counted => notes.note("an unknown number of events is missing here"),
             Some(0) | None => {}
         }
-        let payload = value::shown(&event.payload);
         if let Some(template) = &self.template {
             let pattern = self.patterns.get(pattern).map_or("", String::as_str);
-            return output.plain(template.fill(event, &payload, pattern));
+            return output.plain(template.fill(event, pattern));
         }
+        let payload = Json::printed(&event.payload);
         match output.format() {
             Format::Human => output.human(format_args!("{} {payload}", escaped(&event.name))),
             Format::Csv => output.row(&[&escaped(&event.name), &gap_text(event.missed), &payload]),

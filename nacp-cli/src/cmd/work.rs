@@ -183,10 +183,15 @@ async fn signalled(
 
 /// Stops the running commands and hands their jobs back. Fails if that loses a result.
 async fn drain(node: &NApp, limit: Duration, interrupt: &Interrupt) -> Result<(), Failure> {
+    // A drain can begin without an interrupt, and a command that does not observe the first one is cancelled.
+    let interrupted_twice = async {
+        interrupt.times(1).await;
+        interrupt.times(2).await;
+    };
     tokio::select! {
         biased;
         () = node.drain(limit) => {}
-        () = interrupt.times(2) => return Err(Failure::interrupted("work")),
+        () = interrupted_twice => return Err(Failure::interrupted("work")),
     }
     let health = node.health(node.app_id()).await;
     let message = match health.map_or(0, |health| health.discarded_results) {

@@ -16,29 +16,35 @@ use super::cursor::Cursor;
 /// The tag with which JavaScript marks a `Uint8Array`.
 const UINT8_ARRAY: u64 = 64;
 
-/// A payload that serializes as the JSON it was made from: keys keep their order, and every integer is a number.
+/// A payload that serializes as the JSON it was made from, with its keys in their order.
 ///
 /// Only for the text serializers of `serde_json`. `{:#}` indents it.
 #[derive(Debug, Clone)]
-pub(crate) struct Json(Payload);
+pub(crate) struct Json(Payload, BigInts);
 
-/// What the JSON becomes.
+/// How integers beyond 64 bits are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Target {
-    /// Integers beyond 64 bits are `$bigint`, since a [`Value`] would round them.
-    Tree,
-    Text,
+enum BigInts {
+    /// As `$bigint`, which a [`Value`] or `jq` cannot round.
+    Wrapped,
+    Plain,
 }
 
 impl Json {
+    /// Returns the form for a worker's command, in which every integer is a number.
     pub(crate) fn new(payload: &Payload) -> Self {
-        Self(payload.clone())
+        Self(payload.clone(), BigInts::Plain)
+    }
+
+    /// Returns the form for this program's output, which has `$bigint`.
+    pub(crate) fn printed(payload: &Payload) -> Self {
+        Self(payload.clone(), BigInts::Wrapped)
     }
 }
 
 impl Serialize for Json {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Whole(self.0.as_cbor(), Target::Text).serialize(serializer)
+        Whole(self.0.as_cbor(), self.1).serialize(serializer)
     }
 }
 
@@ -53,7 +59,7 @@ impl fmt::Display for Json {
     }
 }
 
-/// Returns a payload as a tree, for inspection. Unlike [`Json`], it sorts keys and has `$bigint`.
+/// Returns a payload as a tree, for inspection. Unlike [`Json::printed`], it sorts keys.
 pub(crate) fn shown(payload: &Payload) -> Value {
     tree(payload.as_cbor())
 }
@@ -66,7 +72,7 @@ pub(crate) fn to_json(value: &ciborium::Value) -> Value {
 }
 
 fn tree(cbor: &[u8]) -> Value {
-    serde_json::to_value(Whole(cbor, Target::Tree)).unwrap_or_else(|_| unreadable(cbor))
+    serde_json::to_value(Whole(cbor, BigInts::Wrapped)).unwrap_or_else(|_| unreadable(cbor))
 }
 
 fn unreadable(cbor: &[u8]) -> Value {
@@ -74,7 +80,7 @@ fn unreadable(cbor: &[u8]) -> Value {
 }
 
 /// One well-formed item.
-struct Whole<'a>(&'a [u8], Target);
+struct Whole<'a>(&'a [u8], BigInts);
 
 impl Serialize for Whole<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -82,15 +88,15 @@ impl Serialize for Whole<'_> {
         if !cursor.is_readable() {
             return unreadable(self.0).serialize(serializer);
         }
-        let target = self.1;
-        Next { cursor, target }.serialize(serializer)
+        let big_ints = self.1;
+        Next { cursor, big_ints }.serialize(serializer)
     }
 }
 
 /// Serializes the next item each time.
 struct Next<'a> {
     cursor: Cursor<'a>,
-    target: Target,
+    big_ints: BigInts,
 }
 
 impl Serialize for Next<'_> {
@@ -157,7 +163,7 @@ impl Next<'_> {
 
     fn integer<S: Serializer>(&self, integer: &BigInt, serializer: S) -> Result<S::Ok, S::Error> {
         let is_wide = i64::try_from(integer).is_err() && u64::try_from(integer).is_err();
-        if is_wide && self.target == Target::Tree {
+        if is_wide && self.big_ints == BigInts::Wrapped {
             return serializer.collect_map([("$bigint", integer.to_string())]);
         }
         let digits = RawValue::from_string(integer.to_string());

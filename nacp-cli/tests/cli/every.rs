@@ -1,14 +1,15 @@
 //! Every command in every form: for people, as JSON, as lines, as a table; in a pipe, in a closed one, and
 //! on a full disk. A command that is not in the table fails the first test.
 
+use std::cell::RefCell;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use insta::{assert_snapshot, with_settings};
 use nacp::proto::Body;
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::help;
 use crate::support::fake_peer::FakePeer;
@@ -343,16 +344,13 @@ impl Drop for World {
     }
 }
 
-/// A new one, gone with the machine's others.
+/// Returns a new directory, which is removed when the calling thread ends.
 pub(crate) fn folder() -> String {
-    static MADE: AtomicU32 = AtomicU32::new(0);
-    let nth = MADE.fetch_add(1, Ordering::Relaxed);
-    let name = format!("nacp-cli-folder-{}-{nth}", std::process::id());
-    let folder = std::env::temp_dir().join(name);
-    // An earlier process with the same id may have left one.
-    let _ = std::fs::remove_dir_all(&folder);
-    std::fs::create_dir(&folder).unwrap();
-    folder.display().to_string()
+    thread_local!(static MADE: RefCell<Vec<TempDir>> = const { RefCell::new(Vec::new()) });
+    let folder = TempDir::with_prefix("nacp-cli-folder-").unwrap();
+    let path = folder.path().display().to_string();
+    MADE.with_borrow_mut(|made| made.push(folder));
+    path
 }
 
 /// The file of a gateway.
@@ -440,7 +438,7 @@ fn commands() -> impl Iterator<Item = String> {
 /// What differs from run to run, made alike.
 pub(crate) const FILTERS: [(&str, &str); 19] = [
     (r#"("resumed": ?true,\s*"replayed": ?)\d+"#, "${1}NUMBER"),
-    (r#"/[^ "]*nacp-cli-folder-[0-9-]+"#, "FOLDER"),
+    (r#"/[^ "]*nacp-cli-folder-[0-9A-Za-z]+"#, "FOLDER"),
     (r#"("id": ?)"[0-9a-f-]{36}""#, r#"$1"ID""#),
     (r"127\.0\.0\.1:\d+", "127.0.0.1:PORT"),
     ("PORT/[0-9a-f]{32}/", "PORT/TOKEN/"),

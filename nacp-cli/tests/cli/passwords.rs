@@ -44,11 +44,16 @@ fn run_with(args: &str, variable: Option<(&str, &str)>, settings: &str, store: &
 #[test]
 fn a_command_that_needs_a_file_refuses_a_connection_string() {
     for store in CONNECTION_STRINGS.into_iter().chain(["u:hunter2@HOST/db"]) {
-        let run = run_with("serve 127.0.0.1:0 --store STORE", None, "", store);
-        assert_eq!(
-            (run.code, run.stderr.lines().next()),
-            (2, Some("error: the store must be a file name"))
-        );
+        for args in [
+            "serve 127.0.0.1:0 --store STORE",
+            "work j --json --listen unix:own --store STORE -- cat",
+        ] {
+            let run = run_with(args, None, "", store);
+            assert_eq!(
+                (run.code, run.stderr.lines().next()),
+                (2, Some("error: the store must be a file name"))
+            );
+        }
     }
 }
 

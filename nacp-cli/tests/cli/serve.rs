@@ -118,8 +118,7 @@ fn serve_is_slow_or_fails_if_it_is_asked_to() {
 
 #[test]
 fn a_unix_socket_is_a_target_like_others() {
-    let path = std::env::temp_dir().join(format!("nacp-cli-{}.sock", std::process::id()));
-    let address = format!("unix:{}", path.display());
+    let address = format!("unix:{}/socket", crate::every::folder());
     let served = Served::start_with(&[&address]);
     assert_eq!(served.target, format!("nacp-cli-serve@{address}"));
     let probed = run(&["probe", &served.target]);

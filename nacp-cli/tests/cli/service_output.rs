@@ -83,7 +83,7 @@ fn full_stream() -> (UnixStream, OwnedFd) {
 }
 
 #[test]
-fn blocked_output_neither_stalls_a_service_nor_delays_its_exit() {
+fn blocked_output_neither_stalls_a_service_nor_prevents_its_exit() {
     for (args, request, code) in SERVICES {
         let (_reader, writer) = full_stream();
         let service = Service::start(args, writer.try_clone().unwrap(), writer);
@@ -99,6 +99,17 @@ fn closed_output_does_not_end_a_service() {
         let service = Service::start(args, writer.try_clone().unwrap(), writer);
         service.assert_serves(request);
         assert_eq!(service.terminate().code, code, "{args}");
+    }
+}
+
+#[test]
+fn blocked_or_closed_output_leaves_the_exit_code_of_a_failed_service() {
+    let (_reader, blocked) = full_stream();
+    for writer in [blocked, io::pipe().unwrap().1.into()] {
+        let mut command = command();
+        command.args(["work", "j", "--json", "--", "./missing"]);
+        command.stdout(writer.try_clone().unwrap()).stderr(writer);
+        assert_eq!(finish(command.spawn().unwrap()).code, 2);
     }
 }
 

@@ -335,20 +335,6 @@ fn a_worker_that_cannot_start_its_command_is_idle() {
 }
 
 #[test]
-fn a_database_url_is_refused_without_its_password() {
-    let farm = Farm::new();
-    for store in [
-        "postgres://u:sesame@127.0.0.1:1/d",
-        "host=/none password = sesame",
-    ] {
-        let mut command = farm.command("work train --json --listen unix:own --store");
-        let run = finish(command.args([store, "--", "cat"]).spawn().unwrap());
-        assert_fails(&run, 2, "the store must be a file name");
-        assert!(!format!("{run:?}").contains("sesame"));
-    }
-}
-
-#[test]
 fn at_most_limits_the_concurrent_commands() {
     let farm = Farm::new();
     ["a", "b", "c"].into_iter().for_each(|key| farm.submit(key));

@@ -4,16 +4,15 @@ use std::io::{self, IsTerminal};
 use std::time::Instant;
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
-use nacp::JobItem;
+use nacp::{JobItem, Payload};
 use serde::Serialize;
-use serde_json::Value;
 
 use super::Mode;
 use crate::escape::harmless;
 use crate::meter::{Meter, live_text};
 use crate::missed::Missed;
 use crate::output::{Format, Notes, Output};
-use crate::value;
+use crate::value::{self, Json};
 
 const BAR_WIDTH: usize = 24;
 
@@ -45,7 +44,7 @@ impl Items {
 
 #[derive(Serialize)]
 struct Item {
-    item: Value,
+    item: Json,
     missed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     part_number: Option<u64>,
@@ -99,16 +98,17 @@ impl View {
     ) -> io::Result<()> {
         items.count += 1;
         items.missed.add(item.missed);
-        let shown = value::shown(&item.payload);
-        if !item.is_part && (self.draw(&shown) || !self.prints_progress) {
+        if !item.is_part && (self.draw(&item.payload) || !self.prints_progress) {
             return Ok(());
         }
-        self.above(|| print(item, shown, output))
+        self.above(|| print(item, output))
     }
 
-    fn draw(&mut self, update: &Value) -> bool {
+    fn draw(&mut self, update: &Payload) -> bool {
         if self.can_draw
-            && let Some(text) = self.meter.render(update, Instant::now(), BAR_WIDTH)
+            && let Some(text) = self
+                .meter
+                .render(&value::shown(update), Instant::now(), BAR_WIDTH)
         {
             let bar = self
                 .bar
@@ -120,7 +120,7 @@ impl View {
     }
 }
 
-fn print(item: &JobItem, shown: Value, output: &mut Output) -> io::Result<()> {
+fn print(item: &JobItem, output: &mut Output) -> io::Result<()> {
     if let Some(missed @ 1..) = item.missed {
         output
             .notes()
@@ -131,6 +131,7 @@ fn print(item: &JobItem, shown: Value, output: &mut Output) -> io::Result<()> {
             "part {number} is repeated, because the job restarted"
         ));
     }
+    let shown = Json::printed(&item.payload);
     match output.format() {
         Format::Human => output.human(shown),
         Format::Ndjson => {

@@ -204,8 +204,11 @@ impl History<'_> {
         if failure.kind() != Some("not-found") && failure.reason != "no-processor" {
             return failure;
         }
-        Failure::new(Exit::SaidNo, self.command, NOT_A_HUB, format!("{} is not a hub, and keeps no job history or logs", self.app))
-.hint("name the hub with -t, or start one with `nacp-cli hub`; `nacp-cli jobs` lists unfinished jobs")
+        let message = format!(
+            "{} is not a hub, and keeps no job history or logs",
+            self.app
+        );
+        Failure::new(Exit::SaidNo, self.command, NOT_A_HUB, message).hint("name the hub with -t, or start one with `nacp-cli hub`; `nacp-cli jobs` lists unfinished jobs")
     }
 }
 

@@ -1,9 +1,11 @@
+use std::cell::LazyCell;
 use std::str::FromStr;
 
 use nacp::Notification;
 
 use crate::escape::escaped;
 use crate::missed::gap_text;
+use crate::value::{self, Json};
 
 /// Text with places for the parts of an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,20 +75,16 @@ fn place_of(place: &str) -> Result<Part, String> {
 
 impl Template {
     /// Texts of the payload come without quotes, and what is not there is empty.
-    pub(super) fn fill(
-        &self,
-        event: &Notification,
-        payload: &serde_json::Value,
-        pattern: &str,
-    ) -> String {
+    pub(super) fn fill(&self, event: &Notification, pattern: &str) -> String {
+        let tree = LazyCell::new(|| value::shown(&event.payload));
         let parts = self.0.iter().map(|part| match part {
             Part::Text(text) => text.clone(),
             Part::Name => escaped(&event.name),
             Part::App => event.from.to_string(),
             Part::Pattern => escaped(pattern),
             Part::Missed => gap_text(event.missed),
-            Part::Payload => payload.to_string(),
-            Part::Pointer(pointer) => payload.pointer(pointer).map_or_else(String::new, bare),
+            Part::Payload => Json::printed(&event.payload).to_string(),
+            Part::Pointer(pointer) => tree.pointer(pointer).map_or_else(String::new, bare),
         });
         parts.collect()
     }

@@ -1,9 +1,11 @@
 //! Keeps a worker connected to its hub or gateway.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use nacp::{AppId, LinkState};
+use nacp::{AppId, DialError, LinkState, Report};
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::event::{Event, Events};
@@ -16,9 +18,6 @@ use crate::output::Notes;
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// How long a link may be offline before the worker checks whether it is being refused.
-const REFUSAL_CHECK: Duration = Duration::from_secs(3);
-
 /// Connects, and returns only if the worker cannot get jobs from the target.
 pub(super) async fn maintain(
     session: &Session,
@@ -28,6 +27,7 @@ pub(super) async fn maintain(
     notes: Notes,
 ) -> Result<Infallible, Failure> {
     let mut deadline = args.idle_exit.map(|idle| Instant::now() + idle);
+    let refused = watch_refusals(session)?;
     loop {
         let app = connect(session, plan, deadline.take(), notes).await?;
         check_job_name(session, plan, &app, &args.name).await?;
@@ -36,31 +36,41 @@ pub(super) async fn maintain(
             own,
             app: app.as_str().to_owned(),
         });
-        until_dropped(session, plan, &app).await?;
+        until_abandoned(session, &app, &refused).await;
         sleep(RETRY_DELAY).await;
     }
 }
 
-/// Waits for the end of the link, and fails if the worker is no longer admitted.
-///
-/// The library reconnects by itself, but after a refusal it leaves the link offline. Dialling again surfaces that.
-async fn until_dropped(session: &Session, plan: &Plan, app: &AppId) -> Result<(), Failure> {
+/// Returns a notification of the refusals after which the library stops reconnecting.
+fn watch_refusals(session: &Session) -> Result<Arc<Notify>, Failure> {
+    let refused = Arc::new(Notify::new());
+    let sender = Arc::clone(&refused);
+    let listening = session.node.listen(Report::REGISTER_ERROR, move |event| {
+        if let Some(Report::RegisterError { reason, .. }) = event.payload().report()
+            && let DialError::Refused { why } = reason
+            && matches!(&**why, "unauthorized" | "version-mismatch")
+        {
+            sender.notify_one();
+        }
+    });
+    listening.map_err(|error| Failure::local("start", error.to_string()))?;
+    Ok(refused)
+}
+
+/// Waits until the library no longer reconnects. Dialling again then surfaces the reason.
+async fn until_abandoned(session: &Session, app: &AppId, refused: &Notify) {
     let mut changes = session.node.watch_links();
     loop {
         let is_offline = match session.node.link(app).map(|link| link.state) {
-            None | Some(LinkState::Dropped) => return Ok(()),
+            None | Some(LinkState::Dropped) => return,
             Some(LinkState::Offline) => true,
             Some(LinkState::Online) => false,
         };
         tokio::select! {
             change = changes.next() => if change.is_none() {
-                return Ok(());
+                return;
             },
-            () = sleep(REFUSAL_CHECK), if is_offline => {
-                if let Err(failure) = session.register(plan.deadline()).await && failure.reason == "unauthorized" {
-                    return Err(failure);
-                }
-            }
+            () = refused.notified(), if is_offline => return,
         }
     }
 }

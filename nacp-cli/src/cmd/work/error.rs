@@ -20,7 +20,7 @@ pub(super) enum AttemptError {
     /// A fault of this machine, which must not fail one queued job after another.
     #[error("cannot start the command on this machine: {0}")]
     Unavailable(io::Error),
-    /// The program's exit says nothing about the job, since it may have been told to stop.
+    /// The program's exit says nothing about the job, since a signal may have caused it.
     #[error("the worker's machine or service is shutting down")]
     Shutdown,
     #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]

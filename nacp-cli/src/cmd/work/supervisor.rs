@@ -48,7 +48,7 @@ pub(super) enum Report {
     NotStarted(String),
     /// The program's raw wait status.
     Exited(i32),
-    /// Replaces `Exited` if the supervisor was told to terminate. Whoever did that has probably told the program too.
+    /// Replaces `Exited` if the supervisor received a termination signal, which has probably reached the program too.
     Shutdown,
     /// The tree is empty.
     Finished,
@@ -208,7 +208,7 @@ async fn settled_exit(program: Pid, mut children: unix::Signal) -> WaitStatus {
     pending().await
 }
 
-/// Any exit code can be the answer to a signal, so every run waits. Unless the code shows a signal, the wait is in proportion to the run.
+/// Any exit code can be the response to a signal, so every run waits. Unless the code shows a signal, the wait is in proportion to the run.
 fn shutdown_lag(code: Option<i32>, duration: Duration) -> Duration {
     if code.is_none_or(|code| code > 128) {
         return SHUTDOWN_LAG;

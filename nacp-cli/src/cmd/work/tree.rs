@@ -40,7 +40,9 @@ impl Tree {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        process::test_kill_process_group(self.program).is_err() && self.members(&scan()).is_empty()
+        let all = scan();
+        let exists = |group| process::test_kill_process_group(group).is_ok();
+        !self.program_group(&all).is_some_and(exists) && self.members(&all).is_empty()
     }
 
     /// Sends a signal once to each group.
@@ -49,13 +51,12 @@ impl Tree {
         let is_final = signal == Signal::KILL || signal == Signal::STOP;
         let mut signalled = BTreeSet::new();
         for _ in 0..if is_final { MAX_SCANS } else { 1 } {
-            let members = self.members(&scan());
+            let all = scan();
+            let members = self.members(&all);
             self.adopted = members.iter().map(|member| member.session).collect();
             let groups = members.iter().map(|member| member.group);
-            let mut groups: Vec<_> = [self.program.as_raw_pid()]
-                .into_iter()
-                .chain(groups)
-                .collect();
+            let first = self.program_group(&all).map(Pid::as_raw_pid);
+            let mut groups: Vec<_> = first.into_iter().chain(groups).collect();
             groups.retain(|group| signalled.insert(*group));
             if groups.is_empty() {
                 return;
@@ -74,6 +75,15 @@ impl Tree {
                 let _ = process::kill_process_group(group, signal);
             }
         }
+    }
+
+    /// Returns the program's group, unless it has ended and a stranger has its id now. Other groups can outlive it for long.
+    fn program_group(&self, all: &[Stat]) -> Option<Pid> {
+        let (supervisor, program) = (self.supervisor.as_raw_pid(), self.program.as_raw_pid());
+        let is_reused = all.iter().any(|stat| {
+            stat.group == program && stat.session != supervisor && stat.parent != supervisor
+        });
+        (!is_reused).then_some(self.program)
     }
 
     /// Returns the processes of the run, parents first.
@@ -149,6 +159,15 @@ mod tests {
     fn a_name_cannot_forge_fields() {
         let parsed = Stat::parse(7, b"7 (\xff) S 1 1 1) R 4 5 6 0");
         assert_eq!(parsed, Some(stat([7, 4, 5, 6])));
+    }
+
+    #[test]
+    fn a_stranger_that_reuses_the_id_of_the_program_is_not_signalled() {
+        let program = Pid::from_raw(11).unwrap();
+        let tree = Tree::new(Pid::from_raw(10).unwrap(), program);
+        assert_eq!(tree.program_group(&[]), Some(program));
+        assert_eq!(tree.program_group(&[stat([12, 1, 11, 10])]), Some(program));
+        assert_eq!(tree.program_group(&[stat([11, 20, 11, 20])]), None);
     }
 
     #[test]

@@ -1,12 +1,6 @@
-//! What a command prints, and what the worker prints.
-
-use std::io::{self, Write};
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
-use std::process::Stdio;
+//! What a command prints.
 
 use crate::support::farm::{Farm, eventually};
-use crate::support::{finish, signal};
 
 #[test]
 fn output_that_does_not_become_a_result_is_kept_in_the_log() {
@@ -53,42 +47,4 @@ fn a_progress_bar_is_visible_while_the_command_runs() {
     farm.open_gate("go");
     farm.ok("result k");
     assert_eq!(farm.ok("logs k"), "first\ndone\n");
-}
-
-/// Returns an output whose buffer is full, and the reader that keeps it open.
-fn blocked() -> (Stdio, Option<UnixStream>) {
-    let (mut writer, reader) = UnixStream::pair().unwrap();
-    writer.set_nonblocking(true).unwrap();
-    while writer.write(&[0; 1024]).is_ok() {}
-    writer.set_nonblocking(false).unwrap();
-    (OwnedFd::from(writer).into(), Some(reader))
-}
-
-fn closed() -> (Stdio, Option<UnixStream>) {
-    (io::pipe().unwrap().1.into(), None)
-}
-
-#[test]
-fn closed_or_blocked_output_neither_stops_a_worker_nor_changes_its_exit_code() {
-    for output in [closed, blocked] {
-        let farm = Farm::new();
-        let start = |args| {
-            let ((stdout, reader), (stderr, error_reader)) = (output(), output());
-            let mut command = farm.command(args);
-            (
-                command.stdout(stdout).stderr(stderr).spawn().unwrap(),
-                [reader, error_reader],
-            )
-        };
-        // The command's output causes a warning.
-        let (worker, _readers) = start("work train -- seq 2");
-        assert_eq!(
-            farm.ok("call train") + &farm.ok("call train"),
-            "\"1\\n2\"\n".repeat(2)
-        );
-        signal(worker.id(), "TERM");
-        assert_eq!(finish(worker).code, 0);
-        let (mistyped, _readers) = start("work trian --json -- cat");
-        assert_eq!(finish(mistyped).code, 1);
-    }
 }

@@ -34,6 +34,17 @@ fn a_command_that_a_shutdown_reaches_first_is_handed_back_whatever_its_exit_code
 }
 
 #[test]
+fn a_command_whose_supervisor_a_shutdown_reaches_first_is_stopped_and_handed_back() {
+    let farm = Farm::new();
+    let _worker = farm.worker("", &format!("trap 'exit 0' TERM; {RESUMES}"));
+    farm.submit("k");
+    let pid = farm.read("pid");
+    signal(farm.read("supervisor").parse().unwrap(), "TERM");
+    eventually(|| farm.job()["attempts"][0]["end"] == "handed-over");
+    assert_eq!(state(&pid), None);
+}
+
+#[test]
 fn a_command_that_is_signalled_alone_fails_its_job() {
     let farm = Farm::new();
     let _worker = farm.worker("", "kill -TERM $$");
@@ -76,7 +87,7 @@ fn under_nohup_a_hangup_affects_no_process() {
     assert_eq!(farm.ok("call train"), "1\n");
 }
 
-/// Tells that it has started, waits for the test, and returns the number of its attempt.
+/// Reports its start, waits for the test, and returns the number of its attempt.
 const HELD: &str = "echo $$ >$NACP_JOB_KEY; gate go; echo $NACP_ATTEMPT";
 
 /// Starts a worker, and returns it with the lines of its standard error.
@@ -147,6 +158,26 @@ fn the_limit_or_a_second_signal_ends_the_wait_with_a_handover() {
         assert_eq!(finish(worker).code, 0);
         assert_eq!(farm.job()["attempts"][0]["end"], "handed-over");
     }
+}
+
+#[test]
+fn a_second_signal_after_the_limit_leaves_a_command_its_time_to_stop() {
+    let farm = Farm::new();
+    // Longer than a command may ignore an interrupt.
+    let script = format!(
+        r#"save() {{ echo >got; gate go; sleep 1.5; echo '{{"checkpoint":8}}' >$NACP_FIFO; exit; }}
+        trap save TERM; {RESUMES}"#
+    );
+    let mut worker = farm.worker("--finish-within 1ms --kill-after 1h", &script);
+    farm.submit("k");
+    farm.read("pid");
+    worker.signal("TERM");
+    farm.read("got");
+    worker.signal("TERM");
+    farm.open_gate("go");
+    assert_eq!(worker.exit_code(), 0);
+    let _next = farm.worker("", RESUMES);
+    assert_eq!(farm.ok("result k"), "8\n");
 }
 
 #[test]

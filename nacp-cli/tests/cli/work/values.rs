@@ -1,11 +1,15 @@
 //! Values arrive as they were written.
 
+use std::fs;
+
 use ciborium::Value;
 use nacp::{HandlerError, JobContext};
 
+use super::stat;
 use crate::support::farm::{Daemon, Farm};
 use crate::support::native::NativePeer;
 
+const SEED: &str = "1267650600228229401496703205376";
 const VALUE: &str =
     r#"{"z":1.0,"seed":1267650600228229401496703205376,"at":1700000000000,"a":{"y":-0.0,"b":1}}"#;
 
@@ -34,6 +38,59 @@ fn floats_stay_floats_in_progress_and_results() {
     let farm = Farm::new();
     let _worker = farm.worker("", r#"echo '{"progress":[1.0,1]}' >$NACP_FIFO; echo 2.0"#);
     assert_eq!(farm.ok("call train"), "[1.0,1]\n2.0\n");
+}
+
+#[test]
+fn printed_results_and_progress_keep_the_order_of_keys_and_wrap_long_integers() {
+    let farm = Farm::new();
+    let _worker = farm.worker(
+        "",
+        r#"read -r value; echo "{\"progress\":$value}" >$NACP_FIFO; echo "$value""#,
+    );
+    let printed = VALUE.replace(SEED, &format!(r#"{{"$bigint":"{SEED}"}}"#));
+    let compact = |args: &str| farm.ok(args).split_whitespace().collect::<String>();
+    assert_eq!(
+        compact(&format!("call train {VALUE} --job-key k")),
+        printed.repeat(2)
+    );
+    assert_eq!(compact("result k"), printed);
+    let documents = compact(&format!("call train {printed} -o ndjson"));
+    for field in ["item", "result"] {
+        assert!(
+            documents.contains(&format!(r#""{field}":{printed},"#)),
+            "{documents}"
+        );
+    }
+}
+
+/// A tree of these rows takes more than 40 times their size.
+#[test]
+fn a_structured_argument_and_result_pass_through_a_worker_in_little_memory() {
+    let farm = Farm::new();
+    let _worker = farm.worker("", "echo $PPID >supervisor; cat; gate go");
+    farm.submit("small");
+    let status = format!(
+        "/proc/{}/status",
+        stat(&farm.read("supervisor"), 1).unwrap()
+    );
+    let peak_kib = || {
+        let status = fs::read_to_string(&status).unwrap();
+        let mut words = status
+            .split_whitespace()
+            .skip_while(|word| *word != "VmHWM:");
+        words.nth(1).unwrap().parse::<usize>().unwrap()
+    };
+    farm.open_gate("go");
+    farm.ok("result small");
+    let before = peak_kib();
+    let rows = format!("[{}]", vec![r#"{"a":0}"#; 100_000].join(","));
+    fs::write(farm.path("in"), &rows).unwrap();
+    assert!(
+        farm.ok("call train @in -o ndjson --timeout 1m")
+            .contains(&rows)
+    );
+    let growth = peak_kib().saturating_sub(before) << 10;
+    assert!(growth < 20 * rows.len(), "{growth} bytes");
 }
 
 #[test]
