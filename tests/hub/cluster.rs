@@ -123,7 +123,11 @@ impl Cluster {
     }
 
     pub(crate) async fn hub(&mut self) -> NApp {
-        let builder = self.builder("hub", "hub").rights(self.grants.clone());
+        self.hub_with(|builder| builder).await
+    }
+
+    pub(crate) async fn hub_with(&mut self, configure: impl FnOnce(Builder) -> Builder) -> NApp {
+        let builder = configure(self.builder("hub", "hub")).rights(self.grants.clone());
         self.launch(
             builder.hub(self.database.open(), self.config.clone()),
             self.has_gateway,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
@@ -27,6 +28,7 @@ pub(crate) struct Database {
     entries: Arc<Mutex<BTreeMap<Vec<u8>, Vec<u8>>>>,
     mode: watch::Sender<Mode>,
     epoch: watch::Sender<u32>,
+    bytes_read: Arc<AtomicUsize>,
 }
 
 impl Database {
@@ -60,6 +62,11 @@ impl Database {
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.entries.lock().unwrap().get(key).cloned()
+    }
+
+    /// Returns the size of all values that hubs have read by key.
+    pub(crate) fn bytes_read(&self) -> usize {
+        self.bytes_read.load(Ordering::SeqCst)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -148,7 +155,10 @@ impl HubStorage for Handle {
 
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
         let entries = self.entries()?;
-        Ok(keys.iter().map(|key| entries.get(key).cloned()).collect())
+        let values: Vec<_> = keys.iter().map(|key| entries.get(key).cloned()).collect();
+        let bytes = values.iter().flatten().map(Vec::len).sum();
+        self.database.bytes_read.fetch_add(bytes, Ordering::SeqCst);
+        Ok(values)
     }
 
     async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {

@@ -33,3 +33,4 @@ mod outages;
 mod oversized;
 mod retention;
 mod retries;
+mod transfers;

@@ -14,6 +14,7 @@ mod disk;
 #[expect(dead_code, reason = "shared with the facade tests")]
 mod faults;
 mod logs;
+#[expect(dead_code, reason = "shared with the hub tests")]
 mod network;
 #[path = "../facade/wire.rs"]
 #[expect(dead_code, reason = "shared with the facade tests")]

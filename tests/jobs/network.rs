@@ -1,6 +1,6 @@
-//! A network in memory on which each app listens under its name, and can be cut off.
+//! A network in memory on which each app listens under its name, and can be cut off or throttled.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
@@ -15,6 +15,8 @@ use crate::wire::Wire;
 pub(crate) struct Network {
     wire: Wire,
     isolated: Mutex<BTreeSet<String>>,
+    /// The bytes a second of each throttled app.
+    speeds: Mutex<BTreeMap<String, u64>>,
     /// The dialling app, the listening app, and the faults between them.
     connections: Mutex<Vec<(String, String, Arc<Faults>)>>,
     changed: Notify,
@@ -47,12 +49,26 @@ impl Network {
         }
     }
 
+    /// Limits an app's current and later connections to so many bytes a second in each direction.
+    pub(crate) fn throttle(&self, app: &str, speed: u64) {
+        self.speeds.lock().unwrap().insert(app.to_owned(), speed);
+        for (from, to, faults) in &*self.connections.lock().unwrap() {
+            if from == app || to == app {
+                faults.slow(speed);
+            }
+        }
+    }
+
     fn connect(&self, from: &str, to: &str) -> Option<Channel> {
         let isolated = self.isolated.lock().unwrap();
         if isolated.contains(from) || isolated.contains(to) {
             return None;
         }
         let (address, faults) = self.wire.line_to(to);
+        let speeds = self.speeds.lock().unwrap();
+        if let Some(speed) = speeds.get(from).into_iter().chain(speeds.get(to)).min() {
+            faults.slow(*speed);
+        }
         let stream = self.wire.connect(&address).ok()?;
         self.connections
             .lock()

@@ -102,7 +102,11 @@ impl Hub {
             worker.wants_list = true;
             self.scheduler.handle_tick(&app);
             // Its response to `NApp.lease` may be waiting behind a large message, in either direction.
-            let activity = io.node.activity(&app);
+            // So may the introduction that brings its link online. Only its gateway's receipts arrive meanwhile.
+            let activity = io.node.activity(&app).or_else(|| {
+                let link = io.node.link(&app).filter(|_| worker.via_gateway)?;
+                Some(link.messages_in)
+            });
             let before = std::mem::replace(&mut worker.activity, activity);
             let waited = worker.asked_at.map(|at| self.clock.now(io) - at);
             if waited.is_some_and(|waited| waited < MAX_TRANSFER) {
