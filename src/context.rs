@@ -127,6 +127,8 @@ macro_rules! common {
 
             /// Returns when the caller's timeout expires. Returns `None` if the caller sent no
             /// timeout (foreign peers never do), and for keyed jobs, which outlive their callers.
+            ///
+            /// It counts from the request's arrival, so the caller of a delayed request stops waiting earlier.
             pub fn deadline(&self) -> Option<Instant> {
                 self.invocation.deadline().map(Instant::from_std)
             }

@@ -90,7 +90,13 @@ async fn an_abort_discards_a_checkpoint_without_confirming_it(cluster: &mut Clus
     assert!(within(1, attempt.checkpoint(&value)).await.is_err());
     attempt.stop().await;
     assert_fails!(result(job).await, Aborted);
-    assert_freed(cluster, &caller).await
+    assert_freed(cluster, &caller).await?;
+    // The earlier checkpoint is gone too.
+    cluster.attempt(1).await.succeed("next");
+    let record = cluster.record("k").await;
+    caller.retry_job("hub", &record, false).await?;
+    assert_eq!(cluster.attempt(1).await.origin(), (2, None));
+    Ok(())
 }
 
 async fn an_operator_can_abort_a_job_whose_argument_the_store_cannot_take(

@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use nacp::{Job, JobState, NApp, SendError, Undelivered};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, secs, submit};
 use crate::work::{key, work};
@@ -14,6 +14,7 @@ in_each_topology! {
     an_abort_waits_for_an_unreachable_worker,
     an_abort_that_has_not_reached_the_holder_is_pending,
     a_repeated_abort_waits_for_the_holder_and_is_durable,
+    a_repeated_abort_waits_120_s_at_most,
     an_abort_after_a_failover_is_confirmed_by_the_new_holder,
     a_completed_abort_survives_an_immediate_crash,
     a_pause_waits_for_the_restarted_worker,
@@ -120,6 +121,20 @@ async fn a_repeated_abort_waits_for_the_holder_and_is_durable(cluster: &mut Clus
     cluster.crash("caller").await;
     cluster.restart("a").await;
     assert_fails!(join(&cluster.caller("caller").await, 1).await, Aborted);
+    Ok(())
+}
+
+async fn a_repeated_abort_waits_120_s_at_most(cluster: &mut Cluster) -> Outcome {
+    let job = dispatch(&dispatcher(cluster).await, work(1, 60));
+    job.accepted().await?;
+    cluster.crash("a").await;
+    assert_eq!(job.abort().await, PENDING);
+    let began = Instant::now();
+    let timed_out = Err(SendError::Undelivered(Undelivered::Timeout));
+    assert_eq!((job.abort().await, began.elapsed()), (timed_out, secs(120)));
+    cluster.worker("a").await;
+    pass(100.0).await;
+    assert_eq!(cluster.runs.completed(), [0_u32; 0]);
     Ok(())
 }
 

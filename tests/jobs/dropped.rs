@@ -1,13 +1,17 @@
 //! Invariant 1: a job whose handle is dropped is not lost silently.
 
-use crate::cluster::{Cluster, Outcome, dispatch, pass, result, submit};
+use nacp::{RequestError, Undelivered};
+use tokio::time::Instant;
+
+use crate::cluster::{Cluster, Outcome, dispatch, pass, result, secs, submit};
 use crate::logs::{assert_logged, count_logged};
-use crate::work::work;
+use crate::work::{key, work};
 
 in_each_topology! {
     a_refusal_that_nobody_reads_is_logged,
     a_job_that_is_lost_with_its_worker_is_logged,
     a_job_that_never_leaves_the_dispatcher_is_logged,
+    terminate_refuses_only_new_jobs_while_it_waits_for_unconfirmed_ones,
 }
 
 const LOST: &str = "handle was dropped";
@@ -59,5 +63,26 @@ async fn a_job_that_never_leaves_the_dispatcher_is_logged(cluster: &mut Cluster)
     caller.terminate().await;
     assert_logged(&[LOST, "key-2", "terminated"]);
     assert_eq!(count_logged(LOST), 1);
+    Ok(())
+}
+
+async fn terminate_refuses_only_new_jobs_while_it_waits_for_unconfirmed_ones(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let caller = cluster.pair().await;
+    cluster.disk("a").state().latency = secs(60);
+    drop(submit(&caller, work(1, 1)).await);
+    let began = Instant::now();
+    let ((), (late, health)) = tokio::join!(caller.terminate(), async {
+        pass(1.0).await;
+        let late = async { result(caller.run("a", "work", &work(2, 1)).key(key(2)).await?).await };
+        (late.await, caller.health("a").await)
+    });
+    assert_eq!(health?.store_error, None);
+    assert_eq!(
+        late,
+        Err(RequestError::Undelivered(Undelivered::Terminated))
+    );
+    assert_eq!((began.elapsed().as_secs(), count_logged(LOST)), (2, 1));
     Ok(())
 }

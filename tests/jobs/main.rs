@@ -35,3 +35,4 @@ mod oversized;
 mod parts;
 mod quarantine;
 mod queueing;
+mod timeouts;

@@ -10,6 +10,7 @@ in_each_topology! {
     an_abort_that_precedes_the_failed_write_frees_the_worker_too,
     an_operator_can_abort_a_result_that_the_store_cannot_take,
     an_abort_discards_a_checkpoint_although_the_handler_continues,
+    an_abort_discards_a_progress_update_that_the_store_cannot_take,
 }
 
 /// Starts a job whose result, or checkpoint, does not fit. Its handler ignores an abort.
@@ -93,5 +94,25 @@ async fn an_abort_discards_a_checkpoint_although_the_handler_continues(
     assert_blocked(&caller).await;
     tokio::time::timeout(secs(6), job.abort()).await??;
     assert!(!job.next().await.unwrap().decode::<bool>()?);
+    assert_freed(cluster, &caller).await
+}
+
+async fn an_abort_discards_a_progress_update_that_the_store_cannot_take(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.disk("a").state().max_value = Some(4096);
+    let large = async |ctx: JobContext, (): ()| {
+        ctx.progress(&"x".repeat(5000))?;
+        ctx.checkpoint(&1).await?;
+        Ok::<_, HandlerError>(ctx.check()?)
+    };
+    cluster
+        .worker_with("a", |builder| builder.job("large", large))
+        .await;
+    let caller = cluster.caller("caller").await;
+    let job = caller.run("a", "large", &()).key("k").await?;
+    assert_blocked(&caller).await;
+    tokio::time::timeout(secs(6), job.abort()).await??;
+    assert_fails!(result(job).await, Aborted);
     assert_freed(cluster, &caller).await
 }
