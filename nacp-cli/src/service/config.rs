@@ -217,7 +217,8 @@ impl Config {
                 self.role == Role::Hub && *name != "*" && !self.hub.jobs.contains_key(*name)
             }) {
                 notes.warning(format_args!(
-                    "`{app}` has a permission for `{name}`, which is not a job of this hub"
+                    "`{app}` has a permission for `{name}`, which is not a job of this hub; \
+                     keep it only while stored jobs have that name"
                 ));
             }
             if apps.splits_keys(app, entry) {

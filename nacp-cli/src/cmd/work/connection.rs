@@ -148,5 +148,8 @@ async fn check_job_name(
         "no-such-job",
         format!("{app} has no queue for `{}`", escaped(name)),
     );
-    Err(failure.hint(format!("its job names are: {}", known.join(", "))))
+    Err(failure.hint(format!(
+        "its job names are: {}; stored jobs of a removed name need the `offer` permission for it",
+        known.join(", ")
+    )))
 }
