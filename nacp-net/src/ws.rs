@@ -49,7 +49,7 @@ impl WebEndpoint {
             let encrypt = encryption.client(host, target.app()).await?;
             let connection = tcp::connect(host, options, stages).await?;
             let connection =
-                connection.wrap(async |stream| self.connect(encrypt(stream).await?, target).await);
+                connection.layer(async |stream| self.connect(encrypt(stream).await?, target).await);
             return Ok(Channel::from(connection.await?).private());
         }
         let connection = tcp::connect(host, options, stages).await?;
@@ -66,7 +66,7 @@ impl WebEndpoint {
         if needs_privacy && !is_loopback(&connection) {
             return Err(TransportError::Exposed);
         }
-        let connection = connection.wrap(async |stream| self.connect(stream, target).await);
+        let connection = connection.layer(async |stream| self.connect(stream, target).await);
         Ok(connection.await?.into())
     }
 
@@ -102,7 +102,7 @@ impl WebEndpoint {
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
             let mut validity = crate::validity::Validity::default();
-            let connecting = connection.wrap(async |stream| {
+            let connecting = connection.layer(async |stream| {
                 let (stream, presented) = encryption.accept(stream).await?;
                 (proof, validity) = presented;
                 self.accept(stream, &mut proof, headers).await
@@ -114,7 +114,7 @@ impl WebEndpoint {
                 .validity(validity));
         }
         let connection =
-            connection.wrap(async |stream| self.accept(stream, &mut proof, headers).await);
+            connection.layer(async |stream| self.accept(stream, &mut proof, headers).await);
         Ok(Channel::from(connection.await?).proof(proof))
     }
 

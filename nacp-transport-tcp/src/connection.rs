@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
+use crate::gauge::{Gauge, LayeredStream};
 use crate::io::Io;
 use crate::shared::Shared;
 use crate::{Options, Receiver, Sender, WriterTask, socket};
@@ -14,6 +15,7 @@ use crate::{Options, Receiver, Sender, WriterTask, socket};
 /// [`Listener::accept`](crate::Listener::accept), or over a stream of your own.
 pub struct Connection {
     io: Io,
+    gauge: Arc<Gauge>,
     peer_addr: Option<SocketAddr>,
     local_addr: Option<SocketAddr>,
     options: Options,
@@ -31,6 +33,7 @@ impl Connection {
     ) -> Self {
         Self {
             io: Io::Other(Box::new(io)),
+            gauge: Arc::default(),
             peer_addr: None,
             local_addr: None,
             options: options.clone(),
@@ -48,11 +51,37 @@ impl Connection {
             peer_addr: stream.peer_addr().ok(),
             local_addr: stream.local_addr().ok(),
             io: Io::Tcp(stream),
+            gauge: Arc::default(),
             options: options.clone(),
         })
     }
 
     /// Layers a protocol such as TLS over the TCP stream, keeping the connection's addresses.
+    /// The [stall timeout](Options::write_stall_timeout) counts every byte that the socket takes.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error from `layer`, or [`Unsupported`](io::ErrorKind::Unsupported) if the
+    /// connection is not plain TCP.
+    pub async fn layer<S>(
+        self,
+        layer: impl AsyncFnOnce(LayeredStream) -> io::Result<S>,
+    ) -> io::Result<Self>
+    where
+        S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    {
+        let Io::Tcp(stream) = self.io else {
+            return Err(io::ErrorKind::Unsupported.into());
+        };
+        let stream = LayeredStream::new(stream, Arc::clone(&self.gauge));
+        Ok(Self {
+            io: Io::Other(Box::new(layer(stream).await?)),
+            ..self
+        })
+    }
+
+    /// Like [`layer`](Self::layer), for a protocol that needs the [`TcpStream`] itself. Only the
+    /// writes that the protocol accepts count as progress, so a very slow network can appear stalled.
     ///
     /// # Errors
     ///
@@ -92,11 +121,11 @@ impl Connection {
     /// Splits the connection into a sender, a receiver and a writer task, which the caller must
     /// spawn.
     pub fn split(self) -> (Sender, Receiver, WriterTask) {
-        let shared = Arc::new(Shared::new(self.io, &self.options));
+        let shared = Arc::new(Shared::new(self.io, &self.gauge, &self.options));
         (
             Sender::new(Arc::clone(&shared)),
             Receiver::new(Arc::clone(&shared), &self.options),
-            WriterTask::new(shared, &self.options),
+            WriterTask::new(shared, self.gauge, &self.options),
         )
     }
 }

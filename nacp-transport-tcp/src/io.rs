@@ -1,5 +1,6 @@
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use bytes::BytesMut;
@@ -8,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf, split}
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
+use crate::gauge::Gauge;
 use crate::socket;
 
 /// Anything that bytes go in and out of.
@@ -30,7 +32,7 @@ pub(crate) enum Source {
 
 /// Where bytes go.
 pub(crate) enum Sink {
-    Tcp(OwnedWriteHalf),
+    Tcp(OwnedWriteHalf, Arc<Gauge>),
     Other(WriteHalf<Box<dyn Stream>>),
 }
 
@@ -42,11 +44,11 @@ impl Io {
         }
     }
 
-    pub(crate) fn into_split(self) -> (Source, Sink) {
+    pub(crate) fn into_split(self, gauge: &Arc<Gauge>) -> (Source, Sink) {
         match self {
             Self::Tcp(stream) => {
                 let (source, sink) = stream.into_split();
-                (Source::Tcp(source), Sink::Tcp(sink))
+                (Source::Tcp(source), Sink::Tcp(sink, Arc::clone(gauge)))
             }
             Self::Other(stream) => {
                 let (source, sink) = split(stream);
@@ -89,11 +91,16 @@ impl Sink {
         bufs: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match (self, cx) {
-            (Self::Tcp(stream), None) => match try_write(stream, bufs) {
+            (Self::Tcp(stream, _), None) => match try_write(stream, bufs) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
                 result => Poll::Ready(result),
             },
-            (Self::Tcp(stream), Some(cx)) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            (Self::Tcp(stream, gauge), Some(cx)) => {
+                match Pin::new(&mut *stream).poll_write_vectored(cx, bufs) {
+                    Poll::Pending => gauge.poll_probe(stream.as_ref(), bufs),
+                    written @ Poll::Ready(_) => written,
+                }
+            }
             (Self::Other(stream), cx) => with_context(cx, |cx| {
                 again_if_interrupted(Pin::new(stream).poll_write_vectored(cx, bufs), cx)
             }),
@@ -103,7 +110,7 @@ impl Sink {
     /// Hands on what the stream itself holds back. TCP holds nothing back.
     pub(crate) fn poll_flush(&mut self, cx: Option<&mut Context<'_>>) -> Poll<io::Result<()>> {
         match self {
-            Self::Tcp(_) => Poll::Ready(Ok(())),
+            Self::Tcp(..) => Poll::Ready(Ok(())),
             Self::Other(stream) => with_context(cx, |cx| {
                 again_if_interrupted(Pin::new(stream).poll_flush(cx), cx)
             }),
@@ -112,20 +119,20 @@ impl Sink {
 
     pub(crate) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
-            Self::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
+            Self::Tcp(stream, _) => Pin::new(stream).poll_shutdown(cx),
             Self::Other(stream) => again_if_interrupted(Pin::new(stream).poll_shutdown(cx), cx),
         }
     }
 
     /// Whether what is written is in the operating system's hands at once.
     pub(crate) const fn is_direct(&self) -> bool {
-        matches!(self, Self::Tcp(_))
+        matches!(self, Self::Tcp(..))
     }
 
     /// Ends the stream, with a reset where there is such a thing. It is over when the source is
     /// dropped too.
     pub(crate) fn reset(self) {
-        if let Self::Tcp(stream) = self {
+        if let Self::Tcp(stream, _) = self {
             // It fails on a socket that is gone already, which needs no reset.
             let _ = stream.as_ref().set_zero_linger();
             stream.forget();

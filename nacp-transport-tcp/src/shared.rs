@@ -1,9 +1,10 @@
 use std::io;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Waker;
 
 use tracing::debug;
 
+use crate::gauge::Gauge;
 use crate::io::{Io, Source};
 use crate::lanes::Lanes;
 use crate::lock::{lock, try_lock};
@@ -44,8 +45,8 @@ const MAX_TURNS: usize = 16;
 const GATHERED: usize = 512;
 
 impl Shared {
-    pub(crate) fn new(io: Io, options: &Options) -> Self {
-        let (source, sink) = io.into_split();
+    pub(crate) fn new(io: Io, gauge: &Arc<Gauge>, options: &Options) -> Self {
+        let (source, sink) = io.into_split(gauge);
         Self {
             writer: Mutex::new(Writer::new(sink, options.chunk_size.unwrap_or_default())),
             outbox: Outbox::new(options.chunk_size),

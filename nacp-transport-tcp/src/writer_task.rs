@@ -10,6 +10,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tracing::debug;
 
+use crate::gauge::Gauge;
 use crate::shared::Shared;
 use crate::writer::Turn;
 use crate::{Accepted, Close, Fault, Options};
@@ -49,10 +50,10 @@ const DISCARDS: usize = 16;
 const DISCARD: usize = 16 << 10;
 
 impl WriterTask {
-    pub(crate) fn new(shared: Arc<Shared>, options: &Options) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, gauge: Arc<Gauge>, options: &Options) -> Self {
         Self {
             shared,
-            stall: Stall::new(options.write_stall_timeout),
+            stall: Stall::new(options.write_stall_timeout, gauge),
             flush_timeout: options.flush_timeout,
             close_by: None,
             stage: Stage::Writing,
@@ -253,6 +254,9 @@ impl fmt::Debug for WriterTask {
 /// Notices that a write makes no progress.
 struct Stall {
     limit: Duration,
+    gauge: Arc<Gauge>,
+    /// How often the socket has been probed since the last progress.
+    probes: u32,
     /// Created when a write first blocks, and reset only if it fires early.
     timer: Option<Pin<Box<Sleep>>>,
     /// How much had been written when the last progress was seen, and when that was.
@@ -260,9 +264,14 @@ struct Stall {
 }
 
 impl Stall {
-    const fn new(limit: Duration) -> Self {
+    /// How often a blocked socket is probed within the limit. Progress is seen up to one interval late.
+    const PROBES: u32 = 4;
+
+    const fn new(limit: Duration, gauge: Arc<Gauge>) -> Self {
         Self {
             limit,
+            gauge,
+            probes: 0,
             timer: None,
             seen: None,
         }
@@ -274,23 +283,32 @@ impl Stall {
         self.seen = None;
     }
 
-    /// Fails when `written` has not changed for too long.
+    /// Fails when neither `written` nor the gauge has changed for too long.
     fn check(&mut self, cx: &mut Context<'_>, written: u64) -> Result<(), Fault> {
+        let written = written.wrapping_add(self.gauge.sent());
         let since = match self.seen {
             Some((seen, since)) if seen == written => since,
             _ => {
                 let now = Instant::now();
                 self.seen = Some((written, now));
+                self.probes = 0;
                 now
             }
         };
-        let Some(due) = since.checked_add(self.limit) else {
+        if self.probes == Self::PROBES {
+            return Err(Fault::WriteStalled { limit: self.limit });
+        }
+        let Some(end) = since.checked_add(self.limit) else {
             return Ok(());
         };
+        let due = end - self.limit / Self::PROBES * (Self::PROBES - 1 - self.probes);
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(due)));
         while timer.as_mut().poll(cx).is_ready() {
             if timer.deadline() >= due {
-                return Err(Fault::WriteStalled { limit: self.limit });
+                self.probes += 1;
+                self.gauge.probe();
+                cx.waker().wake_by_ref();
+                break;
             }
             timer.as_mut().reset(due);
         }

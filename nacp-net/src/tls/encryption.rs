@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use nacp_proto::AppId;
-use nacp_transport_tcp::{Address, Connection, Options};
+use nacp_transport_tcp::{Address, Connection, LayeredStream, Options};
 use rustls::ServerConfig;
 use rustls::pki_types::ServerName;
-use tokio::net::TcpStream;
 use tokio_rustls::{Connect, TlsAcceptor, TlsConnector, server};
 
 use super::reloader::Reloader;
@@ -42,7 +41,7 @@ impl Encryption {
     ) -> Result<Channel, TransportError> {
         let encrypt = self.client(host, app).await?;
         let connection = tcp::connect(host, options, stages).await?;
-        let connection = connection.wrap(async |stream| encrypt(stream).await);
+        let connection = connection.layer(async |stream| encrypt(stream).await);
         Ok(Channel::from(connection.await?).private())
     }
 
@@ -65,7 +64,7 @@ impl Encryption {
         &self,
         host: &Address,
         app: Option<&AppId>,
-    ) -> Result<impl FnOnce(TcpStream) -> Connect<TcpStream>, TlsError> {
+    ) -> Result<impl FnOnce(LayeredStream) -> Connect<LayeredStream>, TlsError> {
         let address = host.to_string();
         let host = address.rsplit_once(':').map_or("", |(host, _)| host);
         let host = host.trim_matches(['[', ']']).to_owned();
@@ -77,8 +76,8 @@ impl Encryption {
     /// Performs the server handshake and reads the app ids in the client's certificate.
     pub(crate) async fn accept(
         &self,
-        stream: TcpStream,
-    ) -> io::Result<(server::TlsStream<TcpStream>, (Proof, Validity))> {
+        stream: LayeredStream,
+    ) -> io::Result<(server::TlsStream<LayeredStream>, (Proof, Validity))> {
         let server = self.server().await.map_err(io::Error::other)?;
         let verified_by = Arc::downgrade(&server);
         let stream = TlsAcceptor::from(server).accept(stream).await?;
@@ -108,7 +107,7 @@ impl Handshake for Encryption {
         _: &mut Option<SocketAddr>,
     ) -> io::Result<Channel> {
         let (mut proof, mut validity) = (Proof::default(), Validity::default());
-        let connection = connection.wrap(async |stream| {
+        let connection = connection.layer(async |stream| {
             let (stream, presented) = self.accept(stream).await?;
             (proof, validity) = presented;
             Ok(stream)

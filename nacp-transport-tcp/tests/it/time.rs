@@ -241,3 +241,42 @@ async fn a_connection_gives_the_buffer_of_a_large_message_back_after_a_second() 
     assert!(timeout(2 * MILLISECOND, far.recv()).await.is_err());
     assert_eq!(account.used(), 0);
 }
+
+/// Lets a peer take 48 KiB in every 30 s, which is too little for the system to report room, and then nothing.
+#[cfg(target_os = "linux")]
+async fn trickle(connect: impl AsyncFnOnce(Connection) -> Connection) {
+    use std::io::Read;
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let listening = socket2::SockRef::from(&listener);
+    listening.set_recv_buffer_size(4096).unwrap();
+    let stream = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+    stream.set_nonblocking(true).unwrap();
+    let stream = tokio::net::TcpStream::from_std(stream).unwrap();
+    let (mut peer, _) = listener.accept().unwrap();
+    peer.set_read_timeout(Some(20 * SECOND)).unwrap();
+    let options = Options::default().send_buffer(Some(1 << 20));
+    let end = End::new(connect(Connection::from_tcp(stream, &options).unwrap()).await);
+    end.send(&encoded(1, 4 << 20));
+    for _ in 0..12 {
+        sleep(10 * SECOND).await;
+        assert!(!end.writer.is_finished());
+        // Blocking holds the clock, and the sender's system has the bytes already.
+        peer.read_exact(&mut vec![0; 16 << 10]).unwrap();
+    }
+    let ended = timeout(120 * SECOND, end.writer).await.unwrap();
+    assert_eq!(ended.unwrap().unwrap_err().reason(), "write-stalled");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(start_paused = true)]
+async fn slow_tcp_peer_is_stalled_only_when_it_takes_nothing() {
+    trickle(async |connection| connection).await;
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(start_paused = true)]
+async fn slow_peer_under_a_buffering_layer_is_stalled_only_when_it_takes_nothing() {
+    let buffer = async |socket| Ok(tokio::io::BufWriter::with_capacity(1 << 20, socket));
+    trickle(async |connection| connection.layer(buffer).await.unwrap()).await;
+}
