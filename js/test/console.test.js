@@ -71,29 +71,37 @@ test("a job shows its progress, is paused, goes on, and is aborted", async () =>
   await job("countdown").waitFor({ state: "detached" });
 });
 
-test("ten thousand events arrive while the page stays awake", async (t) => {
+test("ten thousand events between two frames cost one render of 100 rows", async (t) => {
   await page.getByLabel("Pattern").fill("flood:*");
   await page.getByRole("button", { name: "Subscribe" }).click();
   await page.locator("#events li", { hasText: "clock:tick" }).first().waitFor();
   const app = new NApp("flooder");
   t.after(() => app.close());
   const flood = (await app.connect(studio.line)).run("flood", { size: 32 });
-  // The longest time in which the page could not have drawn anything.
-  const awake = page.evaluate(async () => {
-    let longest = 0;
-    for (let last = performance.now(); !/^1\d{4}/.test(document.querySelector("#events .count").textContent); ) {
-      await new Promise((resolve) => setTimeout(resolve, 4));
-      longest = Math.max(longest, performance.now() - last);
-      last = performance.now();
-    }
-    return longest;
+  // Holds the page's frames back, and counts the rows that it adds before and after their release.
+  const frames = await page.evaluateHandle(async () => {
+    const { requestAnimationFrame: request } = window;
+    const held = [];
+    window.requestAnimationFrame = (render) => held.push(render);
+    await new Promise((resolve) => request(resolve));
+    let before = 0;
+    const count = (records) => records.reduce((sum, { addedNodes }) => sum + addedNodes.length, 0);
+    const observer = new MutationObserver((records) => (before += count(records)));
+    observer.observe(document.querySelector("#events .rows"), { childList: true });
+    const release = () => {
+      window.requestAnimationFrame = request;
+      const added = held.map((render) => (render(), count(observer.takeRecords()))).filter(Boolean);
+      observer.disconnect();
+      return { before, added };
+    };
+    return { release };
   });
-  for (let sent = 0; sent < 10_000; sent += 100) {
-    await flood.signal(100);
-    await new Promise((resolve) => setTimeout(resolve, 50));
+  // Each batch fits the sender's backlog, so none is missed however slowly the page reads.
+  for (let sent = 1000; sent <= 10_000; sent += 1000) {
+    await flood.signal(1000);
+    await page.waitForFunction((least) => parseInt(document.querySelector("#events .count").textContent) >= least, sent, { polling: 20 });
   }
-  const longest = await awake;
-  assert.ok(longest < 250, `${longest} ms`);
+  assert.deepEqual(await frames.evaluate(({ release }) => release()), { before: 0, added: [100] });
   assert.doesNotMatch(await page.locator("#events .count").textContent(), /missed/);
 });
 
