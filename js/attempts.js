@@ -35,6 +35,8 @@ export class Attempts {
   #napp;
   #onremove;
   size = 0;
+  /** How many outcomes were discarded without their hub confirming them. */
+  discardedResults = 0;
 
   /**
    * @param {import("./internal.js").App} napp
@@ -185,6 +187,7 @@ export class Attempts {
   /** @param {Attempt} attempt */
   #reportDiscarded({ name, run: { caller, key }, hasResult }) {
     if (!hasResult) return;
+    this.discardedResults += 1;
     // Finished work is lost, so this is reported even without `onwarning`.
     if (this.#napp.onwarning) this.#napp.warn({ name: "napp:internal:job:warning", reason: "result-discarded", app: caller, key });
     else console.warn(`nacp: discarding the outcome of the job ${JSON.stringify(name)} with the key ${JSON.stringify(key)}, which its hub has not confirmed`);

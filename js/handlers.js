@@ -93,6 +93,11 @@ export class Handlers {
     return !this.#isDraining && !this.#napp.isClosed;
   }
 
+  get #health() {
+    const { discardedResults } = this.#attempts;
+    return discardedResults > 0 ? { discardedResults } : {};
+  }
+
   get decl() {
     const declared = (table) => Array.from(table, ([name, { description, atMost }]) => ({ name, description, ...(atMost && { atMost }) }));
     return { events: declared(this.#tables.event), abilities: declared(this.#tables.ability) };
@@ -102,7 +107,7 @@ export class Handlers {
   serve(link, request) {
     const { id, kind, target, key } = request;
     if (kind === "event" && key) return this.#serveKeyed(link, request);
-    if (target === "NApp.health") return link.respond(id, { kind });
+    if (target === "NApp.health") return link.respond(id, { kind, payload: this.#health });
     if (target === "NApp.locate") return this.#locate(link, request);
     if (target === "NApp.supersede") return this.#supersede(link, request);
     if (target === "NApp.lease") return this.#lease(link, request);

@@ -14,6 +14,9 @@ export const MAX_TIMER = 2 ** 31 - 1;
 /** Milliseconds before a resubmission is repeated at a worker that is draining or overloaded. */
 const UNAVAILABLE_DELAY = 1000;
 
+/** The bounds of a status's `probeMs`. */
+const [MIN_PROBE_INTERVAL, MAX_PROBE_INTERVAL] = [1000, 60_000];
+
 /**
  * A job that another app does. `for await (const report of job)` reads its progress, `await job.response()` its result.
  *
@@ -43,6 +46,7 @@ export class Job extends Stream {
 
   /** Whether the latest response has `isJoined`, and so is the job's outcome and no refusal. */
   #hasOutcome = false;
+  #probeInterval = Infinity;
 
   name;
   /** Whether this submission started the job, if the worker has reported that. */
@@ -219,6 +223,11 @@ export class Job extends Stream {
 
   // The link calls the following methods.
 
+  /** Milliseconds between the heartbeats that the last status asked for, or `Infinity`. */
+  get probeInterval() {
+    return this.#probeInterval;
+  }
+
   requested(id) {
     this.id = id;
     this.lost = undefined;
@@ -259,7 +268,8 @@ export class Job extends Stream {
   }
 
   /** The worker tells how the job stands. */
-  stands({ nextPart, isCreated, ...state }) {
+  stands({ nextPart, isCreated, probeMs, ...state }) {
+    this.#probeInterval = probeMs === undefined ? Infinity : Math.min(Math.max(probeMs, MIN_PROBE_INTERVAL), MAX_PROBE_INTERVAL);
     if (isCreated !== undefined) this.isCreated ||= isCreated;
     const resumption = nextPart === undefined ? undefined : this.#parts.resumeAt(nextPart);
     if (resumption) this.#resumption = { ...(this.#resumption ?? resumption), next: nextPart };

@@ -12,6 +12,7 @@ import { Outbox } from "./outbox.js";
 import { Queries } from "./queries.js";
 import { FULL, flowOf } from "./sockets.js";
 import { Subscription, matches, triggersItself } from "./stream.js";
+import { backgroundTimer } from "./timer.js";
 import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
@@ -46,6 +47,8 @@ export class Link extends Queries {
   #timers = {};
   #outbox;
   #theirs = {};
+  /** The last session that another instance of the app has replaced. Its process may be alive, and unaware. */
+  #displaced;
   /** Why the app is not waited for any more. */
   #refusal;
 
@@ -180,6 +183,14 @@ export class Link extends Queries {
   /** Returns whether an announcement continues the current session. */
   knows(peer) {
     return peer.link === this.#theirs.link && peer.instance === this.#theirs.instance;
+  }
+
+  /** Drops the link if a replaced session returns, because only a new link id shows it the loss. Returns whether it did. */
+  dropIfDisplaced(peer) {
+    const { link, instance } = peer;
+    const isDisplaced = link !== undefined && link === this.#displaced?.link && instance === this.#displaced.instance;
+    if (isDisplaced) this.drop("peer-gone");
+    return isDisplaced;
   }
 
   /** Returns whether `no-route` completes a call: it is an unregister, or the app has received it and is responding itself. */
@@ -362,12 +373,14 @@ export class Link extends Queries {
       // The new session may reuse message ids.
       this.#received = this.#napp.dedupWindow();
       this.#sentinel = undefined;
+      if (theirs.instance !== before.instance) this.#displaced = { link: before.link, instance: before.instance };
       this.#startAnew(theirs.instance === before.instance, this.#served);
     }
     if (!isUnchanged) this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
     greet?.();
     // Whoever was dialled waits, so that the two take turns.
     this.#timers.heartbeat = setTimeout(this.#beat, this.#napp.options.heartbeatInterval * (this.via ? 1 : greet ? 0.5 : 0));
+    this.#scheduleProbe(this.#probeInterval);
     if (!isUnchanged) this.#become("online");
     if (this.isNative || !this.#sentinel?.id) this.#open(channel);
     else this.#checkSentinel(channel);
@@ -478,6 +491,7 @@ export class Link extends Queries {
 
   #forget() {
     this.#theirs = { own: this.#napp.random(16) };
+    this.#displaced = undefined;
     this.#sentinel = undefined;
     this.#notices.discard();
     this.#received = this.#napp.dedupWindow();
@@ -490,6 +504,7 @@ export class Link extends Queries {
     this.#channel = undefined;
     this.#outbox.unbind();
     for (const timer of Object.values(this.#timers)) clearTimeout(timer);
+    this.#timers = {};
     this.#heartbeat?.answer(false);
     this.#heartbeat = undefined;
     this.#acks = [];
@@ -664,6 +679,7 @@ export class Link extends Queries {
       if (signal) call.unwatch = onAbort(signal, () => this.#dropCall(id, call, signal.reason));
       this.#calls.set(id, call);
       job?.requested(id);
+      if (job) this.#scheduleProbe(job.probeInterval);
       sent?.(id);
       if (timeout !== undefined) {
         call.timer = setTimeout(() => {
@@ -717,6 +733,24 @@ export class Link extends Queries {
     this.#sendHeartbeat();
     if (this.via && !this.isNative) this.#renewSentinel();
   };
+
+  /** The shortest interval at which an unfinished job wants its hub probed, or `Infinity`. */
+  get #probeInterval() {
+    let shortest = Infinity;
+    for (const { job } of this.#calls.values()) shortest = Math.min(shortest, job?.probeInterval ?? Infinity);
+    return shortest;
+  }
+
+  /** A frozen hub keeps its connection open, so only an unacknowledged message reveals it to a caller that waits. */
+  #scheduleProbe(interval) {
+    if (interval === Infinity || !this.#channel || this.#timers.probe) return;
+    this.#timers.probe = backgroundTimer(() => {
+      this.#timers.probe = undefined;
+      const next = this.#probeInterval;
+      if (next !== Infinity) this.probe();
+      this.#scheduleProbe(next);
+    }, interval);
+  }
 
   #sendHeartbeat() {
     clearTimeout(this.#timers.heartbeat);
@@ -822,7 +856,8 @@ export class Link extends Queries {
         const state = parsePayload(target, payload);
         if (!state) return this.refuse(id, { kind, reason: "malformed" });
         answer({});
-        return job.stands(state);
+        job.stands(state);
+        return this.#scheduleProbe(job.probeInterval);
       }
     }
     return this.#napp.handlers.serve(this, { ...meta, id, payload, size });

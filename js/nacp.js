@@ -384,7 +384,7 @@ export class NApp {
       const { isOk, whyNotOk } = answer.meta;
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.limits.maxDeclBytes);
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
-      if (isOk && peer && this.redials(link) && !link.isDirect && link.id === id) {
+      if (isOk && peer && this.redials(link) && !link.isDirect && link.id === id && !link.dropIfDisplaced(peer)) {
         bind(this, channel, link, { ...peer, size: answer.size }, early);
         return true;
       }

@@ -182,6 +182,7 @@ function answer(napp, channel, register, early, refusal) {
   const parentId = register.id;
   const say = (type, meta, payload) => write(napp, channel, napp.message(type, register.from, meta, payload));
   say("ack", { parentId });
+  if (!refusal) napp.links.get(register.from)?.dropIfDisplaced(register.peer);
   if (!refusal && !reserveLink(napp, register.from)) refusal = "limit-reached";
   if (refusal) {
     say("response", { parentId, isOk: false, whyNotOk: refusal }, {});

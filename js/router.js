@@ -251,6 +251,11 @@ export class Router {
     const { peer, refusal = "malformed" } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
     if (!peer) return this.#handleRefusal(uplink, link, refusal);
     if (link.channel?.gateway === uplink.gateway && link.knows(peer)) return;
+    if (link.dropIfDisplaced(peer)) {
+      // A link that is wanted has already begun to search.
+      const next = this.wants(link) ? undefined : this.#open(link.app);
+      return next && this.#search(next, uplink);
+    }
     const early = this.#introductionOf(link).finish();
     link.bind(new Relay(uplink), { ...peer, size, source: `app ${link.app}` });
     for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);

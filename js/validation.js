@@ -83,6 +83,7 @@ const PAYLOADS = {
     isReadOnly: isBoolean,
     place: isCount,
     nextPart: isCount,
+    probeMs: isCount,
   }),
   "NApp.resubmit": schema({ name: isString, mode: oneOf("join", "reattach", "retry", "resume", "abort"), id: isId }, { retry: isCount }),
   "NApp.locate": schema({ name: isString, keys: (keys) => Array.isArray(keys) && keys.length <= PROTOCOL.maxLocatedKeys && keys.every(isKey) }),

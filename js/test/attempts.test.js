@@ -294,3 +294,14 @@ test("checkpoints, progress and results are sent as they were written", async (t
   await join(wire);
   assert.equal(sent.mock.calls.filter(({ arguments: [frame] }) => Buffer.from(frame).includes(written)).length, 4);
 });
+
+test("NApp.health counts discarded results", async (t) => {
+  const { context, connect, resolve } = await started(t);
+  const other = await connect(native("1"), "other");
+  const health = async () => (await responseTo(other, request(other, "NApp.health"))).payload;
+  await context.link.disconnect();
+  assert.deepEqual(await health(), {});
+  resolve("done");
+  await settled();
+  assert.deepEqual(await health(), { discardedResults: 1 });
+});

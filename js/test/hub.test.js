@@ -212,3 +212,16 @@ test("results and progress keep the value of a big integer", async (t) => {
   await job.signal(1);
   assert.equal((await run("result", "k", "-t", server.target)).replace(/\s/g, ""), json);
 });
+
+test("a queued job is never shown as running while it is resubmitted to a restarted hub", async (t) => {
+  const { target, kill, restart } = await hub(t, "--job", "film");
+  const link = await (await member(t, undefined, "caller")).connect(target);
+  const job = link.run("film", 7, { key: "k" });
+  await eventually(() => job.state.place === 1);
+  const places = new Set();
+  job.onstate = ({ place }) => places.add(place);
+  await kill();
+  await restart();
+  await eventually(() => places.has(1));
+  assert.deepEqual([...places], [1]);
+});

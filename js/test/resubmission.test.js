@@ -3,17 +3,19 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { native } from "./apps.js";
-import { ack, ofType, range, request, scenario, settled, virtualTime, watch } from "./scenario.js";
+import { dialled, native } from "./apps.js";
+import { crash } from "./network.js";
+import { ack, ofType, range, request, requestsTo, scenario, settled, virtualTime, watch } from "./scenario.js";
 
 const FAILED = { isOk: false, whyNotOk: "processor-failed" };
 
 /** A caller whose keyed job the worker has acknowledged, and has reported as `status` unless that is null. */
-async function caller(t, { wire: version = 2, status = {}, ...options } = {}) {
-  const { app, connect } = scenario(t);
+async function caller(t, { wire: version = 2, status = {}, times, ...options } = {}) {
+  const { app, connect } = scenario(t, times);
   const info = (instance) => native(crypto.randomUUID(), { instance, wire: version });
-  const session = { wire: await connect(info("1")) };
-  const job = app.links.get("peer").run("film", 7, { key: "k", ...options });
+  const first = info("1");
+  const session = { wire: await connect(first), link: app.links.get("peer") };
+  const job = session.link.run("film", 7, { key: "k", ...options });
   Object.assign(session, {
     job,
     firstId: job.id,
@@ -22,6 +24,11 @@ async function caller(t, { wire: version = 2, status = {}, ...options } = {}) {
     requests: () => session.wire.heard.filter(({ meta }) => meta.key).map(({ meta, payload }) => [meta.target, payload]),
     signals: () => ofType(session.wire, "signal").map(({ meta, payload }) => payload ?? meta.kind),
     ackSignals: () => (ofType(session.wire, "signal").forEach(({ id }) => ack(session.wire, id)), settled()),
+    /** The worker returns with its first session. */
+    async resume() {
+      session.wire.cut();
+      session.wire = await connect(first);
+    },
     /** The worker returns as `instance`, without its previous session. */
     async reconnect(instance) {
       session.wire.cut();
@@ -185,4 +192,101 @@ test("the abort of a hub's job without a key completes when it is committed", as
   session.report({ isStored: true, isAborted: true });
   await settled();
   assert.equal(abort.state, "resolved");
+});
+
+/** A caller at a hub that asks for probes. `probes` counts them, and `answer` responds to the last. */
+async function probing(t, probeMs, ackTimeout = Infinity) {
+  const advance = virtualTime(t);
+  const session = await caller(t, { status: { probeMs }, times: { heartbeatInterval: Infinity, ackTimeout } });
+  const heartbeats = () => requestsTo(session.wire, "NApp.heartbeat");
+  return Object.assign(session, { advance, probes: () => heartbeats().length, answer: () => session.wire.answer(heartbeats().at(-1)) });
+}
+
+for (const [probeMs, interval] of [[0, 1000], [5000, 5000], [2 ** 40, 60_000]]) {
+  test(`a status with a probeMs of ${probeMs} has the hub probed every ${interval} ms`, async (t) => {
+    const { job, advance, probes, answer } = await probing(t, probeMs);
+    assert.deepEqual(job.state, { isAccepted: true });
+    for (const count of [0, 1]) {
+      await advance(interval - 1);
+      assert.equal(probes(), count);
+      await advance(1);
+      assert.equal(probes(), count + 1);
+      answer();
+    }
+  });
+}
+
+test("the jobs of a link share one probe, which is not repeated and takes a frozen hub offline", async (t) => {
+  const { link, wire, advance, probes } = await probing(t, 1000, 10_000);
+  await advance(500);
+  const other = link.run("film", 8, { key: "other" });
+  ack(wire, other.id);
+  request(wire, "NApp.state", { isAccepted: true, probeMs: 1000 }, { parentId: other.id });
+  for (const { id } of ofType(wire, "response")) ack(wire, id);
+  for (let time = 500; time < 10_500; time += 500) await advance(500);
+  assert.deepEqual([probes(), link.state], [1, "online"]);
+  await advance(500);
+  assert.deepEqual([probes(), link.state], [1, "offline"]);
+});
+
+test("probes go on after a reconnection and a resubmission", async (t) => {
+  const { link, job, advance, probes, reconnect, resume } = await probing(t, 1000);
+  await resume();
+  await advance(1000);
+  assert.deepEqual([probes(), link.resumed], [1, true]);
+  await reconnect("2");
+  await advance(1000);
+  assert.deepEqual([probes(), job.lost], [1, undefined]);
+});
+
+for (const [when, end] of [
+  ["the job", ({ wire, job }) => wire.answer(job)],
+  ["a status without probeMs", ({ report }) => report({})],
+]) {
+  test(`probes end with ${when}`, async (t) => {
+    const session = await probing(t, 1000);
+    end(session);
+    await session.advance(1000);
+    assert.equal(session.probes(), 0);
+  });
+}
+
+test("the probe timer does not keep Node alive", async (t) => {
+  const { report } = await caller(t);
+  const timers = t.mock.method(globalThis, "setTimeout");
+  report({ probeMs: 4321 });
+  assert.deepEqual(timers.mock.calls.filter((call) => call.arguments[1] === 4321).map(({ result }) => result.hasRef()), [false]);
+});
+
+test("a replaced instance that registers again is given a new link id", async (t) => {
+  const { connect } = scenario(t);
+  const ids = [];
+  for (const instance of ["1", "2", "1", "1"]) {
+    const wire = await connect(native("1", { instance }));
+    ids.push(ofType(wire, "response")[0].payload.link);
+    wire.cut();
+  }
+  assert.deepEqual(ids, [ids[0], ids[0], ids[2], ids[2]]);
+  assert.notEqual(ids[2], ids[0]);
+});
+
+test("a replaced instance that is dialled again must answer a new link id before it gets the keyed job", async (t) => {
+  const advance = virtualTime(t);
+  const { caller: app, wire: first, link } = await dialled();
+  t.after(() => crash(app));
+  const job = link.run("film", 7, { key: "k" });
+  const redial = async (instance) => {
+    await advance(5000);
+    const wire = await app.dials();
+    await wire.admit(native("1", { instance }));
+    await settled();
+    const isOpen = !wire.closed;
+    const isSameId = ofType(wire, "register")[0].payload.link === ofType(first, "register")[0].payload.link;
+    ack(wire, job.id);
+    wire.cut();
+    return [isSameId, isOpen, requestsTo(wire, "film").length];
+  };
+  ack(first, job.id);
+  first.cut();
+  assert.deepEqual([await redial("2"), await redial("1"), await redial("1")], [[true, true, 1], [true, false, 0], [false, true, 1]]);
 });

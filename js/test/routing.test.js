@@ -262,3 +262,24 @@ test("a gateway's receipt for an app that has connected directly is no source mi
   await settled();
   assert.deepEqual(warnings, ["source-mismatch"]);
 });
+
+for (const isWanted of [true, false]) {
+  test(`a replaced instance that returns behind a gateway is shown a new link id, if it was ${isWanted ? "reached" : "accepted"}`, async (t) => {
+    const { app, wire, reach } = await setUp(t);
+    const shown = () => introductions(wire).at(-1).payload.link;
+    const come = (instance) => {
+      request(wire, "NApp.introduce", native("1", { instance }));
+      wire.answer(introductions(wire).at(-1), native("1", { instance }));
+    };
+    if (isWanted) await reach();
+    else come("1");
+    const first = shown();
+    come("2");
+    assert.deepEqual([shown(), app.links.get("peer").state], [first, "online"]);
+    come("1");
+    assert.notEqual(shown(), first);
+    assert.equal(app.links.get("peer").state, "dropped");
+    wire.answer(introductions(wire).at(-1), native("1"));
+    assert.deepEqual([app.links.get("peer").state, app.links.get("peer").id], ["online", shown()]);
+  });
+}
