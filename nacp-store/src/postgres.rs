@@ -3,6 +3,7 @@
 //! The [`lease`] only decides when a standby takes over. Safety rests on the epoch, which every read and write checks in the
 //! same statement.
 
+mod connect;
 mod error;
 mod lease;
 mod reader;

@@ -34,13 +34,7 @@ pub enum ConnectStoreErrorKind {
 impl ConnectStoreError {
     pub(super) fn new(server: impl fmt::Display, fault: &Fault) -> Self {
         Self {
-            kind: match fault {
-                Fault::Settings(_) => ConnectStoreErrorKind::InvalidSettings,
-                Fault::OldServer | Fault::Version(_) => ConnectStoreErrorKind::UnsupportedVersion,
-                Fault::Driver(error) if is_transient(error) => ConnectStoreErrorKind::Unavailable,
-                Fault::Timeout(_) | Fault::Write(_) => ConnectStoreErrorKind::Unavailable,
-                Fault::Driver(_) | Fault::Damaged => ConnectStoreErrorKind::Refused,
-            },
+            kind: fault.kind(),
             message: format!("cannot open the jobs in {server}: {fault}"),
         }
     }
@@ -61,11 +55,44 @@ pub(super) enum Fault {
     Driver(#[from] tokio_postgres::Error),
     #[error("the server did not respond in time")]
     Timeout(#[from] Elapsed),
+    /// Every host failed. The message has each one's cause.
+    #[error("{1}")]
+    Hosts(ConnectStoreErrorKind, String),
     #[error(transparent)]
     Write(#[from] WriteError),
 }
 
 impl Fault {
+    /// Combines the failures of all hosts. One that retrying cannot cure decides the kind, so that a host that is down does not
+    /// hide a wrong password.
+    pub(super) fn of_hosts(failures: Vec<(String, Self)>) -> Self {
+        let failures = match <[_; 1]>::try_from(failures) {
+            Ok([(_, fault)]) => return fault,
+            Err(failures) => failures,
+        };
+        let mut kinds = failures.iter().map(|(_, fault)| fault.kind());
+        let kind = kinds.find(|kind| *kind != ConnectStoreErrorKind::Unavailable);
+        let causes: Vec<_> = failures
+            .iter()
+            .map(|(host, fault)| format!("{host}: {fault}"))
+            .collect();
+        Self::Hosts(
+            kind.unwrap_or(ConnectStoreErrorKind::Unavailable),
+            causes.join("; "),
+        )
+    }
+
+    fn kind(&self) -> ConnectStoreErrorKind {
+        match self {
+            Self::Settings(_) => ConnectStoreErrorKind::InvalidSettings,
+            Self::OldServer | Self::Version(_) => ConnectStoreErrorKind::UnsupportedVersion,
+            Self::Driver(error) if is_transient(error) => ConnectStoreErrorKind::Unavailable,
+            Self::Timeout(_) | Self::Write(_) => ConnectStoreErrorKind::Unavailable,
+            Self::Driver(_) | Self::Damaged => ConnectStoreErrorKind::Refused,
+            Self::Hosts(kind, _) => *kind,
+        }
+    }
+
     /// Returns whether the server reported that it rolled the statement back. A fatal error, in contrast, can follow the commit.
     pub(super) fn is_rollback(&self) -> bool {
         matches!(self, Self::Driver(error)

@@ -9,6 +9,7 @@ use tokio::time::timeout;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, Row, SimpleQueryMessage, Statement};
 
+use super::connect::{Connection, connect};
 use super::error::Fault;
 use super::settings::Settings;
 
@@ -37,17 +38,10 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) async fn open(settings: &Settings) -> Result<Self, Fault> {
-        let connect = settings.config.connect(settings.tls.connector().await?);
-        let (client, connection) = timeout(settings.connect_timeout(), connect).await??;
-        let major = connection
-            .parameter("server_version")
-            .and_then(|version| version.split('.').next()?.parse::<u32>().ok());
-        if major.is_some_and(|major| major < 14) {
-            return Err(Fault::OldServer);
-        }
+        let Connection { client, task, .. } = connect(settings).await?;
         let session = Self {
             client,
-            task: tokio::spawn(connection).abort_handle(),
+            task,
             statements: HashMap::new(),
             timeout: settings.response_timeout(),
         };

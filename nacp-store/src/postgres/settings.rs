@@ -60,13 +60,49 @@ impl Settings {
         Ok(Self { config, tls, lease })
     }
 
-    /// Returns the time for dialling every host and completing one handshake. tokio-postgres limits only the dialling.
+    /// Returns the time for dialling one host and completing the handshake. tokio-postgres limits only the dialling.
     pub(super) fn connect_timeout(&self) -> Duration {
-        let each = self
-            .config
-            .get_connect_timeout()
-            .unwrap_or(&CONNECT_TIMEOUT);
-        each.saturating_mul(self.config.get_hosts().len() as u32 + 1)
+        let dialling = self.config.get_connect_timeout();
+        dialling.unwrap_or(&CONNECT_TIMEOUT).saturating_mul(2)
+    }
+
+    /// Returns each host's name, and a configuration for that host alone.
+    pub(super) fn hosts(&self) -> Vec<(String, Config)> {
+        let (all, mut hosts) = (&self.config, Vec::new());
+        for (index, host) in all.get_hosts().iter().enumerate() {
+            let ports = all.get_ports();
+            let port = *ports.get(index).or_else(|| ports.first()).unwrap_or(&5432);
+            let mut one = Config::new();
+            one.port(port)
+                .ssl_mode(all.get_ssl_mode())
+                .ssl_negotiation(all.get_ssl_negotiation())
+                .channel_binding(all.get_channel_binding())
+                .target_session_attrs(all.get_target_session_attrs())
+                .keepalives(all.get_keepalives())
+                .keepalives_idle(all.get_keepalives_idle());
+            all.get_hostaddrs().get(index).map(|it| one.hostaddr(*it));
+            all.get_user().map(|it| one.user(it));
+            all.get_password().map(|it| one.password(it));
+            all.get_dbname().map(|it| one.dbname(it));
+            all.get_options().map(|it| one.options(it));
+            all.get_application_name()
+                .map(|it| one.application_name(it));
+            all.get_connect_timeout().map(|it| one.connect_timeout(*it));
+            all.get_tcp_user_timeout()
+                .map(|it| one.tcp_user_timeout(*it));
+            all.get_keepalives_interval()
+                .map(|it| one.keepalives_interval(it));
+            all.get_keepalives_retries()
+                .map(|it| one.keepalives_retries(it));
+            let name = match host {
+                Host::Tcp(name) => name.clone(),
+                #[cfg(unix)]
+                Host::Unix(path) => path.display().to_string(),
+            };
+            one.host(&name);
+            hosts.push((format!("{name}:{port}"), one));
+        }
+        hosts
     }
 
     pub(super) fn response_timeout(&self) -> Duration {

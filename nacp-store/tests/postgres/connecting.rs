@@ -53,6 +53,32 @@ async fn tables_are_created_once_for_each_schema_and_unusable_ones_are_refused()
     assert_eq!(refusal(&url).await, Some(Unavailable));
 }
 
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn each_host_has_its_own_timeout_and_its_own_error() {
+    let server = Server::new().await;
+    // It accepts connections and never responds, like a frozen server.
+    let frozen = server.folder().join("frozen");
+    std::fs::create_dir(&frozen).unwrap();
+    let _listener = std::os::unix::net::UnixListener::bind(frozen.join(".s.PGSQL.5432")).unwrap();
+    let (up, down) = (server.folder(), server.folder().join("down"));
+    let url = |password: &str, hosts: [&std::path::Path; 2]| {
+        let hosts = hosts.map(|host| host.display().to_string().replace('/', "%2F") + ":5432");
+        format!("postgres://nacp:{password}@{}/nacp", hosts.join(","))
+    };
+    assert_eq!(refusal(&url("secret", [&frozen, up])).await, None);
+
+    let error = PostgresStore::connect(&url("wrong", [up, &down])).await;
+    let error = error.unwrap_err();
+    assert_eq!(error.kind, Refused);
+    let causes = format!(
+        "{}:5432: password authentication failed for user \"nacp\"; {}:5432: error connecting",
+        up.display(),
+        down.display()
+    );
+    assert!(error.to_string().contains(&causes), "{error}");
+}
+
 fn authority() -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
     params
