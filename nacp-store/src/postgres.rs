@@ -6,6 +6,7 @@
 mod connect;
 mod error;
 mod lease;
+mod passfile;
 mod reader;
 mod schema;
 mod session;
@@ -113,7 +114,7 @@ impl PostgresStore {
 }
 
 fn parse(url: &str) -> Result<Settings, ConnectStoreError> {
-    Settings::parse(url, |name| std::env::var(name).ok())
+    Settings::parse(url, |name| std::env::var_os(name))
         .map_err(|fault| ConnectStoreError::new("PostgreSQL", &fault))
 }
 

@@ -1,12 +1,21 @@
 //! Finds the server that accepts writes, among the hosts of the URL.
 
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::net::lookup_host;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
+use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{CancelToken, Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::error::ConnectStoreErrorKind::{Refused, Unavailable};
 use super::error::Fault;
-use super::settings::Settings;
+use super::passfile::{self, Lookup};
+use super::settings::{Host, Settings};
 
 /// A connection to a server that accepted writes when it was opened.
 pub(super) struct Connection {
@@ -22,7 +31,7 @@ pub(super) struct Connection {
 pub(super) struct Canceller {
     token: CancelToken,
     tls: MakeRustlsConnect,
-    timeout: std::time::Duration,
+    timeout: Duration,
 }
 
 impl Canceller {
@@ -33,17 +42,123 @@ impl Canceller {
     }
 }
 
-/// Tries the hosts in order, each with its own timeout, and skips those that are read-only.
+/// Tries the hosts in order, and skips those that are read-only. Each address has its own timeout and its own error.
 pub(super) async fn connect(settings: &Settings) -> Result<Connection, Fault> {
     let tls = settings.tls.connector().await?;
     let mut failures = Vec::new();
-    for (name, config) in settings.hosts() {
-        match attempt(settings, &config, &tls).await {
-            Ok(connection) => return Ok(connection),
-            Err(fault) => failures.push((name, fault)),
+    for host in order(settings, settings.hosts.iter().collect()) {
+        let addresses = match resolve(settings, host).await {
+            Ok(addresses) => order(settings, addresses),
+            Err(fault) => {
+                failures.push((host.to_string(), fault));
+                continue;
+            }
+        };
+        for address in &addresses {
+            let name = match address {
+                Some(address) if addresses.len() > 1 => format!("{host} at {address}"),
+                _ => host.to_string(),
+            };
+            match log_in(settings, host, *address, &tls).await {
+                Ok(connection) => return Ok(connection),
+                Err(fault) => failures.push((name, fault)),
+            }
         }
     }
     Err(Fault::of_hosts(failures))
+}
+
+fn order<T>(settings: &Settings, mut items: Vec<T>) -> Vec<T> {
+    if settings.shuffles_hosts {
+        items.sort_by_cached_key(|_| RandomState::new().hash_one(()));
+    }
+    items
+}
+
+/// Returns at least one address. A Unix socket has `None`.
+async fn resolve(settings: &Settings, host: &Host) -> Result<Vec<Option<IpAddr>>, Fault> {
+    if host.is_socket() || host.address.is_some() {
+        return Ok(vec![host.address]);
+    }
+    let lookup = lookup_host((host.name.as_str(), host.port));
+    let cause = match timeout(settings.connect_timeout, lookup).await {
+        Ok(Ok(found)) => {
+            let addresses: Vec<_> = found.map(|address| Some(address.ip())).collect();
+            if !addresses.is_empty() {
+                return Ok(addresses);
+            }
+            "it has no address".to_owned()
+        }
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "the lookup timed out".to_owned(),
+    };
+    Err(Fault::Hosts(
+        Unavailable,
+        format!("cannot resolve the host: {cause}"),
+    ))
+}
+
+/// Connects with the password for this host, and explains where a wrong or missing one was looked for.
+async fn log_in(
+    settings: &Settings,
+    host: &Host,
+    address: Option<IpAddr>,
+    tls: &MakeRustlsConnect,
+) -> Result<Connection, Fault> {
+    let mut config = settings.config.clone();
+    config.host(&host.name).port(host.port);
+    if let Some(address) = address {
+        config
+            .hostaddr(address)
+            .ssl_mode(settings.tls.mode)
+            .ssl_negotiation(settings.tls.negotiation);
+    } else {
+        config.ssl_mode(SslMode::Disable);
+    }
+    let Some(path) = &settings.passfile else {
+        return negotiate(settings, config, tls).await;
+    };
+    let Lookup {
+        password,
+        explanation,
+    } = passfile::look_up(path, host, &config).await;
+    if let Some(password) = password {
+        config.password(password);
+    }
+    negotiate(settings, config, tls).await.map_err(|fault| {
+        let cause = fault.to_string();
+        // tokio-postgres has no other sign of this error.
+        if cause.ends_with("password missing") {
+            let advice =
+                "the server needs a password: set it in the URL, PGPASSWORD or the password file";
+            Fault::Hosts(Refused, format!("{advice} ({explanation})"))
+        } else if has_state(&fault, &SqlState::INVALID_PASSWORD) {
+            Fault::Hosts(Refused, format!("{cause} ({explanation})"))
+        } else {
+            fault
+        }
+    })
+}
+
+/// Where TLS is optional, tries again without it if `pg_hba.conf` rejects the connection, as libpq does.
+async fn negotiate(
+    settings: &Settings,
+    mut config: Config,
+    tls: &MakeRustlsConnect,
+) -> Result<Connection, Fault> {
+    let is_rejection =
+        |fault: &Fault| has_state(fault, &SqlState::INVALID_AUTHORIZATION_SPECIFICATION);
+    match attempt(settings, &config, tls).await {
+        Err(first) if config.get_ssl_mode() == SslMode::Prefer && is_rejection(&first) => {
+            let second = attempt(settings, config.ssl_mode(SslMode::Disable), tls).await;
+            second.map_err(|second| if is_rejection(&second) { first } else { second })
+        }
+        result => result,
+    }
+}
+
+fn has_state(fault: &Fault, state: &SqlState) -> bool {
+    matches!(fault, Fault::Driver(error) if error.code() == Some(state))
 }
 
 async fn attempt(
@@ -51,7 +166,7 @@ async fn attempt(
     config: &Config,
     tls: &MakeRustlsConnect,
 ) -> Result<Connection, Fault> {
-    let limit = settings.connect_timeout();
+    let limit = settings.connect_timeout;
     let (client, connection) = timeout(limit, config.connect(tls.clone())).await??;
     let major = connection
         .parameter("server_version")

@@ -55,7 +55,7 @@ pub(super) enum Fault {
     Driver(#[from] tokio_postgres::Error),
     #[error("the server did not respond in time")]
     Timeout(#[from] Elapsed),
-    /// Every host failed. The message has each one's cause.
+    /// No host could be used. The message has each one's cause.
     #[error("{1}")]
     Hosts(ConnectStoreErrorKind, String),
     #[error(transparent)]

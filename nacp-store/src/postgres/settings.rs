@@ -1,22 +1,36 @@
-//! Parses the URL. tokio-postgres handles every parameter except those for TLS and the lease.
+//! Gives a URL and the environment the meaning that they have in libpq, or refuses them.
 
-use std::collections::HashMap;
+mod host;
+mod parameters;
+mod url;
+
+use std::ffi::OsString;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
-use tokio_postgres::config::{Host, TargetSessionAttrs};
+use tokio_postgres::config::{ChannelBinding, TargetSessionAttrs};
 
-use super::error::{Fault, describe, invalid};
+pub(super) use self::host::Host;
+pub(super) use self::parameters::Parameters;
+use super::error::{Fault, invalid};
 use super::tls::Tls;
 
-const OWN_PARAMETERS: [&str; 5] = ["sslmode", "sslrootcert", "sslcert", "sslkey", "lease_ms"];
 const LEASE: Duration = Duration::from_secs(5);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Without `connect_timeout`, dialling may take this long, and the handshake as long again.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) struct Settings {
+    /// What all hosts share.
     pub(super) config: Config,
+    pub(super) hosts: Vec<Host>,
+    pub(super) shuffles_hosts: bool,
+    /// The time for dialling one address and completing the handshake.
+    pub(super) connect_timeout: Duration,
+    /// The password file, unless a password is set.
+    pub(super) passfile: Option<PathBuf>,
     pub(super) tls: Tls,
     pub(super) lease: Duration,
 }
@@ -24,85 +38,36 @@ pub(super) struct Settings {
 impl Settings {
     pub(super) fn parse(
         url: &str,
-        environment: impl Fn(&str) -> Option<String>,
+        environment: impl Fn(&str) -> Option<OsString>,
     ) -> Result<Self, Fault> {
-        let (mut config, own) = split(url)?;
-        let setting = |name: &str| {
-            let value = own.get(name).cloned();
-            value
-                .or_else(|| environment(&format!("PG{}", name.to_uppercase())))
-                .filter(|value| !value.is_empty())
-        };
-        if config.get_hosts().is_empty() {
-            return Err(invalid("the URL must name a host"));
-        }
-        if let (None, Some(user)) = (config.get_user(), setting("user")) {
-            config.user(user);
-        }
-        if let (None, Some(password)) = (config.get_password(), setting("password")) {
-            config.password(password);
-        }
-        if config.get_application_name().is_none() {
-            config.application_name("nacp");
-        }
-        if config.get_connect_timeout().is_none() {
-            config.connect_timeout(CONNECT_TIMEOUT);
-        }
-        let tls = Tls::new(setting)?;
-        config
-            .ssl_mode(tls.mode)
-            .target_session_attrs(TargetSessionAttrs::ReadWrite);
-        let lease = match own.get("lease_ms").map(|value| value.parse()) {
-            None => LEASE,
-            Some(Ok(millis @ 500..=3_600_000)) => Duration::from_millis(millis),
-            Some(_) => return Err(invalid("lease_ms must be between 500 and 3600000")),
-        };
-        Ok(Self { config, tls, lease })
-    }
-
-    /// Returns the time for dialling one host and completing the handshake. tokio-postgres limits only the dialling.
-    pub(super) fn connect_timeout(&self) -> Duration {
-        let dialling = self.config.get_connect_timeout();
-        dialling.unwrap_or(&CONNECT_TIMEOUT).saturating_mul(2)
-    }
-
-    /// Returns each host's name, and a configuration for that host alone.
-    pub(super) fn hosts(&self) -> Vec<(String, Config)> {
-        let (all, mut hosts) = (&self.config, Vec::new());
-        for (index, host) in all.get_hosts().iter().enumerate() {
-            let ports = all.get_ports();
-            let port = *ports.get(index).or_else(|| ports.first()).unwrap_or(&5432);
-            let mut one = Config::new();
-            one.port(port)
-                .ssl_mode(all.get_ssl_mode())
-                .ssl_negotiation(all.get_ssl_negotiation())
-                .channel_binding(all.get_channel_binding())
-                .target_session_attrs(all.get_target_session_attrs())
-                .keepalives(all.get_keepalives())
-                .keepalives_idle(all.get_keepalives_idle());
-            all.get_hostaddrs().get(index).map(|it| one.hostaddr(*it));
-            all.get_user().map(|it| one.user(it));
-            all.get_password().map(|it| one.password(it));
-            all.get_dbname().map(|it| one.dbname(it));
-            all.get_options().map(|it| one.options(it));
-            all.get_application_name()
-                .map(|it| one.application_name(it));
-            all.get_connect_timeout().map(|it| one.connect_timeout(*it));
-            all.get_tcp_user_timeout()
-                .map(|it| one.tcp_user_timeout(*it));
-            all.get_keepalives_interval()
-                .map(|it| one.keepalives_interval(it));
-            all.get_keepalives_retries()
-                .map(|it| one.keepalives_retries(it));
-            let name = match host {
-                Host::Tcp(name) => name.clone(),
-                #[cfg(unix)]
-                Host::Unix(path) => path.display().to_string(),
-            };
-            one.host(&name);
-            hosts.push((format!("{name}:{port}"), one));
-        }
-        hosts
+        let parameters = Parameters::parse(url, environment)?;
+        parameters.refuse("service", "put its settings in the URL")?;
+        let hosts = Host::list(&parameters)?;
+        refuse_unsupported(&parameters, &hosts)?;
+        let mut config = Config::new();
+        set_session(&mut config, &parameters)?;
+        set_tcp(&mut config, &parameters)?;
+        // The minimum is libpq's. Its 0 means no limit, which would let one frozen host stop a failover.
+        let limit = positive(&parameters, "connect_timeout")?;
+        let limit = limit.map(|seconds| Duration::from_secs(seconds.max(2).into()));
+        config.connect_timeout(limit.unwrap_or(DIAL_TIMEOUT));
+        let passfile = parameters
+            .path("passfile")?
+            .or_else(|| parameters.in_home(".pgpass"));
+        let order = parameters.choice("load_balance_hosts", &["disable", "random"])?;
+        Ok(Self {
+            shuffles_hosts: order == Some("random"),
+            connect_timeout: limit.unwrap_or(2 * DIAL_TIMEOUT),
+            passfile: passfile.filter(|_| config.get_password().is_none()),
+            tls: Tls::new(&parameters, &hosts)?,
+            lease: match parameters.number("lease_ms") {
+                Ok(None) => LEASE,
+                Ok(Some(millis @ 500..=3_600_000)) => Duration::from_millis(millis),
+                _ => return Err(invalid("lease_ms must be between 500 and 3600000")),
+            },
+            config,
+            hosts,
+        })
     }
 
     pub(super) fn response_timeout(&self) -> Duration {
@@ -110,66 +75,81 @@ impl Settings {
     }
 }
 
-fn split(url: &str) -> Result<(Config, HashMap<&str, String>), Fault> {
-    let Some(("postgres" | "postgresql", rest)) = url.split_once("://") else {
-        return Err(invalid("the URL must start with postgres://"));
+/// Refuses demands on the server that the driver cannot enforce.
+fn refuse_unsupported(parameters: &Parameters, hosts: &[Host]) -> Result<(), Fault> {
+    parameters.refuse(
+        "require_auth",
+        "use channel_binding=require, which allows only SCRAM",
+    )?;
+    parameters.choice("min_protocol_version", &["3.0"])?;
+    parameters.choice("target_session_attrs", &["any", "read-write", "primary"])?;
+    if hosts.iter().any(Host::is_socket) {
+        parameters.refuse(
+            "requirepeer",
+            "use a socket folder that only the server can write to",
+        )?;
+    }
+    parameters
+        .choice("gssencmode", &["disable", "prefer"])
+        .map(drop)
+}
+
+fn set_session(config: &mut Config, parameters: &Parameters) -> Result<(), Fault> {
+    if let Some(user) = parameters.text("user")? {
+        config.user(user);
+    }
+    if let Some(password) = parameters.bytes("password") {
+        config.password(password);
+    }
+    if let Some(database) = parameters.text("dbname")? {
+        config.dbname(database);
+    }
+    if let Some(options) = parameters.text("options")? {
+        config.options(options);
+    }
+    let fallback = parameters.text("fallback_application_name")?;
+    let application = parameters.text("application_name")?.or(fallback);
+    let binding = match parameters.choice("channel_binding", &["disable", "prefer", "require"])? {
+        Some("disable") => ChannelBinding::Disable,
+        Some("require") => ChannelBinding::Require,
+        _ => ChannelBinding::Prefer,
     };
-    // Part of the password would be taken for a host name, which is resolved and logged.
-    if rest
-        .rsplit_once('@')
-        .is_some_and(|(credentials, _)| credentials.contains(['@', '/', '?']))
-    {
-        return Err(invalid(
-            "the URL is ambiguous: in credentials and parameters, write @ as %40, / as %2F and ? as %3F",
-        ));
+    config
+        .application_name(application.unwrap_or("nacp"))
+        .channel_binding(binding)
+        .target_session_attrs(TargetSessionAttrs::ReadWrite);
+    Ok(())
+}
+
+fn set_tcp(config: &mut Config, parameters: &Parameters) -> Result<(), Fault> {
+    config.keepalives(parameters.number::<i64>("keepalives")? != Some(0));
+    if let Some(seconds) = positive(parameters, "keepalives_idle")? {
+        config.keepalives_idle(Duration::from_secs(seconds.into()));
     }
-    let (base, query) = url.split_once('?').unwrap_or((url, ""));
-    // It would become part of a database or user name, which errors show.
-    let location = base.rsplit('@').next();
-    let mut parts = query
-        .split('&')
-        .filter(|part| !part.starts_with("password="))
-        .chain(location);
-    if parts.any(|part| part.to_ascii_lowercase().contains("password=")) {
-        return Err(invalid(
-            "the URL is invalid: write its password as ?password=… or &password=…",
-        ));
+    if let Some(seconds) = positive(parameters, "keepalives_interval")? {
+        config.keepalives_interval(Duration::from_secs(seconds.into()));
     }
-    let (mut own, mut others) = (HashMap::new(), Vec::new());
-    for parameter in query.split('&') {
-        match parameter.split_once('=') {
-            Some((name, value)) if OWN_PARAMETERS.contains(&name) => {
-                own.insert(
-                    name,
-                    percent_decode_str(value).decode_utf8_lossy().into_owned(),
-                );
-            }
-            _ => others.push(parameter),
-        }
+    let retries = positive(parameters, "keepalives_retries")?;
+    if let Some(count) = positive(parameters, "keepalives_count")?.or(retries) {
+        config.keepalives_retries(count);
     }
-    match format!("{base}?{}", others.join("&")).parse() {
-        Ok(config) => Ok((config, own)),
-        // The offending parameter may be the rest of the password.
-        Err(_) if query.contains("password=") => Err(invalid(
-            "the URL is invalid: check its parameters, and write & in a password as %26",
-        )),
-        Err(error) => Err(invalid(describe(&error))),
+    if let Some(millis) = positive(parameters, "tcp_user_timeout")? {
+        config.tcp_user_timeout(Duration::from_millis(millis.into()));
     }
+    Ok(())
+}
+
+/// Zero and negative numbers select the default.
+fn positive(parameters: &Parameters, name: &str) -> Result<Option<u32>, Fault> {
+    let number = parameters.number::<i64>(name)?.filter(|number| *number > 0);
+    Ok(number.map(|number| number.try_into().unwrap_or(u32::MAX)))
 }
 
 impl fmt::Display for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, host) in self.config.get_hosts().iter().enumerate() {
+        for (index, host) in self.hosts.iter().enumerate() {
             f.write_str(if index == 0 { "postgres://" } else { "," })?;
-            match host {
-                Host::Tcp(name) if name.contains(':') => write!(f, "[{name}]")?,
-                Host::Tcp(name) => f.write_str(name)?,
-                #[cfg(unix)]
-                Host::Unix(path) => f.write_str(&path.to_string_lossy().replace('/', "%2F"))?,
-            }
-            if let Some(port) = self.config.get_ports().get(index) {
-                write!(f, ":{port}")?;
-            }
+            f.write_str(&host.to_string().replace('/', "%2F"))?;
         }
         write!(f, "/{}", self.config.get_dbname().unwrap_or_default())
     }
@@ -181,28 +161,143 @@ mod tests {
 
     use super::*;
 
+    /// `variables` is a list such as `A=1 B=2`.
+    fn parse(url: &str, variables: &str) -> Result<Settings, Fault> {
+        Settings::parse(url, |name| {
+            let mut pairs = variables.split(' ').chain(["HOME=/nonexistent"]);
+            pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.into()))
+        })
+    }
+
     #[test]
     fn the_url_overrides_the_environment() {
-        let variables = HashMap::from([
-            ("PGUSER", "u"),
-            ("PGPASSWORD", "p"),
-            ("PGSSLMODE", "require"),
-        ]);
+        let variables = "PGUSER=u PGPASSWORD=p PGSSLMODE=require";
         for (url, user, password, mode) in [
-            ("postgres://a,[::1]:7/db", "u", "p", SslMode::Require),
+            ("postgres://a/db", "u", &b"p"[..], SslMode::Require),
+            ("postgres://:@a/db?sslmode=", "u", b"p", SslMode::Require),
             (
-                "postgresql://v:%40@a,[::1]:7/db?sslmode=disable",
+                "postgresql://v:%40%ff@a?sslmode=disable",
                 "v",
-                "@",
+                b"@\xff",
                 SslMode::Disable,
             ),
+            (
+                "postgres://v:w@a/db?user=me@corp&password=1+1%",
+                "me@corp",
+                b"1+1%",
+                SslMode::Require,
+            ),
         ] {
-            let settings =
-                Settings::parse(url, |name| variables.get(name).map(ToString::to_string)).unwrap();
-            assert_eq!(settings.config.get_user(), Some(user));
-            assert_eq!(settings.config.get_password(), Some(password.as_bytes()));
-            assert_eq!(settings.config.get_ssl_mode(), mode);
-            assert_eq!(settings.to_string(), "postgres://a:5432,[::1]:7/db");
+            let settings = parse(url, variables).unwrap();
+            assert_eq!(settings.config.get_user(), Some(user), "{url}");
+            assert_eq!(settings.config.get_password(), Some(password), "{url}");
+            assert_eq!(settings.tls.mode, mode, "{url}");
+        }
+    }
+
+    #[test]
+    fn hosts_and_ports_pair_up_as_in_libpq() {
+        for (url, variables, expected) in [
+            ("a,[::1]:7/db", "", "a:5432,[::1]:7/db"),
+            ("a:1,b,c:3/db", "PGPORT=9", "a:1,b:5432,c:3/db"),
+            ("a,b/db", "PGPORT=9", "a:5432,b:5432/db"),
+            ("a/db", "PGPORT=9 PGHOST=z PGDATABASE=z", "a:9/db"),
+            ("a/db?port=", "PGPORT=9", "a:5432/db"),
+            (
+                "",
+                "PGHOST=a,/run PGPORT=1,2 PGDATABASE=db",
+                "a:1,%2Frun:2/db",
+            ),
+            (":7/db", "PGHOST=a", "a:7/db"),
+            ("a:1/db?host=b", "", "b:1/db"),
+            ("a:1/db?port=2&dbname=other", "", "a:2/other"),
+            ("u:p@/db?host=a&port=7", "", "a:7/db"),
+            ("/db?host=a&host=b", "", "b:5432/db"),
+            ("/db?host=a,b&port=7", "", "a:7,b:7/db"),
+            ("a:1,b:2/db?port=7", "", "a:7,b:7/db"),
+            ("/db?hostaddr=::1", "", "[::1]:5432/db"),
+        ] {
+            let settings = parse(&format!("postgres://{url}"), variables).unwrap();
+            assert_eq!(
+                settings.to_string(),
+                format!("postgres://{expected}"),
+                "{url}"
+            );
+        }
+    }
+
+    #[test]
+    fn older_spellings_require_tls_and_never_weaken_verification() {
+        for (query, variables, mode) in [
+            ("ssl=true", "", SslMode::Require),
+            ("requiressl=1", "", SslMode::Require),
+            ("", "PGREQUIRESSL=1", SslMode::Require),
+            ("", "PGREQUIRESSL=1 PGSSLMODE=disable", SslMode::Disable),
+            ("ssl=true&sslmode=disable", "", SslMode::Disable),
+        ] {
+            let settings = parse(&format!("postgres://h?{query}"), variables).unwrap();
+            assert_eq!(settings.tls.mode, mode, "{query} {variables}");
+        }
+        let error = parse("postgres://h?sslmode=verify-ca&ssl=true", "")
+            .err()
+            .unwrap();
+        assert!(
+            error.to_string().starts_with("sslmode=verify-ca needs"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn times_have_the_units_of_libpq() {
+        let url = "postgres://h?keepalives_idle=7&keepalives_count=3&tcp_user_timeout=9";
+        let config = parse(url, "").unwrap().config;
+        assert_eq!(config.get_keepalives_idle(), Duration::from_secs(7));
+        assert_eq!(config.get_keepalives_retries(), Some(3));
+        assert_eq!(
+            config.get_tcp_user_timeout(),
+            Some(&Duration::from_millis(9))
+        );
+        for (value, seconds) in [("", 6), ("0", 6), ("1", 2), ("10", 10)] {
+            let settings = parse("postgres://h", &format!("PGCONNECT_TIMEOUT={value}")).unwrap();
+            assert_eq!(settings.connect_timeout, Duration::from_secs(seconds));
+        }
+    }
+
+    #[test]
+    fn a_demand_that_cannot_be_met_is_refused_by_name_in_the_url_and_in_the_environment() {
+        for (name, variable, value) in [
+            ("service", "PGSERVICE", "jobs"),
+            ("require_auth", "PGREQUIREAUTH", "scram-sha-256"),
+            ("requirepeer", "PGREQUIREPEER", "postgres"),
+            ("gssencmode", "PGGSSENCMODE", "require"),
+            ("sslcertmode", "PGSSLCERTMODE", "require"),
+            ("sslcrldir", "PGSSLCRLDIR", "lists"),
+            ("sslcrl", "PGSSLCRL", "without-roots.crl"),
+            ("sslnegotiation", "PGSSLNEGOTIATION", "direct"),
+            (
+                "ssl_max_protocol_version",
+                "PGSSLMAXPROTOCOLVERSION",
+                "TLSv1.1",
+            ),
+            ("channel_binding", "PGCHANNELBINDING", "yes"),
+            ("min_protocol_version", "PGMINPROTOCOLVERSION", "3.2"),
+            ("target_session_attrs", "PGTARGETSESSIONATTRS", "standby"),
+        ] {
+            let url = "postgres://h,%2Frun/db";
+            let error = parse(&format!("{url}?password=p&{name}={value}"), "")
+                .err()
+                .unwrap();
+            assert!(
+                error.to_string().starts_with(&format!("{name} ")),
+                "{error}"
+            );
+            let error = parse(url, &format!("{variable}={value}")).err().unwrap();
+            assert!(
+                error
+                    .to_string()
+                    .starts_with(&format!("{name} (from {variable}) ")),
+                "{error}"
+            );
         }
     }
 
@@ -211,12 +306,28 @@ mod tests {
         for (url, expected) in [
             ("mysql://u:secret@h", "must start with"),
             ("postgres://u:secret@/db", "must name a host"),
+            ("postgres://u:secret@h,/db", "must name a host"),
             ("postgres://u:a@secret@h", "%40"),
+            ("postgres://u:1/secret@h", "%2F"),
+            ("postgres://u:1/a?secret=b@h", "%3F"),
             ("postgres://h?password=a@secret", "%40"),
             ("postgres://h?password=a&secret=b", "%26"),
-            ("postgres://u:secret/db", "`port`"),
+            ("postgres://h?password=secret%00", "%00"),
+            (
+                "postgres://h?sslpassword=secret",
+                "sslpassword is not supported",
+            ),
+            ("postgres://u:secret/db", "port must be"),
+            ("postgres://u:secret@a,b,c?port=1,2", "port must have"),
+            ("postgres://u:secret@a,b?hostaddr=::1", "hostaddr must have"),
+            ("postgres://u:secret@[::1", "IPv6"),
             ("postgres://u:secret@h?sslmod=require", "`sslmod`"),
+            ("postgres://u:secret@h?ssl=1", "`ssl`"),
             ("postgres://u:secret@h?sslmode=yes", "sslmode must be"),
+            (
+                "postgres://u:secret@h?channel_binding=",
+                "channel_binding must be",
+            ),
             (
                 "postgres://u:secret@h?sslmode=require&sslrootcert=system",
                 "verify-full",
@@ -224,7 +335,7 @@ mod tests {
             ("postgres://u:secret@h?sslcert=a.pem", "sslkey"),
             ("postgres://u:secret@h?lease_ms=0", "lease_ms"),
         ] {
-            let error = Settings::parse(url, |_| None).err().unwrap().to_string();
+            let error = parse(url, "").err().unwrap().to_string();
             assert!(
                 error.contains(expected) && !error.contains("secret"),
                 "{url}: {error}"

@@ -1,9 +1,16 @@
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
+
 use futures_util::future::join_all;
 use nacp_store::ConnectStoreErrorKind::{
     self, InvalidSettings, Refused, Unavailable, UnsupportedVersion,
 };
 use nacp_store::{HubStorage as _, PostgresStore};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
 
 use crate::server::Server;
 use crate::{connect, get, put};
@@ -34,7 +41,7 @@ async fn tables_are_created_once_for_each_schema_and_unusable_ones_are_refused()
         "user=guest",
         "password=secret2",
         "dbname=missing",
-        "sslmode=require",
+        "channel_binding=require",
     ] {
         assert_eq!(
             refusal(&format!("{url}&{wrong}")).await,
@@ -59,7 +66,7 @@ async fn each_host_has_its_own_timeout_and_its_own_error() {
     let server = Server::new().await;
     // It accepts connections and never responds, like a frozen server.
     let frozen = server.folder().join("frozen");
-    std::fs::create_dir(&frozen).unwrap();
+    fs::create_dir(&frozen).unwrap();
     let _listener = std::os::unix::net::UnixListener::bind(frozen.join(".s.PGSQL.5432")).unwrap();
     let (up, down) = (server.folder(), server.folder().join("down"));
     let url = |password: &str, hosts: [&std::path::Path; 2]| {
@@ -88,6 +95,23 @@ fn authority() -> CertifiedIssuer<'static, KeyPair> {
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
+fn revocation_list(ca: &CertifiedIssuer<'_, KeyPair>, serial: u64) -> String {
+    let params = CertificateRevocationListParams {
+        this_update: date_time_ymd(2000, 1, 1),
+        next_update: date_time_ymd(4000, 1, 1),
+        crl_number: 1.into(),
+        issuing_distribution_point: None,
+        revoked_certs: vec![RevokedCertParams {
+            serial_number: serial.into(),
+            revocation_time: date_time_ymd(2000, 1, 1),
+            reason_code: None,
+            invalidity_date: None,
+        }],
+        key_identifier_method: KeyIdMethod::Sha256,
+    };
+    params.signed_by(ca).unwrap().pem().unwrap()
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn tls_parameters_mean_what_they_do_in_libpq() {
@@ -100,12 +124,15 @@ async fn tls_parameters_mean_what_they_do_in_libpq() {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new([name.to_owned()]).unwrap();
         params.distinguished_name.push(DnType::CommonName, name);
+        params.serial_number = Some(7.into());
         server.write(
             &format!("{file}.crt"),
             &params.signed_by(&key, &ca).unwrap().pem(),
         );
         server.write(&format!("{file}.key"), &key.serialize_pem());
     }
+    server.write("revoked.crl", &revocation_list(&ca, 7));
+    server.write("other.crl", &revocation_list(&ca, 8));
     server.write(
         "pg_hba.conf",
         "hostssl all postgres all cert\nhostssl all all all scram-sha-256\n",
@@ -141,6 +168,32 @@ async fn tls_parameters_mean_what_they_do_in_libpq() {
         (right, "sslrootcert=system", Some(Refused)),
         (right, "sslrootcert=~/missing", Some(InvalidSettings)),
         (right, "sslrootcert=~/ca.key", Some(InvalidSettings)),
+        (wrong, "sslrootcert=~/ca.crt&sslcrl=~/other.crl", None),
+        (
+            wrong,
+            "sslrootcert=~/ca.crt&sslcrl=~/revoked.crl",
+            Some(Refused),
+        ),
+        (
+            wrong,
+            "sslmode=verify-full&sslrootcert=~/ca.crt&sslcrl=~/other.crl",
+            Some(Refused),
+        ),
+        (
+            right,
+            "sslrootcert=~/ca.crt&sslcrl=~/missing",
+            Some(InvalidSettings),
+        ),
+        (
+            right,
+            "sslcert=~/client.crt&sslkey=~/server.key",
+            Some(InvalidSettings),
+        ),
+        (
+            right,
+            "user=postgres&sslcert=~/client.crt&sslkey=~/client.key&sslcertmode=disable",
+            Some(Refused),
+        ),
         (right, "user=postgres", Some(Refused)),
         (
             right,
@@ -167,4 +220,132 @@ async fn tls_parameters_mean_what_they_do_in_libpq() {
     put(&connect(&url(right, port, self_signed)).await, "encrypted")
         .await
         .unwrap();
+}
+
+/// Writes `NAME.crt` and `NAME.key`. Without extensions, OpenSSL before 3.2 issues version 1; later ones have to be told.
+fn issue_version_1(server: &Server, name: &str, subject: &str) {
+    let openssl = |arguments: &str| {
+        let mut command = Command::new("openssl");
+        let output = command
+            .args(arguments.split(' '))
+            .current_dir(server.folder())
+            .output()
+            .unwrap();
+        output
+            .status
+            .success()
+            .then(|| String::from_utf8(output.stdout).unwrap())
+    };
+    server.write(
+        &format!("{name}.key"),
+        &KeyPair::generate().unwrap().serialize_pem(),
+    );
+    let request = format!("req -new -key {name}.key -subj /CN={subject}");
+    let issuer = "-CA ca.crt -CAkey ca.key -set_serial 1";
+    let certificate =
+        openssl(&format!("{request} -x509v1 -config /dev/null {issuer}")).or_else(|| {
+            server.write("request", &openssl(&request)?);
+            openssl(&format!("x509 -req -in request {issuer}"))
+        });
+    server.write(&format!("{name}.crt"), &certificate.unwrap());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL and openssl"]
+async fn version_1_certificates_work_unless_the_server_must_be_verified() {
+    let mut server = Server::new().await;
+    let ca = authority();
+    server.write("ca.crt", &ca.pem());
+    server.write("ca.key", &ca.key().serialize_pem());
+    issue_version_1(&server, "server", "localhost");
+    issue_version_1(&server, "client", "postgres");
+    server.write(
+        "pg_hba.conf",
+        "hostssl all postgres all cert\nhostssl all all all scram-sha-256\n",
+    );
+    let port = server.listen(&["--ssl=on", "--ssl_ca_file=ca.crt"]).await;
+    let url = |parameters: &str| {
+        format!("postgres://nacp:secret@127.0.0.1:{port}/nacp?{parameters}")
+            .replace('~', &server.folder().display().to_string())
+    };
+    for parameters in [
+        "",
+        "sslmode=require&channel_binding=require",
+        "sslmode=require&ssl_max_protocol_version=TLSv1.2",
+        "user=postgres&sslcert=~/client.crt&sslkey=~/client.key",
+    ] {
+        connect(&url(parameters)).await;
+    }
+    let error = PostgresStore::connect(&url("sslrootcert=~/ca.crt"))
+        .await
+        .unwrap_err();
+    assert_eq!(error.kind, Refused);
+    assert!(
+        error
+            .to_string()
+            .contains("version 1, which cannot be verified against sslrootcert"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn plain_text_is_used_only_where_tls_is_optional_or_the_socket_is_local() {
+    let mut server = Server::new().await;
+    let ca = authority();
+    server.write("server.crt", &ca.pem());
+    server.write("server.key", &ca.key().serialize_pem());
+    server.write(
+        "pg_hba.conf",
+        "local all all password\nhostnossl all all all password\n",
+    );
+    let port = server
+        .listen(&["--ssl=on", "--ssl_max_protocol_version=TLSv1.2"])
+        .await;
+    let tcp = format!("postgres://nacp:secret@127.0.0.1:{port}/nacp?");
+    for (url, expected) in [
+        (format!("{tcp}sslmode=prefer"), None),
+        (format!("{tcp}sslmode=allow"), None),
+        (format!("{tcp}sslmode=require"), Some(Refused)),
+        (format!("{tcp}ssl=true"), Some(Refused)),
+        // A failed handshake is not a reason to fall back.
+        (
+            format!("{tcp}ssl_min_protocol_version=TLSv1.3"),
+            Some(Refused),
+        ),
+        (format!("{}&sslmode=verify-full", server.url()), None),
+    ] {
+        assert_eq!(refusal(&url).await, expected, "{url}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_password_file_is_used_if_it_is_private_and_errors_say_what_it_lacks() {
+    let server = Server::new().await;
+    let (folder, path) = (server.folder().display(), server.folder().join("pass"));
+    let url = format!("{}&password=&passfile={folder}/pass", server.url());
+    let error = async || {
+        let error = PostgresStore::connect(&url).await.unwrap_err();
+        assert_eq!(error.kind, Refused);
+        error.to_string().replace(&folder.to_string(), "~")
+    };
+    server.write("pass", "localhost:*:*:*:secret\n");
+    assert!(
+        error()
+            .await
+            .ends_with("(~/pass: no line matches ~:5432:nacp:nacp)")
+    );
+    server.write("pass", "# old\n*:*:*:nacp:wrong\n");
+    assert!(
+        error()
+            .await
+            .ends_with("\"nacp\" (the password is from line 2 of ~/pass)")
+    );
+    assert_eq!(refusal(&format!("{url}&password=secret")).await, None);
+
+    server.write("pass", &format!("{folder}:5432:nacp:nacp:s\\ecret\r\n"));
+    assert_eq!(refusal(&url).await, None);
+    fs::set_permissions(path, Permissions::from_mode(0o640)).unwrap();
+    assert!(error().await.ends_with("run chmod 600 on it)"));
 }
