@@ -3,6 +3,15 @@
 use crate::NApp;
 
 impl NApp {
+    /// Upper bounds in seconds for the buckets of the histograms, from a local ACK of 64 µs to a job of three days.
+    ///
+    /// Pass them to the exporter, as with `PrometheusBuilder::set_buckets`. Later versions may add bounds.
+    pub const HISTOGRAM_BUCKETS: &'static [f64] = &[
+        0.000_064, 0.000_256, 0.001_024, 0.004_096, 0.016_384, 0.065_536, 0.262_144, 1.048_576,
+        4.194_304, 16.777_216, 60.0, 180.0, 600.0, 1_800.0, 3_600.0, 7_200.0, 14_400.0, 28_800.0,
+        43_200.0, 86_400.0, 259_200.0,
+    ];
+
     /// Publishes current values to the `metrics` recorder. This happens automatically every 5 s;
     /// call it before serving a scrape for fresher values.
     ///
@@ -22,7 +31,8 @@ impl NApp {
     /// | `nacp_ack_seconds` | | time from transmission to ACK |
     /// | `nacp_handler_seconds` | `kind`, `name`, `outcome` | handler duration; the outcome is `ok`, `failed`, `aborted` or `given-up` (abandoned by the caller) |
     ///
-    /// Every metric also has an `app` label with the local app id.
+    /// Every metric also has an `app` label with the local app id. Counters and histograms are exported from zero, for every reason
+    /// and every handler, so that `rate()` sees their first increase.
     pub fn publish_metrics(&self) {
         self.driver().publish_metrics();
     }

@@ -168,6 +168,11 @@ macro_rules! reasons {
                 match self { $(Self::$variant => $text,)+ }
             }
 
+            /// Returns every reason.
+            pub fn all() -> impl Iterator<Item = Self> {
+                Self::ALL.into_iter()
+            }
+
             pub(crate) const COUNT: usize = [$($text,)+].len();
 
             pub(crate) const ALL: [Self; Self::COUNT] = [$(Self::$variant,)+];

@@ -19,12 +19,6 @@ use crate::http::{self, Answer, refused, told};
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// Histogram bounds in seconds, each four times the previous.
-const BUCKETS: [f64; 10] = [
-    0.000_064, 0.000_256, 0.001_024, 0.004_096, 0.016_384, 0.065_536, 0.262_144, 1.048_576,
-    4.194_304, 16.777_216,
-];
-
 /// The recorder keeps every sample until its upkeep runs, so that cannot wait for a scrape.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -55,7 +49,7 @@ impl Monitor {
             .await
             .map_err(unbound)?;
         let recorder = PrometheusBuilder::new()
-            .set_buckets(&BUCKETS)
+            .set_buckets(NApp::HISTOGRAM_BUCKETS)
             .and_then(PrometheusBuilder::install_recorder)
             .map_err(|error| Failure::local("metrics", error.to_string()))?;
         describe();

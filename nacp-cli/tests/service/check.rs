@@ -168,3 +168,27 @@ fn the_deployment_example_is_valid() {
         (0, String::new())
     );
 }
+
+#[test]
+fn a_root_certificate_that_may_be_hidden_causes_one_warning() {
+    let folder = Folder::new();
+    // Unlike a mode of 000, a loop also stops root.
+    std::os::unix::fs::symlink(".postgresql", folder.path(".postgresql")).unwrap();
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let store = format!(
+        "postgres://{}/db?connect_timeout=2",
+        silent.local_addr().unwrap()
+    );
+    let mut check = folder.command(&format!(
+        "hub --check --job j --listen 127.0.0.1:0 --store {store}"
+    ));
+    let output = check.env("HOME", folder.path(".")).output().unwrap();
+    let log = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(
+        log.matches("cannot look for ~/.postgresql/root.crt")
+            .count(),
+        1,
+        "{log}"
+    );
+    assert_eq!(output.status.code(), Some(0), "{log}");
+}

@@ -1,15 +1,19 @@
-//! The shipped dashboard, against a real Prometheus.
+//! What is exported, and the shipped dashboard and alert rules against a real Prometheus.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
 
 use metrics_exporter_prometheus::PrometheusBuilder;
-use nacp::HandlerError;
+use nacp::{HandlerError, NApp};
 use serde_json::Value;
 
 use crate::support::{Folder, OPEN, Process, app, get, until};
+
+const ALERTS: &str = include_str!("../../../deploy/alerts.yml");
+const HUB: &str = "hub --store s --job j --listen 127.0.0.1:0 --metrics 127.0.0.1:0";
 
 /// Serves this process's metrics with the exporter's defaults, which are summaries.
 fn default_exporter() -> String {
@@ -79,9 +83,7 @@ async fn every_dashboard_query_has_data_from_histograms_and_from_summaries() {
     worker.heartbeat("gateway").await.unwrap();
     assert!(gateway.admit(app("intruder")).await.is_none());
     worker.publish_metrics();
-    let hub = folder.spawn(
-        &mut folder.command("hub --store s --job j --listen 127.0.0.1:0 --metrics 127.0.0.1:0"),
-    );
+    let hub = folder.spawn(&mut folder.command(HUB));
     let (_prometheus, address) = scrape(
         &folder,
         &[gateway.metrics_address(), hub.metrics_address(), &exporter],
@@ -115,5 +117,76 @@ async fn every_dashboard_query_has_data_from_histograms_and_from_summaries() {
                 });
             until(&query, || get(&address, &path).1.contains("\"value\"")).await;
         }
+    }
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn the_alert_rules_pass_their_unit_tests() {
+    let folder = Folder::new();
+    folder.write("alerts.yml", ALERTS);
+    folder.write("tests.yml", include_str!("../../../deploy/alerts.test.yml"));
+    let mut promtool = Command::new("promtool");
+    promtool
+        .args(["test", "rules", "tests.yml"])
+        .current_dir(folder.path("."));
+    let output = promtool.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_hub_exports_every_metric_of_the_alert_rules() {
+    let folder = Folder::new();
+    let hub = folder.spawn(&mut folder.command(HUB));
+    let metrics = hub.get("/metrics").1;
+    let words = ALERTS.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+    let names: BTreeSet<_> = words.filter(|word| word.starts_with("nacp_")).collect();
+    assert_eq!(names.len(), 6);
+    for name in names.into_iter().filter(|name| !name.contains("backup")) {
+        // A rule combines two metrics only if their labels are the same.
+        let labels = match name {
+            "nacp_hub_oldest_queued_seconds" | "nacp_hub_workers" => r#"app="hub",name="j""#,
+            _ => r#"app="hub""#,
+        };
+        assert!(
+            metrics.contains(&format!("\n{name}{{{labels}}} ")),
+            "{name}: {metrics}"
+        );
+    }
+}
+
+#[test]
+fn a_new_hub_exports_its_counters_as_zeros() {
+    let folder = Folder::new();
+    let metrics = folder.spawn(&mut folder.command(HUB)).get("/metrics").1;
+    for series in [
+        r#"nacp_reports_total{app="hub",reason="unauthorized"}"#,
+        r#"nacp_reports_total{app="hub",reason="handshake-failed"}"#,
+        r#"nacp_replayed_total{app="hub"}"#,
+        r#"nacp_ack_seconds_bucket{app="hub",le="16.777216"}"#,
+    ] {
+        assert!(
+            metrics.contains(&format!("\n{series} 0\n")),
+            "{series}: {metrics}"
+        );
+    }
+    assert!(!metrics.contains("nacp_handler_seconds_count"), "{metrics}");
+}
+
+#[tokio::test]
+async fn a_handler_that_never_ran_has_empty_buckets_for_hours() {
+    let idle = async |(): ()| Ok::<_, HandlerError>(());
+    let worker = app("worker").ability("idle", idle).start().await.unwrap();
+    let exporter = PrometheusBuilder::new().set_buckets(NApp::HISTOGRAM_BUCKETS);
+    let recorder = exporter.unwrap().build_recorder();
+    metrics::with_local_recorder(&recorder, || worker.publish_metrics());
+    let metrics = recorder.handle().render();
+    for outcome in ["ok", "failed", "aborted", "given-up"] {
+        let labels =
+            format!(r#"app="worker",kind="ability",name="idle",outcome="{outcome}",le="43200""#);
+        assert!(
+            metrics.contains(&format!("\nnacp_handler_seconds_bucket{{{labels}}} 0\n")),
+            "{metrics}"
+        );
     }
 }

@@ -54,7 +54,7 @@ pub(super) struct Handlers {
     abilities: HashMap<Text, SharedHandler>,
     /// Includes removed handlers that still have jobs.
     jobs: HashMap<HandlerId, SharedHandler>,
-    decl: Decl,
+    pub(super) decl: Decl,
 }
 
 impl Handlers {

@@ -4,19 +4,28 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use metrics::{
-    Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
+    Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge,
+    histogram,
 };
 use nacp_jobs::Interrupted;
-use nacp_link::{Answer, LinkState, Times};
+use nacp_link::{Answer, LinkState, Reason, Times};
 use nacp_proto::{MessageType, RequestKind};
 use tokio::time::interval;
 
-use super::Driver;
+use super::{Driver, Hub};
 use crate::clock::now;
 use crate::run::Run;
 
 /// The interval of automatic publication.
 const EVERY: Duration = Duration::from_secs(5);
+
+/// Automatic publication declares the zeros once a minute, because they are most of its cost.
+const ZEROS_EVERY: u32 = 12;
+
+const HANDSHAKE_FAILED: &str = "handshake-failed";
+
+/// The results of [`outcome`].
+const OUTCOMES: [&str; 4] = ["ok", "failed", "aborted", "given-up"];
 
 /// The ACK times that have already been published.
 #[derive(Debug, Default)]
@@ -25,6 +34,34 @@ pub(crate) struct Published(Mutex<Times>);
 impl Driver {
     /// Publishes the metrics now. They are also published every 5 s.
     pub fn publish_metrics(&self) {
+        self.declare_zeros();
+        self.publish_values();
+    }
+
+    /// Creates the series that nothing has counted yet. `rate()` cannot see the increase with which a series first appears.
+    fn declare_zeros(&self) {
+        let app = self.app.to_string();
+        for reason in Reason::all().map(Reason::as_str).chain([HANDSHAKE_FAILED]) {
+            counter!("nacp_reports_total", "app" => app.clone(), "reason" => reason).increment(0);
+        }
+        let mut decl = self.lock().handlers.decl.clone();
+        // A hub's jobs are declared, but their handlers are at the workers.
+        for job in self.options.hub.iter().flat_map(Hub::entries) {
+            decl.events.retain(|entry| entry.name != job.name);
+        }
+        for (kind, entries) in [
+            (RequestKind::Ability, &decl.abilities),
+            (RequestKind::Event, &decl.events),
+        ] {
+            for entry in entries {
+                for outcome in OUTCOMES {
+                    drop(self.handler_seconds(kind, &entry.name, outcome));
+                }
+            }
+        }
+    }
+
+    fn publish_values(&self) {
         self.publish_queues();
         let app = self.app.to_string();
         let (info, totals, links) = {
@@ -87,7 +124,7 @@ impl Driver {
     /// Counts a connection that was refused before the NACP handshake.
     pub(crate) fn count_failed_handshake(&self) {
         let app = self.app.to_string();
-        counter!("nacp_reports_total", "app" => app, "reason" => "handshake-failed").increment(1);
+        counter!("nacp_reports_total", "app" => app, "reason" => HANDSHAKE_FAILED).increment(1);
     }
 
     fn publish_queues(&self) {
@@ -121,17 +158,20 @@ impl Driver {
     }
 
     pub(super) fn record_handler(&self, run: &Run, began: Instant, answer: &Answer) {
-        let labels = [
-            ("app", self.app.to_string()),
-            ("kind", kind_of(run.kind).to_owned()),
-            ("name", run.name.to_string()),
-            (
-                "outcome",
-                outcome(answer.result().is_some(), run.interrupted()).to_owned(),
-            ),
-        ];
+        let outcome = outcome(answer.result().is_some(), run.interrupted());
         let took = now().saturating_duration_since(began);
-        histogram!("nacp_handler_seconds", &labels).record(took.as_secs_f64());
+        self.handler_seconds(run.kind, &run.name, outcome)
+            .record(took.as_secs_f64());
+    }
+
+    fn handler_seconds(&self, kind: RequestKind, name: &str, outcome: &'static str) -> Histogram {
+        histogram!(
+            "nacp_handler_seconds",
+            "app" => self.app.to_string(),
+            "kind" => kind_of(kind),
+            "name" => name.to_owned(),
+            "outcome" => outcome,
+        )
     }
 }
 
@@ -156,9 +196,12 @@ const fn kind_of(kind: RequestKind) -> &'static str {
 pub(crate) async fn publish(driver: Arc<Driver>) {
     describe();
     let mut clock = interval(EVERY);
-    loop {
+    for tick in (0..ZEROS_EVERY).cycle() {
         clock.tick().await;
-        driver.publish_metrics();
+        if tick == 0 {
+            driver.declare_zeros();
+        }
+        driver.publish_values();
     }
 }
 
