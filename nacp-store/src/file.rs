@@ -1,25 +1,33 @@
 //! The redb backend.
 
+mod backup;
 mod disk;
 mod engine;
 mod error;
+mod export;
 mod header;
+mod locked;
 mod open;
+mod space;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod verify;
+mod watch;
 
+use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, oneshot};
 use tokio::task::spawn_blocking;
 
 use self::engine::Engine;
-use self::error::{AccessError, Fault};
+use self::error::{AccessError, BackupError, Fault};
 pub use self::error::{OpenError, OpenErrorKind};
+use self::locked::LockedFile;
 use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError};
 
 /// A [`JobStorage`] and [`HubStorage`] in one redb file, which stays locked until the last clone is dropped.
@@ -30,6 +38,9 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError};
 /// A failed write is rolled back, and the next call reopens the database without releasing the lock. If the process exits
 /// while the disk also refuses the rollback, the next process may find the whole batch applied.
 ///
+/// If another program overwrites the open file, all further calls fail and the file is left as it is.
+/// [`HubStorage::check`] reports this, and also a file that has been deleted or replaced.
+///
 /// # Cancel safety
 ///
 /// A write that has started runs to completion even if its future is dropped.
@@ -37,27 +48,84 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError};
 pub struct JobStore {
     path: Arc<Path>,
     engine: Arc<Mutex<Engine>>,
+    /// `None` on a simulated disk.
+    file: Option<Arc<LockedFile>>,
+    /// Held for the duration of a backup.
+    backup: Arc<Mutex<()>>,
 }
 
 impl JobStore {
     /// Opens the store, or creates it with mode 0600 if the file is missing or empty. Symbolic links are followed.
     ///
-    /// Blocks while it verifies the checksums of all stored data. A file in redb format 2 is upgraded to format 3 and
-    /// restricted to mode 0600. The process can be killed at any point without losing data.
+    /// Blocks while it verifies the checksums of all stored data, and while it compacts a file that is mostly unused. A file
+    /// in redb format 2 is upgraded to format 3 and restricted to mode 0600. The process can be killed at any point without
+    /// losing data.
     ///
     /// # Errors
     ///
     /// See [`OpenErrorKind`]. A file that fails verification is not modified.
     pub fn open(path: impl AsRef<Path>) -> Result<Self, OpenError> {
         let path = path.as_ref();
-        let engine = open::open(path).map_err(|fault| OpenError::new(path, &fault))?;
-        Ok(Self::new(path, engine))
+        let (engine, file) = open::open(path).map_err(|fault| OpenError::new(path, &fault))?;
+        Ok(Self::new(path, engine, Some(file)))
     }
 
-    fn new(path: &Path, engine: Engine) -> Self {
+    /// Checks that [`open`](Self::open) would accept an existing file, without changing it.
+    ///
+    /// Blocks, and locks the file, while it verifies the checksums of all stored data.
+    ///
+    /// # Errors
+    ///
+    /// Fails as `open` would, and if the file is missing.
+    pub fn verify(path: impl AsRef<Path>) -> Result<(), OpenError> {
+        let path = path.as_ref();
+        open::verify(path).map_err(|fault| OpenError::new(path, &fault))
+    }
+
+    /// Writes a copy of the store to `path`, with mode 0600, while other calls continue. To restore it, copy it back.
+    ///
+    /// The copy shows one moment between the call and its completion. It is built as `PATH.partial`, synced, and renamed, so
+    /// `path` always holds a whole backup. Symbolic links are followed. Backups of one store run one at a time.
+    ///
+    /// It needs about 32 MiB of memory, a few copies of the largest value, and the keys that change meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// Fails on an I/O error; if `path` is an open store, such as this one, or a file that is neither empty nor a store; and if
+    /// the store changes too fast for the copy to catch up, or by more than about 1.7 million keys. The previous backup is
+    /// then intact, unless only the final sync of its directory failed.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future abandons the backup, unless it is nearly complete.
+    pub async fn backup(&self, path: impl AsRef<Path>) -> Result<(), StorageError> {
+        let (store, backup) = (self.path.clone(), path.as_ref().to_owned());
+        let (engine, permit) = (self.engine.clone(), self.backup.clone().lock_owned().await);
+        let (caller, _waiting) = oneshot::channel::<()>();
+        let task = spawn_blocking(move || {
+            let result = backup::write(&backup, || {
+                if caller.is_closed() {
+                    return Err(Fault::Io(io::ErrorKind::Interrupted.into()));
+                }
+                engine.blocking_lock().export()
+            });
+            engine.blocking_lock().end_export();
+            drop(permit);
+            result.map_err(|fault| BackupError {
+                store,
+                backup,
+                fault,
+            })
+        });
+        Ok(task.await??)
+    }
+
+    fn new(path: &Path, engine: Engine, file: Option<Arc<LockedFile>>) -> Self {
         Self {
             path: path.into(),
             engine: Arc::new(Mutex::new(engine)),
+            file,
+            backup: Arc::default(),
         }
     }
 
@@ -65,7 +133,7 @@ impl JobStore {
         &self,
         operation: impl FnOnce(&mut Engine) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, StorageError> {
-        let Self { path, engine } = self.clone();
+        let (path, engine) = (self.path.clone(), self.engine.clone());
         // Locking before spawning keeps a cancelled write from running after a later one.
         let mut engine = engine.lock_owned().await;
         let task = spawn_blocking(move || operation(&mut engine));
@@ -86,6 +154,15 @@ impl JobStorage for JobStore {
 
 #[async_trait]
 impl HubStorage for JobStore {
+    async fn check(&self) -> Result<(), StorageError> {
+        let file = self.file.clone();
+        self.run(move |engine| {
+            engine.check()?;
+            file.map_or(Ok(()), |file| file.check_path())
+        })
+        .await
+    }
+
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
         self.run(move |engine| engine.get(&keys)).await
     }

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Barrier;
 
 use async_trait::async_trait;
-use nacp_store::{Change, Entries, JobStorage, JobStore, OpenErrorKind, StorageError, conformance};
+use nacp_store::{
+    Change, Entries, HubStorage, JobStorage, JobStore, OpenErrorKind, StorageError, conformance,
+};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tempfile::TempDir;
@@ -23,6 +25,23 @@ async fn fill(path: &Path) -> Vec<u8> {
     fs::read(path).unwrap()
 }
 
+fn filled() -> Entries {
+    vec![(b"key".to_vec(), b"pay 100".to_vec())]
+}
+
+async fn stored(path: &Path) -> Entries {
+    JobStore::open(path).unwrap().load().await.unwrap()
+}
+
+fn names(directory: &TempDir) -> Vec<String> {
+    let names = fs::read_dir(directory).unwrap();
+    let mut names: Vec<_> = names
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
+    names.sort();
+    names
+}
+
 /// Opens a file with these contents, which must be refused by name and left unchanged.
 fn refusal(path: &Path, contents: &[u8]) -> OpenErrorKind {
     fs::write(path, contents).unwrap();
@@ -31,6 +50,7 @@ fn refusal(path: &Path, contents: &[u8]) -> OpenErrorKind {
         error.to_string().contains(path.to_str().unwrap()),
         "{error}"
     );
+    assert_eq!(JobStore::verify(path).unwrap_err().kind, error.kind);
     assert!(fs::read(path).unwrap() == contents);
     error.kind
 }
@@ -120,13 +140,227 @@ async fn newer_formats_and_other_files_are_refused() {
     assert_eq!(refusal(&path, b"notes\n"), OpenErrorKind::NotAStore);
 }
 
+#[test]
+fn a_file_of_redb_3_is_an_unsupported_format() {
+    let (_directory, path) = scratch();
+    drop(redb3::Database::create(&path).unwrap());
+    let bytes = fs::read(&path).unwrap();
+    assert_eq!(refusal(&path, &bytes), OpenErrorKind::UnsupportedFormat);
+}
+
 #[tokio::test]
-async fn an_interrupted_creation_starts_again() {
+async fn a_store_that_redb_3_has_written_to_is_an_unsupported_format() {
+    let (_directory, path) = scratch();
+    fill(&path).await;
+    let database = redb3::Database::open(&path).unwrap();
+    let transaction = database.begin_write().unwrap();
+    let jobs = redb3::TableDefinition::<&[u8], &[u8]>::new("jobs");
+    let mut table = transaction.open_table(jobs).unwrap();
+    table.insert(&b"key"[..], &b"pay 200"[..]).unwrap();
+    drop(table);
+    transaction.commit().unwrap();
+    drop(database);
+    let bytes = fs::read(&path).unwrap();
+    assert_eq!(refusal(&path, &bytes), OpenErrorKind::UnsupportedFormat);
+}
+
+/// Returns another program's redb file, whose tables have bytes as keys, or strings if `is_typed`.
+fn foreign(tables: &[&str], is_typed: bool, is_format_3: bool) -> Vec<u8> {
+    let (_directory, path) = scratch();
+    let database = redb::Database::builder()
+        .create_with_file_format_v3(is_format_3)
+        .create(&path)
+        .unwrap();
+    let transaction = database.begin_write().unwrap();
+    for name in tables {
+        if is_typed {
+            let table = redb::TableDefinition::<&str, &[u8]>::new(name);
+            transaction.open_table(table).unwrap();
+        } else {
+            let table = redb::TableDefinition::<&[u8], &[u8]>::new(name);
+            transaction.open_table(table).unwrap();
+        }
+    }
+    transaction.commit().unwrap();
+    drop(database);
+    fs::read(path).unwrap()
+}
+
+#[test]
+fn another_programs_redb_file_is_never_written_to() {
+    let (_directory, path) = scratch();
+    for (tables, is_typed) in [
+        (&[][..], false),
+        (&["users"], false),
+        (&["jobs", "users"], false),
+        (&["jobs"], true),
+    ] {
+        for is_format_3 in [false, true] {
+            let bytes = foreign(tables, is_typed, is_format_3);
+            assert_eq!(refusal(&path, &bytes), OpenErrorKind::NotAStore);
+        }
+    }
+}
+
+#[tokio::test]
+async fn verifying_changes_nothing() {
     let (directory, path) = scratch();
+    let missing = JobStore::verify(&path).unwrap_err().kind;
+    assert_eq!(missing, OpenErrorKind::Io(std::io::ErrorKind::NotFound));
+    assert_eq!(names(&directory), [""; 0]);
+    for bytes in [fill(&path).await, foreign(&["jobs"], false, false), vec![]] {
+        fs::write(&path, &bytes).unwrap();
+        JobStore::verify(&path).unwrap();
+        assert!(fs::read(&path).unwrap() == bytes);
+    }
+}
+
+#[tokio::test]
+async fn an_empty_file_becomes_a_store_in_place() {
+    let (directory, path) = scratch();
+    let link = directory.path().join("link");
     fs::write(&path, []).unwrap();
-    fs::write(directory.path().join("jobs.redb.new"), [0; 4096]).unwrap();
-    assert_eq!(JobStore::open(&path).unwrap().load().await.unwrap(), []);
-    assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
+    fs::hard_link(&path, &link).unwrap();
+    fill(&path).await;
+    assert_eq!(stored(&link).await, filled());
+}
+
+#[tokio::test]
+async fn opening_gives_back_the_space_of_a_burst() {
+    // The smaller burst is below the threshold for compaction.
+    for (count, is_compacted) in [(5, false), (24, true)] {
+        let (_directory, path) = scratch();
+        let store = JobStore::open(&path).unwrap();
+        let burst =
+            |value: Option<Vec<u8>>| (0..count).map(|key| (vec![key], value.clone())).collect();
+        let last = vec![(vec![99], vec![1; 1_000_000])];
+        store.write(burst(Some(vec![1; 1_000_000]))).await.unwrap();
+        store
+            .write(vec![(vec![99], Some(last[0].1.clone()))])
+            .await
+            .unwrap();
+        store.write(burst(None)).await.unwrap();
+        drop(store);
+        let before = fs::metadata(&path).unwrap().len();
+        let store = JobStore::open(&path).unwrap();
+        assert!(store.load().await.unwrap() == last);
+        let after = fs::metadata(&path).unwrap();
+        assert!(
+            !is_compacted || after.len() < before / 3,
+            "{before} to {}",
+            after.len()
+        );
+        #[cfg(target_os = "linux")]
+        assert!(
+            std::os::unix::fs::MetadataExt::blocks(&after) * 512 < 4 << 20,
+            "{count}: {after:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_backup_replaces_the_last_one_and_what_a_killed_process_left() {
+    let (directory, path) = scratch();
+    let [backup, partial] = ["backup", "backup.partial"].map(|name| directory.path().join(name));
+    let old = fill(&backup).await;
+    let store = JobStore::open(&path).unwrap();
+    let entries: Entries = (0..10).map(|key| (vec![key], vec![key; 1 << 20])).collect();
+    let changes = entries
+        .iter()
+        .cloned()
+        .map(|(key, value)| (key, Some(value)));
+    store.write(changes.collect()).await.unwrap();
+    for previous in [&old[..], &old[..5000], &[]] {
+        fs::write(&backup, previous).unwrap();
+        fs::write(&partial, &old).unwrap();
+        store.backup(&backup).await.unwrap();
+        assert_eq!(names(&directory), ["backup", "jobs.redb"]);
+        #[cfg(unix)]
+        assert_eq!(mode(&backup), 0o600);
+        assert!(stored(&backup).await == entries);
+    }
+}
+
+#[tokio::test]
+async fn a_backup_replaces_neither_an_open_store_nor_another_programs_file() {
+    let (directory, path) = scratch();
+    fill(&path).await;
+    let store = JobStore::open(&path).unwrap();
+    let file = |name| directory.path().join(name);
+    fs::hard_link(&path, file("link")).unwrap();
+    fs::hard_link(&path, file("x.partial")).unwrap();
+    fs::write(file("notes"), "notes").unwrap();
+    fs::write(file("users"), foreign(&["users"], false, true)).unwrap();
+    for (name, cause) in [
+        ("jobs.redb", "is open as a store"),
+        ("link", "is open as a store"),
+        ("x", "x.partial is open as a store"),
+        ("notes", "not a job store"),
+        ("users", "not a job store"),
+    ] {
+        let before = fs::read(file(name)).ok();
+        let error = store.backup(file(name)).await.unwrap_err().to_string();
+        assert!(error.contains(cause), "{name}: {error}");
+        assert!(fs::read(file(name)).ok() == before);
+    }
+    assert_eq!(
+        names(&directory),
+        ["jobs.redb", "link", "notes", "users", "x.partial"]
+    );
+}
+
+#[tokio::test]
+async fn a_store_that_is_overwritten_fails_and_harms_neither_the_file_nor_its_backup() {
+    let (directory, path) = scratch();
+    let backup = directory.path().join("backup");
+    let bytes = fill(&backup).await;
+    for is_idle in [false, true] {
+        let store = JobStore::open(&path).unwrap();
+        fs::write(&path, &bytes).unwrap();
+        if !is_idle {
+            let write = store.write(vec![(vec![1], Some(vec![2]))]).await;
+            for result in [write, store.check().await, store.backup(&backup).await] {
+                assert!(result.unwrap_err().to_string().contains("overwritten"));
+            }
+        }
+        drop(store);
+        assert!(fs::read(&path).unwrap() == bytes && fs::read(&backup).unwrap() == bytes);
+        assert_eq!(names(&directory), ["backup", "jobs.redb"]);
+    }
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_store_that_is_deleted_or_replaced_fails_its_check_and_can_be_backed_up() {
+    let (directory, path) = scratch();
+    fill(&path).await;
+    let store = JobStore::open(&path).unwrap();
+    store.check().await.unwrap();
+    let is_reported = async || {
+        store
+            .check()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("deleted or replaced")
+    };
+    fs::rename(&path, directory.path().join("moved")).unwrap();
+    assert!(is_reported().await);
+    fs::write(&path, []).unwrap();
+    assert!(is_reported().await);
+    store.backup(&path).await.unwrap();
+    assert_eq!(stored(&path).await, filled());
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_backup_follows_a_symlink() {
+    let (directory, path) = scratch();
+    fill(&path).await;
+    let link = directory.path().join("link");
+    std::os::unix::fs::symlink("backup", &link).unwrap();
+    JobStore::open(&path).unwrap().backup(&link).await.unwrap();
+    assert_eq!(stored(&directory.path().join("backup")).await, filled());
 }
 
 #[test]

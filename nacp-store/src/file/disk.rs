@@ -1,11 +1,25 @@
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use redb::StorageBackend;
 
+/// A file whose blocks can be allocated and freed without changing its length. The defaults suit one that cannot.
+pub(super) trait Device: StorageBackend {
+    /// Returns the blocks of `range` to the file system, if possible. Their contents are lost.
+    fn release(&self, _range: Range<u64>) {}
+
+    /// Allocates the blocks of `range`, if possible. Fails only if the volume is full.
+    fn reserve(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Device for redb::backends::InMemoryBackend {}
+
 /// A shared handle to the locked file. It outlives each `Database`, so reopening never releases the lock.
 #[derive(Debug, Clone)]
-pub(super) struct Disk(pub(super) Arc<dyn StorageBackend>);
+pub(super) struct Disk(pub(super) Arc<dyn Device>);
 
 impl StorageBackend for Disk {
     fn len(&self) -> io::Result<u64> {

@@ -1,60 +1,113 @@
+use std::cmp::Reverse;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
-use redb::{Database, ReadableTable as _, StorageBackend as _, TableDefinition};
+use redb::{Database, ReadableTable as _, StorageBackend as _};
 
 use super::disk::Disk;
 use super::error::Fault;
-use super::header::{Commit, Header};
+use super::export::{Export, Snapshot};
+use super::header::{Commit, Header, UNUSED};
+use super::tables::JOBS;
 use super::verify::latest_commit;
+use super::watch::Watch;
 use crate::storage::{Change, Entries};
-
-pub(super) const JOBS: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("jobs");
 
 /// redb's default of 1 GiB would mostly duplicate the operating system's cache, in memory that cannot be reclaimed.
 const CACHE_BYTES: usize = 16 << 20;
 
+/// Shorter runs of free pages are worth a system call only on a full volume.
+const LONG_GAP: u64 = 256 << 10;
+
+/// redb grows a file by doubling, so only one that is longer than this many times its data, plus the slack, is compacted.
+const COMPACTION_RATIO: u64 = 4;
+const COMPACTION_SLACK: u64 = 16 << 20;
+
 /// A redb database that recovers from failed operations. All methods block.
 #[derive(Debug)]
 pub(super) struct Engine {
+    watch: Arc<Watch>,
     disk: Disk,
     /// `None` after a failure, because redb refuses all further work until it is reopened.
-    database: Option<Database>,
+    session: Option<Session>,
     /// The commit to return to, while a failed write has not been rolled back.
     rollback: Option<Commit>,
+    export: Option<Export>,
+    /// The size of the pages that were in use when the database was last opened.
+    used_bytes: u64,
+    /// Whether the volume was full and no write has succeeded since.
+    is_full: bool,
+    /// Whether [`UNUSED`] is allocated. Deleting needs new pages too, so this space is held back for it.
+    has_reserve: bool,
+}
+
+/// A snapshot keeps redb's state alive, so it must not outlast its database.
+#[derive(Debug)]
+struct Session {
+    snapshot: Option<Snapshot>,
+    database: Database,
 }
 
 impl Engine {
     /// Writes an empty store to an empty disk.
     pub(super) fn format(disk: Disk) -> Result<(), Fault> {
-        let database = Database::builder()
-            .create_with_file_format_v3(true)
-            .create_with_backend(disk)?;
-        apply(&database, &[])
+        apply(&builder().create_with_backend(disk)?, &[])
     }
 
-    /// Verifies and opens a store, and upgrades it to format 3.
+    /// Verifies and opens a store, upgrades it to format 3, and frees unused space.
     pub(super) fn open(disk: Disk) -> Result<Self, Fault> {
-        contain_panic(|| {
-            let mut database = recover(&disk)?;
-            // Another program's database must not be upgraded.
-            database.begin_read()?.open_table(JOBS)?;
-            database.upgrade()?;
-            Ok(Self {
-                rollback: None,
-                database: Some(database),
-                disk,
-            })
-        })
+        let watch = Arc::new(Watch::new(disk));
+        let mut engine = Self {
+            disk: Disk(watch.clone()),
+            watch,
+            session: None,
+            rollback: None,
+            export: None,
+            used_bytes: 0,
+            is_full: false,
+            has_reserve: false,
+        };
+        engine.run(|_, session| Ok(session.database.upgrade()?))?;
+        if engine.disk.len()? > engine.used_bytes * COMPACTION_RATIO + COMPACTION_SLACK {
+            engine.compact()?;
+        }
+        Ok(engine)
+    }
+
+    /// Moves the data to the start of the file, in ordinary commits, and truncates it. Fails only if the store is unusable.
+    pub(super) fn compact(&mut self) -> Result<(), Fault> {
+        let before = self.disk.len()?;
+        let compacted = self.run(|this, session| {
+            let result = session.database.compact().map_err(Fault::from);
+            if matches!(result, Err(Fault::Io(_))) {
+                this.rollback = this.watch.synced();
+            }
+            result
+        });
+        // Reopening releases the pages that the data has left.
+        self.session = None;
+        self.run(|_, _| Ok(()))?;
+        let after = self.disk.len()?;
+        match compacted {
+            Ok(_) => tracing::info!(before, after, "compacted the job store"),
+            Err(error) => tracing::warn!(%error, "cannot compact the job store"),
+        }
+        Ok(())
+    }
+
+    /// Fails if another program has written to the file.
+    pub(super) fn check(&self) -> Result<(), Fault> {
+        self.watch.check()
     }
 
     pub(super) fn load(&mut self) -> Result<Entries, Fault> {
-        self.run(|_, database| read_all(database))
+        self.run(|_, session| read_all(&session.database))
     }
 
     pub(super) fn get(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
-        self.run(|_, database| {
-            let table = database.begin_read()?.open_table(JOBS)?;
+        self.run(|_, session| {
+            let table = session.database.begin_read()?.open_table(JOBS)?;
             keys.iter()
                 .map(|key| {
                     Ok(table
@@ -69,16 +122,53 @@ impl Engine {
         if range.is_empty() {
             return Ok(Vec::new());
         }
-        self.run(|_, database| {
-            let table = database.begin_read()?.open_table(JOBS)?;
+        self.run(|_, session| {
+            let table = session.database.begin_read()?.open_table(JOBS)?;
             collect(table.range(range)?, limit)
         })
     }
 
     pub(super) fn write(&mut self, changes: &[Change]) -> Result<(), Fault> {
-        self.run(|this, database| {
+        if let Some(export) = &mut self.export {
+            export.observe(changes);
+        }
+        let only_deletes = changes.iter().all(|(_, value)| value.is_none());
+        let was_full = self.is_full;
+        let mut result = self.commit(changes, only_deletes);
+        // redb may have chosen a hole in the file over a free page that has blocks. Reopening releases those.
+        if result.as_ref().is_err_and(Fault::is_full) && !was_full && self.rollback.is_none() {
+            result = self.commit(changes, only_deletes);
+        }
+        result?;
+        self.is_full = false;
+        // The batch is durable with or without the seal.
+        let _ = Header::read(&self.disk).and_then(|header| header.seal(&self.disk));
+        Ok(())
+    }
+
+    fn commit(&mut self, changes: &[Change], only_deletes: bool) -> Result<(), Fault> {
+        self.run(|this, session| {
+            let written = this.watch.written();
+            session
+                .snapshot
+                .take_if(|snapshot| snapshot.is_expired(written));
+            let is_making_room = only_deletes && this.is_full;
+            if is_making_room {
+                this.disk.0.release(UNUSED);
+                this.has_reserve = false;
+            } else if !only_deletes && !this.has_reserve {
+                this.disk.0.reserve(UNUSED)?;
+                this.has_reserve = true;
+            }
             let previous = Header::read(&this.disk)?.primary();
-            let result = apply(database, changes);
+            let result = if is_making_room {
+                apply(
+                    &session.database,
+                    &largest_first(&session.database, changes)?,
+                )
+            } else {
+                apply(&session.database, changes)
+            };
             // After an I/O error redb writes nothing more, so the previous commit stays intact. In every other case it may
             // reuse that commit's pages, even while closing.
             if matches!(result, Err(Fault::Io(_))) {
@@ -87,25 +177,74 @@ impl Engine {
                 let _ = this.roll_back();
             }
             result
+        })
+    }
+
+    /// Returns the next chunk of an export, which the first call starts, or `None` once it is complete.
+    pub(super) fn export(&mut self) -> Result<Option<Vec<Change>>, Fault> {
+        let mut export = self.export.take().unwrap_or_else(Export::new);
+        if export.is_complete() {
+            return Ok(None);
+        }
+        if export.is_overtaken() {
+            return Err(Fault::Overtaken);
+        }
+        let chunk = self.run(|this, session| {
+            export.next_chunk(
+                &session.database,
+                &mut session.snapshot,
+                this.watch.written(),
+            )
         })?;
-        // The batch is durable with or without the seal.
-        let _ = Header::read(&self.disk).and_then(|header| header.seal(&self.disk));
-        Ok(())
+        self.export = Some(export);
+        Ok(Some(chunk))
+    }
+
+    /// Call it after each export, complete or not.
+    pub(super) fn end_export(&mut self) {
+        self.export = None;
+        if let Some(session) = &mut self.session {
+            session.snapshot = None;
+        }
     }
 
     /// Runs `operation`, reopening the database first if the last one failed.
     fn run<T>(
         &mut self,
-        operation: impl FnOnce(&mut Self, &Database) -> Result<T, Fault>,
+        operation: impl FnOnce(&mut Self, &mut Session) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        contain_panic(|| {
-            let database = match self.database.take() {
-                Some(database) => database,
-                None => self.roll_back().and_then(|()| recover(&self.disk))?,
+        self.check()?;
+        let result = contain_panic(|| {
+            let mut session = match self.session.take() {
+                Some(session) => session,
+                None => self.recover()?,
             };
-            let value = operation(self, &database)?;
-            self.database = Some(database);
+            let value = operation(self, &mut session)?;
+            self.session = Some(session);
             Ok(value)
+        });
+        self.is_full |= result.as_ref().is_err_and(Fault::is_full);
+        result
+    }
+
+    fn recover(&mut self) -> Result<Session, Fault> {
+        self.roll_back()?;
+        let (commit, used) = latest_commit(&self.disk)?;
+        // The previous process may have been killed before it synced this commit.
+        self.disk.sync_data(false)?;
+        Header::read(&self.disk)?.pinned(&commit).seal(&self.disk)?;
+        // Format 2 keeps its free-page maps outside the commit.
+        if commit.format() == 3 {
+            // No other commit may be recoverable once its pages are gone.
+            self.disk.sync_data(false)?;
+            used.gaps(self.disk.len()?)
+                .filter(|gap| self.is_full || gap.end - gap.start >= LONG_GAP)
+                .for_each(|gap| self.disk.0.release(gap));
+        }
+        self.used_bytes = used.bytes();
+        Ok(Session {
+            snapshot: None,
+            database: builder().create_with_backend(self.disk.clone())?,
         })
     }
 
@@ -120,14 +259,31 @@ impl Engine {
     }
 }
 
-fn recover(disk: &Disk) -> Result<Database, Fault> {
-    let commit = latest_commit(disk)?;
-    // The previous process may have been killed before it synced this commit.
-    disk.sync_data(false)?;
-    Header::read(disk)?.pinned(&commit).seal(disk)?;
-    Ok(Database::builder()
-        .set_cache_size(CACHE_BYTES)
-        .create_with_backend(disk.clone())?)
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // Closing the database writes to the file, which a failed check prevents.
+        let _ = self.check();
+    }
+}
+
+pub(super) fn builder() -> redb::Builder {
+    let mut builder = Database::builder();
+    builder
+        .create_with_file_format_v3(true)
+        .set_cache_size(CACHE_BYTES);
+    builder
+}
+
+/// Orders deletions so that they need little space: deleting a value copies the others in its page.
+fn largest_first(database: &Database, deletions: &[Change]) -> Result<Vec<Change>, Fault> {
+    let table = database.begin_read()?.open_table(JOBS)?;
+    let mut sized = Vec::new();
+    for (key, _) in deletions {
+        let size = table.get(key.as_slice())?.map(|value| value.value().len());
+        sized.push((Reverse(size), key.clone()));
+    }
+    sized.sort();
+    Ok(sized.into_iter().map(|(_, key)| (key, None)).collect())
 }
 
 pub(super) fn read_all(database: &Database) -> Result<Entries, Fault> {
@@ -164,7 +320,7 @@ pub(super) fn apply(database: &Database, changes: &[Change]) -> Result<(), Fault
 pub(super) const PANICKED: &str = "redb found an inconsistency";
 
 /// redb panics on damage that verification cannot see, such as damage to a file that is already open.
-fn contain_panic<T>(operation: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+pub(super) fn contain_panic<T>(operation: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     catch_unwind(AssertUnwindSafe(operation))
         .unwrap_or_else(|_| Err(Fault::Damaged(PANICKED.into())))
 }

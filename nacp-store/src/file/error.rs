@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
-/// An error from [`JobStore::open`](crate::JobStore::open).
+/// An error from [`JobStore::open`](crate::JobStore::open) or [`JobStore::verify`](crate::JobStore::verify).
 #[derive(Debug, Clone, Error)]
 #[error("cannot open the jobs in {}: {why}", path.display())]
 #[non_exhaustive]
@@ -39,12 +39,14 @@ impl OpenError {
             path: path.to_owned(),
             why: fault.to_string(),
             kind: match fault {
-                Fault::Locked => OpenErrorKind::Locked,
+                Fault::Locked | Fault::InUse(_) => OpenErrorKind::Locked,
                 Fault::NotAStore => OpenErrorKind::NotAStore,
                 Fault::Damaged(_) => OpenErrorKind::Damaged,
-                Fault::UnsupportedFormat(_) => OpenErrorKind::UnsupportedFormat,
+                Fault::UnsupportedFormat(_) | Fault::NewerRedb => OpenErrorKind::UnsupportedFormat,
                 Fault::Io(error) => OpenErrorKind::Io(error.kind()),
-                Fault::Other(_) => OpenErrorKind::Io(io::ErrorKind::Other),
+                Fault::Unlinked | Fault::Overwritten | Fault::Overtaken | Fault::Other(_) => {
+                    OpenErrorKind::Io(io::ErrorKind::Other)
+                }
             },
         }
     }
@@ -55,6 +57,15 @@ impl OpenError {
 #[error("{}: {fault}", path.display())]
 pub(super) struct AccessError {
     pub(super) path: Arc<Path>,
+    pub(super) fault: Fault,
+}
+
+/// A failed backup.
+#[derive(Debug, Error)]
+#[error("cannot back up {} to {}: {fault}", store.display(), backup.display())]
+pub(super) struct BackupError {
+    pub(super) store: Arc<Path>,
+    pub(super) backup: PathBuf,
     pub(super) fault: Fault,
 }
 
@@ -71,10 +82,31 @@ pub(super) enum Fault {
     Damaged(String),
     #[error("the file has format {0}, but this release supports only formats 2 and 3")]
     UnsupportedFormat(u8),
+    #[error("the file was written by redb 3 or later, whose format this release does not support")]
+    NewerRedb,
+    #[error("{} is open as a store or for another backup", .0.display())]
+    InUse(PathBuf),
+    #[error(
+        "the file was deleted or replaced while it was open, so a restart loses what has been written since"
+    )]
+    Unlinked,
+    #[error(
+        "another program has overwritten the store while it was open: restart to use its new contents"
+    )]
+    Overwritten,
+    #[error("the store changes faster than the copy is written")]
+    Overtaken,
     #[error(transparent)]
     Io(io::Error),
     #[error("{0}")]
     Other(String),
+}
+
+impl Fault {
+    pub(super) fn is_full(&self) -> bool {
+        use io::ErrorKind::{QuotaExceeded, StorageFull};
+        matches!(self, Self::Io(error) if matches!(error.kind(), StorageFull | QuotaExceeded))
+    }
 }
 
 impl<E: Into<redb::Error>> From<E> for Fault {

@@ -1,4 +1,4 @@
-//! The header of redb file formats 2 and 3. No other module knows redb's layout.
+//! The header of redb file formats 2 and 3. Only this module and `tables` know redb's layout.
 //!
 //! ```text
 //! 0       9       12         24     32        40       64         192        320
@@ -7,6 +7,8 @@
 //!
 //! Each commit is the root of a tree of checksums. The fields before them have no checksum, and redb panics if they are
 //! wrong, so they are validated here.
+
+use std::ops::Range;
 
 use redb::StorageBackend as _;
 
@@ -22,7 +24,9 @@ const TRACKER: usize = 32;
 const COMMITS: [usize; 2] = [64, 192];
 const COMMIT_LEN: usize = 128;
 const COMMIT_HAS_ROOT: usize = 1;
+const COMMIT_HAS_SYSTEM_ROOT: usize = 2;
 const COMMIT_ROOT: usize = 8;
+const COMMIT_SYSTEM_ROOT: usize = 40;
 const COMMIT_ID: usize = 104;
 pub(super) const HEADER_LEN: usize = 320;
 
@@ -34,10 +38,13 @@ const RECOVERY_REQUIRED: u8 = 2;
 const SEALED: u8 = 4;
 
 // redb's API cannot change these.
-const PAGE_SIZE: u64 = 4096;
+pub(super) const PAGE_SIZE: u64 = 4096;
 const REGION_HEADER_PAGES: u64 = 130;
 const REGION_DATA_PAGES: u64 = 1 << 20;
 const REGION_PAGES: u64 = REGION_HEADER_PAGES + REGION_DATA_PAGES;
+
+/// The header of the first region, where format 2 keeps a free-page map and format 3 nothing.
+pub(super) const UNUSED: Range<u64> = PAGE_SIZE..(1 + REGION_HEADER_PAGES) * PAGE_SIZE;
 
 #[derive(Debug, Clone)]
 pub(super) struct Header([u8; HEADER_LEN]);
@@ -50,15 +57,23 @@ impl Header {
         if !bytes.starts_with(MAGIC) && !MAGIC.starts_with(&bytes) {
             return Err(Fault::NotAStore);
         }
-        let header = Self(bytes.try_into().map_err(|_| truncated(len))?);
+        let header = Self::from_bytes(&bytes).ok_or_else(|| truncated(len))?;
         match header.primary().format() {
             2 | 3 => header.check_layout(len).map(|()| header),
             format => Err(Fault::UnsupportedFormat(format)),
         }
     }
 
+    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        bytes.first_chunk().copied().map(Self)
+    }
+
     fn check_layout(&self, len: u64) -> Result<(), Fault> {
         let field = |at| u64::from(u32::from_le_bytes(array(&self.0, at)));
+        // redb 3 dropped the region headers without changing the format's number.
+        if GEOMETRY.map(field) == [PAGE_SIZE, 0, REGION_DATA_PAGES] {
+            return Err(Fault::NewerRedb);
+        }
         let trailing = match field(TRAILING_PAGES) {
             0 => 0,
             pages => REGION_HEADER_PAGES + pages,
@@ -141,6 +156,24 @@ impl Commit {
     pub(super) fn id(&self) -> u64 {
         u64::from_le_bytes(array(&self.0, COMMIT_ID))
     }
+
+    /// Returns the page number of the catalog of the user's tables.
+    pub(super) fn user_root(&self) -> Option<u64> {
+        (self.0[COMMIT_HAS_ROOT] != 0).then(|| u64::from_le_bytes(array(&self.0, COMMIT_ROOT)))
+    }
+
+    /// Returns the page number of the catalog of redb's own tables.
+    pub(super) fn system_root(&self) -> Option<u64> {
+        (self.0[COMMIT_HAS_SYSTEM_ROOT] != 0)
+            .then(|| u64::from_le_bytes(array(&self.0, COMMIT_SYSTEM_ROOT)))
+    }
+}
+
+/// Returns where a page starts. Its number holds its size as a power of two, its region, and its index among pages of that size.
+pub(super) fn page_offset(number: u64) -> Option<u64> {
+    let (order, region) = (number >> 59, (number >> 20) & 0xf_ffff);
+    let index = number & (0xf_ffff >> order);
+    (order <= 20).then(|| UNUSED.end + (region * REGION_PAGES + (index << order)) * PAGE_SIZE)
 }
 
 fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {

@@ -1,7 +1,12 @@
 //! Crashes, failures and damage at each step, on a simulated disk.
 
+mod export;
+mod space;
+
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read as _};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,10 +17,11 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use redb::{Database, StorageBackend};
 
 use super::JobStore;
-use super::disk::Disk;
+use super::disk::{Device, Disk};
 use super::engine::{Engine, PANICKED, apply, read_all};
 use super::error::Fault;
 use super::header::{HEADER_LEN, Header};
+use super::open::{create, is_blank};
 use crate::conformance;
 use crate::storage::{Change, Entries};
 
@@ -27,6 +33,9 @@ struct SimulatedDisk {
     budget: Mutex<Option<usize>>,
     /// Whether only the first step beyond the budget fails.
     is_transient: AtomicBool,
+    /// The pages that have blocks, and how many may have.
+    blocks: Mutex<BTreeSet<u64>>,
+    capacity: Mutex<Option<usize>>,
 }
 
 impl SimulatedDisk {
@@ -56,6 +65,17 @@ impl SimulatedDisk {
         Ok(())
     }
 
+    fn allocate(&self, range: Range<u64>) -> io::Result<()> {
+        let (mut blocks, capacity) = (self.blocks.lock().unwrap(), *self.capacity.lock().unwrap());
+        for page in range.start / 4096..range.end.div_ceil(4096) {
+            if Some(blocks.len()) == capacity && !blocks.contains(&page) {
+                return Err(io::ErrorKind::StorageFull.into());
+            }
+            blocks.insert(page);
+        }
+        Ok(())
+    }
+
     /// Returns the file as `kill -9` would leave it.
     fn image(&self) -> Vec<u8> {
         self.bytes.lock().unwrap().clone()
@@ -66,10 +86,27 @@ impl SimulatedDisk {
         let (mut image, synced) = (self.image(), self.synced.lock().unwrap());
         for (page, old) in image.chunks_mut(4096).zip(synced.chunks(4096)) {
             if rng.next_u32() & 1 == 0 {
-                page.copy_from_slice(old);
+                let len = page.len().min(old.len());
+                page[..len].copy_from_slice(&old[..len]);
             }
         }
         image
+    }
+}
+
+impl Device for SimulatedDisk {
+    fn release(&self, range: Range<u64>) {
+        if self.step().is_ok() {
+            let zeros = vec![0; (range.end - range.start) as usize];
+            self.bytes.lock().unwrap()[range.start as usize..][..zeros.len()]
+                .copy_from_slice(&zeros);
+            let mut blocks = self.blocks.lock().unwrap();
+            blocks.retain(|page| !range.contains(&(page * 4096)));
+        }
+    }
+
+    fn reserve(&self, range: Range<u64>) -> io::Result<()> {
+        self.allocate(range)
     }
 }
 
@@ -89,6 +126,10 @@ impl StorageBackend for SimulatedDisk {
         let growth = vec![0; len.saturating_sub(bytes.len())];
         bytes.extend_from_slice(&growth);
         bytes.truncate(len);
+        self.blocks
+            .lock()
+            .unwrap()
+            .split_off(&(len as u64).div_ceil(4096));
         Ok(())
     }
 
@@ -103,7 +144,13 @@ impl StorageBackend for SimulatedDisk {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.step()?;
-        self.bytes.lock().unwrap()[offset as usize..][..data.len()].copy_from_slice(data);
+        let end = offset as usize + data.len();
+        self.allocate(offset..end as u64)?;
+        let mut bytes = self.bytes.lock().unwrap();
+        if bytes.len() < end {
+            bytes.resize(end, 0);
+        }
+        bytes[offset as usize..end].copy_from_slice(data);
         Ok(())
     }
 }
@@ -164,10 +211,31 @@ fn a_new_store_has_format_3() {
     assert_eq!(formats(empty_store()), [3, 3]);
 }
 
+#[test]
+fn a_crash_at_any_step_of_a_creation_leaves_a_blank_file_or_a_store() {
+    let mut rng = ChaCha8Rng::seed_from_u64(4);
+    for steps in 0.. {
+        let disk = SimulatedDisk::new(&[]);
+        disk.fail_after(Some(steps));
+        let finished = create(&Disk(disk.clone())).is_ok();
+        for image in [disk.image(), disk.torn_image(&mut rng)] {
+            let disk = SimulatedDisk::new(&image);
+            if is_blank(&Disk(disk.clone())).unwrap() {
+                assert!(!finished);
+                create(&Disk(disk.clone())).unwrap();
+            }
+            assert_eq!(disk.open().unwrap().load().unwrap(), [], "step {steps}");
+        }
+        if finished {
+            break;
+        }
+    }
+}
+
 #[tokio::test]
 async fn the_store_recovers_from_an_outage() {
     let disk = empty_store();
-    let store = JobStore::new(Path::new("jobs"), disk.open().unwrap());
+    let store = JobStore::new(Path::new("jobs"), disk.open().unwrap(), None);
     let set_outage = async |outage: bool| disk.fail_after(outage.then_some(0));
     conformance::check_recovery(&store, set_outage)
         .await

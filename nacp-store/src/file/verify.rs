@@ -4,24 +4,27 @@
 //! even before `check_integrity` can be called. This module therefore runs the first stage of recovery on a read-only view.
 
 use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use redb::{Database, DatabaseError, StorageBackend};
 
 use super::disk::Disk;
 use super::error::Fault;
 use super::header::{Commit, Header};
+use super::space::UsedPages;
+use super::tables::check_tables;
 
 /// The progress that redb's recovery reports once all checksums have matched.
 const VERIFIED: f64 = 0.6;
 
-/// Returns the newest intact commit, unless a later one was acknowledged.
-pub(super) fn latest_commit(disk: &Disk) -> Result<Commit, Fault> {
+/// Returns the newest intact commit, unless a later one was acknowledged or the file is another program's.
+pub(super) fn latest_commit(disk: &Disk) -> Result<(Commit, UsedPages), Fault> {
     let header = Header::read(disk)?;
     let (primary, secondary) = (header.primary(), header.secondary());
     // The bit that selects the primary has no checksum, so the ids decide.
     let candidates = if secondary.id() > primary.id() {
         // The primary's id may only be lower because it is damaged.
-        if header.may_be_torn() || is_intact(disk, header.pinned(&primary))? {
+        if header.may_be_torn() || verify(disk, header.pinned(&primary))?.is_some() {
             vec![secondary, primary]
         } else {
             Vec::new()
@@ -32,15 +35,22 @@ pub(super) fn latest_commit(disk: &Disk) -> Result<Commit, Fault> {
         vec![primary]
     };
     for commit in candidates {
-        if is_intact(disk, header.pinned(&commit))? {
-            return Ok(commit);
+        if let Some(used) = verify(disk, header.pinned(&commit))? {
+            check_tables(disk, &commit)?;
+            return Ok((commit, used));
         }
     }
     Err(Fault::Damaged("checksum mismatch".into()))
 }
 
-fn is_intact(disk: &Disk, header: Header) -> Result<bool, Fault> {
-    let disk = disk.clone();
+/// Returns the pages of the header's commit if it is intact. Verification reads all of them and no others.
+fn verify(disk: &Disk, header: Header) -> Result<Option<UsedPages>, Fault> {
+    let used = Arc::<Mutex<UsedPages>>::default();
+    let view = View {
+        disk: disk.clone(),
+        header,
+        used: used.clone(),
+    };
     let recovery = Database::builder()
         .set_cache_size(1 << 20)
         .set_repair_callback(|repair| {
@@ -48,19 +58,20 @@ fn is_intact(disk: &Disk, header: Header) -> Result<bool, Fault> {
                 repair.abort();
             }
         })
-        .create_with_backend(View { disk, header });
+        .create_with_backend(view);
     let Err(error) = recovery else {
         return Err(io::Error::other("redb did not verify the file").into());
     };
     if matches!(error, DatabaseError::RepairAborted) {
-        return Ok(true);
+        let mut used = used.lock().unwrap_or_else(PoisonError::into_inner);
+        return Ok(Some(std::mem::take(&mut used)));
     }
     if let Fault::Io(error) = error.into()
         && error.kind() != io::ErrorKind::UnexpectedEof
     {
         return Err(Fault::Io(error));
     }
-    Ok(false)
+    Ok(None)
 }
 
 /// The file with a substitute header. Writes are discarded.
@@ -68,6 +79,7 @@ fn is_intact(disk: &Disk, header: Header) -> Result<bool, Fault> {
 struct View {
     disk: Disk,
     header: Header,
+    used: Arc<Mutex<UsedPages>>,
 }
 
 impl StorageBackend for View {
@@ -78,7 +90,10 @@ impl StorageBackend for View {
     fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
         match self.header.as_bytes().get(..len) {
             Some(header) if offset == 0 => Ok(header.to_vec()),
-            _ => self.disk.read(offset, len),
+            _ => self.disk.read(offset, len).inspect(|_| {
+                let mut used = self.used.lock().unwrap_or_else(PoisonError::into_inner);
+                used.insert(offset..offset + len as u64);
+            }),
         }
     }
 

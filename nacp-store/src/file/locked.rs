@@ -1,0 +1,131 @@
+//! A file that is locked against other processes.
+
+use std::fs::{self, File, OpenOptions};
+use std::io;
+#[cfg(target_os = "linux")]
+use std::ops::Range;
+#[cfg(unix)]
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use redb::StorageBackend;
+use redb::backends::FileBackend;
+#[cfg(target_os = "linux")]
+use rustix::fs::{FallocateFlags, fallocate};
+
+use super::disk::Device;
+use super::error::Fault;
+
+/// Job arguments and results may be confidential.
+#[cfg(unix)]
+const MODE: u32 = 0o600;
+
+#[derive(Debug)]
+pub(super) struct LockedFile {
+    backend: FileBackend,
+    file: File,
+    /// Absolute, because the working directory may change.
+    path: PathBuf,
+}
+
+impl LockedFile {
+    pub(super) fn options() -> OpenOptions {
+        let mut options = OpenOptions::new();
+        options.read(true).write(true);
+        #[cfg(unix)]
+        options.mode(MODE);
+        options
+    }
+
+    pub(super) fn open(path: &Path, options: &OpenOptions) -> Result<Arc<Self>, Fault> {
+        let file = options.open(path)?;
+        if !file.metadata()?.is_file() {
+            return Err(Fault::NotAStore);
+        }
+        Ok(Arc::new(Self {
+            backend: FileBackend::new(file.try_clone()?)?,
+            file,
+            path: std::path::absolute(path)?,
+        }))
+    }
+
+    /// Fails if the path no longer leads to this file.
+    pub(super) fn check_path(&self) -> Result<(), Fault> {
+        let found = match fs::metadata(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Fault::Unlinked),
+            found => found?,
+        };
+        // A bind mount still leads to a file that has been deleted outside it.
+        #[cfg(unix)]
+        let is_same = self
+            .file
+            .metadata()
+            .map(|own| (own.dev(), own.ino()) == (found.dev(), found.ino()) && own.nlink() > 0)?;
+        #[cfg(not(unix))]
+        let is_same = self.file.metadata()?.created().ok() == found.created().ok();
+        is_same.then_some(()).ok_or(Fault::Unlinked)
+    }
+
+    /// Only the owner can change the mode, and a store on a shared volume must still open.
+    pub(super) fn restrict(&self) {
+        #[cfg(unix)]
+        if let Err(error) = self.file.set_permissions(fs::Permissions::from_mode(MODE)) {
+            tracing::warn!(path = %self.path.display(), %error, "cannot restrict the job store to mode 0600");
+        }
+    }
+}
+
+/// Makes the creation or renaming of a file durable.
+pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
+    // Other systems cannot open a directory.
+    if cfg!(unix)
+        && let Some(directory) = fs::canonicalize(path)?.parent()
+    {
+        File::open(directory)?.sync_all()?;
+    }
+    Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+impl Device for LockedFile {}
+
+#[cfg(target_os = "linux")]
+impl Device for LockedFile {
+    fn release(&self, range: Range<u64>) {
+        let flags = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        // The blocks remain usable by the store.
+        let _ = fallocate(&self.file, flags, range.start, range.end - range.start);
+    }
+
+    fn reserve(&self, range: Range<u64>) -> io::Result<()> {
+        use rustix::io::Errno;
+        let flags = FallocateFlags::KEEP_SIZE;
+        match fallocate(&self.file, flags, range.start, range.end - range.start) {
+            Err(error @ (Errno::NOSPC | Errno::DQUOT)) => Err(error.into()),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+}
+
+impl StorageBackend for LockedFile {
+    fn len(&self) -> io::Result<u64> {
+        self.backend.len()
+    }
+
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.backend.read(offset, len)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.backend.set_len(len)
+    }
+
+    fn sync_data(&self, eventual: bool) -> io::Result<()> {
+        self.backend.sync_data(eventual)
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        self.backend.write(offset, data)
+    }
+}

@@ -1,0 +1,117 @@
+//! Observes the store's own writes, to tell them from another program's.
+
+use std::io;
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use redb::StorageBackend;
+
+use super::disk::{Device, Disk};
+use super::error::Fault;
+use super::header::{Commit, Header};
+
+/// A disk that refuses all changes once its header has been overwritten, as by `cp` of a backup, which ignores the lock.
+#[derive(Debug)]
+pub(super) struct Watch {
+    disk: Disk,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// `None` if it is unknown.
+    header: Option<Header>,
+    synced: Option<Commit>,
+    written: u64,
+    is_overwritten: bool,
+}
+
+impl Watch {
+    pub(super) fn new(disk: Disk) -> Self {
+        Self {
+            disk,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Fails from the moment that the header is not the one last written.
+    pub(super) fn check(&self) -> Result<(), Fault> {
+        let mut state = self.state();
+        if let Some(header) = state.header.as_ref().map(Header::as_bytes) {
+            let is_intact = match self.disk.read(0, header.len()) {
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => false,
+                found => found? == header,
+            };
+            state.is_overwritten |= !is_intact;
+        }
+        if state.is_overwritten {
+            return Err(Fault::Overwritten);
+        }
+        Ok(())
+    }
+
+    /// Returns the last commit that is known to be durable.
+    pub(super) fn synced(&self) -> Option<Commit> {
+        self.state().synced.clone()
+    }
+
+    /// Returns how many bytes have been written.
+    pub(super) fn written(&self) -> u64 {
+        self.state().written
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn changing(&self) -> io::Result<MutexGuard<'_, State>> {
+        Some(self.state())
+            .filter(|state| !state.is_overwritten)
+            .ok_or_else(|| io::Error::other(Fault::Overwritten))
+    }
+}
+
+impl Device for Watch {
+    fn release(&self, range: Range<u64>) {
+        self.disk.0.release(range);
+    }
+
+    fn reserve(&self, range: Range<u64>) -> io::Result<()> {
+        self.disk.0.reserve(range)
+    }
+}
+
+// `Disk` wraps this type too, so its own checks are bypassed here.
+impl StorageBackend for Watch {
+    fn len(&self) -> io::Result<u64> {
+        self.disk.0.len()
+    }
+
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        self.disk.0.read(offset, len)
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        let _state = self.changing()?;
+        self.disk.0.set_len(len)
+    }
+
+    fn sync_data(&self, eventual: bool) -> io::Result<()> {
+        self.disk.0.sync_data(eventual)?;
+        let mut state = self.state();
+        if let Some(header) = &state.header {
+            state.synced = Some(header.primary());
+        }
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let mut state = self.changing()?;
+        let result = self.disk.0.write(offset, data);
+        state.written += data.len() as u64;
+        if offset == 0 {
+            state.header = Header::from_bytes(data).filter(|_| result.is_ok());
+        }
+        result
+    }
+}
