@@ -34,6 +34,8 @@ struct Batch<W> {
     /// Only the last change to each entry is kept, so a failing store does not make this grow without bound.
     changes: BTreeMap<Vec<u8>, Option<Payload>>,
     waiters: Vec<W>,
+    /// Its success says nothing about the changes that it has overtaken.
+    is_partial: bool,
 }
 
 impl<W> Default for Batch<W> {
@@ -41,6 +43,7 @@ impl<W> Default for Batch<W> {
         Self {
             changes: BTreeMap::new(),
             waiters: Vec::new(),
+            is_partial: false,
         }
     }
 }
@@ -172,17 +175,45 @@ impl<W> Journal<W> {
 
     /// Returns the next write if one is due.
     pub(crate) fn flush(&mut self) -> Option<Vec<Change>> {
-        if !matches!(self.phase, Phase::Ready) || !self.has_changes() {
+        if !self.is_due() {
             return None;
         }
         let batch = std::mem::take(&mut self.next);
-        let changes = batch
-            .changes
-            .iter()
-            .map(|(key, value)| (key.clone(), value.clone()))
+        Some(self.start(batch))
+    }
+
+    /// Like [`flush`](Self::flush), but leaves the changes to other entries, and what waits for them, to a later write.
+    pub(crate) fn flush_only(
+        &mut self,
+        keys: impl Iterator<Item = Vec<u8>>,
+    ) -> Option<Vec<Change>> {
+        if !self.is_due() {
+            return None;
+        }
+        let changes = keys
+            .filter_map(|key| self.next.changes.remove_entry(&key))
             .collect();
+        let is_partial = self.has_changes();
+        let waiters = if is_partial {
+            Vec::new()
+        } else {
+            self.take_waiters()
+        };
+        Some(self.start(Batch {
+            changes,
+            waiters,
+            is_partial,
+        }))
+    }
+
+    fn is_due(&self) -> bool {
+        matches!(self.phase, Phase::Ready) && self.has_changes()
+    }
+
+    fn start(&mut self, batch: Batch<W>) -> Vec<Change> {
+        let changes = batch.changes.clone().into_iter().collect();
         self.phase = Phase::Writing(batch);
-        Some(changes)
+        changes
     }
 
     /// Returns the next write when the current one has succeeded, ahead of [`committed`](Self::committed).
@@ -204,6 +235,9 @@ impl<W> Journal<W> {
         let Phase::Writing(batch) = std::mem::replace(&mut self.phase, Phase::Ready) else {
             return Vec::new();
         };
+        if batch.is_partial {
+            return batch.waiters;
+        }
         if self.error.take().is_some() {
             tracing::warn!(failed_writes = self.failures, "the job store has recovered");
         }
@@ -216,6 +250,7 @@ impl<W> Journal<W> {
         if let Phase::Writing(mut batch) = std::mem::replace(&mut self.phase, Phase::Backoff) {
             batch.changes.append(&mut self.next.changes);
             batch.waiters.append(&mut self.next.waiters);
+            batch.is_partial = false;
             self.next = batch;
         }
         let retry_in = backoff(&mut self.failures, RETRY);

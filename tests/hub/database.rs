@@ -21,6 +21,8 @@ pub(crate) enum Mode {
     LosesReplies,
     /// A write with a value of more than 4 KiB fails.
     NearlyFull,
+    /// A write fails if its values, added to the entries from before it, exceed so many bytes.
+    Holds(usize),
 }
 
 #[derive(Clone, Default)]
@@ -111,6 +113,11 @@ impl JobStorage for Handle {
             .subscribe()
             .wait_for(|mode| *mode != Mode::Stalled)
             .await?;
+        let added = changes.iter().flat_map(|(_, value)| value).map(Vec::len);
+        if matches!(mode, Mode::Holds(bytes) if self.database.bytes() + added.sum::<usize>() > bytes)
+        {
+            return Err("disk full".into());
+        }
         let mut entries = self.entries()?;
         let mut values = changes.iter().flat_map(|(_, value)| value);
         if mode == Mode::NearlyFull && values.any(|value| value.len() > 4096) {

@@ -270,7 +270,7 @@ impl Hub {
                     self.apply(io, id, Input::Expire);
                 }
                 None if matches!(self.catalog.state(id), Some(State::Finished(_))) => {
-                    self.delete(io, id)
+                    self.expire(io, id)
                 }
                 None => self.requeue(io, id, None),
             }

@@ -43,6 +43,14 @@ impl Hub {
         }
     }
 
+    /// Deletes an outcome that no other change replaces.
+    pub(super) fn expire(&mut self, io: &Io, id: JobId) {
+        if let Some(mut job) = self.catalog.remove(io, id) {
+            self.store.delete(id, &mut job.record);
+            self.store.purge(id);
+        }
+    }
+
     pub(super) fn evict(&mut self, io: &Io) {
         while let Some((id, limit)) = self.catalog.excess(&self.config) {
             // A busy hub at its limit evicts one outcome for each job.
@@ -54,7 +62,7 @@ impl Hub {
                     "evicting retained outcomes early"
                 );
             }
-            self.delete(io, id);
+            self.expire(io, id);
         }
     }
 }

@@ -6,7 +6,7 @@ use hashbrown::HashMap;
 use nacp_proto::Payload;
 
 use super::record::{Field, META, Meta, Record, chunk_key, record_key};
-use crate::effect::Effect;
+use crate::effect::{Change, Effect};
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer, backoff};
 use crate::journal::{Journal, RETRY};
@@ -23,6 +23,9 @@ const MAX_CHUNKS: u8 = 64;
 
 /// The most job numbers reserved in advance.
 const MAX_RESERVED: u64 = 4096;
+
+/// The most jobs that one write deletes ahead of a failing batch.
+const MAX_PURGE: usize = 256;
 
 #[derive(Debug)]
 enum Value {
@@ -73,6 +76,38 @@ pub(super) struct Store<C, R> {
     reading: Reading,
     read_failures: u32,
     read_error: Option<String>,
+    purge: Purge,
+}
+
+/// Deletes outcomes ahead of a failing batch. A full store gets their space only after a commit, which that batch prevents.
+#[derive(Debug, Default)]
+struct Purge {
+    /// The expired and evicted jobs whose deletion is not committed.
+    jobs: VecDeque<JobId>,
+    /// How many of them the write in progress deletes.
+    writing: usize,
+    /// How many the next write deletes, with nothing else. With 0, it is the whole batch.
+    limit: usize,
+}
+
+impl Purge {
+    fn handle_written(&mut self, is_ok: bool) {
+        let count = std::mem::take(&mut self.writing);
+        if is_ok {
+            self.jobs.drain(..count);
+            self.limit = if self.jobs.is_empty() {
+                0
+            } else {
+                MAX_PURGE.min(2 * self.limit)
+            };
+        } else if self.limit == 0 {
+            self.limit = 1;
+        } else {
+            // Other deletions may need less space, and the batch may fit by now.
+            self.jobs.rotate_left(count);
+            self.limit = 0;
+        }
+    }
 }
 
 impl<C, R> Store<C, R> {
@@ -87,6 +122,7 @@ impl<C, R> Store<C, R> {
             reading: Reading::Idle,
             read_failures: 0,
             read_error: None,
+            purge: Purge::default(),
         }
     }
 
@@ -204,6 +240,11 @@ impl<C, R> Store<C, R> {
         self.journal.put(record_key(id), None);
     }
 
+    /// Lets the [deletion](Self::delete) of a job be committed before earlier changes.
+    pub(super) fn purge(&mut self, id: JobId) {
+        self.purge.jobs.push_back(id);
+    }
+
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.
     pub(super) fn after_commit(&mut self, commit: C) {
         if !self.journal.has_changes() {
@@ -276,13 +317,36 @@ impl<C, R> Store<C, R> {
             }
         }
         if self.barrier == 0
-            && let Some(changes) = self.journal.flush()
+            && let Some(changes) = self.next_write()
         {
             io.emit(Effect::HubWrite(changes));
         }
     }
 
+    fn next_write(&mut self) -> Option<Vec<Change>> {
+        let Purge {
+            jobs,
+            writing,
+            limit,
+        } = &mut self.purge;
+        let count = jobs.len().min(*limit);
+        if count == 0 {
+            return self
+                .journal
+                .flush()
+                .inspect(|_| (*writing, *limit) = (jobs.len(), 0));
+        }
+        let keys = jobs.range(..count).flat_map(|&id| {
+            let fields = Field::INPUTS.into_iter().chain(Field::OUTPUTS);
+            let values = fields.map(move |field| field.key(id));
+            let chunks = (0..MAX_CHUNKS).map(move |index| chunk_key(id, index));
+            values.chain(chunks).chain([record_key(id)])
+        });
+        self.journal.flush_only(keys).inspect(|_| *writing = count)
+    }
+
     pub(super) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) -> Vec<C> {
+        self.purge.handle_written(result.is_ok());
         let Err(error) = result else {
             return self.journal.committed();
         };
