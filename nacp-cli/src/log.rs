@@ -20,7 +20,7 @@ use crate::output::{LogWriter, Notes};
 const BURST: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// Starts logging. Servers log warnings by default; `-v` adds link events, and `-vv` everything.
+/// Starts logging. Servers log warnings, and the creation or conversion of a store, by default; `-v` adds link events, and `-vv` everything.
 pub(crate) fn init(global: &GlobalArgs, command: &Command) {
     let is_server = matches!(
         command,
@@ -29,9 +29,9 @@ pub(crate) fn init(global: &GlobalArgs, command: &Command) {
     let filter = match global.verbose {
         // A worker prints its own lines for failed jobs and failed connection attempts.
         0 if matches!(command, Command::Work(_)) && !global.quiet => {
-            "nacp=warn,nacp_link::out=error,nacp_jobs::worker::transition=error"
+            "nacp=warn,nacp_link::out=error,nacp_jobs::worker::transition=error,nacp_store::file=info"
         }
-        0 if is_server && !global.quiet => "nacp=warn",
+        0 if is_server && !global.quiet => "nacp=warn,nacp_store::file=info",
         0 => return,
         1 => "nacp=debug",
         _ => "debug",

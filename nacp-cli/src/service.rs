@@ -3,6 +3,7 @@
 mod access;
 mod addresses;
 mod apps;
+mod backup;
 mod config;
 mod hub;
 mod monitor;

@@ -56,6 +56,14 @@ pub(crate) struct HubArgs {
     #[arg(long)]
     pub(crate) check: bool,
 
+    /// Keep a consistent copy of the store's file here
+    #[arg(long, value_name = "FILE")]
+    pub(crate) backup: Option<PathBuf>,
+
+    /// Time between backups [default: 1h]
+    #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
+    pub(crate) backup_every: Option<Duration>,
+
     /// How long a worker may be unreachable [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) lease: Option<Duration>,

@@ -1,5 +1,7 @@
 //! The `hub` command.
 
+use tokio::task::JoinSet;
+
 use crate::args::HubArgs;
 use crate::exit::Exit;
 use crate::failure::{Failure, Stop};
@@ -16,6 +18,10 @@ pub(crate) async fn run(
     let mut service = Service::prepare(move || load(&args), output.notes()).await?;
     let hub = service.config().hub.clone();
     let store = hub.store()?;
+    let backups = hub.backups()?;
+    if let Some(backups) = &backups {
+        backups.check(output.notes())?;
+    }
     if only_checks {
         store.check(output.notes()).await?;
         return service.report_valid(output);
@@ -23,10 +29,10 @@ pub(crate) async fn run(
     service.serve_metrics(None).await?;
     let builder = service.builder();
     let start = async {
-        let builder = store.attach(builder, hub.to_config()).await?;
-        builder.start().await.map_err(Failure::from)
+        let (builder, file) = store.attach(builder, hub.to_config()).await?;
+        Ok::<_, Failure>((builder.start().await?, file))
     };
-    let node = if store.supports_standby() {
+    let (node, file) = if store.supports_standby() {
         match service.stand_by(start, output, interrupt).await? {
             Some(started) => started?,
             None => return Ok(()),
@@ -34,6 +40,11 @@ pub(crate) async fn run(
     } else {
         interrupt.guard("start", start).await?
     };
+    // Only now, so that a store which the hub refuses does not replace the backup.
+    let mut tasks = JoinSet::new();
+    if let Some((backups, file)) = backups.zip(file) {
+        tasks.spawn(backups.run(file, node.app_id().clone()));
+    }
     match service
         .serve(&node, node.fenced(), output, interrupt)
         .await?

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroUsize};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nacp::{HubConfig, HubJob};
 use serde::Deserialize;
 
+use super::backup::{Backups, DEFAULT_INTERVAL};
 use super::store::Location;
 use super::values;
 use crate::args::HubArgs;
 use crate::failure::Failure;
+use crate::password::is_connection_string;
 
 /// The hub renews leases eight times per period, and at most every 10 ms.
 const MIN_LEASE: Duration = Duration::from_millis(80);
@@ -23,6 +25,9 @@ const MAX_NAME_BYTES: usize = 255;
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct HubSection {
     store: Option<Location>,
+    backup: Option<PathBuf>,
+    #[serde(deserialize_with = "values::duration")]
+    backup_every: Option<Duration>,
     pub(super) jobs: BTreeMap<String, JobSection>,
     #[serde(deserialize_with = "values::duration")]
     lease: Option<Duration>,
@@ -70,8 +75,19 @@ impl HubSection {
             .map(Location::try_from)
             .transpose()
             .map_err(Failure::usage)?;
+        let backup = args.backup.as_ref().or(self.backup.as_ref());
+        if backup.is_some_and(|path| {
+            path.as_os_str().is_empty() || is_connection_string(&path.to_string_lossy())
+        }) {
+            return Err(Failure::usage("the backup must be a file name"));
+        }
         let merged = Self {
             store: store.or_else(|| Some(self.store?.relative_to(folder))),
+            backup: args
+                .backup
+                .clone()
+                .or_else(|| Some(folder.join(self.backup?))),
+            backup_every: args.backup_every.or(self.backup_every),
             jobs: self.jobs,
             lease: args.lease.or(self.lease),
             retries: args.retries.or(self.retries),
@@ -92,7 +108,7 @@ impl HubSection {
     }
 
     fn validate(&self) -> Result<(), Failure> {
-        self.store()?;
+        self.backups()?;
         if self.jobs.is_empty() {
             return Err(Failure::usage("a hub needs at least one job name")
                 .hint("pass --job NAME, or add a table [hub.jobs.NAME]"));
@@ -120,6 +136,25 @@ impl HubSection {
             Failure::usage("a hub needs a store")
                 .hint("pass --store jobs.redb, or set `store` under [hub]")
         })
+    }
+
+    pub(crate) fn backups(&self) -> Result<Option<Backups>, Failure> {
+        match (self.store()?, &self.backup) {
+            (_, None) if self.backup_every.is_some() => {
+                Err(Failure::usage("`backup-every` needs `backup`")
+                    .hint("pass --backup FILE, or set `backup` under [hub]"))
+            }
+            (_, None) => Ok(None),
+            (Location::Postgres(_), Some(_)) => {
+                Err(Failure::usage("`backup` needs a store that is a file")
+                    .hint("back up PostgreSQL with pg_dump"))
+            }
+            (Location::File(store), Some(path)) => Ok(Some(Backups {
+                store: store.clone(),
+                path: path.clone(),
+                interval: self.backup_every.unwrap_or(DEFAULT_INTERVAL),
+            })),
+        }
     }
 
     pub(crate) fn to_config(&self) -> HubConfig {

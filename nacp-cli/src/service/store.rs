@@ -37,9 +37,9 @@ impl Location {
     /// Checks the store without disturbing a hub that uses it.
     pub(crate) async fn check(&self, notes: Notes) -> Result<(), Failure> {
         match self {
-            Self::File(path) if path.exists() => match JobStore::open(path) {
+            Self::File(path) if path.exists() => match JobStore::verify(path) {
                 Err(error) if error.kind != OpenErrorKind::Locked => Err(failure(error)),
-                Ok(_) | Err(_) => Ok(()),
+                Ok(()) | Err(_) => Ok(()),
             },
             // The file is not created, because the check may run as another user than the hub.
             Self::File(path) => tempfile::tempfile_in(path.with_file_name("."))
@@ -62,15 +62,18 @@ impl Location {
         }
     }
 
-    /// Makes `builder` a hub on this store. Waits for as long as PostgreSQL is unreachable.
+    /// Makes `builder` a hub on this store, and also returns the store if it is a file. Waits for as long as PostgreSQL is unreachable.
     pub(crate) async fn attach(
         &self,
         builder: Builder,
         config: HubConfig,
-    ) -> Result<Builder, Failure> {
+    ) -> Result<(Builder, Option<JobStore>), Failure> {
         Ok(match self {
-            Self::File(path) => builder.hub(JobStore::open(path).map_err(failure)?, config),
-            Self::Postgres(url) => builder.hub(connect(url).await?, config),
+            Self::File(path) => {
+                let store = JobStore::open(path).map_err(failure)?;
+                (builder.hub(store.clone(), config), Some(store))
+            }
+            Self::Postgres(url) => (builder.hub(connect(url).await?, config), None),
         })
     }
 }

@@ -2,7 +2,7 @@
 
 #[expect(dead_code, reason = "the store's own tests use the rest")]
 #[path = "../../../nacp-store/tests/postgres/server.rs"]
-mod server;
+pub(crate) mod server;
 
 use rustix::process::Signal;
 use serde_json::json;

@@ -1,0 +1,143 @@
+//! Periodic backups of a hub's file.
+
+use std::convert::Infallible;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use metrics::{Gauge, describe_gauge, gauge};
+use nacp::{AppId, JobStore};
+use tokio::time::{Instant, sleep};
+
+use crate::failure::Failure;
+use crate::output::Notes;
+
+pub(super) const DEFAULT_INTERVAL: Duration = Duration::from_secs(3600);
+
+/// A failed backup is repeated after this time, unless the interval is shorter.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How often the age metric is brought up to date.
+const AGE_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Backups {
+    pub(super) store: PathBuf,
+    pub(super) path: PathBuf,
+    pub(super) interval: Duration,
+}
+
+impl Backups {
+    /// Refuses a start that would destroy the store or its backup. Call it before the store is opened.
+    pub(crate) fn check(&self, notes: Notes) -> Result<(), Failure> {
+        let (store, path) = (self.store.display(), self.path.display());
+        if is_same_file(&self.store, &self.path) {
+            return Err(
+                Failure::usage(format!("the backup {path} is the store itself"))
+                    .hint("name another file, preferably on another volume"),
+            );
+        }
+        if self.path.is_dir() {
+            return Err(Failure::usage(format!("the backup {path} is a directory"))
+                .hint("name a file in it"));
+        }
+        if has_data(&self.path) && !has_data(&self.store) {
+            let message = format!(
+                "{store} is missing or empty, and a new store would replace the backup {path}"
+            );
+            return Err(Failure::local("store", message)
+                .hint("copy the backup to the store, or move it away to start without its jobs"));
+        }
+        // The hub is more important than its backup, whose volume may return.
+        if let Err(error) = tempfile::tempfile_in(self.path.with_file_name(".")) {
+            notes.warning(format_args!(
+                "cannot create the backup {path}: {}",
+                error.kind()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Writes a backup at once, so that frequent restarts cannot postpone it, and then at each interval.
+    pub(crate) async fn run(self, store: JobStore, app: AppId) {
+        describe_gauge!(
+            "nacp_hub_backup_age_seconds",
+            "Time since the last successful backup, or since the start if there was none."
+        );
+        describe_gauge!(
+            "nacp_hub_backup_interval_seconds",
+            "The configured time between backups."
+        );
+        gauge!("nacp_hub_backup_interval_seconds", "app" => app.to_string()).set(self.interval);
+        let mut age = Age {
+            gauge: gauge!("nacp_hub_backup_age_seconds", "app" => app.to_string()),
+            since: Instant::now(),
+            before: self.previous_age().unwrap_or_default(),
+        };
+        loop {
+            let started = Instant::now();
+            let pause = match age.during(store.backup(&self.path)).await {
+                Ok(()) => {
+                    (age.since, age.before) = (Instant::now(), Duration::ZERO);
+                    tracing::info!(path = %self.path.display(), took = ?started.elapsed(), "wrote a backup");
+                    self.interval.saturating_sub(started.elapsed())
+                }
+                Err(error) => {
+                    let retry_in = self.interval.min(RETRY_INTERVAL);
+                    tracing::error!(%error, ?retry_in, "the backup failed");
+                    retry_in
+                }
+            };
+            age.during(sleep(pause)).await;
+        }
+    }
+
+    /// Returns the age of an earlier process's backup, so that restarts do not hide failing backups.
+    fn previous_age(&self) -> Option<Duration> {
+        let metadata = fs::metadata(&self.path)
+            .ok()
+            .filter(|file| file.len() > 0)?;
+        metadata.modified().ok()?.elapsed().ok()
+    }
+}
+
+/// The age of the backup, which was `before` at the instant `since`.
+struct Age {
+    gauge: Gauge,
+    since: Instant,
+    before: Duration,
+}
+
+impl Age {
+    /// Keeps the metric current until `future` completes.
+    async fn during<T>(&self, future: impl Future<Output = T>) -> T {
+        tokio::select! {
+            biased;
+            never = self.publish() => match never {},
+            output = future => output,
+        }
+    }
+
+    async fn publish(&self) -> Infallible {
+        loop {
+            self.gauge
+                .set(self.before.saturating_add(self.since.elapsed()));
+            sleep(AGE_INTERVAL).await;
+        }
+    }
+}
+
+fn has_data(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|file| file.len() > 0)
+}
+
+/// Neither file need exist. A backup also refuses the store under any name that this misses.
+fn is_same_file(first: &Path, second: &Path) -> bool {
+    let resolve = |path: &Path| {
+        fs::canonicalize(path).ok().or_else(|| {
+            let directory = fs::canonicalize(path.with_file_name(".")).ok()?;
+            Some(directory.join(path.file_name()?))
+        })
+    };
+    resolve(first).is_some_and(|first| Some(first) == resolve(second))
+}
