@@ -68,6 +68,7 @@ pub(crate) struct Service {
     sockets: Sockets,
     hangup: Hangup,
     monitor: Option<Monitor>,
+    standby_error: watch::Sender<Option<String>>,
 }
 
 impl Service {
@@ -96,11 +97,17 @@ impl Service {
             sockets,
             hangup,
             monitor: None,
+            standby_error: watch::Sender::default(),
         })
     }
 
     pub(crate) const fn config(&self) -> &Config {
         &self.config
+    }
+
+    /// Returns where a hub reports why it cannot use its store, until it is active.
+    pub(crate) fn standby_error(&self) -> watch::Sender<Option<String>> {
+        self.standby_error.clone()
     }
 
     /// Prints the result of `--check`.
@@ -116,7 +123,8 @@ impl Service {
         nats: Option<watch::Receiver<Status>>,
     ) -> Result<(), Failure> {
         if let Some(address) = &self.config.metrics {
-            self.monitor = Some(Monitor::start(address, self.config.name(), nats).await?);
+            let (name, error) = (self.config.name(), self.standby_error.subscribe());
+            self.monitor = Some(Monitor::start(address, name, nats, error).await?);
         }
         Ok(())
     }

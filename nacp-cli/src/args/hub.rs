@@ -64,6 +64,10 @@ pub(crate) struct HubArgs {
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
     pub(crate) backup_every: Option<Duration>,
 
+    /// Take over the store of the hub that had this name
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
+    pub(crate) renamed_from: Option<String>,
+
     /// How long a worker may be unreachable [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) lease: Option<Duration>,

@@ -27,11 +27,8 @@ pub(crate) async fn run(
         return service.report_valid(output);
     }
     service.serve_metrics(None).await?;
-    let builder = service.builder();
-    let start = async {
-        let (builder, file) = store.attach(builder, hub.to_config()).await?;
-        Ok::<_, Failure>((builder.start().await?, file))
-    };
+    let standby_error = service.standby_error();
+    let start = store.start_hub(service.builder(), hub.to_config(), &standby_error);
     let (node, file) = if store.supports_standby() {
         match service.stand_by(start, output, interrupt).await? {
             Some(started) => started?,
@@ -52,7 +49,8 @@ pub(crate) async fn run(
         None => Ok(()),
         // A new process returns as a standby without this one's stale metrics.
         Some(()) => {
-            let message = "this hub has lost its lease on the store";
+            let message =
+                "this hub has lost its lease on the store, or the store has gone back in time";
             let failure = Failure::new(Exit::LinkLost, "store", "fenced", message);
             Err(failure.hint("start it again to make it a standby").into())
         }

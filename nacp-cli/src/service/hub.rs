@@ -28,6 +28,7 @@ pub(crate) struct HubSection {
     backup: Option<PathBuf>,
     #[serde(deserialize_with = "values::duration")]
     backup_every: Option<Duration>,
+    renamed_from: Option<String>,
     pub(super) jobs: BTreeMap<String, JobSection>,
     #[serde(deserialize_with = "values::duration")]
     lease: Option<Duration>,
@@ -88,6 +89,7 @@ impl HubSection {
                 .clone()
                 .or_else(|| Some(folder.join(self.backup?))),
             backup_every: args.backup_every.or(self.backup_every),
+            renamed_from: args.renamed_from.clone().or(self.renamed_from),
             jobs: self.jobs,
             lease: args.lease.or(self.lease),
             retries: args.retries.or(self.retries),
@@ -170,6 +172,7 @@ impl HubSection {
             job.attempt_timeout = section.attempt_timeout.or(self.attempt_timeout);
             config.jobs.push(job);
         }
+        config.renamed_from.clone_from(&self.renamed_from);
         set(&mut config.lease, self.lease);
         set(&mut config.stop_timeout, self.stop_timeout);
         set(&mut config.keep_results, self.keep_results);

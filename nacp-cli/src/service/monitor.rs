@@ -4,6 +4,7 @@ use std::future::ready;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use hyper::StatusCode;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
@@ -30,6 +31,8 @@ pub(super) struct Monitor {
     nats: Option<watch::Receiver<Status>>,
     /// Empty until the service listens.
     node: Arc<OnceLock<NApp>>,
+    /// Why a standby cannot use its store.
+    standby_error: watch::Receiver<Option<String>>,
 }
 
 impl Monitor {
@@ -38,6 +41,7 @@ impl Monitor {
         address: &Address,
         app: AppId,
         nats: Option<watch::Receiver<Status>>,
+        standby_error: watch::Receiver<Option<String>>,
     ) -> Result<Self, Failure> {
         let unbound = |error| {
             Failure::local(
@@ -59,6 +63,7 @@ impl Monitor {
             recorder: recorder.clone(),
             nats,
             node: Arc::default(),
+            standby_error,
         };
         monitor.record_reload(true);
         let served = monitor.clone();
@@ -101,8 +106,9 @@ impl Monitor {
 
     fn metrics(&self, nats: Option<Status>) -> Answer {
         self.set("nacp_active", self.node.get().is_some());
-        if let Some(node) = self.node.get() {
-            node.publish_metrics();
+        match self.node.get() {
+            Some(node) => node.publish_metrics(),
+            None => self.set("nacp_store_failing", self.standby_error.borrow().is_some()),
         }
         if let Some(nats) = nats {
             self.set("nacp_nats_up", nats.is_connected && nats.error.is_none());
@@ -112,11 +118,21 @@ impl Monitor {
         told(CONTENT_TYPE, self.recorder.render())
     }
 
-    /// Once ready, a service stays so: otherwise a NATS outage would take every gateway out of its load balancer.
+    /// Once ready, a gateway stays so: otherwise a NATS outage would take every gateway out of its load balancer.
     fn readiness(&self, nats: Option<Status>) -> Answer {
         let unavailable = |why: &str| refused(StatusCode::SERVICE_UNAVAILABLE, why);
-        if self.node.get().is_none() {
-            return unavailable("standby\n");
+        let Some(node) = self.node.get() else {
+            return match &*self.standby_error.borrow() {
+                Some(error) => {
+                    unavailable(&format!("standby, and the store is failing: {error}\n"))
+                }
+                None => unavailable("standby\n"),
+            };
+        };
+        // An app's own health is known at once.
+        let health = node.health(node.app_id()).now_or_never();
+        if let Some(error) = health.and_then(|health| health.ok()?.store_error) {
+            return unavailable(&format!("the store is failing: {error}\n"));
         }
         match nats.map(|nats| (nats.connections, nats.error)) {
             Some((0, None)) => unavailable("NATS: connecting\n"),

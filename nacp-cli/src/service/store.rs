@@ -1,11 +1,16 @@
 //! Opens a hub's store.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nacp::{Builder, ConnectStoreErrorKind, HubConfig, JobStore, OpenErrorKind, PostgresStore};
+use nacp::{
+    Builder, ConnectStoreErrorKind, HubConfig, HubStorage as _, JobStore, NApp, OpenErrorKind,
+    PostgresStore,
+};
 use serde::Deserialize;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::failure::Failure;
@@ -62,34 +67,55 @@ impl Location {
         }
     }
 
-    /// Makes `builder` a hub on this store, and also returns the store if it is a file. Waits for as long as PostgreSQL is unreachable.
-    pub(crate) async fn attach(
+    /// Starts `builder` as a hub on this store, and also returns the store if it is a file. With PostgreSQL it waits for as long
+    /// as that is unreachable or has another hub, and keeps `standby_error` up to date meanwhile.
+    pub(crate) async fn start_hub(
         &self,
         builder: Builder,
         config: HubConfig,
-    ) -> Result<(Builder, Option<JobStore>), Failure> {
-        Ok(match self {
+        standby_error: &watch::Sender<Option<String>>,
+    ) -> Result<(NApp, Option<JobStore>), Failure> {
+        match self {
             Self::File(path) => {
                 let store = JobStore::open(path).map_err(failure)?;
-                (builder.hub(store.clone(), config), Some(store))
+                let node = builder.hub(store.clone(), config).start().await?;
+                Ok((node, Some(store)))
             }
-            Self::Postgres(url) => (builder.hub(connect(url).await?, config), None),
-        })
+            Self::Postgres(url) => {
+                let store = connect(url, standby_error).await?;
+                tokio::select! {
+                    node = builder.hub(store.clone(), config).start() => Ok((node?, None)),
+                    never = check_repeatedly(&store, standby_error) => match never {},
+                }
+            }
+        }
     }
 }
 
-async fn connect(url: &str) -> Result<PostgresStore, Failure> {
-    let mut logged = String::new();
+async fn connect(
+    url: &str,
+    last_error: &watch::Sender<Option<String>>,
+) -> Result<PostgresStore, Failure> {
     loop {
         match PostgresStore::connect(url).await {
             Err(error) if error.kind == ConnectStoreErrorKind::Unavailable => {
-                if logged != error.to_string() {
+                let text = Some(error.to_string());
+                if last_error.send_replace(text.clone()) != text {
                     tracing::warn!(%error, "waiting for PostgreSQL");
-                    logged = error.to_string();
                 }
             }
             connected => return connected.map_err(failure),
         }
+        sleep(RETRY_INTERVAL).await;
+    }
+}
+
+async fn check_repeatedly(
+    store: &PostgresStore,
+    last_error: &watch::Sender<Option<String>>,
+) -> Infallible {
+    loop {
+        last_error.send_replace(store.check().await.err().map(|error| error.to_string()));
         sleep(RETRY_INTERVAL).await;
     }
 }

@@ -13,6 +13,40 @@ use crate::support::{Folder, OPEN, app};
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn an_idle_hub_and_its_standby_show_that_the_database_is_down() {
+    let (folder, mut server) = (Folder::new(), Server::new().await);
+    folder.write("service.toml", OPEN);
+    let url = server.url();
+    let start = || {
+        let mut command = folder.command("hub service.toml --job train");
+        folder.spawn(command.env("NACP_HUB_STORE", &url))
+    };
+    let mut active = start();
+    active.started = active.event();
+    let standby = start();
+    let hubs = [
+        (&active, "the store is failing: "),
+        (&standby, "standby, and the store is failing: "),
+    ];
+    server.stop();
+    for (hub, reason) in hubs {
+        hub.wait_for_metric("nacp_store_failing{app=\"hub\"} 1")
+            .await;
+        let (status, text) = hub.get("/ready");
+        assert!(status == 503 && text.starts_with(reason), "{status} {text}");
+    }
+    // So does a hub that starts during the outage.
+    drop((active, standby));
+    let hub = start();
+    hub.wait_for_metric("nacp_store_failing{app=\"hub\"} 1")
+        .await;
+    server.start().await;
+    hub.wait_for_metric("nacp_active{app=\"hub\"} 1").await;
+    assert_eq!(hub.get("/ready"), (200, "ready\n".to_owned()));
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_standby_listens_only_after_a_takeover_and_the_fenced_hub_exits() {
     let (folder, mut server) = (Folder::new(), Server::new().await);
     folder.write("service.toml", OPEN);

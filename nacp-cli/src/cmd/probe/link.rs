@@ -178,7 +178,7 @@ pub(super) async fn health(probe: Context<'_>, peer: &AppId) -> Result<(), Failu
     error.map_or(Ok(()), |error| {
         let message = format!("{peer} cannot write its job store: {}", escaped(error));
         Err(Failure::new(Exit::SaidNo, "health", "unhealthy", message)
-            .hint("check its disk; it refuses new keyed jobs until a write succeeds"))
+            .hint("check its disk or database; it refuses new keyed jobs until a write succeeds"))
     })
 }
 
