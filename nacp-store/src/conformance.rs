@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use thiserror::Error;
 
-use crate::storage::{Change, HubStorage, JobStorage, StorageError};
+use crate::storage::{Change, HubStorage, JobStorage, StorageError, WriteError};
 
 /// A rule that an implementation broke.
 #[derive(Debug, Error)]
@@ -98,6 +98,118 @@ pub async fn check_reads(storage: &impl HubStorage) -> Result<(), Violation> {
         }
     }
     Ok(())
+}
+
+/// Checks that a handle is fenced when its storage goes back in time, instead of serving the older contents.
+///
+/// This applies to a storage that can change under an open handle, such as a database that is restored or fails over to a
+/// lagging replica. `open` must open the same, initially empty, storage each time. `back_up` must copy it, and `restore` must
+/// put the last copy back and complete once the storage is reachable.
+///
+/// The last rule waits for [`HubStorage::fenced`], so run the check with a timeout.
+///
+/// # Errors
+///
+/// Returns the first violation.
+pub async fn check_rewind<S: HubStorage>(
+    mut open: impl AsyncFnMut() -> Result<S, StorageError>,
+    mut back_up: impl AsyncFnMut(),
+    mut restore: impl AsyncFnMut(),
+) -> Result<(), Violation> {
+    let mut model = Model::default();
+    let reloads = violates("a new handle finds what was restored");
+    for (rule, lost, operation) in rewinds() {
+        let storage = open().await.map_err(&reloads)?;
+        storage.acquire().await.map_err(&reloads)?;
+        model.compare(&storage).await.map_err(&reloads)?;
+        let kept = model.write(&storage, vec![put(b"a", b"1"), put(b"b", b"1")]);
+        kept.await.map_err(violates("written entries are loaded"))?;
+        back_up().await;
+        for batch in lost {
+            let written = storage.write(batch).await;
+            written.map_err(violates("a backup does not disturb writes"))?;
+        }
+        restore().await;
+        operation
+            .expect_fenced(&storage)
+            .await
+            .map_err(violates(rule))?;
+    }
+    let storage = open().await.map_err(&reloads)?;
+    storage.acquire().await.map_err(&reloads)?;
+    model.compare(&storage).await.map_err(reloads)
+}
+
+/// Returns each rule with the batches that are lost, and the operation that has to notice.
+fn rewinds() -> [(&'static str, Vec<Vec<Change>>, Operation); 5] {
+    [
+        (
+            "`get` is fenced after a rewind",
+            vec![vec![put(b"c", b"1")]],
+            Operation::Get,
+        ),
+        (
+            "`scan` is fenced after a rewind",
+            vec![vec![delete(b"b")]],
+            Operation::Scan,
+        ),
+        (
+            "`load` is fenced after a rewind",
+            vec![vec![put(b"b", b"2"), put(b"c", b"1")], vec![delete(b"c")]],
+            Operation::Load,
+        ),
+        (
+            "`write` is fenced after a rewind",
+            // The last batch alone leaves no trace in the contents.
+            vec![vec![put(b"b", b"2")], vec![put(b"a", b"1")]],
+            Operation::Write,
+        ),
+        (
+            "an idle handle is fenced after a rewind",
+            vec![vec![put(b"a", b"2")]],
+            Operation::Idle,
+        ),
+    ]
+}
+
+#[derive(Clone, Copy)]
+enum Operation {
+    Get,
+    Scan,
+    Load,
+    Write,
+    Idle,
+}
+
+impl Operation {
+    async fn expect_fenced(self, storage: &impl HubStorage) -> Result<(), StorageError> {
+        let is_fenced = |error: &StorageError| error.downcast_ref() == Some(&WriteError::Fenced);
+        let mut error = self.fail(storage).await?;
+        // The first call may only find that its connection is broken.
+        if !is_fenced(&error) {
+            error = self.fail(storage).await?;
+        }
+        if is_fenced(&error) {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    }
+
+    /// Returns the operation's error.
+    async fn fail(self, storage: &impl HubStorage) -> Result<StorageError, &'static str> {
+        let error = match self {
+            Self::Get => storage.get(vec![b"a".to_vec()]).await.err(),
+            Self::Scan => storage.scan(b"a".to_vec()..b"b".to_vec(), 1).await.err(),
+            Self::Load => storage.load().await.err(),
+            Self::Write => storage.write(vec![put(b"d", b"1")]).await.err(),
+            Self::Idle => {
+                storage.fenced().await;
+                storage.write(vec![put(b"d", b"1")]).await.err()
+            }
+        };
+        error.ok_or("the call succeeded")
+    }
 }
 
 const SCANS: [(&str, Range<&[u8]>, usize); 7] = [

@@ -1,16 +1,24 @@
 //! The PostgreSQL backend.
 //!
-//! The [`lease`] only decides when a standby takes over. Safety rests on the epoch, which every read and write checks in the
-//! same statement.
+//! The [`lease`] only decides when a standby takes over. Safety rests on the [`position`], which every read and write checks in
+//! the same statement.
 
+mod addresses;
 mod connect;
 mod error;
+mod health;
 mod lease;
+mod parameter;
 mod passfile;
+mod pooler;
+mod position;
 mod reader;
 mod schema;
 mod session;
 mod settings;
+mod slot;
+mod state;
+mod task;
 mod tls;
 mod writer;
 
@@ -19,13 +27,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use tokio::sync::{Mutex, OnceCell, watch};
+use tokio::sync::{Mutex, OnceCell};
 
 use self::error::Fault;
 pub use self::error::{ConnectStoreError, ConnectStoreErrorKind};
 use self::lease::Lease;
 use self::reader::Reader;
 use self::settings::Settings;
+use self::state::State;
 use self::writer::Writer;
 use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
 
@@ -33,7 +42,8 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError, Writ
 ///
 /// The first read or write waits for [`acquire`](HubStorage::acquire). The store stays acquired until the last clone is dropped,
 /// the process exits, or the lease expires and a standby takes over. From then on, reads and writes fail with
-/// [`WriteError::Fenced`]; connect again to become a standby.
+/// [`WriteError::Fenced`]; connect again to become a standby. The same happens if the database loses a write that it confirmed,
+/// as after a restore or the promotion of a lagging replica.
 ///
 /// A batch of up to 16 MiB costs one round trip; a larger one takes several statements in one transaction.
 ///
@@ -48,9 +58,8 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError, Writ
 pub struct PostgresStore(Arc<Shared>);
 
 struct Shared {
-    settings: Arc<Settings>,
+    state: Arc<State>,
     lease: OnceCell<Lease>,
-    is_fenced: watch::Sender<bool>,
     reader: Mutex<Reader>,
     writer: Mutex<Writer>,
 }
@@ -68,9 +77,8 @@ impl PostgresStore {
         let prepared = schema::prepare(&settings).await;
         prepared.map_err(|fault| ConnectStoreError::new(&settings, &fault))?;
         Ok(Self(Arc::new(Shared {
-            settings: Arc::new(settings),
+            state: Arc::new(State::new(settings)),
             lease: OnceCell::new(),
-            is_fenced: watch::Sender::new(false),
             reader: Mutex::default(),
             writer: Mutex::default(),
         })))
@@ -85,10 +93,15 @@ impl PostgresStore {
         parse(url).map(drop)
     }
 
-    /// Returns this handle's epoch, once it has acquired the store.
-    async fn epoch(&self) -> Result<i64, StorageError> {
-        let acquire = || Lease::acquire(&self.0.settings, &self.0.is_fenced);
-        Ok(self.run(self.0.lease.get_or_try_init(acquire)).await?.epoch)
+    /// Makes the checks of [`connect`](Self::connect), but changes nothing. Missing tables pass if the role may create them.
+    ///
+    /// # Errors
+    ///
+    /// As for [`connect`](Self::connect).
+    pub async fn check_database(url: &str) -> Result<(), ConnectStoreError> {
+        let settings = parse(url)?;
+        let inspected = schema::inspect(&settings).await;
+        inspected.map_err(|fault| ConnectStoreError::new(&settings, &fault))
     }
 
     /// Runs `operation` until it completes or this handle is fenced.
@@ -102,13 +115,14 @@ impl PostgresStore {
             result = operation => result,
         };
         result.map_err(|fault| {
-            let Fault::Write(error) = fault else {
-                return format!("{}: {fault}", self.0.settings).into();
-            };
-            if error == WriteError::Fenced {
-                self.0.is_fenced.send_replace(true);
+            if fault.is_fencing() {
+                self.0.state.fence(&fault);
+                WriteError::Fenced.into()
+            } else if let Fault::Write(error) = fault {
+                error.into()
+            } else {
+                format!("{self}: {fault}").into()
             }
-            error.into()
         })
     }
 }
@@ -121,53 +135,53 @@ fn parse(url: &str) -> Result<Settings, ConnectStoreError> {
 #[async_trait]
 impl JobStorage for PostgresStore {
     async fn load(&self) -> Result<Entries, StorageError> {
-        let epoch = self.epoch().await?;
+        self.acquire().await?;
         let mut reader = self.0.reader.lock().await;
-        self.run(reader.load(&self.0.settings, epoch)).await
+        self.run(reader.load(&self.0.state)).await
     }
 
     async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError> {
-        let epoch = self.epoch().await?;
+        self.acquire().await?;
         let mut writer = self.0.writer.lock().await;
-        self.run(writer.write(&self.0.settings, epoch, &changes))
-            .await
+        self.run(writer.write(&self.0.state, &changes)).await
     }
 }
 
 #[async_trait]
 impl HubStorage for PostgresStore {
     async fn acquire(&self) -> Result<(), StorageError> {
-        self.epoch().await.map(drop)
+        let acquire = || Lease::acquire(&self.0.state);
+        self.run(self.0.lease.get_or_try_init(acquire))
+            .await
+            .map(drop)
     }
 
     async fn fenced(&self) {
-        // This cannot fail, because `self` holds the sender.
-        let _ = self
-            .0
-            .is_fenced
-            .subscribe()
-            .wait_for(|is_fenced| *is_fenced)
-            .await;
+        self.0.state.fenced().await;
+    }
+
+    /// Answers within one lease. Fails if no host is reachable and accepts writes, or if the tables are missing.
+    async fn check(&self) -> Result<(), StorageError> {
+        self.run(health::check(&self.0.state)).await
     }
 
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-        let epoch = self.epoch().await?;
+        self.acquire().await?;
         let mut reader = self.0.reader.lock().await;
-        self.run(reader.get(&self.0.settings, epoch, &keys)).await
+        self.run(reader.get(&self.0.state, &keys)).await
     }
 
     async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {
-        let epoch = self.epoch().await?;
+        self.acquire().await?;
         let mut reader = self.0.reader.lock().await;
-        self.run(reader.scan(&self.0.settings, epoch, range, limit))
-            .await
+        self.run(reader.scan(&self.0.state, range, limit)).await
     }
 }
 
 /// Shows the hosts and the database, without credentials.
 impl fmt::Display for PostgresStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.settings.fmt(f)
+        self.0.state.settings.fmt(f)
     }
 }
 

@@ -55,8 +55,8 @@ pub trait HubStorage: JobStorage {
         Ok(())
     }
 
-    /// Completes once another hub has taken over, or must be assumed to have, even if this handle is idle. Writes then fail
-    /// with [`WriteError::Fenced`].
+    /// Completes once another hub has taken over, or must be assumed to have, or the storage has lost a write that it
+    /// confirmed, even if this handle is idle. Reads and writes then fail with [`WriteError::Fenced`].
     ///
     /// The default never completes. Implementations must be cancel safe.
     async fn fenced(&self) {
@@ -94,7 +94,8 @@ pub trait HubStorage: JobStorage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum WriteError {
-    /// Another writer has taken over the storage. Retrying cannot succeed. The batch may have been committed before the takeover.
+    /// Another writer has taken over the storage, or it went back in time. Retrying cannot succeed. The batch may have been
+    /// committed before the takeover.
     #[error("another hub has taken over the store")]
     Fenced,
     /// The batch may or may not be committed, because the reply was lost. It cannot take effect after a later write.

@@ -105,6 +105,15 @@ async fn the_conformance_suite_names_the_broken_rule() {
 }
 
 #[tokio::test]
+async fn the_conformance_suite_finds_an_unnoticed_rewind() {
+    let (_directory, path) = scratch();
+    let store = JobStore::open(path).unwrap();
+    let undo = async || store.write(vec![(b"c".to_vec(), None)]).await.unwrap();
+    let checked = conformance::check_rewind(async || Ok(store.clone()), async || {}, undo).await;
+    assert_eq!(checked.unwrap_err().rule, "`get` is fenced after a rewind");
+}
+
+#[tokio::test]
 async fn a_truncated_file_is_damaged() {
     let (_directory, path) = scratch();
     let whole = fill(&path).await;

@@ -1,9 +1,10 @@
 //! Checkpointing jobs on real processes, while workers are killed for good, frozen and drained, hubs are killed, frozen and
-//! drained, and PostgreSQL restarts. One more worker fails every job, and another has a slow link.
+//! drained, and PostgreSQL restarts, switches over and fails over. One more worker fails every job, and another has a slow link.
 //!
 //! By default each fault happens once, with short leases. `NACP_CHAOS` asks for a full run: at least 1,000 jobs over that many
 //! seconds. `NACP_SEED` fixes the sequence of faults, though not their timing. A failed run leaves `history.log` behind.
 
+mod database;
 mod history;
 mod oracle;
 #[path = "../jobs/chaos/process.rs"]
@@ -28,11 +29,11 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, interval, sleep};
 
+use self::database::Database;
 use self::history::Trail;
 use self::oracle::Oracle;
 use self::recorder::History;
 use self::roles::Pace;
-use self::server::Server;
 use self::supervisor::{Fault, Supervisor};
 use crate::cluster::{Outcome, secs, within};
 
@@ -44,13 +45,17 @@ async fn the_invariants_hold_on_redb() -> Outcome {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn the_invariants_hold_on_postgres() -> Outcome {
-    run(Some(Server::new().await)).await
+    run(Some(Database::new().await)).await
 }
 
 #[expect(clippy::print_stdout, reason = "the counts are the report of a run")]
-async fn run(server: Option<Server>) -> Outcome {
+async fn run(database: Option<Database>) -> Outcome {
     let seed = std::env::var("NACP_SEED").map_or(Ok(getrandom::u64()?), |seed| seed.parse())?;
-    let backend = if server.is_some() { "postgres" } else { "redb" };
+    let backend = if database.is_some() {
+        "postgres"
+    } else {
+        "redb"
+    };
     let folder = std::env::temp_dir().join(format!("nacp-hub-chaos-{:x}", getrandom::u32()?));
     fs::create_dir(&folder)?;
     println!("{backend}: NACP_SEED={seed}, in {}", folder.display());
@@ -62,7 +67,7 @@ async fn run(server: Option<Server>) -> Outcome {
     });
 
     let pace = Pace::from_environment();
-    let mut supervisor = Supervisor::start(folder.clone(), writer, history.clone(), server).await;
+    let mut supervisor = Supervisor::start(folder.clone(), writer, history.clone(), database).await;
     let caller = roles::connect(roles::builder("caller"), &folder).await;
     let mut jobs = Vec::new();
     let mut ticks = interval(pace.submission);

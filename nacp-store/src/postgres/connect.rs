@@ -2,44 +2,24 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
-use std::time::Duration;
 
 use tokio::net::lookup_host;
-use tokio::task::AbortHandle;
 use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{CancelToken, Client, Config};
+use tokio_postgres::{Client, Config};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::error::ConnectStoreErrorKind::{Refused, Unavailable};
 use super::error::Fault;
 use super::passfile::{self, Lookup};
 use super::settings::{Host, Settings};
+use super::task::Task;
 
 /// A connection to a server that accepted writes when it was opened.
 pub(super) struct Connection {
     pub(super) client: Client,
-    /// Drives the connection. Abort it to close the connection without waiting for outstanding responses.
-    pub(super) task: AbortHandle,
-    #[expect(dead_code, reason = "sessions do not cancel their queries yet")]
-    pub(super) canceller: Canceller,
-}
-
-/// Cancels the running query of one connection, at the address and with the TLS settings of that connection.
-#[derive(Clone)]
-pub(super) struct Canceller {
-    token: CancelToken,
-    tls: MakeRustlsConnect,
-    timeout: Duration,
-}
-
-impl Canceller {
-    /// Sends the request, within the connection timeout. The server does not report whether it had an effect.
-    #[expect(dead_code, reason = "sessions do not cancel their queries yet")]
-    pub(super) async fn cancel(self) -> Result<(), Fault> {
-        Ok(timeout(self.timeout, self.token.cancel_query(self.tls)).await??)
-    }
+    pub(super) task: Task,
 }
 
 /// Tries the hosts in order, and skips those that are read-only. Each address has its own timeout and its own error.
@@ -175,12 +155,7 @@ async fn attempt(
         return Err(Fault::OldServer);
     }
     Ok(Connection {
-        task: tokio::spawn(connection).abort_handle(),
-        canceller: Canceller {
-            token: client.cancel_token(),
-            tls: tls.clone(),
-            timeout: limit,
-        },
+        task: Task::spawn(connection),
         client,
     })
 }

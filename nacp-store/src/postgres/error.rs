@@ -3,7 +3,7 @@ use std::{fmt, io};
 
 use thiserror::Error;
 use tokio::time::error::Elapsed;
-use tokio_postgres::error::{DbError, Severity};
+use tokio_postgres::error::{DbError, Severity, SqlState};
 
 use crate::storage::WriteError;
 
@@ -25,7 +25,8 @@ pub enum ConnectStoreErrorKind {
     InvalidSettings,
     /// The server is unreachable, starting, overloaded or read-only. Retrying may help.
     Unavailable,
-    /// Authentication or certificate verification failed, or the database or a privilege is missing.
+    /// Authentication or certificate verification failed, the database or a privilege is missing, or the
+    /// server is a transaction pooler.
     Refused,
     /// The server is too old, or a later release created the tables.
     UnsupportedVersion,
@@ -58,6 +59,22 @@ pub(super) enum Fault {
     /// No host could be used. The message has each one's cause.
     #[error("{1}")]
     Hosts(ConnectStoreErrorKind, String),
+    #[error("the tables are missing, and the role has no schema in which it may create them")]
+    CannotCreate,
+    #[error(
+        "the server is a transaction pooler: connect directly, or through a pool in session mode"
+    )]
+    Pooler,
+    #[error("the server is read-only")]
+    ReadOnly,
+    #[error("the connection was lost")]
+    Retired,
+    #[error("the wait for a synchronous replica was cancelled")]
+    Unreplicated,
+    #[error(
+        "the store went back in time, as after a restore or the promotion of a lagging replica; the hub must load it again"
+    )]
+    Rewound,
     #[error(transparent)]
     Write(#[from] WriteError),
 }
@@ -87,8 +104,15 @@ impl Fault {
             Self::Settings(_) => ConnectStoreErrorKind::InvalidSettings,
             Self::OldServer | Self::Version(_) => ConnectStoreErrorKind::UnsupportedVersion,
             Self::Driver(error) if is_transient(error) => ConnectStoreErrorKind::Unavailable,
-            Self::Timeout(_) | Self::Write(_) => ConnectStoreErrorKind::Unavailable,
-            Self::Driver(_) | Self::Damaged => ConnectStoreErrorKind::Refused,
+            Self::Timeout(_)
+            | Self::Write(_)
+            | Self::ReadOnly
+            | Self::Retired
+            | Self::Rewound
+            | Self::Unreplicated => ConnectStoreErrorKind::Unavailable,
+            Self::Driver(_) | Self::Damaged | Self::CannotCreate | Self::Pooler => {
+                ConnectStoreErrorKind::Refused
+            }
             Self::Hosts(kind, _) => *kind,
         }
     }
@@ -97,6 +121,15 @@ impl Fault {
     pub(super) fn is_rollback(&self) -> bool {
         matches!(self, Self::Driver(error)
             if error.as_db_error().and_then(DbError::parsed_severity) == Some(Severity::Error))
+    }
+
+    pub(super) fn is_lock_timeout(&self) -> bool {
+        matches!(self, Self::Driver(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE))
+    }
+
+    /// Returns whether the handle must stop using the store.
+    pub(super) const fn is_fencing(&self) -> bool {
+        matches!(self, Self::Write(WriteError::Fenced) | Self::Rewound)
     }
 }
 
@@ -116,7 +149,8 @@ pub(super) fn describe(error: &tokio_postgres::Error) -> String {
 fn is_transient(error: &tokio_postgres::Error) -> bool {
     if let Some(state) = error.code() {
         // Connection exception, insufficient resources, operator intervention.
-        return matches!(state.code().get(..2), Some("08" | "53" | "57"));
+        return matches!(state.code().get(..2), Some("08" | "53" | "57"))
+            || *state == SqlState::LOCK_NOT_AVAILABLE;
     }
     // rustls reports a rejected certificate as invalid data.
     let source = error

@@ -3,79 +3,106 @@ use std::ops::Range;
 use tokio_postgres::Row;
 
 use super::error::Fault;
-use super::session::{Parameters, Session};
-use super::settings::Settings;
-use crate::storage::{Entries, WriteError};
+use super::parameter::Parameter;
+use super::position::has_reached;
+use super::session::Session;
+use super::slot::Slot;
+use super::state::State;
+use crate::storage::Entries;
 
-// Each statement returns no rows only if the epoch has changed. A fenced hub must not read what its successor wrote.
-const LOAD: &str = "SELECT key, value FROM nacp_meta LEFT JOIN nacp_entries ON true WHERE singleton AND epoch = $1";
-const GET: &str = "
-    SELECT (SELECT value FROM nacp_entries WHERE key = wanted)
-    FROM unnest($2::bytea[]) WITH ORDINALITY AS keys (wanted, place)
-    WHERE EXISTS (SELECT FROM nacp_meta WHERE singleton AND epoch = $1) ORDER BY place";
-const SCAN: &str = "
-    SELECT key, value FROM nacp_meta
-    LEFT JOIN (SELECT * FROM nacp_entries WHERE key >= $2 AND key < $3 ORDER BY key LIMIT $4) AS page ON true
-    WHERE singleton AND epoch = $1 ORDER BY key";
+// Each statement returns no rows only if `has_reached` is false. A hub must neither read what its successor wrote, nor miss
+// what it wrote itself.
+const LOAD: &str = concat!(
+    "SELECT key, value FROM nacp_meta AS meta LEFT JOIN nacp_entries ON true WHERE ",
+    has_reached!()
+);
+const GET: &str = concat!(
+    "SELECT (SELECT value FROM nacp_entries WHERE key = wanted)
+    FROM unnest($7::bytea[]) WITH ORDINALITY AS keys (wanted, place)
+    WHERE EXISTS (SELECT FROM nacp_meta AS meta WHERE ",
+    has_reached!(),
+    ") ORDER BY place"
+);
+const SCAN: &str = concat!(
+    "SELECT key, value FROM nacp_meta AS meta
+    LEFT JOIN (SELECT * FROM nacp_entries WHERE key >= $7 AND key < $8 ORDER BY key LIMIT $9) AS page ON true
+    WHERE ",
+    has_reached!(),
+    " ORDER BY key"
+);
 
 /// Reads on a connection of its own, so that reads do not wait for commits.
 #[derive(Default)]
 pub(super) struct Reader {
-    session: Option<Session>,
+    slot: Slot,
 }
 
 impl Reader {
-    pub(super) async fn load(&mut self, settings: &Settings, epoch: i64) -> Result<Entries, Fault> {
-        entries(self.query(settings, LOAD, &[&epoch]).await?)
+    pub(super) async fn load(&mut self, state: &State) -> Result<Entries, Fault> {
+        entries(self.query(state, LOAD, &[]).await?)
     }
 
     pub(super) async fn get(
         &mut self,
-        settings: &Settings,
-        epoch: i64,
+        state: &State,
         keys: &[Vec<u8>],
     ) -> Result<Vec<Option<Vec<u8>>>, Fault> {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let rows = self.query(settings, GET, &[&epoch, &keys]).await?;
+        let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
+        let rows = self.query(state, GET, &[Parameter::Array(&keys)]).await?;
         rows.into_iter().map(|row| Ok(row.try_get(0)?)).collect()
     }
 
     pub(super) async fn scan(
         &mut self,
-        settings: &Settings,
-        epoch: i64,
+        state: &State,
         range: Range<Vec<u8>>,
         limit: usize,
     ) -> Result<Entries, Fault> {
-        let limit = i64::try_from(limit).unwrap_or(i64::MAX);
-        entries(
-            self.query(settings, SCAN, &[&epoch, &range.start, &range.end, &limit])
-                .await?,
-        )
+        let parameters = [
+            Parameter::Bytes(Some(&range.start)),
+            Parameter::Bytes(Some(&range.end)),
+            Parameter::Integer(i64::try_from(limit).unwrap_or(i64::MAX)),
+        ];
+        entries(self.query(state, SCAN, &parameters).await?)
     }
 
     async fn query(
         &mut self,
-        settings: &Settings,
+        state: &State,
         sql: &'static str,
-        parameters: Parameters<'_>,
+        parameters: &[Parameter<'_>],
     ) -> Result<Vec<Row>, Fault> {
-        let (rows, session) = if let Some(mut session) = self.session.take()
-            && let Ok(rows) = session.query(sql, parameters).await
+        // Only the failure of a new session counts. An old one may lead to a former primary, which misses the latest writes.
+        let (rows, session) = if let Some(session) = self.slot.take(state)
+            && let Ok(rows) = state
+                .until_retired(session.opened_at, read(state, &session, sql, parameters))
+                .await
         {
             (rows, session)
         } else {
-            let mut session = Session::open(settings).await?;
-            (session.query(sql, parameters).await?, session)
+            let session = self.slot.open(state).await?;
+            (read(state, &session, sql, parameters).await?, session)
         };
-        if rows.is_empty() {
-            return Err(WriteError::Fenced.into());
-        }
-        self.session = Some(session);
+        self.slot.put_back(session);
         Ok(rows)
     }
+}
+
+async fn read(
+    state: &State,
+    session: &Session,
+    sql: &'static str,
+    parameters: &[Parameter<'_>],
+) -> Result<Vec<Row>, Fault> {
+    let position = state.positions.current();
+    let rows = session.query(sql, &position.parameters(parameters)).await?;
+    if rows.is_empty() {
+        return Err(position.explain_miss(session).await);
+    }
+    Ok(rows)
 }
 
 fn entries(rows: Vec<Row>) -> Result<Entries, Fault> {

@@ -1,130 +1,177 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::addresses::Addresses;
 use super::error::Fault;
-use super::session::{Parameters, Session};
-use super::settings::Settings;
+use super::parameter::Parameter;
+use super::position::{Position, Witness, has_reached};
+use super::session::{Session, commit_durably};
+use super::slot::Slot;
+use super::state::State;
 use crate::storage::{Change, WriteError};
 
 /// A larger batch takes several statements in one transaction, because a message cannot exceed 1 GiB.
 const CHUNK_BYTES: usize = 16 << 20;
 
-/// Applies a chunk and returns one row, or does nothing and returns none.
+/// Applies a chunk and returns its transaction and the new [`Addresses`], or does nothing and returns no row.
 ///
-/// The lock on the row of `nacp_meta` orders the write against takeovers and other writes. The upper bound on `sequence` rejects
-/// a write that a later one has overtaken. The lower bound detects a database that has lost confirmed writes, as in a failover
-/// to an asynchronous replica: the hub's memory no longer matches it.
-const WRITE: &str = "
-    WITH fence AS (
-        UPDATE nacp_meta SET sequence = $3
-        WHERE singleton AND epoch = $1 AND sequence >= $2 AND sequence < $3 RETURNING 1
+/// The lock on the row of `nacp_meta` orders the write against takeovers and other writes, and creates no new version of the
+/// row. The upper bound on `sequence` rejects a write that a later session has overtaken.
+const WRITE: &str = concat!(
+    "WITH fence AS (
+        SELECT FROM nacp_meta AS meta WHERE ",
+    has_reached!(),
+    " AND meta.sequence < $7 FOR UPDATE
+    ), stamped AS (
+        UPDATE nacp_meta SET sequence = $7 WHERE $8 AND singleton AND EXISTS (TABLE fence)
     ), deleted AS (
-        DELETE FROM nacp_entries WHERE key = ANY($4) AND EXISTS (TABLE fence)
-    ), written AS (
-        INSERT INTO nacp_entries SELECT * FROM unnest($5::bytea[], $6::bytea[]) WHERE EXISTS (TABLE fence)
-        ON CONFLICT (key) DO UPDATE SET value = excluded.value
+        DELETE FROM nacp_entries WHERE key = ANY($9) AND EXISTS (TABLE fence)
+    ), changes AS (
+        SELECT * FROM unnest($10::bytea[], $11::bytea[], $12::text[]::tid[]) AS change (key, value, address)
+        WHERE EXISTS (TABLE fence)
+    ), by_address AS (
+        UPDATE nacp_entries AS entry SET value = changes.value FROM changes
+        WHERE entry.ctid = changes.address AND (entry.key = changes.key) IS TRUE RETURNING entry.key, entry.ctid AS address
+    ), by_key AS (
+        INSERT INTO nacp_entries SELECT key, value FROM changes WHERE key NOT IN (SELECT key FROM by_address)
+        ON CONFLICT (key) DO UPDATE SET value = excluded.value RETURNING key, ctid AS address
     )
-    TABLE fence";
+    SELECT pg_current_xact_id()::text::bigint,
+        ARRAY(SELECT address::text FROM (TABLE by_address UNION ALL TABLE by_key) AS written ORDER BY key), ",
+    commit_durably!(),
+    " FROM fence"
+);
 
 /// Writes batches on a connection of its own.
 #[derive(Default)]
 pub(super) struct Writer {
-    session: Option<Session>,
-    /// The sequence number of the last write that was sent.
+    slot: Slot,
+    addresses: Addresses,
+    /// The sequence number of the last chunk that was sent.
     sent: i64,
-    /// The sequence number of the last write that is known to be committed.
-    confirmed: i64,
 }
 
 impl Writer {
-    pub(super) async fn write(
-        &mut self,
-        settings: &Settings,
-        epoch: i64,
-        changes: &[Change],
-    ) -> Result<(), Fault> {
+    pub(super) async fn write(&mut self, state: &State, changes: &[Change]) -> Result<(), Fault> {
         let batch = split(changes);
-        let session = self.take_session(settings, epoch).await?;
-        match self.send(settings, session, epoch, &batch).await {
-            Err(fault) if !fault.is_rollback() && !matches!(fault, Fault::Write(_)) => {
-                tracing::debug!(store = %settings, error = %fault, "repeating an unconfirmed write");
+        let session = match self.slot.take(state) {
+            Some(session) => session,
+            None => self.open(state).await?,
+        };
+        let sent = state.until_retired(session.opened_at, self.send(state, session, &batch));
+        match sent.await {
+            Err(fault) if !fault.is_rollback() && !fault.is_fencing() => {
+                tracing::debug!(store = %state.settings, error = %fault, "repeating an unconfirmed write");
             }
             result => return result,
         }
         // A batch is idempotent, so repeating it is correct whether or not it was committed.
         let repeat = async {
-            let session = self.take_session(settings, epoch).await?;
-            self.send(settings, session, epoch, &batch).await
+            let session = self.open(state).await?;
+            self.send(state, session, &batch).await
         };
         repeat.await.map_err(|fault| {
-            if matches!(fault, Fault::Write(_)) {
+            if fault.is_fencing() {
                 return fault;
             }
-            tracing::warn!(store = %settings, error = %fault, "cannot repeat an unconfirmed write");
+            tracing::warn!(store = %state.settings, error = %fault, "cannot repeat an unconfirmed write");
             WriteError::OutcomeUnknown.into()
         })
     }
 
-    async fn take_session(&mut self, settings: &Settings, epoch: i64) -> Result<Session, Fault> {
-        if let Some(session) = self.session.take().filter(Session::is_open) {
-            return Ok(session);
-        }
-        let session = Session::open(settings).await?;
-        if self.sent > self.confirmed {
-            terminate_stalled_writes(&session, epoch).await?;
-        }
+    /// Opens a session and stamps, after which no write of an earlier session can take effect.
+    ///
+    /// The stamp is a statement of its own. One that has waited for an earlier write does not see the rows that it inserted,
+    /// and could not delete them.
+    async fn open(&mut self, state: &State) -> Result<Session, Fault> {
+        let mut session = self.slot.open(state).await?;
+        self.commit(state, &mut session, &[Chunk::default()])
+            .await?;
         Ok(session)
     }
 
     async fn send(
         &mut self,
-        settings: &Settings,
+        state: &State,
         mut session: Session,
-        epoch: i64,
         batch: &[Chunk<'_>],
     ) -> Result<(), Fault> {
+        self.commit(state, &mut session, batch).await?;
+        self.slot.put_back(session);
+        Ok(())
+    }
+
+    async fn commit(
+        &mut self,
+        state: &State,
+        session: &mut Session,
+        batch: &[Chunk<'_>],
+    ) -> Result<(), Fault> {
+        let position = state.positions.current();
+        let witness = match batch {
+            [chunk] if !state.positions.has_witness_in(&chunk.deleted) => {
+                chunk.keys.first().copied()
+            }
+            _ => None,
+        };
         let is_split = batch.len() > 1;
         if is_split {
             session.execute("BEGIN").await?;
         }
+        let mut transaction = 0;
         for chunk in batch {
-            self.sent += 1;
-            session.timeout = settings.response_timeout() + chunk.allowance();
-            let parameters: Parameters<'_> = &[
-                &epoch,
-                &self.confirmed,
-                &self.sent,
-                &chunk.deleted,
-                &chunk.keys,
-                &chunk.values,
-            ];
-            if session.query(WRITE, parameters).await?.is_empty() {
-                return Err(WriteError::Fenced.into());
-            }
+            session.timeout = state.settings.response_timeout() + chunk.allowance();
+            transaction = self.apply(session, &position, chunk, witness).await?;
         }
         if is_split {
             session.execute("COMMIT").await?;
         }
-        self.confirmed = self.sent;
-        self.session = Some(session);
+        let next = match witness {
+            Some(key) => position.witnessed(Witness {
+                key: key.to_vec(),
+                transaction,
+                address: self.addresses.get(key).map(str::to_owned),
+            }),
+            None => position.stamped(self.sent, transaction),
+        };
+        drop(position);
+        state.positions.advance(next);
         Ok(())
+    }
+
+    /// Returns the transaction. Stamps unless the batch has a witness.
+    async fn apply(
+        &mut self,
+        session: &Session,
+        position: &Position,
+        chunk: &Chunk<'_>,
+        witness: Option<&[u8]>,
+    ) -> Result<i64, Fault> {
+        self.sent += 1;
+        let addresses: Vec<_> = chunk
+            .keys
+            .iter()
+            .map(|key| self.addresses.get(key))
+            .collect();
+        let parameters = position.parameters(&[
+            Parameter::Integer(self.sent),
+            Parameter::Flag(witness.is_none()),
+            Parameter::Array(&chunk.deleted),
+            Parameter::Array(&chunk.keys),
+            Parameter::Array(&chunk.values),
+            Parameter::Addresses(&addresses),
+        ]);
+        let Some(row) = session.query(WRITE, &parameters).await?.pop() else {
+            return Err(position.explain_miss(session).await);
+        };
+        for (key, address) in chunk.keys.iter().zip(row.try_get::<_, Vec<String>>(1)?) {
+            self.addresses.insert(key, address);
+        }
+        Ok(row.try_get(0)?)
     }
 }
 
-/// Ends the sessions that are in the middle of a write, provided that `epoch` is current.
-///
-/// A client that stalls between a statement and its commit holds the lock on `nacp_meta`, and no server timeout before
-/// PostgreSQL 17 covers that state.
-pub(super) async fn terminate_stalled_writes(session: &Session, epoch: i64) -> Result<(), Fault> {
-    let terminate = format!(
-        "SELECT pg_terminate_backend(pid) FROM pg_locks
-        WHERE locktype = 'transactionid' AND mode = 'ExclusiveLock' AND granted
-            AND transactionid = (SELECT xmax FROM nacp_meta WHERE epoch = {epoch})"
-    );
-    session.execute(&terminate).await
-}
-
-/// The changes of one statement.
+/// The changes of one statement, in the order of their keys.
 #[derive(Default)]
 struct Chunk<'a> {
     deleted: Vec<&'a [u8]>,

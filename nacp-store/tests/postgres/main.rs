@@ -3,7 +3,12 @@
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod connecting;
+mod failover;
+mod log;
+mod maintenance;
+mod pooling;
 mod relay;
+mod rewinding;
 mod server;
 mod takeover;
 mod writing;
@@ -31,4 +36,12 @@ async fn put(store: &PostgresStore, value: &str) -> Result<(), Option<WriteError
 async fn get(store: &PostgresStore) -> String {
     let mut values = within(15, store.get(vec![b"key".to_vec()])).await.unwrap();
     String::from_utf8(values.remove(0).unwrap()).unwrap()
+}
+
+/// Opens a session that is not a store's.
+async fn client(url: &str) -> tokio_postgres::Client {
+    let connected = tokio_postgres::connect(url, tokio_postgres::NoTls).await;
+    let (client, connection) = connected.unwrap();
+    tokio::spawn(connection);
+    client
 }

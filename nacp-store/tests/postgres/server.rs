@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 pub(crate) struct Server {
@@ -32,13 +33,7 @@ fn output(command: &mut Command) -> String {
 impl Server {
     /// Starts a server that listens only on a Unix socket.
     pub(crate) async fn new() -> Self {
-        let mut server = Self {
-            folder: TempDir::new().unwrap(),
-            port: 5432,
-            options: Vec::new(),
-            process: None,
-        };
-        chown(server.folder(), user(), user()).unwrap();
+        let mut server = Self::empty();
         output(server.command("initdb").args([
             "-D.",
             "-Upostgres",
@@ -48,7 +43,7 @@ impl Server {
         ]));
         server.write(
             "pg_hba.conf",
-            "local all postgres trust\nlocal all all password\n",
+            "local all,replication postgres trust\nlocal all all password\n",
         );
         server.start().await;
         let set_up = [
@@ -57,6 +52,124 @@ impl Server {
         ];
         output(server.psql().args(set_up));
         server
+    }
+
+    /// Returns a stopped server without data.
+    pub(crate) fn empty() -> Self {
+        let folder = TempDir::new().unwrap();
+        chown(&folder, user(), user()).unwrap();
+        fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
+        Self {
+            folder,
+            port: 5432,
+            options: Vec::new(),
+            process: None,
+        }
+    }
+
+    /// Replaces the data with a physical backup of `source`, and stays stopped.
+    pub(crate) async fn copy(&mut self, source: &Self) {
+        self.clear();
+        let mut backup = self.command("pg_basebackup");
+        backup.args([
+            "-D.",
+            "-Upostgres",
+            "-cfast",
+            "--no-sync",
+            "--no-manifest",
+            "-R",
+            "-h",
+        ]);
+        backup.arg(source.folder());
+        // Other tasks of the test keep running.
+        spawn_blocking(move || output(&mut backup)).await.unwrap();
+        fs::remove_file(format!("{}.lock", self.socket().display())).unwrap();
+    }
+
+    /// Becomes a streaming replica of `primary`.
+    pub(crate) async fn follow(&mut self, primary: &Self) {
+        self.copy(primary).await;
+        self.start().await;
+    }
+
+    /// Replaces the data with those of the stopped `backup`, and starts as a primary.
+    pub(crate) async fn restore(&mut self, backup: &Self) {
+        self.clear();
+        output(
+            self.command("cp")
+                .arg("-a")
+                .arg(backup.folder().join("."))
+                .arg("."),
+        );
+        fs::remove_file(self.folder().join("standby.signal")).unwrap();
+        self.start().await;
+    }
+
+    fn clear(&mut self) {
+        self.crash();
+        output(
+            self.command("find")
+                .args([".", "-mindepth", "1", "-delete"]),
+        );
+    }
+
+    pub(crate) async fn catch_up(&self, primary: &Self) {
+        let position = primary.sql("SELECT pg_current_wal_flush_lsn()");
+        let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{position}'");
+        self.until(&has_replayed, "t").await;
+    }
+
+    pub(crate) async fn promote(&self) {
+        self.sql("SELECT pg_promote(wait => false)");
+        self.until("SHOW transaction_read_only", "off").await;
+    }
+
+    /// Makes commits wait for a replica of this name.
+    pub(crate) async fn require_replica(&self, name: &str) {
+        self.set("synchronous_standby_names", name).await;
+        // The setting takes effect once the checkpointer has seen it.
+        self.sql("CHECKPOINT");
+    }
+
+    /// Changes a setting, and waits until the server has told its sessions to reload.
+    pub(crate) async fn set(&self, name: &str, value: &str) {
+        self.sql(&format!("ALTER SYSTEM SET {name} = '{value}'"));
+        self.sql("SELECT pg_reload_conf()");
+        self.until(&format!("SHOW {name}"), value).await;
+    }
+
+    /// Waits until a query has this result.
+    pub(crate) async fn until(&self, sql: &str, expected: &str) {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        loop {
+            let found = self.sql(sql);
+            if found == expected {
+                return;
+            }
+            assert!(Instant::now() < deadline, "{sql}: {found}");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Returns a URL with the hosts of both servers.
+    pub(crate) fn url_with(&self, other: &Self) -> String {
+        let hosts = [self, other].map(|server| {
+            let folder = server.folder().display().to_string().replace('/', "%2F");
+            format!("{folder}:{}", server.port)
+        });
+        format!(
+            "postgres://nacp:secret@{}/nacp?sslmode=disable",
+            hosts.join(",")
+        )
+    }
+
+    /// Runs one of PostgreSQL's client programs as the superuser.
+    pub(crate) fn run(&self, program: &str, arguments: &[&str]) {
+        let mut command = self.command(program);
+        command
+            .args(["-Upostgres", "-dnacp", "-h"])
+            .arg(self.folder());
+        output(command.args(arguments));
     }
 
     pub(crate) fn folder(&self) -> &Path {
@@ -155,7 +268,7 @@ impl Server {
         command
     }
 
-    fn command(&self, program: &str) -> Command {
+    pub(crate) fn command(&self, program: &str) -> Command {
         // Debian keeps the server's programs out of `PATH`.
         let versions = fs::read_dir("/usr/lib/postgresql")
             .into_iter()

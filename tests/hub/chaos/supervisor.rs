@@ -8,11 +8,11 @@ use std::time::Duration;
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
+use super::database::Database;
 use super::history::{BROKEN, Event, SLOW};
 use super::process::Process;
 use super::recorder::History;
 use super::roles::{HUBS, Order, Pace};
-use super::server::Server;
 use crate::cluster::within;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +27,10 @@ pub(super) enum Fault {
     DrainHub,
     RestartDatabase,
     CrashDatabase,
+    /// A replica is promoted, and the former primary stays readable.
+    SwitchOver,
+    /// The primary crashes, and a replica is promoted.
+    FailOver,
 }
 
 pub(super) struct Supervisor {
@@ -39,7 +43,7 @@ pub(super) struct Supervisor {
     workers_started: usize,
     /// The broken worker and the slow one, which suffer no other fault.
     impaired: Vec<Process>,
-    server: Option<Server>,
+    database: Option<Database>,
     pub(super) slowest_takeover: Duration,
 }
 
@@ -62,7 +66,7 @@ impl Supervisor {
         folder: PathBuf,
         log: PipeWriter,
         history: History,
-        server: Option<Server>,
+        database: Option<Database>,
     ) -> Self {
         let mut this = Self {
             folder,
@@ -72,7 +76,7 @@ impl Supervisor {
             workers: VecDeque::new(),
             workers_started: 0,
             impaired: Vec::new(),
-            server,
+            database,
             slowest_takeover: Duration::ZERO,
         };
         this.replace_hubs();
@@ -101,8 +105,13 @@ impl Supervisor {
             Fault::FreezeHub,
             Fault::DrainHub,
         ];
-        if self.server.is_some() {
-            faults.extend([Fault::RestartDatabase, Fault::CrashDatabase]);
+        if self.database.is_some() {
+            faults.extend([
+                Fault::RestartDatabase,
+                Fault::CrashDatabase,
+                Fault::SwitchOver,
+                Fault::FailOver,
+            ]);
         }
         faults
     }
@@ -142,7 +151,7 @@ impl Supervisor {
                 self.hubs.remove(&hub);
                 self.takeover(seen).await;
             }
-            Fault::FreezeHub if self.server.is_none() => {
+            Fault::FreezeHub if self.database.is_none() => {
                 freeze(&self.hubs[&hub], sleep(beyond_lease)).await
             }
             Fault::FreezeHub => {
@@ -161,7 +170,7 @@ impl Supervisor {
                 self.takeover(seen).await;
             }
             Fault::RestartDatabase | Fault::CrashDatabase => {
-                let server = self.server.as_mut().unwrap();
+                let server = &mut self.database.as_mut().unwrap().primary;
                 if fault == Fault::CrashDatabase {
                     server.crash()
                 } else {
@@ -170,6 +179,8 @@ impl Supervisor {
                 sleep(duration).await;
                 server.start().await;
             }
+            Fault::SwitchOver => self.database.as_mut().unwrap().switch_over(duration).await,
+            Fault::FailOver => self.database.as_mut().unwrap().fail_over(duration).await,
         }
         self.replace_hubs();
         self.replace_workers();
@@ -213,8 +224,8 @@ impl Supervisor {
                 .inspect(|status| assert!(status.success(), "{name}: {status}"))
                 .is_none()
         });
-        let (names, order) = match &self.server {
-            Some(server) => (&HUBS[..], Order::PostgresHub(server.url())),
+        let (names, order) = match &self.database {
+            Some(database) => (&HUBS[..], Order::PostgresHub(database.url.clone())),
             None => (&HUBS[..1], Order::FileHub),
         };
         for &name in names {
