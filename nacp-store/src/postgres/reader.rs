@@ -86,7 +86,7 @@ impl Reader {
             let session = self.slot.open(state).await?;
             (read(state, &session, sql, parameters).await?, session)
         };
-        self.slot.put_back(session);
+        self.slot.put_back(state, session);
         Ok(rows)
     }
 }

@@ -11,7 +11,6 @@ use super::state::State;
 /// a session pooler may have given that process to another client.
 pub(super) struct Slot {
     lock: u64,
-    session: Option<Session>,
     was_used: bool,
 }
 
@@ -20,7 +19,6 @@ impl Default for Slot {
         Self {
             // A random `bigint` that is not negative.
             lock: RandomState::new().hash_one(()) >> 1,
-            session: None,
             was_used: false,
         }
     }
@@ -28,13 +26,12 @@ impl Default for Slot {
 
 impl Slot {
     /// Removes the session, so that a failed or cancelled operation closes it.
-    pub(super) fn take(&mut self, state: &State) -> Option<Session> {
-        let session = self.session.take();
-        session.filter(|session| session.is_open() && !state.is_retired(session))
+    pub(super) fn take(&self, state: &State) -> Option<Session> {
+        state.unpark(self.lock).filter(Session::is_open)
     }
 
-    pub(super) fn put_back(&mut self, session: Session) {
-        self.session = Some(session);
+    pub(super) fn put_back(&self, state: &State, session: Session) {
+        state.park(self.lock, session);
     }
 
     pub(super) async fn open(&mut self, state: &State) -> Result<Session, Fault> {

@@ -1,4 +1,5 @@
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -16,6 +17,8 @@ pub(super) struct State {
     /// When the lease last lost a connection that it has since replaced. Older connections are probably dead too, or lead to a
     /// former primary.
     broken_at: watch::Sender<Option<Instant>>,
+    /// The idle session of each [`Slot`](super::slot::Slot).
+    parked: Mutex<BTreeMap<u64, Session>>,
     lease_session: Mutex<Weak<Session>>,
 }
 
@@ -26,6 +29,7 @@ impl State {
             positions: Positions::default(),
             is_fenced: watch::Sender::new(false),
             broken_at: watch::Sender::new(None),
+            parked: Mutex::default(),
             lease_session: Mutex::default(),
         }
     }
@@ -47,11 +51,20 @@ impl State {
     }
 
     pub(super) fn retire_sessions_before(&self, time: Instant) {
+        let mut parked = lock(&self.parked);
         self.broken_at.send_replace(Some(time));
+        parked.retain(|_, session| session.opened_at > time);
     }
 
-    pub(super) fn is_retired(&self, session: &Session) -> bool {
-        *self.broken_at.borrow() >= Some(session.opened_at)
+    pub(super) fn park(&self, slot: u64, session: Session) {
+        let mut parked = lock(&self.parked);
+        if Some(session.opened_at) > *self.broken_at.borrow() {
+            parked.insert(slot, session);
+        }
+    }
+
+    pub(super) fn unpark(&self, slot: u64) -> Option<Session> {
+        lock(&self.parked).remove(&slot)
     }
 
     /// Runs `operation`, but does not wait for its timeout once the sessions opened at `opened_at` are retired.
@@ -70,12 +83,14 @@ impl State {
 
     /// Offers the lease's session to health checks, which then need no connection of their own.
     pub(super) fn share_lease_session(&self, session: &Arc<Session>) {
-        let shared = self.lease_session.lock();
-        *shared.unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(session);
+        *lock(&self.lease_session) = Arc::downgrade(session);
     }
 
     pub(super) fn lease_session(&self) -> Option<Arc<Session>> {
-        let shared = self.lease_session.lock();
-        shared.unwrap_or_else(PoisonError::into_inner).upgrade()
+        lock(&self.lease_session).upgrade()
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -97,7 +97,7 @@ impl Writer {
         batch: &[Chunk<'_>],
     ) -> Result<(), Fault> {
         self.commit(state, &mut session, batch).await?;
-        self.slot.put_back(session);
+        self.slot.put_back(state, session);
         Ok(())
     }
 

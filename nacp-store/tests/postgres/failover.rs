@@ -51,12 +51,13 @@ async fn an_idle_hub_and_its_standby_keep_their_roles_through_a_switchover() {
     let url = primary.url_with(&replica);
     let active = connect(&url).await;
     put(&active, "first").await.unwrap();
+    assert_eq!(get(&active).await, "first");
     let (standby, takeover) = stand_by(&url).await;
     primary.until(LEASES, ACTIVE_AND_STANDBY).await;
 
     switch_over(&primary, &replica).await;
     replica.until(LEASES, ACTIVE_AND_STANDBY).await;
-    primary.until(LEASES, "").await;
+    primary.until(SESSIONS, "0").await;
     put(&active, "second").await.unwrap();
     drop(active);
     within(60, takeover).await.unwrap();
