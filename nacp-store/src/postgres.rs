@@ -93,17 +93,6 @@ impl PostgresStore {
         parse(url).map(drop)
     }
 
-    /// Makes the checks of [`connect`](Self::connect), but changes nothing. Missing tables pass if the role may create them.
-    ///
-    /// # Errors
-    ///
-    /// As for [`connect`](Self::connect).
-    pub async fn check_database(url: &str) -> Result<(), ConnectStoreError> {
-        let settings = parse(url)?;
-        let inspected = schema::inspect(&settings).await;
-        inspected.map_err(|fault| ConnectStoreError::new(&settings, &fault))
-    }
-
     /// Runs `operation` until it completes or this handle is fenced.
     async fn run<T>(
         &self,

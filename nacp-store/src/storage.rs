@@ -96,7 +96,7 @@ pub trait HubStorage: JobStorage {
 pub enum WriteError {
     /// Another writer has taken over the storage, or it went back in time. Retrying cannot succeed. The batch may have been
     /// committed before the takeover.
-    #[error("another hub has taken over the store")]
+    #[error("another hub has taken over the store, or it has gone back in time")]
     Fenced,
     /// The batch may or may not be committed, because the reply was lost. It cannot take effect after a later write.
     #[error("the store did not confirm the write, which may or may not be committed")]

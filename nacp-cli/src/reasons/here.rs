@@ -34,7 +34,8 @@ pub(super) const HERE: &[Known] = &[
     Known {
         word: "fenced",
         met: Met::Here,
-        meaning: "A standby hub has taken over the store, or may have during a database outage.",
+        meaning: "A standby hub has taken over the store, or may have during a database outage. Or the \
+         store has gone back in time, as in a restore.",
         heals: "Clients move to the active hub if they have its address.",
         advice: "start this hub again to make it a standby",
     },

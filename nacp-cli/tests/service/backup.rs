@@ -1,4 +1,4 @@
-//! Backups and restores of a hub's store, with the commands of the guide's operations page.
+//! Backups, restores and failovers of a hub's store, with the commands of the guide's operations page.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt as _;
@@ -150,6 +150,29 @@ async fn a_postgres_dump_restores_the_jobs_of_its_moment() {
         .await
         .unwrap();
     assert_eq!(keys(&hub).await, ["new", "kept"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_hub_follows_a_switchover_without_a_restart() {
+    let (folder, primary, mut replica) = (Folder::new(), Server::new().await, Server::empty());
+    replica.follow(&primary).await;
+    let store = primary.url_with(&replica);
+    let mut hub = folder.spawn(&mut folder.command(&HUB.replace("jobs.redb", &store)));
+    hub.started = hub.event();
+    let caller = hub.admit(app("caller")).await.unwrap();
+    submit(&caller, "before", "").await.unwrap();
+    let superuser = |server: &Server| server.url().replace("nacp:secret@", "postgres@");
+    let urls = [
+        ("PRIMARY", superuser(&primary)),
+        ("REPLICA", superuser(&replica)),
+    ];
+    run(documented(&folder, "Failover").envs(urls));
+    // The first write after a switchover is repeated on the new primary.
+    submit(&caller, "after", "").await.unwrap();
+    assert_eq!(keys(&hub).await, ["after", "before"]);
+    let records = r"SELECT count(*) FROM nacp_entries WHERE key LIKE 'HR%'";
+    assert_eq!([&primary, &replica].map(|it| it.sql(records)), ["1", "2"]);
 }
 
 #[tokio::test]

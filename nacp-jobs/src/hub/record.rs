@@ -260,7 +260,7 @@ impl Record {
 
     /// Adds an attempt that this run of the hub makes, and forgets the oldest.
     pub(super) fn push_attempt(&mut self, run: u64, attempt: AttemptInfo) {
-        let previous = std::mem::replace(&mut self.run, Some(run));
+        let previous = self.run.replace(run);
         let last = self.attempts.last().filter(|_| previous != self.run);
         let ended = last.map(|last| (last.number, previous));
         self.attempts

@@ -153,7 +153,7 @@ impl Scheduler {
     ) -> Option<&'a AppId> {
         let has_left = needs.failed_on.iter().any(|app| !entry.able.contains(app));
         let is_untried =
-            |app| !needs.failed_on.contains(app) && !(has_left && self.may_be_renamed(app, name));
+            |app| !(needs.failed_on.contains(app) || (has_left && self.may_be_renamed(app, name)));
         let has_healthy = entry.healthy(now).next().is_some();
         let has_untried = match has_healthy {
             true => entry.healthy(now).any(is_untried),

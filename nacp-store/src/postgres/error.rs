@@ -59,8 +59,6 @@ pub(super) enum Fault {
     /// No host could be used. The message has each one's cause.
     #[error("{1}")]
     Hosts(ConnectStoreErrorKind, String),
-    #[error("the tables are missing, and the role has no schema in which it may create them")]
-    CannotCreate,
     #[error(
         "the server is a transaction pooler: connect directly, or through a pool in session mode"
     )]
@@ -110,9 +108,7 @@ impl Fault {
             | Self::Retired
             | Self::Rewound
             | Self::Unreplicated => ConnectStoreErrorKind::Unavailable,
-            Self::Driver(_) | Self::Damaged | Self::CannotCreate | Self::Pooler => {
-                ConnectStoreErrorKind::Refused
-            }
+            Self::Driver(_) | Self::Damaged | Self::Pooler => ConnectStoreErrorKind::Refused,
             Self::Hosts(kind, _) => *kind,
         }
     }

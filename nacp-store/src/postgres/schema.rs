@@ -36,19 +36,6 @@ pub(super) async fn prepare(settings: &Settings) -> Result<(), Fault> {
     check_tables(&session).await
 }
 
-/// Fails where [`prepare`] would, and changes nothing.
-pub(super) async fn inspect(settings: &Settings) -> Result<(), Fault> {
-    let session = open(settings).await?;
-    if has_tables(&session).await? {
-        return check_tables(&session).await;
-    }
-    let may_create = "SELECT (has_schema_privilege(current_schema(), 'CREATE') IS TRUE)::int";
-    match session.integers(may_create).await? {
-        [0] => Err(Fault::CannotCreate),
-        _ => Ok(()),
-    }
-}
-
 async fn open(settings: &Settings) -> Result<Session, Fault> {
     let session = Session::dial(settings).await?;
     refuse_shared_sessions(settings, &session).await?;

@@ -89,16 +89,15 @@ async fn a_locked_table_fails_operations_and_leaves_no_waiting_session() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn checking_a_database_changes_nothing_and_row_privileges_suffice() {
+async fn row_privileges_suffice_once_the_tables_exist() {
     let server = Server::new().await;
     server.sql("CREATE USER guest PASSWORD 'secret' CONNECTION LIMIT 4; REVOKE CREATE ON SCHEMA public FROM PUBLIC;
         GRANT CREATE ON SCHEMA public TO nacp");
     let (owner, guest) = (server.url(), server.url() + "&user=guest");
     let check = async |url| {
-        let checked = PostgresStore::check_database(url).await;
+        let checked = PostgresStore::connect(url).await.map(drop);
         checked.map_err(|error| error.kind)
     };
-    assert_eq!(check(&owner).await, Ok(()));
     assert_eq!(check(&guest).await, Err(Refused));
     assert_eq!(server.sql("SELECT count(to_regclass('nacp_meta'))"), "0");
 

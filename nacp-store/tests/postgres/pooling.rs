@@ -81,15 +81,9 @@ async fn a_transaction_pooler_is_refused_with_nothing_leaked() {
         let pooler = Pooler::new(&server, port, &settings).await;
         // This fills the pool.
         assert_eq!(pooler.leaks(sessions).await, 0);
-        for error in [
-            PostgresStore::check_database(&pooler.url)
-                .await
-                .unwrap_err(),
-            PostgresStore::connect(&pooler.url).await.unwrap_err(),
-        ] {
-            assert_eq!(error.kind, ConnectStoreErrorKind::Refused);
-            assert!(error.to_string().contains("transaction pooler"), "{error}");
-        }
+        let error = PostgresStore::connect(&pooler.url).await.unwrap_err();
+        assert_eq!(error.kind, ConnectStoreErrorKind::Refused);
+        assert!(error.to_string().contains("transaction pooler"), "{error}");
         assert_eq!(pooler.leaks(sessions).await, 0);
     }
     assert_eq!(server.sql("SELECT count(to_regclass('nacp_meta'))"), "0");
