@@ -134,11 +134,10 @@ fn the_alert_rules_pass_their_unit_tests() {
     assert!(output.status.success(), "{output:?}");
 }
 
-#[test]
-fn a_hub_exports_every_metric_of_the_alert_rules() {
+#[tokio::test]
+async fn a_hub_exports_every_metric_of_the_alert_rules() {
     let folder = Folder::new();
     let hub = folder.spawn(&mut folder.command(HUB));
-    let metrics = hub.get("/metrics").1;
     let words = ALERTS.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let names: BTreeSet<_> = words.filter(|word| word.starts_with("nacp_")).collect();
     assert_eq!(names.len(), 6);
@@ -148,10 +147,8 @@ fn a_hub_exports_every_metric_of_the_alert_rules() {
             "nacp_hub_oldest_queued_seconds" | "nacp_hub_workers" => r#"app="hub",name="j""#,
             _ => r#"app="hub""#,
         };
-        assert!(
-            metrics.contains(&format!("\n{name}{{{labels}}} ")),
-            "{name}: {metrics}"
-        );
+        let series = format!("\n{name}{{{labels}}} ");
+        until(&series, || hub.get("/metrics").1.contains(&series)).await;
     }
 }
 

@@ -38,15 +38,29 @@ pub(super) async fn look_up(path: &Path, host: &Host, config: &Config) -> Lookup
         Ok((line, password)) if password.is_empty() => {
             (None, format!("{path}: line {line} has no password"))
         }
-        Ok((line, password)) => (
-            Some(password),
-            format!("the password is from line {line} of {path}"),
-        ),
+        Ok((line, password)) => {
+            let stray = stray_white_space(&password);
+            (
+                Some(password),
+                format!("the password is from line {line} of {path}{stray}"),
+            )
+        }
         Err(error) => (None, format!("{path}: {error}")),
     };
     Lookup {
         password,
         explanation,
+    }
+}
+
+/// As in libpq, these characters are part of the password, but an editor does not show them.
+fn stray_white_space(password: &[u8]) -> &'static str {
+    if password.contains(&b'\r') {
+        ", whose lines must end with LF or CRLF"
+    } else if password.trim_ascii() != password {
+        ", including the white space around it"
+    } else {
+        ""
     }
 }
 

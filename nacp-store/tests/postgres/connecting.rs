@@ -342,6 +342,14 @@ async fn the_password_file_is_used_if_it_is_private_and_errors_say_what_it_lacks
             .await
             .ends_with("\"nacp\" (the password is from line 2 of ~/pass)")
     );
+    server.write("pass", "*:*:*:*:secret \n");
+    assert!(
+        error()
+            .await
+            .ends_with("including the white space around it)")
+    );
+    server.write("pass", "*:*:*:*:secret\r# next\r");
+    assert!(error().await.ends_with("must end with LF or CRLF)"));
     assert_eq!(refusal(&format!("{url}&password=secret")).await, None);
 
     server.write("pass", &format!("{folder}:5432:nacp:nacp:s\\ecret\r\n"));
