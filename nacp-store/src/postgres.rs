@@ -5,8 +5,10 @@
 
 mod addresses;
 mod connect;
+mod conninfo;
 mod error;
 mod health;
+mod host;
 mod lease;
 mod parameter;
 mod passfile;

@@ -12,8 +12,9 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::error::ConnectStoreErrorKind::{Refused, Unavailable};
 use super::error::Fault;
+use super::host::Host;
 use super::passfile::{self, Lookup};
-use super::settings::{Host, Settings};
+use super::settings::Settings;
 use super::task::Task;
 
 /// A connection to a server that accepted writes when it was opened.

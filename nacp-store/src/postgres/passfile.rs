@@ -7,7 +7,7 @@ use std::path::Path;
 use tokio::task::spawn_blocking;
 use tokio_postgres::Config;
 
-use super::settings::Host;
+use super::host::Host;
 
 const MAX_BYTES: u64 = 16 << 20;
 

@@ -1,9 +1,5 @@
 //! Gives a URL and the environment the meaning that they have in libpq, or refuses them.
 
-mod host;
-mod parameters;
-mod url;
-
 use std::ffi::OsString;
 use std::fmt;
 use std::path::PathBuf;
@@ -12,9 +8,9 @@ use std::time::Duration;
 use tokio_postgres::Config;
 use tokio_postgres::config::{ChannelBinding, TargetSessionAttrs};
 
-pub(super) use self::host::Host;
-pub(super) use self::parameters::Parameters;
+use super::conninfo::Parameters;
 use super::error::{Fault, invalid};
+use super::host::Host;
 use super::tls::Tls;
 
 const LEASE: Duration = Duration::from_secs(5);

@@ -20,8 +20,9 @@ use tokio_postgres::config::{SslMode, SslNegotiation};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use self::verifier::{Verifier, anchors};
+use super::conninfo::Parameters;
 use super::error::{Fault, invalid};
-use super::settings::{Host, Parameters};
+use super::host::Host;
 
 const MODES: [&str; 6] = [
     "disable",

@@ -3,18 +3,18 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use super::Parameters;
-use crate::postgres::error::{Fault, invalid};
+use super::conninfo::Parameters;
+use super::error::{Fault, invalid};
 
 const DEFAULT_PORT: u16 = 5432;
 
 #[derive(Debug, Clone)]
-pub(in crate::postgres) struct Host {
+pub(super) struct Host {
     /// A host name, an address, or the folder of a Unix socket.
-    pub(in crate::postgres) name: String,
+    pub(super) name: String,
     /// Replaces the lookup of `name`.
-    pub(in crate::postgres) address: Option<IpAddr>,
-    pub(in crate::postgres) port: u16,
+    pub(super) address: Option<IpAddr>,
+    pub(super) port: u16,
 }
 
 impl Host {
@@ -63,7 +63,7 @@ impl Host {
         })
     }
 
-    pub(in crate::postgres) fn is_socket(&self) -> bool {
+    pub(super) fn is_socket(&self) -> bool {
         cfg!(unix) && self.address.is_none() && self.name.starts_with('/')
     }
 }

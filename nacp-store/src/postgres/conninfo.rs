@@ -1,11 +1,13 @@
 //! libpq's parameters, from the URL or else from the environment.
 
+mod url;
+
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use super::url::{self, Values};
-use crate::postgres::error::{Fault, invalid};
+use self::url::Values;
+use super::error::{Fault, invalid};
 
 /// Each parameter and its variable, if it has one.
 const PARAMETERS: &[(&str, &str)] = &[
@@ -59,7 +61,7 @@ const PARAMETERS: &[(&str, &str)] = &[
 ];
 
 /// No error repeats a value, which may be a misplaced part of the password.
-pub(in crate::postgres) struct Parameters {
+pub(super) struct Parameters {
     url: Values,
     /// Each value with the name of its variable.
     environment: Vec<(&'static str, &'static str, Vec<u8>)>,
@@ -105,17 +107,17 @@ impl Parameters {
     }
 
     /// An empty value in the URL selects the default, even if the variable is set.
-    pub(in crate::postgres) fn bytes(&self, name: &str) -> Option<&[u8]> {
+    pub(super) fn bytes(&self, name: &str) -> Option<&[u8]> {
         let value = self.url.get(name).or_else(|| Some(&self.variable(name)?.2));
         value.map(Vec::as_slice).filter(|value| !value.is_empty())
     }
 
-    pub(in crate::postgres) fn text(&self, name: &str) -> Result<Option<&str>, Fault> {
+    pub(super) fn text(&self, name: &str) -> Result<Option<&str>, Fault> {
         let text = self.bytes(name).map(str::from_utf8).transpose();
         text.map_err(|_| self.error(name, "must be UTF-8"))
     }
 
-    pub(in crate::postgres) fn path(&self, name: &str) -> Result<Option<PathBuf>, Fault> {
+    pub(super) fn path(&self, name: &str) -> Result<Option<PathBuf>, Fault> {
         Ok(self.text(name)?.map(PathBuf::from))
     }
 
@@ -125,7 +127,7 @@ impl Parameters {
     }
 
     /// Returns the element of `choices` that the value spells. An empty value is an error.
-    pub(in crate::postgres) fn choice(
+    pub(super) fn choice(
         &self,
         name: &str,
         choices: &[&'static str],
@@ -140,7 +142,7 @@ impl Parameters {
     }
 
     /// Fails if the parameter is set.
-    pub(in crate::postgres) fn refuse(&self, name: &str, advice: &str) -> Result<(), Fault> {
+    pub(super) fn refuse(&self, name: &str, advice: &str) -> Result<(), Fault> {
         match self.bytes(name) {
             Some(_) => Err(self.error(name, &format!("is not supported: {advice}"))),
             None => Ok(()),
@@ -148,14 +150,14 @@ impl Parameters {
     }
 
     /// Returns an error that names the parameter, and its variable if the value came from there.
-    pub(in crate::postgres) fn error(&self, name: &str, problem: &str) -> Fault {
+    pub(super) fn error(&self, name: &str, problem: &str) -> Fault {
         invalid(match self.variable(name) {
             Some((_, variable, _)) => format!("{name} (from {variable}) {problem}"),
             None => format!("{name} {problem}"),
         })
     }
 
-    pub(in crate::postgres) fn in_home(&self, path: &str) -> Option<PathBuf> {
+    pub(super) fn in_home(&self, path: &str) -> Option<PathBuf> {
         self.home.as_ref().map(|home| home.join(path))
     }
 }
