@@ -137,11 +137,11 @@ fn the_alert_rules_pass_their_unit_tests() {
 #[tokio::test]
 async fn a_hub_exports_every_metric_of_the_alert_rules() {
     let folder = Folder::new();
-    let hub = folder.spawn(&mut folder.command(HUB));
+    let hub = folder.spawn(&mut folder.command(&format!("{HUB} --backup copy")));
     let words = ALERTS.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let names: BTreeSet<_> = words.filter(|word| word.starts_with("nacp_")).collect();
     assert_eq!(names.len(), 6);
-    for name in names.into_iter().filter(|name| !name.contains("backup")) {
+    for name in names {
         // A rule combines two metrics only if their labels are the same.
         let labels = match name {
             "nacp_hub_oldest_queued_seconds" | "nacp_hub_workers" => r#"app="hub",name="j""#,
