@@ -19,6 +19,7 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
 use tokio::sync::{Mutex, oneshot};
@@ -39,7 +40,7 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError};
 /// while the disk also refuses the rollback, the next process may find the whole batch applied.
 ///
 /// If another program overwrites the open file, all further calls fail and the file is left as it is.
-/// [`HubStorage::check`] reports this, and also a file that has been deleted or replaced.
+/// [`HubStorage::check`] reports this, and also a file that has been deleted or replaced, after which writes fail.
 ///
 /// # Cancel safety
 ///
@@ -50,6 +51,8 @@ pub struct JobStore {
     engine: Arc<Mutex<Engine>>,
     /// `None` on a simulated disk.
     file: Option<Arc<LockedFile>>,
+    /// Whether the last check has not found the file at its path.
+    is_unlinked: Arc<AtomicBool>,
     /// Held for the duration of a backup.
     backup: Arc<Mutex<()>>,
 }
@@ -125,6 +128,7 @@ impl JobStore {
             path: path.into(),
             engine: Arc::new(Mutex::new(engine)),
             file,
+            is_unlinked: Arc::default(),
             backup: Arc::default(),
         }
     }
@@ -148,17 +152,27 @@ impl JobStorage for JobStore {
     }
 
     async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError> {
-        self.run(move |engine| engine.write(&changes)).await
+        let is_unlinked = self.is_unlinked.clone();
+        self.run(move |engine| {
+            // A restart would not find this write.
+            if is_unlinked.load(Ordering::Relaxed) {
+                return Err(Fault::Unlinked);
+            }
+            engine.write(&changes)
+        })
+        .await
     }
 }
 
 #[async_trait]
 impl HubStorage for JobStore {
     async fn check(&self) -> Result<(), StorageError> {
-        let file = self.file.clone();
+        let (file, is_unlinked) = (self.file.clone(), self.is_unlinked.clone());
         self.run(move |engine| {
             engine.check()?;
-            file.map_or(Ok(()), |file| file.check_path())
+            let found = file.map_or(Ok(()), |file| file.check_path());
+            is_unlinked.store(matches!(found, Err(Fault::Unlinked)), Ordering::Relaxed);
+            found
         })
         .await
     }

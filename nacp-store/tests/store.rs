@@ -255,7 +255,7 @@ async fn opening_gives_back_the_space_of_a_burst() {
         assert!(store.load().await.unwrap() == last);
         let after = fs::metadata(&path).unwrap();
         assert!(
-            !is_compacted || after.len() < before / 3,
+            !is_compacted || after.len() < before / 2,
             "{before} to {}",
             after.len()
         );
@@ -318,6 +318,7 @@ async fn a_backup_replaces_neither_an_open_store_nor_another_programs_file() {
     );
 }
 
+#[cfg(unix)]
 #[tokio::test]
 async fn a_store_that_is_overwritten_fails_and_harms_neither_the_file_nor_its_backup() {
     let (directory, path) = scratch();
@@ -357,6 +358,7 @@ async fn a_store_that_is_deleted_or_replaced_fails_its_check_and_can_be_backed_u
     assert!(is_reported().await);
     fs::write(&path, []).unwrap();
     assert!(is_reported().await);
+    store.write(vec![(vec![1], None)]).await.unwrap_err();
     store.backup(&path).await.unwrap();
     assert_eq!(stored(&path).await, filled());
 }

@@ -48,12 +48,14 @@ impl Backups {
             return Err(Failure::local("store", message)
                 .hint("copy the backup to the store, or move it away to start without its jobs"));
         }
-        // The hub is more important than its backup, whose volume may return.
         if let Err(error) = tempfile::tempfile_in(self.path.with_file_name(".")) {
-            notes.warning(format_args!(
-                "cannot create the backup {path}: {}",
-                error.kind()
-            ));
+            let message = format!("cannot create the backup {path}: {}", error.kind());
+            // Its volume may return with a backup, which a new store would then replace.
+            if !has_data(&self.store) {
+                return Err(Failure::local("store", message)
+                    .hint("create or mount its folder; a new store needs it at its first start"));
+            }
+            notes.warning(message);
         }
         Ok(())
     }

@@ -236,6 +236,7 @@ fn a_backup_that_cannot_work_or_would_destroy_data_is_refused() {
             2,
             "pg_dump",
         ),
+        ("--store s --backup absent/b", 8, "cannot create the backup"),
         ("--store s --backup old", 8, "would replace the backup"),
         ("--store empty --backup old", 8, "would replace the backup"),
     ] {
@@ -249,6 +250,7 @@ fn a_backup_that_cannot_work_or_would_destroy_data_is_refused() {
     }
     assert_eq!([folder.read("old"), folder.read("empty")], ["jobs", ""]);
     assert!(!folder.path("s").exists());
+    drop(nacp::JobStore::open(folder.path("s")).unwrap());
     folder.assert_run(
         "hub --job j --store s --backup absent/b --check",
         0,

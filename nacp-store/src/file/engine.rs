@@ -22,7 +22,7 @@ const LONG_GAP: u64 = 256 << 10;
 
 /// redb grows a file by doubling, so only one that is longer than this many times its data, plus the slack, is compacted.
 const COMPACTION_RATIO: u64 = 4;
-const COMPACTION_SLACK: u64 = 16 << 20;
+const COMPACTION_SLACK: u64 = 8 << 20;
 
 /// A redb database that recovers from failed operations. All methods block.
 #[derive(Debug)]

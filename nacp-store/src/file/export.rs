@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use redb::{Database, ReadOnlyTable};
+use redb::{Database, ReadOnlyTable, ReadableTable as _};
 
 use super::error::Fault;
 use super::tables::JOBS;
@@ -44,6 +44,8 @@ impl Snapshot {
 pub(super) struct Export {
     /// Where the scan continues. `None` once it is complete.
     cursor: Option<Bound<Vec<u8>>>,
+    /// Where it ends. A busy hub adds higher keys faster than the scan advances, and those count as changed anyway.
+    last: Option<Vec<u8>>,
     /// The keys to read from the snapshot.
     pending: BTreeSet<Vec<u8>>,
     /// The keys that have changed since the start, or since the snapshot if there has been one.
@@ -57,6 +59,7 @@ impl Export {
     pub(super) const fn new() -> Self {
         Self {
             cursor: Some(Bound::Unbounded),
+            last: None,
             pending: BTreeSet::new(),
             changed: BTreeSet::new(),
             changed_bytes: 0,
@@ -113,7 +116,11 @@ impl Export {
 
     fn scan(&mut self, database: &Database, cursor: Bound<Vec<u8>>) -> Result<Vec<Change>, Fault> {
         let table = database.begin_read()?.open_table(JOBS)?;
-        let range = (cursor.as_ref().map(Vec::as_slice), Bound::Unbounded);
+        if self.last.is_none() {
+            self.last = table.last()?.map(|(key, _)| key.value().to_vec());
+        }
+        let last = self.last.as_deref().unwrap_or_default();
+        let range = (cursor.as_ref().map(Vec::as_slice), Bound::Included(last));
         let (mut chunk, mut bytes) = (Vec::new(), 0);
         for (count, entry) in (1..).zip(table.range::<&[u8]>(range)?) {
             let (key, value) = entry?;

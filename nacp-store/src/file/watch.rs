@@ -21,7 +21,8 @@ pub(super) struct Watch {
 struct State {
     /// `None` if it is unknown.
     header: Option<Header>,
-    synced: Option<Commit>,
+    /// A page whose writeback fails can revert to this one.
+    synced: Option<Header>,
     written: u64,
     is_overwritten: bool,
 }
@@ -34,13 +35,16 @@ impl Watch {
         }
     }
 
-    /// Fails from the moment that the header is not the one last written.
+    /// Fails from the moment that the header is neither the one last written nor the one last synced.
     pub(super) fn check(&self) -> Result<(), Fault> {
         let mut state = self.state();
         if let Some(header) = state.header.as_ref().map(Header::as_bytes) {
             let is_intact = match self.disk.read(0, header.len()) {
                 Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => false,
-                found => found? == header,
+                found => {
+                    let (found, synced) = (found?, state.synced.as_ref());
+                    found == header || synced.is_some_and(|synced| found == synced.as_bytes())
+                }
             };
             state.is_overwritten |= !is_intact;
         }
@@ -52,7 +56,7 @@ impl Watch {
 
     /// Returns the last commit that is known to be durable.
     pub(super) fn synced(&self) -> Option<Commit> {
-        self.state().synced.clone()
+        self.state().synced.as_ref().map(Header::primary)
     }
 
     /// Returns how many bytes have been written.
@@ -97,12 +101,15 @@ impl StorageBackend for Watch {
     }
 
     fn sync_data(&self, eventual: bool) -> io::Result<()> {
-        self.disk.0.sync_data(eventual)?;
+        let result = self.disk.0.sync_data(eventual);
         let mut state = self.state();
-        if let Some(header) = &state.header {
-            state.synced = Some(header.primary());
+        if result.is_err() {
+            // The disk may hold any header since the last sync.
+            state.header = None;
+        } else if state.header.is_some() {
+            state.synced = state.header.clone();
         }
-        Ok(())
+        result
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {

@@ -104,3 +104,16 @@ async fn a_cancelled_backup_leaves_no_file() {
     let _ended = store.backup.lock().await;
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 0);
 }
+
+#[test]
+fn an_export_completes_although_higher_keys_are_added_faster_than_it_reads() {
+    let mut engine = empty_store().open().unwrap();
+    let pair = |step: u8| [0, 1].map(|key| (vec![step, key], Some(vec![0; 1 << 20])));
+    engine.write(&pair(0)).unwrap();
+    let chunks = (1..20).position(|step| {
+        engine.write(&pair(step)).unwrap();
+        engine.export().unwrap().is_none()
+    });
+    // Four entries and the end of the scan, then the ten entries that were added until the snapshot.
+    assert_eq!(chunks, Some(15));
+}

@@ -1,5 +1,7 @@
 //! Giving space back, and deleting on a full volume.
 
+use std::sync::atomic::Ordering;
+
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
@@ -36,6 +38,36 @@ fn a_crash_at_any_step_of_freeing_space_loses_nothing() {
             break;
         }
     }
+}
+
+#[test]
+fn a_store_goes_on_after_a_compaction_has_failed_at_any_step() {
+    let image = after_a_burst();
+    for steps in 0.. {
+        let disk = SimulatedDisk::new(&image);
+        let mut engine = disk.open().unwrap();
+        disk.is_transient.store(true, Ordering::Relaxed);
+        disk.fail_after(Some(steps));
+        let _ = engine.compact();
+        let has_failed = disk.budget.lock().unwrap().take().is_none();
+        engine.write(&batch(2)).unwrap();
+        assert_eq!(super::load(&disk.image()), entries(2), "step {steps}");
+        if !has_failed {
+            break;
+        }
+    }
+}
+
+#[test]
+fn a_header_that_reverts_to_the_synced_one_is_not_taken_for_another_programs() {
+    let disk = empty_store();
+    let mut engine = disk.open().unwrap();
+    engine.write(&batch(1)).unwrap();
+    let synced = disk.synced.lock().unwrap().clone();
+    assert!(synced != disk.image());
+    *disk.bytes.lock().unwrap() = synced;
+    engine.write(&batch(2)).unwrap();
+    assert_eq!(super::load(&disk.image()), entries(2));
 }
 
 /// Laid out like a hub's job: a record, and elsewhere a few values, one of them large.
