@@ -76,8 +76,8 @@ impl NApp {
         self.call_hub(hub, wire::QUEUES, Payload::empty()).await
     }
 
-    /// Waits until a standby has taken over this hub's store or that has gone back in time, and this app has terminated.
-    /// Start a new hub then. It never completes otherwise. Cancel safe.
+    /// Waits until a standby has taken over this hub's store or the store has gone back in time, and this app has
+    /// terminated. Start a new hub then. It never completes otherwise. Cancel safe.
     pub async fn fenced(&self) {
         self.driver().fenced().await;
     }

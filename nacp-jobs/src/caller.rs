@@ -438,6 +438,7 @@ impl Caller {
         if let Some(interval) = call.status.probe_ms
             && let Some(route) = self.routes.get_mut(call.worker())
             && !route.watch.is_set()
+            && call.worker() != io.node.app_id()
         {
             route.watch_interval = Duration::from_millis(interval.into()).clamp(WATCH.0, WATCH.1);
             let (timer, at) = (

@@ -358,13 +358,15 @@ impl Hub {
     }
 
     pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
-        if result.is_ok() && self.store.is_write_failing() {
+        let was_failing = self.store.is_write_failing();
+        let commits = self.store.handle_written(io, result);
+        if was_failing && !self.store.is_write_failing() {
             self.outage = None;
             for id in self.attempts.keys().copied().collect::<Vec<_>>() {
                 self.restart_timeout(io, id);
             }
         }
-        for commit in self.store.handle_written(io, result) {
+        for commit in commits {
             match commit {
                 Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
                 Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),

@@ -15,6 +15,7 @@ in_each_topology! {
     a_job_that_checkpoints_and_kills_its_worker_fails_no_other,
     a_repeated_checkpoint_does_not_excuse_a_loss,
     a_retry_avoids_a_broken_worker_that_returns_under_a_new_id,
+    a_retry_prefers_any_new_worker_to_one_on_which_it_has_failed,
     a_retry_starts_after_the_stop_and_from_its_checkpoint,
     an_attempt_that_never_stops_is_given_up,
     a_dead_worker_is_a_loss_and_not_a_timeout,
@@ -188,6 +189,28 @@ async fn a_retry_avoids_a_broken_worker_that_returns_under_a_new_id(
     cluster.no_attempt(60).await;
     busy.succeed("done");
     assert_eq!(cluster.attempt(1).await.napp().app_id().as_str(), "a");
+    Ok(())
+}
+
+async fn a_retry_prefers_any_new_worker_to_one_on_which_it_has_failed(
+    cluster: &mut Cluster,
+) -> Outcome {
+    (
+        cluster.config.jobs[0].retries,
+        cluster.config.jobs[0].retry_delay,
+    ) = (2, secs(60));
+    let (_caller, _job, first) = cluster.running().await;
+    first.fail("no such tool");
+    pass(1).await;
+    cluster.crash("a").await;
+    pass(15).await;
+    cluster.worker("b").await;
+    cluster.worker("c").await;
+    for worker in ["b", "c"] {
+        let attempt = cluster.attempt(160).await;
+        assert_eq!(attempt.napp().app_id().as_str(), worker);
+        attempt.fail("no such tool");
+    }
     Ok(())
 }
 

@@ -45,10 +45,8 @@ impl Hub {
 
     /// Deletes an outcome that no other change replaces.
     pub(super) fn expire(&mut self, io: &Io, id: JobId) {
-        if let Some(mut job) = self.catalog.remove(io, id) {
-            self.store.delete(id, &mut job.record);
-            self.store.purge(id);
-        }
+        self.delete(io, id);
+        self.store.purge(id);
     }
 
     pub(super) fn evict(&mut self, io: &Io) {

@@ -36,6 +36,15 @@ pub(super) enum Presence {
     Ready,
 }
 
+/// Whether a job has failed on a worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Familiarity {
+    Untried,
+    /// It may be such a worker under a new id.
+    Doubtful,
+    Tried,
+}
+
 /// What an attempt occupies at its worker, beside a slot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Claim {
@@ -53,8 +62,6 @@ struct Member {
     presence: Presence,
     /// When it last became present.
     since: u64,
-    /// Whether it came soon after a failing worker had left, and so may be that machine under a new id.
-    is_successor: bool,
     suspects: u32,
     solitary: u32,
     survivors: u32,
@@ -87,6 +94,8 @@ struct Name {
     healthy: BTreeSet<AppId>,
     /// Healthy workers that may be about to reconnect, and until when. A broken one must not gain by reconnecting first.
     expected: BTreeMap<AppId, u64>,
+    /// When a worker last left in a streak.
+    failing_left_at: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -98,8 +107,6 @@ pub(super) struct Scheduler {
     in_transit: u64,
     /// The names whose next job waits until fewer bytes are in transit.
     starved: BTreeSet<Text>,
-    /// When a worker last left in a streak.
-    failing_left_at: Option<u64>,
 }
 
 impl Name {
@@ -152,14 +159,19 @@ impl Scheduler {
         now: u64,
     ) -> Option<&'a AppId> {
         let has_left = needs.failed_on.iter().any(|app| !entry.able.contains(app));
-        let is_untried =
-            |app| !(needs.failed_on.contains(app) || (has_left && self.may_be_renamed(app, name)));
-        let has_healthy = entry.healthy(now).next().is_some();
-        let has_untried = match has_healthy {
-            true => entry.healthy(now).any(is_untried),
-            false => entry.able.iter().any(is_untried),
+        let familiarity = |app| match needs.failed_on.contains(app) {
+            true => Familiarity::Tried,
+            false if has_left && self.may_be_renamed(app, name, entry) => Familiarity::Doubtful,
+            false => Familiarity::Untried,
         };
-        let mut tried = None;
+        let has_healthy = entry.healthy(now).next().is_some();
+        let has_better = |than| match has_healthy {
+            true => entry.healthy(now).any(|app| familiarity(app) < than),
+            false => entry.able.iter().any(|app| familiarity(app) < than),
+        };
+        let [has_untried, has_other] = [Familiarity::Doubtful, Familiarity::Tried]
+            .map(|than| !needs.failed_on.is_empty() && has_better(than));
+        let (mut doubtful, mut tried) = (None, None);
         for (_, app) in &entry.free {
             let member = self.members.get(app)?;
             let streak = &member.slots.get(name)?.streak;
@@ -172,22 +184,30 @@ impl Scheduler {
             if is_resting || is_crowded {
                 continue;
             }
-            if is_untried(app) {
-                return Some(app);
-            }
             let has_waited =
                 !streak.is_long() && now >= member.since.max(streak.failed_at()) + MAX_WAIT;
-            if streak.is_proven() || !has_untried || has_waited {
-                tried = tried.or(Some(app));
+            match familiarity(app) {
+                Familiarity::Untried => return Some(app),
+                Familiarity::Doubtful if !has_untried || has_waited => {
+                    doubtful = doubtful.or(Some(app));
+                }
+                Familiarity::Tried if streak.is_proven() || !has_other || has_waited => {
+                    tried = tried.or(Some(app));
+                }
+                Familiarity::Doubtful | Familiarity::Tried => {}
             }
         }
-        tried
+        doubtful.or(tried)
     }
 
-    fn may_be_renamed(&self, app: &AppId, name: &Text) -> bool {
-        let successor = self.members.get(app).filter(|member| member.is_successor);
-        let slots = successor.and_then(|member| member.slots.get(name));
-        slots.is_some_and(|slots| !slots.streak.is_proven())
+    /// Returns whether a worker came soon after a failing one had left, and has yet to succeed.
+    fn may_be_renamed(&self, app: &AppId, name: &Text, entry: &Name) -> bool {
+        let Some((member, left_at)) = self.members.get(app).zip(entry.failing_left_at) else {
+            return false;
+        };
+        let slots = member.slots.get(name);
+        (left_at..left_at + MAX_WAIT).contains(&member.since)
+            && slots.is_some_and(|slots| !slots.streak.has_succeeded())
     }
 
     /// Returns the bytes of inputs that no worker has received yet.
@@ -326,16 +346,23 @@ impl Scheduler {
             .get(app)
             .is_none_or(|member| member.presence != presence)
         {
-            let is_successor = self.failing_left_at.is_some_and(|at| now < at + MAX_WAIT);
-            let mut is_failing = false;
             self.change(app, |member| {
                 if std::mem::replace(&mut member.presence, presence) == Presence::Absent {
-                    (member.since, member.is_successor) = (now, is_successor);
+                    member.since = now;
                 }
-                is_failing = member.slots.values().any(|slots| !slots.streak.is_empty());
             });
-            if is_failing && presence == Presence::Absent {
-                self.failing_left_at = Some(now);
+            let absent = self
+                .members
+                .get(app)
+                .filter(|_| presence == Presence::Absent);
+            for (name, slots) in absent.iter().flat_map(|member| &member.slots) {
+                if let Some(entry) = self
+                    .names
+                    .get_mut(name)
+                    .filter(|_| !slots.streak.is_empty())
+                {
+                    entry.failing_left_at = Some(now);
+                }
             }
         }
     }

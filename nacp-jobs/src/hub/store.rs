@@ -95,7 +95,8 @@ impl Purge {
         let count = std::mem::take(&mut self.writing);
         if is_ok {
             self.jobs.drain(..count);
-            self.limit = if self.jobs.is_empty() {
+            // Outcomes that keep expiring must not hold the batch back.
+            self.limit = if self.jobs.is_empty() || count < self.limit {
                 0
             } else {
                 MAX_PURGE.min(2 * self.limit)

@@ -137,7 +137,7 @@ impl Driver {
         }
     }
 
-    /// Waits until another hub has taken over the store or that has gone back in time, and this node has ended. Cancel safe.
+    /// Waits until the store has been taken over or has gone back in time, and this node has ended. Cancel safe.
     pub async fn fenced(&self) {
         let Ok(hub) = self.hub() else {
             return std::future::pending().await;

@@ -74,14 +74,12 @@ impl Parameters {
         environment: impl Fn(&str) -> Option<OsString>,
     ) -> Result<Self, Fault> {
         let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
-        let mut url = url::parse(url, |name| {
+        let url = url::parse(url, |name| {
             PARAMETERS
                 .iter()
                 .map(|known| known.0)
                 .find(|known| *known == name)
         })?;
-        // libpq refuses an empty mode. It must at least not hide `PGSSLMODE`.
-        url.retain(|name, value| *name != "sslmode" || !value.is_empty());
         let mut environment: Vec<_> = PARAMETERS
             .iter()
             .copied()

@@ -27,6 +27,10 @@ impl Streak {
         self.has_succeeded && self.jobs.is_empty()
     }
 
+    pub(super) const fn has_succeeded(&self) -> bool {
+        self.has_succeeded
+    }
+
     pub(super) const fn is_empty(&self) -> bool {
         self.jobs.is_empty()
     }

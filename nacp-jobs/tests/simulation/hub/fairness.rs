@@ -3,12 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_jobs::{AttemptEnd, AttemptInfo, HubJob, JobStage};
+use nacp_link::LinkState;
 
 use super::Stored;
 use super::hardships::{STALL, own_time};
 use crate::history::{End, Entry, Fact};
 use crate::oracle::require;
-use crate::scenario::{Action, Command, Faults, HubSetup, KEYS, Quirk, Scenario, WATCHER, Work};
+use crate::scenario::{
+    Action, Command, Faults, HUBS, HubSetup, KEYS, Quirk, Scenario, WATCHER, Work,
+};
 
 /// The wall clock of a machine at the start, in milliseconds.
 const EPOCH: i64 = 1_800_000_000_000;
@@ -62,6 +65,19 @@ impl<'a> Oracle<'a> {
             (self.hub.broken != Some(earlier.host)).then_some(job)
         });
         failures.collect::<BTreeSet<_>>().len() >= 3
+    }
+
+    /// Returns whether the hub could have chosen a sound worker for an attempt. Their first meeting can take a second.
+    fn had_sound_worker(&self, job: u64, attempt: &AttemptInfo) -> bool {
+        let mut runs = self.runs.iter();
+        let (run, _) = runs.find(|(_, of)| **of == (job, attempt.number)).unwrap();
+        let started = self.history[*run].at;
+        self.history.iter().any(|entry| {
+            entry.at + 200 < started
+                && entry.fact == Fact::Link(HUBS[0], LinkState::Online)
+                && self.scenario.cluster.workers.contains(&entry.host)
+                && self.hub.broken != Some(entry.host)
+        })
     }
 
     fn is_calm(&self) -> bool {
@@ -210,7 +226,8 @@ impl<'a> Oracle<'a> {
                             == 1
                         || work.failures > 0
                         || work.quirk == Some(Quirk::DeclinesOnce)
-                        || self.has_several_bad_jobs(entry),
+                        || self.has_several_bad_jobs(entry)
+                        || !self.had_sound_worker(id, attempt),
                     "16.6.7 a broken worker uses up a job's retries",
                     entry,
                 )

@@ -86,6 +86,8 @@ fn add_query(
         let (name, value) = part.split_once('=').unzip();
         let name = percent_decode_str(name.unwrap_or(part)).decode_utf8_lossy();
         let (name, value) = match (known(&name), &*name, value) {
+            // libpq refuses an empty mode. It must at least not hide an earlier one, or `PGSSLMODE`.
+            (Some("sslmode"), _, Some("")) => continue,
             (Some(name), _, Some(value)) => (name, value),
             // These two older spellings must not cancel a request for verification.
             (None, "ssl", Some("true")) | (None, "requiressl", Some("1")) => {
