@@ -27,8 +27,8 @@ use state::{Input, State};
 /// The delays between attempts to reach a worker that has no link.
 const PROBE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(4));
 
-/// The bounds of the interval at which a hub may ask to be probed.
-const WATCH: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// The shortest interval at which a hub may ask to be probed.
+const MIN_WATCH: Duration = Duration::from_secs(1);
 
 /// How long the abort of a job that was given up waits for the worker.
 const LATE_ABORT: Duration = Duration::from_secs(120);
@@ -440,7 +440,7 @@ impl Caller {
             && !route.watch.is_set()
             && call.worker() != io.node.app_id()
         {
-            route.watch_interval = Duration::from_millis(interval.into()).clamp(WATCH.0, WATCH.1);
+            route.watch_interval = Duration::from_millis(interval.get().into()).max(MIN_WATCH);
             let (timer, at) = (
                 Timer::Watch(call.worker().clone()),
                 io.after(route.watch_interval),
@@ -465,6 +465,7 @@ impl Caller {
             app: call.worker().clone(),
             is_stored: call.status.is_stored,
             instance: call.instance,
+            state: call.status.state(),
         }));
         if call.state == State::Accepted {
             return call.refresh(io, id);

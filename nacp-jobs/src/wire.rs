@@ -2,6 +2,7 @@
 
 mod hub;
 
+use std::num::NonZeroU16;
 use std::ops::Not;
 
 use nacp_link::Seen;
@@ -86,7 +87,7 @@ pub(crate) struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) is_created: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) probe_ms: Option<u32>,
+    pub(crate) probe_ms: Option<NonZeroU16>,
 }
 
 impl Status {

@@ -174,9 +174,9 @@ pub(crate) struct Link {
     /// Counts the payloads in the outbox that are charged once for all links that hold them.
     discounts: Option<Account>,
     /// Its declarations, in bytes.
-    declared: u64,
+    declared: u32,
     /// Of the longest id that it has sent, in bytes.
-    longest_id: u64,
+    longest_id: u32,
     messages_in: u64,
     /// Counts what else has arrived: parts of messages, and messages for other apps.
     other_input: u64,

@@ -140,6 +140,10 @@ impl JobStorage for PostgresStore {
 
 #[async_trait]
 impl HubStorage for PostgresStore {
+    fn is_shared(&self) -> bool {
+        true
+    }
+
     async fn acquire(&self) -> Result<(), StorageError> {
         let acquire = || Lease::acquire(&self.0.state);
         self.run(self.0.lease.get_or_try_init(acquire))

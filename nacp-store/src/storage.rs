@@ -63,6 +63,12 @@ pub trait HubStorage: JobStorage {
         std::future::pending().await
     }
 
+    /// Returns whether hubs on several machines can be given this storage, as with a database. It then records the name of its
+    /// hub, and a hub with another name refuses it. The default is `false`.
+    fn is_shared(&self) -> bool {
+        false
+    }
+
     /// Reports whether the storage can be reached and would accept a write, without changing it.
     ///
     /// A hub calls it every few seconds, also as a standby, so that an outage shows while nothing is written. It may overlap

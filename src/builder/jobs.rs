@@ -25,7 +25,7 @@ impl Builder {
     ///
     /// This app can be a caller too: it addresses the hub's jobs to its own id, and needs no permission.
     ///
-    /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. A storage
+    /// If another hub is using a shared storage, [`start`](Self::start) waits as a standby, without listening. Such a storage
     /// refuses a hub with another name than its first, unless that is [renamed](HubConfig::renamed_from). See also [`NApp::fenced`](crate::NApp::fenced).
     ///
     /// For a deploy, stop a hub with [`terminate_now`](crate::NApp::terminate_now): it loses nothing that was confirmed, and

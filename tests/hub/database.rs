@@ -138,6 +138,10 @@ impl JobStorage for Handle {
 
 #[async_trait]
 impl HubStorage for Handle {
+    fn is_shared(&self) -> bool {
+        true
+    }
+
     async fn acquire(&self) -> Result<(), StorageError> {
         self.database
             .epoch

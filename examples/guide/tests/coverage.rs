@@ -73,6 +73,21 @@ fn every_shell_command_has_a_runner() {
             assert_eq!(blocks(&text, &["sh"]).len(), 1, "only one block is run");
             continue;
         }
+        if page.ends_with("operations.md") {
+            // Its tests run the first block under a heading.
+            let tests = read("nacp-cli/tests/service/backup.rs");
+            for section in text.split("\n#") {
+                let heading = section
+                    .lines()
+                    .next()
+                    .unwrap()
+                    .trim_start_matches(['#', ' ']);
+                let is_run = tests.contains(&format!("documented(&folder, {heading:?})"));
+                let count = blocks(section, &["sh"]).len();
+                assert_eq!(count, usize::from(is_run), "{heading}");
+            }
+            continue;
+        }
         for line in blocks(&text, &["sh", "bash", "shell"])
             .concat()
             .replace("\\\n", "")

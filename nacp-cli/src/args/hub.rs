@@ -64,7 +64,7 @@ pub(crate) struct HubArgs {
     #[arg(long, value_name = "TIME", value_parser = duration, hide_short_help = true)]
     pub(crate) backup_every: Option<Duration>,
 
-    /// Take over the store of the hub that had this name
+    /// Take over the database of the hub that had this name
     #[arg(long, value_name = "NAME", hide_short_help = true)]
     pub(crate) renamed_from: Option<String>,
 

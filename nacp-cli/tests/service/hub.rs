@@ -547,25 +547,13 @@ fn the_deployment_example_allows_parallel_submissions_and_an_abort_beside_a_foll
 }
 
 #[tokio::test]
-async fn a_hub_with_another_name_is_refused_unless_it_says_that_it_is_renamed() {
+async fn a_file_store_follows_its_hub_to_another_name() {
     let folder = Folder::new();
-    let name_it = |name| folder.write("service.toml", format!("name = '{name}'\n{}", config("")));
-    let submit_to = async |name: &str, command: &str| {
-        let hub = folder.spawn(&mut folder.command(command));
-        let caller = app("caller").start().await.unwrap();
-        caller.connect(hub.address()).await.unwrap();
-        caller.enqueue(name, "train", command, &()).await.unwrap();
-        caller.queues(name).await.unwrap()[0].queued
-    };
-    name_it("render");
-    assert_eq!(submit_to("render", "hub service.toml").await, 1);
-    name_it("mail");
-    folder.assert_run(
-        "hub service.toml",
-        8,
-        "the store belongs to the hub `render`",
-    );
-    let renamed = "hub service.toml --renamed-from render";
-    assert_eq!(submit_to("mail", renamed).await, 2);
-    assert_eq!(submit_to("mail", "hub service.toml -v").await, 3);
+    for (name, queued) in [("render", 1), ("mail", 2)] {
+        folder.write("service.toml", format!("name = '{name}'\n{}", config("")));
+        let hub = folder.spawn(&mut folder.command("hub service.toml"));
+        let caller = hub.admit(app("caller")).await.unwrap();
+        caller.enqueue(name, "train", name, &()).await.unwrap();
+        assert_eq!(caller.queues(name).await.unwrap()[0].queued, queued);
+    }
 }

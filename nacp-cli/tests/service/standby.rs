@@ -99,3 +99,24 @@ async fn a_standby_listens_only_after_a_takeover_and_the_fenced_hub_exits() {
     assert_eq!(first.process.0.wait().unwrap().code(), Some(6));
     assert!(!(first.log() + &second.log()).contains("secret"));
 }
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_hub_with_another_name_is_refused_unless_it_says_that_it_is_renamed() {
+    let (folder, server) = (Folder::new(), Server::new().await);
+    let hub = format!("hub service.toml --job train --store {}", server.url());
+    let name_it = |name| folder.write("service.toml", format!("name = '{name}'\n{OPEN}"));
+    let submit_to = async |name: &str, option: &str| {
+        let mut hub = folder.spawn(&mut folder.command(&format!("{hub} {option}")));
+        hub.started = hub.event();
+        let caller = hub.admit(app("caller")).await.unwrap();
+        caller.enqueue(name, "train", option, &()).await.unwrap();
+        caller.queues(name).await.unwrap()[0].queued
+    };
+    name_it("render");
+    assert_eq!(submit_to("render", "-v").await, 1);
+    name_it("mail");
+    folder.assert_run(&hub, 8, "the store belongs to the hub `render`");
+    assert_eq!(submit_to("mail", "--renamed-from render").await, 2);
+    assert_eq!(submit_to("mail", "-vv").await, 3);
+}

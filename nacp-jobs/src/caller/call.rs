@@ -22,6 +22,8 @@ pub(super) struct Holder {
     /// Whether the job outlives the instance.
     pub(super) is_stored: bool,
     pub(super) instance: Option<Instance>,
+    /// What it last reported, which stands until a resubmission has a status of its own.
+    pub(super) state: JobState,
 }
 
 #[derive(Debug)]
@@ -56,8 +58,6 @@ pub(super) struct Call {
     pub(super) wire: u64,
     pub(super) instance: Option<Instance>,
     pub(super) status: Status,
-    /// The state under an earlier request, which holds until the worker has accepted the current one.
-    presumed: JobState,
     is_created: Option<bool>,
     /// The status and acceptance as last reported to the driver.
     shown: (JobState, bool),
@@ -98,7 +98,6 @@ impl Call {
             wire: 0,
             instance: None,
             status: Status::default(),
-            presumed: JobState::Runs,
             is_created: None,
             shown: (JobState::Runs, false),
             abort: None,
@@ -169,9 +168,6 @@ impl Call {
         }
         self.parts.begin(self.has_key(), self.first.is_some());
         self.first.get_or_insert_with(|| sent.0.clone());
-        if self.status.is_accepted {
-            self.presumed = self.status.state();
-        }
         self.status = Status::default();
         if self.abort.is_some() {
             self.signals.push(io, Signal::Abort, None);
@@ -248,8 +244,11 @@ impl Call {
 
         let state = if is_away {
             JobState::Away
-        } else if self.wire >= wire::MARKED && self.status == Status::default() {
-            self.presumed
+        } else if let Some(holder) = &self.holder
+            && self.wire >= wire::MARKED
+            && self.status == Status::default()
+        {
+            holder.state
         } else {
             self.status.state()
         };

@@ -1,5 +1,6 @@
 //! The options of a hub.
 
+use std::num::NonZeroU16;
 use std::time::Duration;
 
 use crate::io::backoff;
@@ -35,7 +36,7 @@ pub struct HubConfig {
     pub max_value_bytes: usize,
     /// How long a job waits for a reachable worker to stop an attempt that has timed out or been given up. Default 30 s.
     pub stop_timeout: Duration,
-    /// The hub's previous name. A store records the name of its hub and refuses any other, unless it is that hub renamed.
+    /// The hub's previous name. A database records the name of its hub and refuses any other, unless it is that hub renamed.
     pub renamed_from: Option<String>,
 }
 
@@ -72,8 +73,8 @@ impl HubConfig {
     }
 
     /// Returns how often a waiting caller checks that the hub is not frozen, in milliseconds.
-    pub(super) fn probe_interval(&self) -> u32 {
-        u32::try_from((self.lease / 6).as_millis()).unwrap_or(u32::MAX)
+    pub(super) fn probe_interval(&self) -> Option<NonZeroU16> {
+        NonZeroU16::new((self.lease / 6).as_millis().clamp(1000, 60_000) as u16)
     }
 
     /// Returns the error message if a value is too large.

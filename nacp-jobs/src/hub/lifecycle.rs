@@ -294,7 +294,7 @@ impl Hub {
         {
             for reader in self.readers.ids(id) {
                 let status = Status {
-                    probe_ms: Some(self.config.probe_interval()),
+                    probe_ms: self.config.probe_interval(),
                     ..job.status()
                 };
                 self.readers.set_status(reader, status);

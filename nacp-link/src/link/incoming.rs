@@ -27,7 +27,7 @@ const MAX_ENDED: usize = 1024;
 impl Link {
     /// Takes note of a message; `false` if it has been handled before.
     pub(crate) fn is_new(&mut self, id: &MessageId) -> bool {
-        self.longest_id = self.longest_id.max(id.heap_len() as u64);
+        self.longest_id = self.longest_id.max(id.heap_len() as u32);
         self.received.insert(id.clone())
     }
 

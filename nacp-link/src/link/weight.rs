@@ -52,9 +52,10 @@ pub(crate) enum Unread {
 }
 
 /// What it costs to know a declaration.
-pub(super) fn cost_of(decl: &Decl) -> u64 {
+pub(super) fn cost_of(decl: &Decl) -> u32 {
     let entries = decl.events.len() + decl.abilities.len();
-    decl.encoded_len() as u64 + entries as u64 * DECLARED
+    let cost = decl.encoded_len() as u64 + entries as u64 * DECLARED;
+    u32::try_from(cost).unwrap_or(u32::MAX)
 }
 
 /// What it costs to know the texts beside a request.
@@ -124,9 +125,9 @@ impl Link {
         let served = times(self.served.running.len(), RUNNING)
             + times(self.served.subscriptions.len(), SUBSCRIPTION)
             + self.served.kept();
-        let ids = times(self.received.len(), ID + self.longest_id);
+        let ids = times(self.received.len(), ID + u64::from(self.longest_id));
         let early = self.early.as_ref().map_or(0, |early| early.bytes);
-        let weight = LINK + outbox + served + ids + self.declared + early;
+        let weight = LINK + outbox + served + ids + u64::from(self.declared) + early;
         self.weight.resize(weight.next_multiple_of(STEP));
     }
 

@@ -81,14 +81,16 @@ impl Hub {
         }
     }
 
-    /// Like [`take_over`](Self::take_over), and makes `name` the store's owner.
+    /// Like [`take_over`](Self::take_over), and makes `name` the owner of a [shared](HubStorage::is_shared) storage.
     ///
     /// # Errors
     ///
     /// Also fails if the store belongs to a hub with another name.
     pub async fn take_over_as(&self, name: &AppId) -> Result<HubIndex, StorageError> {
         let mut index = self.take_over().await?;
-        index.claim(name, &self.config)?;
+        if self.storage()?.is_shared() {
+            index.claim(name, &self.config)?;
+        }
         Ok(index)
     }
 }
