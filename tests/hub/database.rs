@@ -31,6 +31,7 @@ pub(crate) struct Database {
     mode: watch::Sender<Mode>,
     epoch: watch::Sender<u32>,
     bytes_read: Arc<AtomicUsize>,
+    bytes_written: Arc<AtomicUsize>,
 }
 
 impl Database {
@@ -69,6 +70,11 @@ impl Database {
     /// Returns the size of all values that hubs have read by key.
     pub(crate) fn bytes_read(&self) -> usize {
         self.bytes_read.load(Ordering::SeqCst)
+    }
+
+    /// Returns the size of all values that hubs have committed.
+    pub(crate) fn bytes_written(&self) -> usize {
+        self.bytes_written.load(Ordering::SeqCst)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -124,6 +130,10 @@ impl JobStorage for Handle {
             return Err("disk full".into());
         }
         for (key, value) in changes {
+            let bytes = value.as_ref().map_or(0, Vec::len);
+            self.database
+                .bytes_written
+                .fetch_add(bytes, Ordering::SeqCst);
             match value {
                 Some(value) => entries.insert(key, value),
                 None => entries.remove(&key),

@@ -9,6 +9,7 @@ use crate::cluster::{Cluster, Outcome, pass, result};
 in_each_topology! {
     text_is_visible_at_once_and_survives_crashes_of_the_hub,
     a_redrawn_line_replaces_itself_and_can_be_erased,
+    a_long_log_is_appended_to_and_not_rewritten,
 }
 
 async fn text_is_visible_at_once_and_survives_crashes_of_the_hub(cluster: &mut Cluster) -> Outcome {
@@ -50,5 +51,21 @@ async fn a_redrawn_line_replaces_itself_and_can_be_erased(cluster: &mut Cluster)
     result(job).await?;
     let log = caller.job_log("hub", &record, 0).await?;
     assert_eq!((&*log.text, log.redrawn), ("start\n", None));
+    Ok(())
+}
+
+async fn a_long_log_is_appended_to_and_not_rewritten(cluster: &mut Cluster) -> Outcome {
+    let (_caller, _job, attempt) = cluster.running().await;
+    attempt.log(&"x".repeat(60_000));
+    pass(10).await;
+    let before = cluster.database.bytes_written();
+    for _ in 0..600 {
+        attempt.log("ten bytes\n");
+        sleep(Duration::from_millis(100)).await;
+    }
+    pass(10).await;
+    // A single rewrite would take ten times the new text.
+    let written = cluster.database.bytes_written() - before;
+    assert!((6000..18_000).contains(&written), "{written}");
     Ok(())
 }
