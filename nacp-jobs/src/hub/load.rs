@@ -29,7 +29,7 @@ pub enum HubStoreError {
     Damaged,
     /// The store belongs to the hub with this name. See [`HubConfig::renamed_from`].
     #[error(
-        "the store belongs to the hub `{0}`: give this hub a store of its own, or set `renamed_from` if it is that hub"
+        "the store belongs to the hub `{0}`: give this hub a store of its own, or, if it is that hub, configure it as renamed from `{0}`"
     )]
     OtherOwner(String),
 }

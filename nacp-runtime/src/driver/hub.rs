@@ -169,9 +169,7 @@ impl Driver {
         if let Ok(hub) = self.hub()
             && !hub.fenced.is_cancelled()
         {
-            tracing::error!(
-                "another hub has taken over the store, or it has gone back in time; closing all connections"
-            );
+            tracing::error!("this hub may no longer use the store; closing all connections");
             hub.fenced.cancel();
         }
         self.terminate_now();
