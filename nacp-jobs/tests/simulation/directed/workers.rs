@@ -246,3 +246,25 @@ fn a_queued_job_is_not_shown_as_running_after_its_hub_has_restarted() {
     });
     assert_eq!(changes.count(), 2);
 }
+
+#[test]
+fn a_job_that_gets_the_number_of_a_lost_one_does_not_meet_its_attempt() {
+    let mut scenario = super::with_hub();
+    scenario.faults = Faults::Rewind;
+    scenario.works[0].step_time = 60_000;
+    scenario.works.push(work(1));
+    for (at, work) in [(100, 0), (1100, 1)] {
+        let worker = Some(HUBS[0]);
+        scenario.submit(
+            at,
+            Call {
+                work,
+                worker,
+                ..direct()
+            },
+        );
+    }
+    scenario.at(1000, HUBS[0], Action::Rewind { commits: 20 });
+    let world = scenario.run();
+    assert_eq!(world.reply(1), world.result(1));
+}
