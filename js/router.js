@@ -139,7 +139,7 @@ export class Router {
     }
     if (type === "request" && meta?.target === INTRODUCE && payload?.link) return this.#handleIntroduction(uplink, message);
     const link = this.#napp.links.get(from);
-    // A gateway goes on sending receipts after the app has connected directly.
+    // A gateway continues to send receipts after the app has connected directly.
     if (type === "ack" && meta?.parentId === RECEIPT && link?.channel?.gateway !== gateway) return;
     if (type === "register" || link?.isDirect) return this.#warn("source-mismatch", from);
     if (link && type === "response") {

@@ -229,7 +229,7 @@ test("the jobs of a link share one probe, which is not repeated and takes a froz
   assert.deepEqual([probes(), link.state], [1, "offline"]);
 });
 
-test("probes go on after a reconnection and a resubmission", async (t) => {
+test("probes continue after a reconnection and a resubmission", async (t) => {
   const { link, job, advance, probes, reconnect, resume } = await probing(t, 1000);
   await resume();
   await advance(1000);

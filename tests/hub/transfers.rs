@@ -99,7 +99,7 @@ async fn a_result_on_the_hubs_slow_link_costs_no_lease(cluster: &mut Cluster) ->
     send_result(cluster, "hub").await
 }
 
-/// A gateway goes on with the transfer, and the new hub's introduction waits behind it.
+/// A gateway continues the transfer, and the new hub's introduction waits behind it.
 async fn a_restart_of_the_hub_during_an_argument_costs_other_jobs_no_lease(
     cluster: &mut Cluster,
 ) -> Outcome {

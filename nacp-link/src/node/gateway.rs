@@ -141,7 +141,7 @@ impl Node {
         let EnvelopeRef { id, from, .. } = decoded.envelope();
         let known = self.link_of(from);
         if known.is_some_and(|link| link.own_peer().is_some()) {
-            // A gateway goes on sending receipts after the app has connected directly.
+            // A gateway continues to send receipts after the app has connected directly.
             if !matches!(decoded.body(), Some(Body::Ack { parent_id, .. }) if *parent_id == RECEIPT)
             {
                 self.reject(peer, decoded, Reason::SourceMismatch);

@@ -1,4 +1,4 @@
-//! Tells a store from other redb files. redb cannot list a file's tables without writing to it.
+//! Distinguishes a store from other redb files. redb cannot list a file's tables without writing to it.
 //!
 //! A commit has two catalogs, which map the names of the user's and of redb's tables to their definitions. These are the
 //! starts of their pages, for `n` keys:

@@ -59,7 +59,7 @@ enum Roots {
 struct Identity {
     certificate: PathBuf,
     key: PathBuf,
-    /// Nobody asked for it, so the connection can do without it.
+    /// It was not configured explicitly, so it is optional.
     is_default: bool,
 }
 

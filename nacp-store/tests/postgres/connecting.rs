@@ -222,7 +222,7 @@ async fn tls_parameters_mean_what_they_do_in_libpq() {
         .unwrap();
 }
 
-/// Writes `NAME.crt` and `NAME.key`. Without extensions, OpenSSL before 3.2 issues version 1; later ones have to be told.
+/// Writes `NAME.crt` and `NAME.key`. Without extensions, OpenSSL before 3.2 issues version 1; later releases need an option.
 fn issue_version_1(server: &Server, name: &str, subject: &str) {
     let openssl = |arguments: &str| {
         let mut command = Command::new("openssl");

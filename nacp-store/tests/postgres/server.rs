@@ -131,7 +131,7 @@ impl Server {
         self.sql("CHECKPOINT");
     }
 
-    /// Changes a setting, and waits until the server has told its sessions to reload.
+    /// Changes a setting, and waits until the server has signalled its sessions to reload.
     pub(crate) async fn set(&self, name: &str, value: &str) {
         self.sql(&format!("ALTER SYSTEM SET {name} = '{value}'"));
         self.sql("SELECT pg_reload_conf()");

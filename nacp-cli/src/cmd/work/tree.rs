@@ -77,7 +77,7 @@ impl Tree {
         }
     }
 
-    /// Returns the program's group, unless it has ended and a stranger has its id now. Other groups can outlive it for long.
+    /// Returns the program's group, unless it has ended and an unrelated process has reused its id. Other groups can outlive it.
     fn program_group(&self, all: &[Stat]) -> Option<Pid> {
         let (supervisor, program) = (self.supervisor.as_raw_pid(), self.program.as_raw_pid());
         let is_reused = all.iter().any(|stat| {
