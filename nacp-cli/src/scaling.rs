@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use ciborium::Value;
 
-use crate::cmd::decode::diag::diag;
-use crate::cmd::sub::template::Template;
-use crate::output::{hung, table};
+use crate::client::target::Target;
+use crate::commands::decode::diag::diag;
+use crate::commands::sub::template::Template;
+use crate::escape;
 use crate::service::{Config, Role};
-use crate::target::Target;
-use crate::{args, escape, value};
+use crate::ui::output::{hung, table};
+use crate::value;
 
 const SIZE: usize = 256 << 10;
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,7 +55,7 @@ fn arguments_are_parsed_in_linear_time() {
         drop(black_box(text.parse::<Target>()))
     });
     scales(&["1s ", "0", "M"], |text| {
-        drop(black_box(args::duration(text)))
+        drop(black_box(value::duration::duration(text)))
     });
     scales(&["{{", "{name}", "a", "{/a}"], |text| {
         assert!(text.parse::<Template>().is_ok())
@@ -84,7 +85,7 @@ fn configuration_and_pem_files_are_parsed_in_linear_time() {
         },
     );
     scales(&["9", ".", " KiB"], |text| {
-        assert!(args::size(text).is_err())
+        assert!(value::size::size(text).is_err())
     });
 }
 

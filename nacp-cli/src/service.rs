@@ -5,10 +5,12 @@ mod addresses;
 mod apps;
 mod backup;
 mod config;
+pub(crate) mod http;
 mod hub;
 mod monitor;
 mod nats;
 mod store;
+pub(crate) mod store_file;
 mod system;
 mod values;
 
@@ -24,11 +26,13 @@ use tokio::time::timeout;
 
 use self::access::{Access, Rules};
 pub(crate) use self::config::{Config, Role};
+pub(crate) use self::hub::{HubSection, JobSection};
 use self::monitor::Monitor;
+pub(crate) use self::store::Location;
 use self::system::{Hangup, State};
-use crate::failure::{Failure, Stop};
-use crate::interrupt::Interrupt;
-use crate::output::{Notes, Output};
+use crate::error::failure::{Failure, Stop};
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::{Notes, Output};
 
 /// The time limit for unregistering and for forwarding the last messages.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,4 +1,4 @@
-//! Conversion between payloads and JSON.
+//! Reads what users type or pipe in, and converts between payloads and JSON.
 //!
 //! What JSON lacks is written as an object with one key: `{"$bytes": "hex"}`, `{"$float": "NaN"}`,
 //! `{"$bigint": "digits"}`, `{"$map": [[key, value], ..]}` and `{"$tag": number, "value": ..}`. All of
@@ -6,10 +6,16 @@
 //!
 //! Both directions transcode without a tree, which would take many times the memory and lose the order of keys.
 
+pub(crate) mod argument;
 mod bigint;
 mod cursor;
+pub(crate) mod duration;
 mod from_json;
+pub(crate) mod input;
+pub(crate) mod share;
+pub(crate) mod size;
 mod to_json;
+pub(crate) mod toml_text;
 
 use nacp::proto::{Payload, PayloadError};
 use thiserror::Error;

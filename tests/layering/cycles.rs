@@ -53,6 +53,12 @@ fn reaches(edges: &Edges, start: &Path, goal: &Path) -> bool {
     seen.contains(goal)
 }
 
+/// Returns the module that `path` names in `from`, or that defines the item it names.
+pub(crate) fn origin(source: &Crate, from: &Path, path: &[String]) -> Option<Path> {
+    let (Resolved::Module(to) | Resolved::ItemIn(to)) = resolve(source, from, path, MAX_REEXPORTS)?;
+    Some(to)
+}
+
 enum Resolved {
     Module(Path),
     ItemIn(Path),

@@ -1,6 +1,7 @@
 //! The structure of the workspace: dependencies, import cycles, scheduling and size.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
+mod commands;
 mod cycles;
 mod scheduling;
 mod source;
@@ -76,6 +77,25 @@ const PASSIVE: &[&str] = &[
 
 /// The most lines that the facade may have, with comments and without tests. Raising the budget is a design decision.
 const FACADE_LINE_BUDGET: usize = 6_000;
+
+/// The top-level modules of the CLI. New code belongs in one of them.
+const CLI_MODULES: [&str; 11] = [
+    "cli", "client", "commands", "console", "error", "escape", "mcp", "service", "ui", "value",
+    "worker",
+];
+
+#[test]
+fn the_cli_has_only_its_listed_top_level_modules() {
+    let source = Crate::read("nacp-cli");
+    let top_level = source.modules.keys().filter(|path| path.len() == 1);
+    let names: Vec<_> = top_level.map(|path| &path[0]).collect();
+    assert_eq!(names, CLI_MODULES);
+}
+
+#[test]
+fn only_the_dispatcher_of_the_cli_imports_a_command() {
+    assert_none(&["nacp-cli"], commands::find);
+}
 
 #[test]
 fn modules_form_no_import_cycle() {

@@ -11,8 +11,8 @@ use nacp::{
 
 use super::apps::Apps;
 use super::config::Config;
-use crate::config::Secret;
-use crate::failure::Failure;
+use crate::client::config::Secret;
+use crate::error::failure::Failure;
 
 /// The current [`Rules`]. Clones share them.
 #[derive(Debug, Clone)]

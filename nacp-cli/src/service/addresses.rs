@@ -8,8 +8,8 @@ use nacp::net::SocketUrl;
 use nacp::transport::Address;
 use tokio::net::lookup_host;
 
-use crate::failure::Failure;
-use crate::target::Place;
+use crate::client::target::Place;
+use crate::error::failure::Failure;
 
 pub(super) async fn check(listen: &[Place], metrics: Option<&Address>) -> Result<(), Failure> {
     let mut used = HashSet::new();

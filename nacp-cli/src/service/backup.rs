@@ -9,8 +9,8 @@ use metrics::{Gauge, describe_gauge, gauge};
 use nacp::{AppId, JobStore};
 use tokio::time::{Instant, sleep};
 
-use crate::failure::Failure;
-use crate::output::Notes;
+use crate::error::failure::Failure;
+use crate::ui::output::Notes;
 
 pub(super) const DEFAULT_INTERVAL: Duration = Duration::from_secs(3600);
 

@@ -14,11 +14,11 @@ use super::apps::{Apps, Entry};
 use super::hub::HubSection;
 use super::nats::NatsSection;
 use super::values;
-use crate::args::TlsArgs;
-use crate::failure::Failure;
-use crate::output::Notes;
-use crate::target::Place;
-use crate::toml_text::from_toml;
+use crate::client::target::Place;
+use crate::client::tls::TlsArgs;
+use crate::error::failure::Failure;
+use crate::ui::output::Notes;
+use crate::value::toml_text::from_toml;
 
 /// The configuration without a file.
 const DEFAULT: &str = "listen = ['127.0.0.1:7420']\neverybody = true";

@@ -11,9 +11,8 @@ use serde::Deserialize;
 use super::backup::{Backups, DEFAULT_INTERVAL};
 use super::store::Location;
 use super::values;
-use crate::args::HubArgs;
-use crate::failure::Failure;
-use crate::password::is_connection_string;
+use crate::error::failure::Failure;
+use crate::error::password::is_connection_string;
 
 /// The hub renews leases eight times per period, and at most every 10 ms.
 const MIN_LEASE: Duration = Duration::from_millis(80);
@@ -24,38 +23,38 @@ const MAX_NAME_BYTES: usize = 255;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 pub(crate) struct HubSection {
-    store: Option<Location>,
-    backup: Option<PathBuf>,
+    pub(crate) store: Option<Location>,
+    pub(crate) backup: Option<PathBuf>,
     #[serde(deserialize_with = "values::duration")]
-    backup_every: Option<Duration>,
-    renamed_from: Option<String>,
-    pub(super) jobs: BTreeMap<String, JobSection>,
+    pub(crate) backup_every: Option<Duration>,
+    pub(crate) renamed_from: Option<String>,
+    pub(crate) jobs: BTreeMap<String, JobSection>,
     #[serde(deserialize_with = "values::duration")]
-    lease: Option<Duration>,
-    retries: Option<u32>,
+    pub(crate) lease: Option<Duration>,
+    pub(crate) retries: Option<u32>,
     #[serde(deserialize_with = "values::duration")]
-    retry_delay: Option<Duration>,
+    pub(crate) retry_delay: Option<Duration>,
     #[serde(deserialize_with = "values::duration")]
-    attempt_timeout: Option<Duration>,
+    pub(crate) attempt_timeout: Option<Duration>,
     #[serde(deserialize_with = "values::duration")]
-    stop_timeout: Option<Duration>,
+    pub(crate) stop_timeout: Option<Duration>,
     #[serde(deserialize_with = "values::duration")]
-    keep_results: Option<Duration>,
-    max_losses: Option<NonZeroU32>,
-    max_jobs: Option<NonZeroUsize>,
-    max_jobs_per_caller: Option<NonZeroUsize>,
+    pub(crate) keep_results: Option<Duration>,
+    pub(crate) max_losses: Option<NonZeroU32>,
+    pub(crate) max_jobs: Option<NonZeroUsize>,
+    pub(crate) max_jobs_per_caller: Option<NonZeroUsize>,
     #[serde(deserialize_with = "values::size")]
-    max_job_bytes: Option<u64>,
-    max_results: Option<NonZeroUsize>,
+    pub(crate) max_job_bytes: Option<u64>,
+    pub(crate) max_results: Option<NonZeroUsize>,
     #[serde(deserialize_with = "values::size")]
-    max_result_bytes: Option<u64>,
+    pub(crate) max_result_bytes: Option<u64>,
     #[serde(deserialize_with = "values::size")]
-    max_value_bytes: Option<u64>,
+    pub(crate) max_value_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
-pub(super) struct JobSection {
+pub(crate) struct JobSection {
     description: String,
     retries: Option<u32>,
     #[serde(deserialize_with = "values::duration")]
@@ -66,16 +65,10 @@ pub(super) struct JobSection {
 
 impl HubSection {
     /// Applies the command line on top of a file in `folder`, and validates the result.
-    pub(crate) fn with_args(mut self, args: &HubArgs, folder: &Path) -> Result<Self, Failure> {
-        for name in &args.jobs {
-            self.jobs.entry(name.clone()).or_default();
+    pub(crate) fn with_args(mut self, args: Self, folder: &Path) -> Result<Self, Failure> {
+        for (name, job) in args.jobs {
+            self.jobs.entry(name).or_insert(job);
         }
-        let store = args
-            .store
-            .clone()
-            .map(Location::try_from)
-            .transpose()
-            .map_err(Failure::usage)?;
         let backup = args.backup.as_ref().or(self.backup.as_ref());
         if backup.is_some_and(|path| {
             path.as_os_str().is_empty() || is_connection_string(&path.to_string_lossy())
@@ -83,13 +76,10 @@ impl HubSection {
             return Err(Failure::usage("the backup must be a file name"));
         }
         let merged = Self {
-            store: store.or_else(|| Some(self.store?.relative_to(folder))),
-            backup: args
-                .backup
-                .clone()
-                .or_else(|| Some(folder.join(self.backup?))),
+            store: args.store.or_else(|| Some(self.store?.relative_to(folder))),
+            backup: args.backup.or_else(|| Some(folder.join(self.backup?))),
             backup_every: args.backup_every.or(self.backup_every),
-            renamed_from: args.renamed_from.clone().or(self.renamed_from),
+            renamed_from: args.renamed_from.or(self.renamed_from),
             jobs: self.jobs,
             lease: args.lease.or(self.lease),
             retries: args.retries.or(self.retries),

@@ -15,8 +15,8 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::failure::Failure;
-use crate::http::{self, Answer, refused, told};
+use crate::error::failure::Failure;
+use crate::service::http::{self, Answer, refused, told};
 
 const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 

@@ -6,7 +6,7 @@ use nacp_fabric_nats::{Nats, NatsError, Servers};
 use serde::{Deserialize, Deserializer, de};
 
 use super::values;
-use crate::failure::Failure;
+use crate::error::failure::Failure;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]

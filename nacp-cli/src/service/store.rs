@@ -13,9 +13,9 @@ use serde::Deserialize;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::failure::Failure;
-use crate::output::Notes;
-use crate::password::is_connection_string;
+use crate::error::failure::Failure;
+use crate::error::password::is_connection_string;
+use crate::ui::output::Notes;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -9,8 +9,9 @@ use nacp::net::IpRange;
 use nacp::transport::Address;
 use serde::{Deserialize, Deserializer, de};
 
-use crate::args::{self, TlsArgs};
-use crate::target::{Place, address_to_listen_on};
+use crate::client::target::{Place, address_to_listen_on};
+use crate::client::tls::TlsArgs;
+use crate::value;
 
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a string or a whole number")]
@@ -59,11 +60,11 @@ pub(super) fn name<'de, D: Deserializer<'de>>(source: D) -> Result<Option<AppId>
 }
 
 pub(super) fn size<'de, D: Deserializer<'de>>(source: D) -> Result<Option<u64>, D::Error> {
-    scalar(source, args::size)
+    scalar(source, value::size::size)
 }
 
 pub(super) fn duration<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Duration>, D::Error> {
-    scalar(source, args::duration)
+    scalar(source, value::duration::duration)
 }
 
 pub(super) fn address<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Address>, D::Error> {

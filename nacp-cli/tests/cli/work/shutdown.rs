@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Command};
 
 use super::{RESUMES, stat, state, wrapped};
-use crate::support::farm::{Farm, eventually};
+use crate::support::farm::{Daemon, Farm, eventually};
 use crate::support::{finish, signal};
 
 #[test]
@@ -52,6 +52,14 @@ fn a_command_that_is_signalled_alone_fails_its_job() {
     assert_eq!(farm.job()["attempts"][0]["end"], "failed");
 }
 
+/// Lets the stopping command of job `k` save the checkpoint 8, from which the next worker must resume.
+fn assert_hands_over_its_checkpoint(farm: &Farm, mut worker: Daemon) {
+    farm.open_gate("go");
+    assert_eq!(worker.exit_code(), 0);
+    let _next = farm.worker("", RESUMES);
+    assert_eq!(farm.ok("result k"), "8\n");
+}
+
 #[test]
 fn a_hangup_drains_and_is_never_the_second_signal() {
     let farm = Farm::new();
@@ -59,17 +67,14 @@ fn a_hangup_drains_and_is_never_the_second_signal() {
         r#"save() {{ echo >got; until [ -e go ]; do sleep 0.02; done; echo '{{"checkpoint":8}}' >$NACP_FIFO; exit; }}
         trap save TERM; {RESUMES}"#
     );
-    let mut worker = wrapped(&farm, &["env", "--default-signal=HUP"], &script);
+    let worker = wrapped(&farm, &["env", "--default-signal=HUP"], &script);
     farm.submit("k");
     farm.read("pid");
     worker.signal("HUP");
     farm.read("got");
     worker.signal("HUP");
     worker.signal("TERM");
-    farm.open_gate("go");
-    assert_eq!(worker.exit_code(), 0);
-    let _next = farm.worker("", RESUMES);
-    assert_eq!(farm.ok("result k"), "8\n");
+    assert_hands_over_its_checkpoint(&farm, worker);
 }
 
 #[test]
@@ -168,16 +173,13 @@ fn a_second_signal_after_the_limit_leaves_a_command_its_time_to_stop() {
         r#"save() {{ echo >got; gate go; sleep 1.5; echo '{{"checkpoint":8}}' >$NACP_FIFO; exit; }}
         trap save TERM; {RESUMES}"#
     );
-    let mut worker = farm.worker("--finish-within 1ms --kill-after 1h", &script);
+    let worker = farm.worker("--finish-within 1ms --kill-after 1h", &script);
     farm.submit("k");
     farm.read("pid");
     worker.signal("TERM");
     farm.read("got");
     worker.signal("TERM");
-    farm.open_gate("go");
-    assert_eq!(worker.exit_code(), 0);
-    let _next = farm.worker("", RESUMES);
-    assert_eq!(farm.ok("result k"), "8\n");
+    assert_hands_over_its_checkpoint(&farm, worker);
 }
 
 #[test]

@@ -1,0 +1,108 @@
+//! What surrounds every command: the output, the log, the runtime and the exit code.
+
+use std::io::ErrorKind;
+
+use clap::{CommandFactory, Parser};
+use tokio::runtime::{Builder, Runtime};
+
+use super::{Args, Command, carry_out, log, usage};
+use crate::client::tls::TlsArgs;
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::{Format, Output};
+
+/// Runs what was typed, and returns the exit code.
+pub(crate) fn run() -> u8 {
+    let Args {
+        global,
+        dial,
+        command,
+    } = match Args::try_parse() {
+        Ok(args) => args,
+        Err(error) => return usage::answer(error),
+    };
+    let mut output = Output::new(global.format(), global.color(), global.quiet)
+        .without_progress(global.no_progress);
+    let Some(command) = command else {
+        return usage::written(Args::command().print_help()).number();
+    };
+    if command.is_service()
+        && let Err(error) = output.spool()
+    {
+        return usage::written(Err(error)).number();
+    }
+    log::init(&global, &command);
+    let name = command.name();
+    let has_identity =
+        dial.own.is_some() || dial.auth_file.is_some() || dial.tls != TlsArgs::default();
+    if has_identity && matches!(command, Command::Gateway(_) | Command::Hub(_)) {
+        tracing::warn!(
+            "{name} ignores --as, --auth-file and the TLS options: set these in its configuration file"
+        );
+    }
+    if command.is_stream() {
+        output.stream();
+    }
+    let result = if output.format() == Format::Csv && !command.has_table() {
+        let failure = Failure::usage(format!("{name} does not support csv output"));
+        Err(failure
+            .hint("csv is available only for tabular results")
+            .into())
+    } else {
+        carry_out(command, &mut output)
+    };
+    let code = match result {
+        Ok(()) => Exit::Fine.number(),
+        Err(Stop::Status(number)) => number,
+        Err(stop) => ended(name, stop, &mut output).number(),
+    };
+    match output.flush() {
+        // The spool has already printed the error.
+        Err(error) if code == Exit::Fine.number() && error.kind() != ErrorKind::BrokenPipe => {
+            Exit::Local.number()
+        }
+        Ok(()) | Err(_) => code,
+    }
+}
+
+fn ended(name: &str, stop: Stop, output: &mut Output) -> Exit {
+    let (failure, written) = match stop {
+        Stop::Output(error) => return usage::written(Err(error)),
+        Stop::Status(_) => return Exit::Fine,
+        Stop::Told(failure) => (failure, Ok(())),
+        Stop::Failed(failure) => {
+            let written = output.failure_document(name, &failure);
+            (failure, written)
+        }
+    };
+    if let Err(error) = written {
+        return usage::written(Err(error));
+    }
+    output.notes().failure(name, &failure);
+    failure.exit
+}
+
+/// Runs what needs a network, and Ctrl-C to end it.
+pub(super) fn online(
+    output: &mut Output,
+    command: impl AsyncFnOnce(&mut Output, &Interrupt) -> Result<(), Stop>,
+) -> Result<(), Stop> {
+    let runtime = runtime().map_err(|error| Failure::local("runtime", error.to_string()))?;
+    let result = runtime.block_on(async {
+        let interrupt = Interrupt::listen();
+        let interrupt = interrupt.map_err(|error| Failure::local("signals", error.to_string()))?;
+        interrupt.supervise(command(output, &interrupt)).await
+    });
+    // A resolver that hangs on a thread of its own is not waited for.
+    runtime.shutdown_background();
+    result
+}
+
+/// Two threads beside the caller's: while it waits for a slow reader of its output, the link lives.
+fn runtime() -> std::io::Result<Runtime> {
+    Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+}

@@ -1,0 +1,14 @@
+//! What commands share to reach an app: targets, contexts, dialling, probes, calls and jobs.
+
+pub(crate) mod call;
+pub(crate) mod config;
+pub(crate) mod dial;
+pub(crate) mod flood;
+pub(crate) mod job_key;
+pub(crate) mod jobs;
+pub(crate) mod offers;
+pub(crate) mod options;
+pub(crate) mod probe;
+pub(crate) mod target;
+pub(crate) mod tls;
+pub(crate) mod words;

@@ -1,0 +1,354 @@
+//! Calls an ability or runs a job, and prints the outcome.
+
+mod items;
+mod job;
+mod reminder;
+
+use std::time::Instant;
+
+use nacp::Payload;
+use nacp::proto::{AppId, Form};
+use serde::Serialize;
+
+use crate::client::dial::{Plan, Session};
+use crate::client::{job_key, offers};
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::escape::escaped;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::latency::millis;
+use crate::ui::output::{Notes, Output};
+use crate::value::Json;
+use items::Items;
+use reminder::KeyReminder;
+
+#[derive(Serialize)]
+struct Called<'a> {
+    name: &'a str,
+    kind: &'static str,
+    app: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<String>,
+    /// Whether this call has started the keyed job, if the app reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created: Option<bool>,
+    /// Present for a job.
+    #[serde(flatten)]
+    items: Option<Items>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    result: Option<Json>,
+    took_ms: f64,
+    #[serde(skip)]
+    reminder: KeyReminder,
+}
+
+/// The request to send.
+#[derive(Debug)]
+pub(crate) struct Call<'a> {
+    name: &'a str,
+    payload: Payload,
+    is_job: bool,
+    key: Key<'a>,
+    /// Whether to join the job with this key regardless of its argument, without starting one.
+    only_joins: bool,
+    mode: Mode,
+}
+
+/// The job's idempotency key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Key<'a> {
+    None,
+    /// Other callers may use it too.
+    Given(&'a str),
+    Generated(String),
+    /// The hub derives one.
+    Derived,
+}
+
+/// What is printed of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// Progress, parts and the result.
+    Follow,
+    /// The key, once the job is accepted.
+    Detach,
+    /// Parts and the result.
+    Result,
+}
+
+impl<'a> Call<'a> {
+    pub(crate) fn result_of(name: &'a str, key: &'a str) -> Self {
+        Self {
+            name,
+            payload: Payload::empty(),
+            is_job: true,
+            key: Key::Given(key),
+            only_joins: true,
+            mode: Mode::Result,
+        }
+    }
+
+    /// Waits for the job at a connected app, and prints its outcome. Returns `false` if the app has no such job.
+    ///
+    /// `alias` is sent in place of the key.
+    pub(crate) async fn join(
+        &self,
+        alias: Option<&'a str>,
+        peer: &AppId,
+        session: &Session,
+        plan: &Plan,
+        output: &mut Output,
+        interrupt: &Interrupt,
+    ) -> Result<bool, Stop> {
+        let (began, mut called) = (Instant::now(), self.document(output.notes()));
+        called.app = Some(peer.as_str().to_owned());
+        let request = Self {
+            key: alias.map_or_else(|| self.key.clone(), Key::Given),
+            payload: Payload::empty(),
+            ..*self
+        };
+        let response = job::run(
+            &request,
+            peer,
+            session,
+            plan,
+            &mut called,
+            output,
+            interrupt,
+        )
+        .await;
+        if response.as_ref().is_err_and(is_unknown) {
+            return Ok(false);
+        }
+        called
+            .print("result", response, began, output)
+            .map(|()| true)
+    }
+
+    fn document(&self, notes: Notes) -> Called<'a> {
+        Called {
+            name: self.name,
+            kind: "ability",
+            app: None,
+            key: match self.key {
+                Key::Given(key) => Some(key.to_owned()),
+                Key::None | Key::Generated(_) | Key::Derived => None,
+            },
+            created: None,
+            items: None,
+            result: None,
+            took_ms: 0.0,
+            reminder: KeyReminder::new(notes),
+        }
+    }
+}
+
+/// A call as the user has asked for it.
+#[derive(Debug)]
+pub(crate) struct Request<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) argument: Option<Payload>,
+    /// Whether to run a job even if the app declares none of this name.
+    pub(crate) is_job: bool,
+    pub(crate) job_key: Option<&'a str>,
+    pub(crate) detach: bool,
+}
+
+/// Connects, makes the call, and prints its outcome.
+pub(crate) async fn run(
+    request: Request<'_>,
+    plan: &Plan,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let session = Session::start(plan, |builder| builder).await?;
+    let session = session.reconnecting();
+    let (name, has_argument) = (request.name, request.argument.is_some());
+    let began = Instant::now();
+    let key = match request.job_key {
+        Some(key) => Key::Given(key),
+        None if request.detach => Key::Generated(job_key::generate()),
+        None => Key::None,
+    };
+    let mut call = Call {
+        name,
+        payload: request.argument.unwrap_or_else(Payload::empty),
+        is_job: request.is_job || key != Key::None,
+        key,
+        mode: if request.detach {
+            Mode::Detach
+        } else {
+            Mode::Follow
+        },
+        only_joins: request.job_key.is_some() && !has_argument,
+    };
+    let notes = output.notes();
+    let mut called = call.document(notes);
+    let mut answered = tokio::select! {
+        biased;
+        never = session.tell_cuts(notes) => match never {},
+        answered = carry_out(&mut call, &mut called, &session, plan, output, interrupt) => answered,
+    };
+    if let Err(Stop::Failed(failure)) = &mut answered
+        && !has_argument
+        && is_of_argument(failure)
+    {
+        let name = escaped(name);
+        failure.message = format!("{name} takes an argument, and none was given");
+    }
+    let printed = called.print("call", answered, began, output);
+    session.close(interrupt).await;
+    printed
+}
+
+async fn carry_out(
+    call: &mut Call<'_>,
+    called: &mut Called<'_>,
+    session: &Session,
+    plan: &Plan,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<Option<Payload>, Stop> {
+    let deadline = plan.deadline();
+    let peer = interrupt
+        .guard("connect", session.connect(deadline))
+        .await?;
+    called.app = Some(peer.as_str().to_owned());
+    call.is_job |= is_declared_job(session, &peer, call.name);
+    let link = session.node.link(&peer);
+    if link.is_some_and(|link| link.is_native) {
+        if call.only_joins {
+            let joined = job::run(call, &peer, session, plan, called, output, interrupt).await;
+            if !joined.as_ref().is_err_and(is_unknown) {
+                called.created = joined.is_ok().then_some(false);
+                return joined;
+            }
+        }
+        // Only native apps have schemas. If the app withholds them, the argument is sent unchecked.
+        let asked = session.answer("call", deadline, session.node.introduce(&peer));
+        let needs_key = async {
+            call.is_job
+                && call.key == Key::None
+                && job_key::is_needed(&session.node, &peer, deadline).await
+        };
+        let asked = async { Ok::<_, Failure>(tokio::join!(asked, needs_key)) };
+        let (decl, needs_key) = interrupt.guard("call", asked).await?;
+        if needs_key {
+            call.key = Key::Generated(job_key::generate());
+        }
+        if let Ok(decl) = decl {
+            let entries = if call.is_job {
+                &decl.events
+            } else {
+                &decl.abilities
+            };
+            if let Some(entry) = entries.iter().find(|entry| entry.name == call.name) {
+                offers::check(entry, &call.payload)?;
+            }
+        }
+    } else if call.mode == Mode::Detach {
+        let message =
+            format!("{peer} does not support job keys, so a job cannot outlive its caller");
+        return Err(Failure::new(Exit::SaidNo, "call", "foreign", message)
+            .hint("omit --detach, or call the job through a hub")
+            .into());
+    } else if call.key != Key::None {
+        (call.key, called.key) = (Key::None, None);
+        output.notes().warning(format_args!(
+            "{peer} ignores job keys: this call starts a new job, which cannot be joined later"
+        ));
+    }
+    call.only_joins = false;
+    if call.is_job {
+        let ended = job::run(call, &peer, session, plan, called, output, interrupt).await;
+        // Permissions may restrict keys, and still allow a job without one.
+        let is_key_refused = call.mode == Mode::Follow
+            && matches!(call.key, Key::Generated(_))
+            && called.key.is_none()
+            && matches!(&ended, Err(Stop::Failed(failure)) if failure.reason == "forbidden");
+        if !is_key_refused {
+            return ended;
+        }
+        call.key = Key::Derived;
+        return job::run(call, &peer, session, plan, called, output, interrupt).await;
+    }
+    let request = async {
+        session
+            .node
+            .request_raw(&peer, call.name, call.payload.clone())
+            .headers(Form::Readable.to_headers())
+            .await
+    };
+    Ok(interrupt
+        .guard("call", session.answer("call", deadline, request))
+        .await
+        .map(Some)?)
+}
+
+fn is_unknown(stop: &Stop) -> bool {
+    matches!(stop, Stop::Failed(failure) if failure.kind() == Some("not-found"))
+}
+
+/// Returns whether the argument was rejected by the app or by its schema.
+fn is_of_argument(failure: &Failure) -> bool {
+    let is_told = failure.payload.is_none() || failure.kind() == Some("bad-argument");
+    failure.reason == "processor-rejected" && is_told
+}
+
+/// Whether the name is that of a job and of no ability.
+fn is_declared_job(session: &Session, peer: &AppId, name: &str) -> bool {
+    session.node.link(peer).is_some_and(|link| {
+        let has = |entries: &[nacp::Entry]| entries.iter().any(|entry| entry.name == name);
+        has(&link.decl.events) && !has(&link.decl.abilities)
+    })
+}
+
+impl Called<'_> {
+    /// Records a key that the user does not know, or `None` if no job has it.
+    fn set_new_key(&mut self, key: Option<String>) {
+        self.reminder.set(key.clone());
+        self.key = key;
+    }
+
+    /// Prints the outcome, which is `None` for a detached job.
+    fn print(
+        mut self,
+        command: &'static str,
+        response: Result<Option<Payload>, Stop>,
+        began: Instant,
+        output: &mut Output,
+    ) -> Result<(), Stop> {
+        self.took_ms = millis(began.elapsed());
+        if self.items.is_some() {
+            self.kind = "job";
+        }
+        match response {
+            Ok(Some(payload)) => output.human(format_args!(
+                "{:#}",
+                self.result.insert(Json::printed(&payload))
+            ))?,
+            Ok(None) => {
+                self.items = None;
+                match self.created {
+                    Some(true) => output.notes().note("created the job"),
+                    Some(false) => output
+                        .notes()
+                        .note("a job with this key exists; nothing was started"),
+                    None => {}
+                }
+                output.human(escaped(self.key.as_deref().unwrap_or_default()))?;
+            }
+            Err(Stop::Failed(mut failure)) => {
+                if failure.stage == "call" {
+                    failure.stage = command;
+                }
+                output.document(command, &self, Some(&failure))?;
+                return Err(Stop::Told(failure));
+            }
+            Err(stop) => return Err(stop),
+        }
+        output.document(command, &self, None)?;
+        self.reminder.set(None);
+        Ok(())
+    }
+}

@@ -1,0 +1,293 @@
+//! Follows a job until its response.
+
+use futures_util::FutureExt as _;
+use nacp::proto::AppId;
+use nacp::proto::Form;
+use nacp::{Job, JobState, JobWatch, Payload, SendError};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::items::{Items, View};
+use super::{Call, Called, Key, Mode};
+use crate::client::dial::{Plan, Session, part, wait_until};
+use crate::client::job_key;
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::ui::interrupt::Interrupt;
+use crate::ui::keys::Keys;
+use crate::ui::output::Output;
+
+/// Runs a job and prints its items. Returns its result, or `None` after detaching.
+pub(super) async fn run(
+    call: &Call<'_>,
+    peer: &AppId,
+    session: &Session,
+    plan: &Plan,
+    called: &mut Called<'_>,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<Option<Payload>, Stop> {
+    called.items = Some(Items::default());
+    let job = interrupt
+        .guard("call", submit(call, peer, session, plan, called))
+        .await?;
+    if session.node.link(peer).is_some_and(|link| !link.is_native) {
+        // Its jobs cannot be listed, so this id is the only way to control them.
+        let id = job.id().to_text();
+        output.notes().note(format_args!("request {id}"));
+    }
+    let is_key_given = matches!(call.key, Key::Given(_));
+    let mut running = Running {
+        session,
+        plan,
+        view: View::new(call.mode, output),
+        watch: job.watch(),
+        job,
+        is_held: false,
+        only_joins: call.only_joins,
+        interrupt,
+        is_shared: is_key_given,
+        is_aborted: false,
+        silence_ends: plan.silence_ends(),
+    };
+    let items = called.items.get_or_insert_default();
+    let can_detach = if call.mode == Mode::Detach {
+        running.is_accepted().await.map_err(Stop::from)
+    } else {
+        running.items(items, output).await.map(|()| false)
+    };
+    drop(running.view);
+    if call.key != Key::None && !call.only_joins {
+        called.created = running.job.is_created();
+    }
+    // Dropping the stream before the disconnect would consume a part that a later reader should get.
+    let (_stream, mut response) = running.job.split();
+    let mut is_refused = false;
+    let answered = match can_detach {
+        Ok(true) => Ok(Payload::empty()),
+        Ok(false) => {
+            let answer = async {
+                let answer = response.response_raw().await;
+                let is_accepted = response.accepted().now_or_never() == Some(Ok(()));
+                is_refused = !is_accepted && answer.as_ref().is_err_and(job_key::rules_out_job);
+                answer
+            };
+            let answering = session.answer("call", plan.deadline(), answer);
+            answering.await.map_err(Stop::from)
+        }
+        Err(stop) => Err(stop),
+    };
+    if call.mode != Mode::Detach {
+        items.finish(response.missed_parts(), output.notes());
+    }
+    if is_refused && !is_key_given {
+        called.set_new_key(None);
+    }
+    if running.is_aborted {
+        return Err(aborted(answered));
+    }
+    if call.mode == Mode::Detach {
+        answered?;
+        part(&session.node, interrupt).await;
+        return Ok(None);
+    }
+    answered.map(Some)
+}
+
+/// Sends the request, and records a key that the user has not chosen.
+async fn submit(
+    call: &Call<'_>,
+    peer: &AppId,
+    session: &Session,
+    plan: &Plan,
+    called: &mut Called<'_>,
+) -> Result<Job, Failure> {
+    let node = &session.node;
+    let run = || {
+        node.run_raw(peer, call.name, call.payload.clone())
+            .headers(Form::Readable.to_headers())
+    };
+    let request = match &call.key {
+        Key::Given(key) if call.only_joins => node.join(peer, call.name, *key),
+        Key::Given(key) => run().key(*key),
+        Key::Generated(key) => {
+            called.set_new_key(Some(key.clone()));
+            run().key(key.as_str()).max_away(job_key::MAX_AWAY)
+        }
+        Key::None | Key::Derived => run(),
+    };
+    let late = |_| Failure::timed_out("call", "the request could not be sent in time");
+    let sent = timeout_at(plan.deadline(), request).await.map_err(late)?;
+    if matches!(call.key, Key::Generated(_) | Key::Derived) {
+        called.set_new_key(sent.as_ref().ok().and_then(Job::key).map(Into::into));
+    }
+    sent.map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Reports an abort by Ctrl-C as an interruption, with the outcome of the job.
+fn aborted(answered: Result<Payload, Stop>) -> Stop {
+    let became = match answered {
+        Ok(_) => "the job had already succeeded".to_owned(),
+        Err(Stop::Failed(failure)) if failure.exit == Exit::Interrupted => {
+            "the job may still be running".to_owned()
+        }
+        Err(Stop::Failed(failure)) => failure.message.clone(),
+        Err(stop) => return stop,
+    };
+    let mut failure = Failure::interrupted("call");
+    failure.message = format!("interrupted; {became}");
+    failure.into()
+}
+
+/// A submitted job.
+struct Running<'a> {
+    session: &'a Session,
+    plan: &'a Plan,
+    view: View,
+    job: Job,
+    watch: JobWatch,
+    /// Whether its last status was queued or paused.
+    is_held: bool,
+    /// Whether there may be no such job.
+    only_joins: bool,
+    interrupt: &'a Interrupt,
+    /// Whether it has a key that other callers may use.
+    is_shared: bool,
+    /// Whether Ctrl-C has aborted it.
+    is_aborted: bool,
+    silence_ends: Option<Instant>,
+}
+
+impl Running<'_> {
+    /// Prints items until the response arrives or the link is lost.
+    async fn items(&mut self, items: &mut Items, output: &mut Output) -> Result<(), Stop> {
+        if self.only_joins && !self.is_accepted().await? {
+            return Ok(());
+        }
+        let mut keys = Keys::listen().filter(|_| output.is_human());
+        if keys.is_some() {
+            output.notes().note("keys: p pause, r resume, a abort");
+        }
+        loop {
+            tokio::select! {
+                biased;
+                () = self.interrupt.times(if self.is_aborted { 2 } else { 1 }) => {
+                    self.interrupted(output).await?;
+                }
+                Some(state) = self.watch.next() => self.show_status(state, output),
+                item = self.job.next() => match item {
+                    None => return Ok(()),
+                    Some(item) => {
+                        self.silence_ends = self.plan.silence_ends();
+                        self.view.show(&item, items, output)?;
+                    }
+                },
+                key = next(&mut keys) => self.pressed(key, output).await,
+                () = self.session.lost() => return Err(self.lost().into()),
+                () = wait_until(self.silence_ends) => return Err(self.too_quiet().into()),
+            }
+        }
+    }
+
+    /// Waits until the app has accepted the job. If it has not, the response gives the reason.
+    async fn is_accepted(&self) -> Result<bool, Failure> {
+        let known = async { Ok(self.job.accepted().await.is_ok()) };
+        tokio::select! {
+            biased;
+            () = self.interrupt.times(1) => Err(Failure::interrupted("call")),
+            known = self.session.answer("call", self.plan.deadline(), known) => known,
+        }
+    }
+
+    /// Prints a status change. The session reports disconnects.
+    fn show_status(&mut self, state: JobState, output: &Output) {
+        self.view.reset_eta();
+        let was_held = self.is_held;
+        match state {
+            JobState::Paused | JobState::Waits { .. } => self.is_held = true,
+            JobState::Runs => self.is_held = false,
+            JobState::Away | JobState::Ended | _ => return,
+        }
+        self.silence_ends = self.plan.silence_ends();
+        if was_held || self.is_held {
+            self.view.above(|| output.notes().note(state));
+        }
+    }
+
+    /// Aborts the job at the first Ctrl-C and exits at the second. A shared job is never aborted.
+    async fn interrupted(&mut self, output: &Output) -> Result<(), Failure> {
+        if self.is_shared {
+            let status = match self.job.watch().next().await {
+                Some(JobState::Paused) => "stays paused",
+                Some(JobState::Waits { .. }) => "is still queued",
+                Some(JobState::Away) => "may still be running",
+                _ => "keeps running",
+            };
+            let notes = output.notes();
+            notes.note(format_args!(
+                "the job {status}; the same call joins it again"
+            ));
+        }
+        if self.is_aborted || self.is_shared {
+            return Err(Failure::interrupted("call"));
+        }
+        self.is_aborted = true;
+        output.notes().note(if self.interrupt.is_of_system() {
+            "aborting"
+        } else {
+            "aborting; press Ctrl-C again to exit"
+        });
+        self.send(self.job.abort(), output).await;
+        Ok(())
+    }
+
+    async fn pressed(&mut self, key: char, output: &Output) {
+        let (is_sent, what) = match key {
+            'p' => (self.send(self.job.pause(), output).await, "pause requested"),
+            'r' => (
+                self.send(self.job.resume(), output).await,
+                "resume requested",
+            ),
+            'a' => (self.send(self.job.abort(), output).await, "abort requested"),
+            _ => return,
+        };
+        if is_sent {
+            self.view.above(|| output.notes().note(what));
+        }
+        self.silence_ends = self.plan.silence_ends();
+    }
+
+    /// Returns whether the signal was delivered.
+    async fn send(
+        &self,
+        sending: impl Future<Output = Result<(), SendError>>,
+        output: &Output,
+    ) -> bool {
+        let result = tokio::select! {
+            result = sending => result.map_err(|error| error.to_string()),
+            () = self.session.lost() => Err("the connection has ended".to_owned()),
+            () = sleep_until(self.plan.deadline()) => Err("no answer".to_owned()),
+            () = self.interrupt.times(2) => Err("interrupted".to_owned()),
+        };
+        if let Err(error) = &result {
+            output
+                .notes()
+                .note(format_args!("the signal was not delivered: {error}"));
+        }
+        result.is_ok()
+    }
+
+    fn lost(&self) -> Failure {
+        self.session.ended("call")
+    }
+
+    fn too_quiet(&self) -> Failure {
+        self.session.unanswered("call", "no progress and no answer")
+    }
+}
+
+async fn next(keys: &mut Option<Keys>) -> char {
+    match keys {
+        Some(keys) => keys.next().await,
+        None => std::future::pending().await,
+    }
+}

@@ -1,0 +1,236 @@
+//! Diagnoses a failed connection attempt: its stage, its cause and a hint.
+
+use std::io;
+use std::time::Duration;
+
+use nacp::transport::{Attempt, ConnectError as TcpError};
+use nacp::websocket::UpgradeError;
+use nacp::{ConnectError, DialError, TlsError, TransportError};
+
+use super::{Seen, stranger};
+use crate::client::target::{Place, Target};
+use crate::error::exit::Exit;
+use crate::error::failure::Failure;
+use crate::escape::escaped;
+
+/// What to try when a connect gets no answer at all.
+const NO_ANSWER: &str = "no response: check the address, that the host is up, and any firewall";
+
+/// What to try when the resolver gets none.
+const NO_RESOLVER: &str = "the DNS server is not responding; try an IP address";
+
+/// Why there is no link.
+pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Failure {
+    if let Some(error) = of_tls(error) {
+        return distrusted(error, target, seen.stage().0);
+    }
+    match error {
+        ConnectError::Transport(TransportError::Connect(error)) => unreachable(error),
+        ConnectError::Transport(TransportError::Io(_)) if seen.connected.is_some() => closed(),
+        ConnectError::Transport(error) => not_dialled(error, target),
+        ConnectError::Fault { reason } => {
+            let message = format!("not a NACP app: {reason}");
+            Failure::new(Exit::Violation, "register", *reason, message)
+        }
+        ConnectError::Register(DialError::Refused { why }) => refused(why),
+        ConnectError::Register(DialError::ExpectMismatch { found }) => {
+            let app = target.app.as_ref().map_or("*", |app| app.as_str());
+            let message = format!("{found} answered instead of {}", escaped(app));
+            Failure::new(Exit::Refused, "register", "expect-mismatch", message)
+                .hint(format!("use {found}@{}", target.address))
+        }
+        ConnectError::Target(error) => Failure::usage(error.to_string()),
+        ConnectError::Exposed => {
+            let message = "refusing to send the credential unencrypted";
+            Failure::usage(message).hint("use tls:// or wss://, or pass --expose-auth")
+        }
+        ConnectError::Register(_) | _ => closed(),
+    }
+}
+
+/// What is wrong with TLS, if that is what is wrong.
+pub(super) fn of_tls(error: &ConnectError) -> Option<&TlsError> {
+    if let ConnectError::Transport(error) = error {
+        error.tls()
+    } else {
+        None
+    }
+}
+
+/// One of the two does not take the other's certificate, or our files are no good.
+fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure {
+    let message = error.to_string();
+    let failure = |reason| Failure::new(Exit::CannotConnect, stage, reason, message.clone());
+    match error {
+        TlsError::UnknownIssuer => failure("unknown-issuer"),
+        TlsError::OtherName => failure("other-name"),
+        TlsError::Distrusted => failure("distrusted"),
+        TlsError::NotTls => failure("unreachable").hint(match &target.address {
+            Place::Tls(address) => {
+                format!("does it speak TLS? Without it, the address is {address}")
+            }
+            Place::Tcp(_) | Place::Web(_) | Place::Unix(_) => "does it speak TLS?".to_owned(),
+        }),
+        TlsError::Expired
+        | TlsError::NotYetValid
+        | TlsError::SelfSigned
+        | TlsError::Invalid(_)
+        | TlsError::OwnExpired
+        | TlsError::Rejected => {
+            failure("handshake-failed").hint("`nacp-cli keys NAME` issues a new certificate")
+        }
+        TlsError::NoApp => {
+            Failure::usage(message).hint(format!("if it is a gateway: gateway@{}", target.address))
+        }
+        TlsError::File { .. } | TlsError::NoIdentity | TlsError::Config(_) | _ => {
+            Failure::local("start", message)
+        }
+    }
+}
+
+/// There is no connection that NACP could be spoken on.
+fn not_dialled(error: &TransportError, target: &Target) -> Failure {
+    let failure = cannot_connect("unreachable", error.to_string());
+    if let TransportError::Io(error) = error
+        && let Some(UpgradeError::Refused { status }) =
+            error.get_ref().and_then(|it| it.downcast_ref())
+        && matches!(status.as_u16(), 401 | 403)
+    {
+        return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
+    }
+    let is_cut = |error: &io::Error| error.kind() != io::ErrorKind::InvalidData;
+    if let (TransportError::Io(error), Place::Tls(address)) = (error, &target.address)
+        && is_cut(error)
+    {
+        return failure.hint(format!(
+            "does it speak TLS? Without it, the address is {address}"
+        ));
+    }
+    failure
+}
+
+/// No address came of the name, or none of its addresses could be connected to.
+fn unreachable(error: &TcpError) -> Failure {
+    match error {
+        TcpError::Resolve { host, source } => {
+            let message = format!("cannot resolve {}: {source}", escaped(host));
+            Failure::new(Exit::CannotConnect, "resolve", "unresolvable", message)
+                .hint("check the spelling, /etc/hosts and the DNS server, or use an IP address")
+        }
+        TcpError::ResolveTimeout { host } => {
+            let message = format!("{} was not resolved in time", escaped(host));
+            Failure::new(Exit::CannotConnect, "resolve", "unresolvable", message).hint(NO_RESOLVER)
+        }
+        TcpError::Unreachable { attempts } => not_connected(error, attempts),
+        TcpError::PortZero | _ => cannot_connect("unreachable", error.to_string()),
+    }
+}
+
+fn not_connected(error: &TcpError, attempts: &[Attempt]) -> Failure {
+    let message = match attempts {
+        [only] => format!("cannot connect to {}: {}", only.addr, only.error),
+        _ => error.to_string(),
+    };
+    let kind = attempts.last().map(|attempt| attempt.error.kind());
+    match kind {
+        // The connection was there, and has been reset before anybody could use it.
+        Some(io::ErrorKind::ConnectionReset) => closed(),
+        Some(io::ErrorKind::ConnectionRefused) => {
+            cannot_connect("connection-refused", refusal(attempts)).hint(
+                "check that the app is running on this port; `nacp-cli serve` starts a test server",
+            )
+        }
+        Some(io::ErrorKind::TimedOut) => cannot_connect("connect-timeout", message).hint(NO_ANSWER),
+        _ => cannot_connect("unreachable", message)
+            .hint("check the address and this machine's network"),
+    }
+}
+
+/// As people say it, and not as the operating system does.
+fn refusal(attempts: &[Attempt]) -> String {
+    let addrs: Vec<_> = attempts
+        .iter()
+        .map(|attempt| attempt.addr.to_string())
+        .collect();
+    format!("connection refused by {}", addrs.join(" and "))
+}
+
+fn cannot_connect(reason: &str, message: String) -> Failure {
+    Failure::new(Exit::CannotConnect, "connect", reason, message)
+}
+
+/// The peer answered, and said no.
+pub(super) fn refused(why: &str) -> Failure {
+    let message = format!("the app refused the register: {}", escaped(why));
+    Failure::new(Exit::Refused, "register", why, message).explained()
+}
+
+fn closed() -> Failure {
+    Failure::new(
+        Exit::LinkLost,
+        "register",
+        "transport-closed",
+        "the app closed the connection before it answered the register",
+    )
+}
+
+/// The time was up: what was under way then?
+pub(super) fn late(seen: &Seen, target: &Target, limit: Duration) -> Failure {
+    let address = &target.address;
+    match seen.stage().0 {
+        "resolve" => {
+            let message = format!("{address} was not resolved within {limit:?}");
+            Failure::new(Exit::CannotConnect, "resolve", "unresolvable", message).hint(NO_RESOLVER)
+        }
+        "connect" => {
+            let message = format!("cannot connect to {address}: no answer within {limit:?}");
+            cannot_connect("connect-timeout", message).hint(NO_ANSWER)
+        }
+        _ if seen.is_acknowledged => undecided(limit),
+        _ => silent(target, limit),
+    }
+}
+
+/// The register has come there, and nothing came of it.
+fn undecided(limit: Duration) -> Failure {
+    let message =
+        format!("the app has acknowledged the register and did not answer it within {limit:?}");
+    Failure::new(Exit::TimedOut, "register", "response-timeout", message)
+        .hint("the app may be busy or stuck: check its log, or increase --timeout")
+}
+
+fn silent(target: &Target, limit: Duration) -> Failure {
+    let message = format!("no answer to the register within {limit:?}");
+    let failure = Failure::new(Exit::TimedOut, "register", "response-timeout", message);
+    failure.hint(match &target.app {
+        Some(app) => format!(
+            "check that the app id is {app}: a TypeScript app ignores other ids. Behind a \
+             TypeScript gateway, use APP@GATEWAY@HOST:PORT. The port may also belong to \
+             another program"
+        ),
+        None => {
+            "a TypeScript app responds only to its own app id: use APP@HOST:PORT. The port may \
+         also belong to another program"
+                .to_owned()
+        }
+    })
+}
+
+/// Adds what the server's first bytes reveal about its protocol.
+pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8], target: &Target) -> Failure {
+    let Some(stranger) = stranger::name(first_bytes) else {
+        let begin = stranger::shown(first_bytes);
+        failure.message = format!("{}; its first bytes are {begin}", failure.message);
+        return failure;
+    };
+    let message = format!("not a NACP app: {stranger} answers there");
+    let failure = Failure::new(Exit::Violation, "register", "not-nacp", message);
+    if stranger != stranger::TLS {
+        return failure.hint("this port belongs to another program; check the port number");
+    }
+    let address = &target.address;
+    failure.hint(match &target.app {
+        Some(app) => format!("try TLS: {app}@tls://{address}"),
+        None => format!("try TLS, with the app's id: gateway@tls://{address}"),
+    })
+}

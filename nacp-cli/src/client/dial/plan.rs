@@ -1,0 +1,196 @@
+use std::env;
+use std::time::Duration;
+
+use nacp::proto::{AppId, ChunkSize};
+use nacp::transport::Options;
+use nacp::{RequestHeaders, Tls};
+use tokio::time::{Instant, sleep_until};
+use uuid::Uuid;
+
+use crate::client::config::{Context, Secret};
+use crate::client::options::DialArgs;
+use crate::client::target::Target;
+use crate::error::failure::Failure;
+
+/// Where `serve` listens and everything else looks, if nothing else is said.
+const DEFAULT_TARGET: &str = "127.0.0.1:7420";
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Of resolving and connecting, if nothing else is said.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Whom to reach, as whom, and how long that may take. What was not typed comes from the
+/// environment, then from the context, then from here.
+#[derive(Debug, Clone)]
+pub(crate) struct Plan {
+    /// Defaults to the address on which `serve` listens.
+    pub(crate) target: Target,
+    pub(crate) own: AppId,
+    /// Whether the user chose the app id.
+    pub(crate) is_named: bool,
+    /// The timeout of the command, or of each wait in a long-running one.
+    pub(crate) timeout: Duration,
+    /// Whether the user set the timeout. Otherwise jobs have none.
+    pub(crate) is_limited: bool,
+    /// Of resolving and connecting.
+    pub(crate) connect_timeout: Duration,
+    pub(crate) auth: Option<Secret>,
+    pub(crate) http_headers: RequestHeaders,
+    pub(crate) exposes_auth: bool,
+    pub(crate) chunk_size: Option<ChunkSize>,
+    pub(crate) tls: Tls,
+}
+
+impl Plan {
+    /// Fills in what was not typed. A command may take the target as an argument of its own, too.
+    ///
+    /// # Errors
+    ///
+    /// If the config file or the credential cannot be read, or there is no certificate where one is to be shown.
+    pub(crate) fn new(args: &DialArgs, target: Option<&Target>) -> Result<Self, Failure> {
+        Self::with_default_id(args, target, random_app_id())
+    }
+
+    /// Like [`new`](Self::new), with the id to use if the user has not chosen one.
+    pub(crate) fn with_default_id(
+        args: &DialArgs,
+        target: Option<&Target>,
+        id: AppId,
+    ) -> Result<Self, Failure> {
+        let context = Context::load(args.context.as_deref())?;
+        let limit = args.timeout.or(context.timeout);
+        let timeout = limit.unwrap_or(TIMEOUT);
+        let connect_timeout = args.connect_timeout.or(context.connect_timeout);
+        let auth = secret(args, &context)?;
+        let http_headers = http_headers(args, &context)?;
+        let own = args.own.clone().or(context.own);
+        let is_named = own.is_some();
+        let own = own.unwrap_or(id);
+        let tls = args.tls.clone().or(context.tls, &context.directory);
+        let target = target.or(args.target.as_ref()).cloned();
+        let target = match target.or(context.target) {
+            Some(target) => target,
+            None => DEFAULT_TARGET
+                .parse()
+                .map_err(|error| Failure::usage(format!("{error}")))?,
+        };
+        tls.check(&own, target.places())?;
+        Ok(Self {
+            auth,
+            http_headers,
+            exposes_auth: args.expose_auth,
+            chunk_size: args.chunk_size,
+            tls: tls.to_tls(&own),
+            target,
+            own,
+            is_named,
+            timeout,
+            is_limited: limit.is_some(),
+            connect_timeout: connect_timeout.unwrap_or(CONNECT_TIMEOUT).min(timeout),
+        })
+    }
+
+    /// Returns the defaults for a target, ignoring the environment and the configuration file.
+    pub(crate) fn with_defaults(target: Target) -> Self {
+        Self {
+            target,
+            own: random_app_id(),
+            is_named: false,
+            timeout: TIMEOUT,
+            is_limited: false,
+            connect_timeout: CONNECT_TIMEOUT,
+            auth: None,
+            http_headers: RequestHeaders::new(),
+            exposes_auth: false,
+            chunk_size: None,
+            tls: Tls::new(),
+        }
+    }
+
+    /// Applies the plan's socket options.
+    pub(crate) const fn socket_options(&self, options: Options) -> Options {
+        let options = options.connect_timeout(self.connect_timeout);
+        match self.chunk_size {
+            Some(size) => options.chunk_size(size),
+            None => options,
+        }
+    }
+
+    /// When work that is silent from now on has been so for too long, if it can be.
+    pub(crate) fn silence_ends(&self) -> Option<Instant> {
+        self.is_limited.then(|| self.deadline())
+    }
+
+    /// When a run that begins now must have its answer.
+    pub(crate) fn deadline(&self) -> Instant {
+        Instant::now() + self.timeout
+    }
+}
+
+/// Completes at this moment, or never.
+pub(crate) async fn wait_until(moment: Option<Instant>) {
+    match moment {
+        Some(moment) => sleep_until(moment).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn secret(args: &DialArgs, context: &Context) -> Result<Option<Secret>, Failure> {
+    if let Some(path) = &args.auth_file {
+        return Secret::from_file(path).map(Some);
+    }
+    match env::var("NACP_AUTH") {
+        Ok(secret) => Ok(Some(Secret::new(secret))),
+        Err(_) => context.secret(),
+    }
+}
+
+/// Reads `Name: value` lines. They are secrets, so no option takes them directly, and an error shows only a line's number.
+fn http_headers(args: &DialArgs, context: &Context) -> Result<RequestHeaders, Failure> {
+    let variable = env::var("NACP_HTTP_HEADERS").ok();
+    let lines = match (
+        &args.http_headers_file,
+        variable,
+        &context.http_headers_file,
+    ) {
+        (Some(path), ..) => Secret::from_file(path)?,
+        (None, Some(lines), _) => Secret::new(lines),
+        (None, None, Some(path)) => Secret::from_file(&context.directory.join(path))?,
+        (None, None, None) => return Ok(RequestHeaders::new()),
+    };
+    let lines = (1..).zip(lines.reveal().lines());
+    let mut lines = lines.filter(|(_, line)| !line.trim().is_empty());
+    lines.try_fold(RequestHeaders::new(), |headers, (number, line)| {
+        let invalid = |why: &str| Failure::usage(format!("HTTP headers, line {number}: {why}"));
+        let header = line.split_once(':');
+        let (name, value) = header.ok_or_else(|| invalid("expected `Name: value`"))?;
+        let added = headers.with(name.trim(), value.trim());
+        added.map_err(|error| invalid(&error.to_string()))
+    })
+}
+
+/// A name that no other run has: two of one name would push each other out.
+fn random_app_id() -> AppId {
+    let random = Uuid::new_v4().simple().to_string();
+    let digits = random.get(..8).unwrap_or(&random);
+    let app = AppId::new(format!("nacp-cli-{digits}"));
+    app.expect("a short text of letters and digits is an AppId")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DEFAULT_TARGET, random_app_id};
+    use crate::client::target::Target;
+
+    #[test]
+    fn the_default_target_is_one() {
+        assert!(DEFAULT_TARGET.parse::<Target>().is_ok());
+    }
+
+    #[test]
+    fn two_runs_never_meet() {
+        let (one, other) = (random_app_id(), random_app_id());
+        assert_ne!(one, other);
+        assert_eq!(one.as_str().len(), "nacp-cli-".len() + 8);
+    }
+}

@@ -1,0 +1,382 @@
+mod route;
+
+use std::convert::Infallible;
+use std::future::{Future, pending};
+use std::sync::Arc;
+use std::time::Duration;
+
+use nacp::proto::AppId;
+use nacp::{
+    Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, RequestHeaders, SubscribeError,
+    Undelivered,
+};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{Plan, Seen, diagnosis, stranger};
+use crate::client::target::{Place, Target};
+use crate::error::exit::Exit;
+use crate::error::failure::Failure;
+use crate::escape::escaped;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Notes;
+use crate::value;
+
+/// A node of ours that dials one peer.
+#[derive(Debug)]
+pub(crate) struct Session {
+    pub(crate) node: NApp,
+    pub(crate) target: Target,
+    http_headers: RequestHeaders,
+    seen: Arc<watch::Sender<Seen>>,
+    timeout: Duration,
+    reconnect: Reconnect,
+}
+
+/// How long the unregister at the end may take; the peer's answer to it is a courtesy.
+const PARTING: Duration = Duration::from_millis(800);
+
+/// How much of the limit is kept to find out what else answers there, at most.
+const LOOK: Duration = Duration::from_secs(1);
+
+impl Session {
+    /// Starts the node; nothing is dialled yet.
+    ///
+    /// # Errors
+    ///
+    /// If it cannot be built.
+    pub(crate) async fn start(
+        plan: &Plan,
+        configure: impl FnOnce(Builder) -> Builder,
+    ) -> Result<Self, Failure> {
+        let mut builder = NApp::builder(plan.own.clone())
+            .tcp(|options| plan.socket_options(options))
+            .config(|config| config.connect_timeout(plan.timeout))
+            .response_timeout(plan.timeout)
+            .reconnect(Reconnect::OFF);
+        builder = builder.tls(plan.tls.clone());
+        if let Some(secret) = &plan.auth {
+            builder = builder.auth(secret.reveal());
+        }
+        if plan.exposes_auth {
+            builder = builder.expose_auth();
+        }
+        let node = configure(builder).start().await;
+        let node = node.map_err(|error| Failure::local("start", error.to_string()))?;
+        let seen = Arc::new(watch::Sender::new(Seen::default()));
+        watch_connections(&node, Arc::clone(&seen))?;
+        Ok(Self {
+            node,
+            target: plan.target.clone(),
+            http_headers: plan.http_headers.clone(),
+            seen,
+            timeout: plan.timeout,
+            reconnect: Reconnect::OFF,
+        })
+    }
+
+    /// Enables automatic reconnection.
+    #[must_use]
+    pub(crate) fn reconnecting(self) -> Self {
+        Self {
+            reconnect: Reconnect::default(),
+            ..self
+        }
+    }
+
+    /// Returns a session with another target that shares this node.
+    ///
+    /// # Errors
+    ///
+    /// If the node's connections cannot be observed.
+    pub(crate) fn with_target(&self, target: Target) -> Result<Self, Failure> {
+        let seen = Arc::new(watch::Sender::new(Seen::default()));
+        watch_connections(&self.node, Arc::clone(&seen))?;
+        Ok(Self {
+            node: self.node.clone(),
+            target,
+            http_headers: self.http_headers.clone(),
+            seen,
+            ..*self
+        })
+    }
+
+    /// Returns the library's target for `app` at the session's addresses, with its HTTP headers.
+    pub(crate) fn expecting(&self, app: Option<&AppId>) -> nacp::Target {
+        let target = self.target.expecting(app);
+        target.http_headers(self.http_headers.clone())
+    }
+
+    /// Does one thing with the target of a plan, unless the user ends it, and says goodbye.
+    ///
+    /// # Errors
+    ///
+    /// What went wrong, or that the user has ended it.
+    pub(crate) async fn once<T>(
+        command: &'static str,
+        plan: &Plan,
+        interrupt: &Interrupt,
+        work: impl AsyncFnOnce(&Self) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let session = Self::start(plan, |builder| builder).await?;
+        let done = interrupt.guard(command, work(&session)).await;
+        session.close(interrupt).await;
+        done
+    }
+
+    /// What is known of the connection; not to be held over an await.
+    pub(crate) fn seen(&self) -> watch::Ref<'_, Seen> {
+        self.seen.borrow()
+    }
+
+    /// News of the connection, from now on.
+    pub(crate) fn news(&self) -> watch::Receiver<Seen> {
+        self.seen.subscribe()
+    }
+
+    /// Connects and registers.
+    ///
+    /// # Errors
+    ///
+    /// What went wrong, at which stage. If nothing came that the protocol knows, what else is there, as far as that can
+    /// be learned within the limit.
+    pub(crate) async fn connect(&self, deadline: Instant) -> Result<AppId, Failure> {
+        let reserve = LOOK.min(self.timeout / 4);
+        let failure = match self.register(deadline - reserve).await {
+            Ok(peer) => return Ok(peer),
+            Err(failure) => failure,
+        };
+        let remote = self.seen().silent_remote();
+        // Behind TLS or a WebSocket there is more than its first bytes tell.
+        let is_bare = matches!(self.target.address, Place::Tcp(_));
+        let Some(remote) = remote.filter(|_| is_bare) else {
+            return Err(failure);
+        };
+        let deadline = deadline.min(Instant::now() + LOOK);
+        Err(match stranger::first_bytes(remote, deadline).await {
+            Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
+            None => failure,
+        })
+    }
+
+    /// Waits for the answer to a call, as long as there is time and a link.
+    ///
+    /// # Errors
+    ///
+    /// That the peer said no, that the link was lost, or that time ran out.
+    pub(crate) async fn answer<T>(
+        &self,
+        stage: &'static str,
+        deadline: Instant,
+        call: impl Future<Output = Result<T, RequestError>>,
+    ) -> Result<T, Failure> {
+        // Dropping the call sends a notice, which would count as unacknowledged below.
+        let call = std::pin::pin!(call);
+        tokio::select! {
+            biased;
+            answered = timeout_at(deadline, call) => match answered {
+                Ok(Ok(answer)) => Ok(answer),
+                Ok(Err(error)) => Err(self.without_result(stage, &error)),
+                Err(_) => Err(self.unanswered(stage, "no answer")),
+            },
+            () = self.lost() => Err(self.ended(stage)),
+        }
+    }
+
+    /// What a request that has no result means.
+    fn without_result(&self, stage: &'static str, error: &RequestError) -> Failure {
+        let failure = unanswered(stage, error);
+        if matches!(error, RequestError::NotFound(_)) && self.is_of_gateway() {
+            let address = &self.target.address;
+            return failure.hint(format!(
+                "this is a gateway: call an app behind it as APP@{address}; `nacp-cli ls` \
+                 lists them"
+            ));
+        }
+        failure
+    }
+
+    /// Whether the target is a gateway, and not an app at one.
+    fn is_of_gateway(&self) -> bool {
+        let is_meant = |link: &LinkInfo| {
+            let app = self.target.app.as_ref();
+            app.is_none_or(|app| *app == link.app)
+        };
+        let mut links = self.node.links().into_iter();
+        links.any(|link| link.is_gateway && is_meant(&link))
+    }
+
+    /// Returns a timeout failure, with a hint that depends on whether the request was acknowledged.
+    pub(crate) fn unanswered(&self, stage: &'static str, what: &str) -> Failure {
+        let links = self.node.links();
+        let is_online = |link: &LinkInfo| link.state == LinkState::Online;
+        if links.is_empty() || !links.iter().all(is_online) {
+            return self.ended(stage);
+        }
+        let is_acknowledged = links.iter().all(|link| {
+            let waiting = [link.backlog, link.in_flight, link.ack_pending];
+            waiting.iter().all(|load| load.count == 0)
+        });
+        let (fate, hint) = if is_acknowledged {
+            (
+                "was acknowledged",
+                "the app received it but is busy, stuck or offline; increase --timeout to \
+                 wait longer",
+            )
+        } else {
+            (
+                "was not acknowledged",
+                "the app may not have received it: check the network and the app",
+            )
+        };
+        let limit = self.timeout;
+        let message = format!("{what} within {limit:?}; the request {fate}");
+        Failure::timed_out(stage, message).hint(hint)
+    }
+
+    /// Why the connection is no more.
+    pub(crate) fn ended(&self, stage: &'static str) -> Failure {
+        match self.seen().fault {
+            Some(reason) => Failure::new(
+                Exit::Violation,
+                stage,
+                reason,
+                format!("what the app sent is not NACP: {reason}; the connection was closed"),
+            ),
+            None => Failure::new(
+                Exit::LinkLost,
+                stage,
+                "transport-error",
+                "the connection closed before the response arrived",
+            ),
+        }
+    }
+
+    /// Completes when nothing more can come: the connection has ended, or if it is made again, the other side has shown that
+    /// it does not speak the protocol.
+    pub(crate) async fn lost(&self) {
+        if self.reconnect == Reconnect::OFF {
+            self.wait_for(Seen::is_lost).await;
+        } else {
+            self.wait_for(|seen| seen.fault.is_some()).await;
+        }
+    }
+
+    /// Prints a note for each disconnect and reconnect. Never returns.
+    pub(crate) async fn tell_cuts(&self, notes: Notes) -> Infallible {
+        let mut changes = self.node.watch_links();
+        let mut is_cut = false;
+        while let Some(change) = changes.next().await {
+            let app = &change.app;
+            if change.is_gateway && self.target.app.as_ref().is_some_and(|meant| meant != app) {
+                // The gateway on the way to it.
+                continue;
+            }
+            match (change.state, change.resumed) {
+                (LinkState::Offline, _) => {
+                    notes.note(format_args!("{app} is offline; reconnecting"));
+                }
+                (LinkState::Online, Some(false)) if is_cut => {
+                    notes.note(format_args!("{app} is online again, with a new session"))
+                }
+                (LinkState::Online, _) if is_cut => {
+                    notes.note(format_args!("{app} is online again"));
+                }
+                // The first connection is nothing to tell, and the end of the command tells that of the link.
+                (LinkState::Online | LinkState::Dropped, _) => {}
+            }
+            is_cut = change.state != LinkState::Online;
+        }
+        pending().await
+    }
+
+    async fn wait_for(&self, is_so: impl Fn(&Seen) -> bool) {
+        // The sender lives as long as this.
+        let _ = self.news().wait_for(is_so).await;
+    }
+
+    /// Unregisters, unless the user is in a hurry.
+    pub(crate) async fn close(self, interrupt: &Interrupt) {
+        part(&self.node, interrupt).await;
+    }
+}
+
+/// Ends a node politely, unless the user is in a hurry.
+pub(crate) async fn part(node: &NApp, interrupt: &Interrupt) {
+    tokio::select! {
+        _ = timeout(PARTING, node.terminate()) => {}
+        () = interrupt.times(2) => {}
+    }
+    node.terminate_now();
+}
+
+/// Takes note of how connections end, and for which fault if the node closed them.
+fn watch_connections(node: &NApp, seen: Arc<watch::Sender<Seen>>) -> Result<(), Failure> {
+    let listening = node.listen("nact:peer:*", move |event| {
+        if let Some(report) = event.payload().report() {
+            seen.send_modify(|seen| seen.reported(report));
+        }
+    });
+    let failed = |error: nacp::ListenError| Failure::local("start", error.to_string());
+    listening.map(drop).map_err(failed)
+}
+
+fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
+    if let Some(rejection) = error.rejection() {
+        let why = rejection.why.as_deref().unwrap_or("without a reason");
+        let mut failure = Failure::new(Exit::SaidNo, stage, why, escaped(error.to_string()));
+        failure.payload = Some(value::shown(&rejection.payload));
+        if matches!(error, RequestError::NotFound(_)) {
+            failure.hint = Some("`nacp-cli ls` lists what the app offers".to_owned());
+        } else if matches!(error, RequestError::Expired(_)) {
+            failure.hint = Some("the job may have run; the same call starts it again".to_owned());
+        } else if why == "processor-rejected" {
+            let hint = match failure.kind() {
+                Some("bad-argument") => {
+                    "`nacp-cli ls` shows the argument's schema, if the app declares one"
+                }
+                Some("answer-lost") => "the handler ran, but its response could not be delivered",
+                _ => "the refusal is temporary: try again later",
+            };
+            failure.hint = Some(hint.to_owned());
+        } else if matches!(error, RequestError::Failed(_) | RequestError::Aborted(_)) {
+            // What the app has said is all that there is to know.
+            failure.hint = None;
+        }
+        return failure;
+    }
+    if let Some(reason) = error.undelivered() {
+        let exit = if reason == Undelivered::Timeout {
+            Exit::TimedOut
+        } else if reason == Undelivered::TooLarge {
+            Exit::SaidNo
+        } else {
+            Exit::LinkLost
+        };
+        let message = format!("undelivered: {reason}");
+        return Failure::new(exit, stage, reason.as_str(), message);
+    }
+    if let RequestError::Decode(error) = error {
+        let message = format!("cannot decode the response: {error}");
+        return Failure::new(Exit::Violation, stage, "malformed", message);
+    }
+    Failure::usage(error.to_string())
+}
+
+/// What a subscribe that failed means.
+pub(crate) fn not_subscribed(stage: &'static str, error: &SubscribeError) -> Failure {
+    if let SubscribeError::Rejected { why } = error {
+        let why = why.as_deref().unwrap_or("without a reason");
+        return Failure::new(Exit::SaidNo, stage, why, escaped(why));
+    }
+    if let SubscribeError::Undelivered(reason) = error {
+        let is_late = *reason == Undelivered::Timeout;
+        let exit = if is_late {
+            Exit::TimedOut
+        } else {
+            Exit::LinkLost
+        };
+        return Failure::new(exit, stage, reason.as_str(), error.to_string());
+    }
+    Failure::usage(error.to_string())
+}

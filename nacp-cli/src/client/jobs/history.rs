@@ -1,0 +1,237 @@
+//! Queries the job history of a hub.
+
+use std::time::Duration;
+
+use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage, RequestError};
+use tokio::time::sleep;
+
+use super::{SHORT_ID, ambiguous, connect_native, no_such_job};
+use crate::client::dial::{Plan, Session};
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Notes;
+
+/// The most jobs that an app returns in one response.
+pub(crate) const PAGE: usize = 1000;
+
+pub(crate) const UNFINISHED: [JobStage; 4] = [
+    JobStage::Running,
+    JobStage::Paused,
+    JobStage::Delayed,
+    JobStage::Queued,
+];
+
+const FINISHED: [JobStage; 3] = [JobStage::Succeeded, JobStage::Failed, JobStage::Aborted];
+
+pub(crate) const NO_SUCH_JOB: &str = "no-such-job";
+
+const NOT_A_HUB: &str = "not-a-hub";
+
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// A connected app whose jobs are being inspected.
+pub(crate) struct History<'a> {
+    pub(crate) command: &'static str,
+    pub(crate) session: &'a Session,
+    pub(crate) plan: &'a Plan,
+    pub(crate) app: AppId,
+    /// Whether requests are repeated while the app is unreachable, unless `--timeout` was given.
+    pub(crate) follows: bool,
+}
+
+impl History<'_> {
+    /// Connects, runs `work` until it ends or is interrupted, and disconnects.
+    pub(crate) async fn with(
+        command: &'static str,
+        plan: &Plan,
+        notes: Notes,
+        interrupt: &Interrupt,
+        work: impl AsyncFnOnce(History<'_>) -> Result<(), Stop>,
+    ) -> Result<(), Stop> {
+        let session = Session::start(plan, |builder| builder)
+            .await?
+            .reconnecting();
+        let working = interrupt.guard(command, async {
+            let app = connect_native(command, &session, plan.deadline()).await?;
+            work(History {
+                command,
+                session: &session,
+                plan,
+                app,
+                follows: false,
+            })
+            .await
+        });
+        let result = tokio::select! {
+            biased;
+            never = session.tell_cuts(notes) => match never {},
+            result = working => result,
+        };
+        session.close(interrupt).await;
+        result
+    }
+
+    pub(crate) async fn request<T, F>(&self, send: impl Fn() -> F) -> Result<T, Failure>
+    where
+        F: Future<Output = Result<T, RequestError>>,
+    {
+        let retries = self.follows && !self.plan.is_limited;
+        loop {
+            match self
+                .session
+                .answer(self.command, self.plan.deadline(), send())
+                .await
+            {
+                Err(failure) if retries && is_transient(&failure) => sleep(RETRY_DELAY).await,
+                result => return result,
+            }
+        }
+    }
+
+    /// Returns the unfinished jobs, oldest first. Unlike the other queries, this works with any native app.
+    pub(crate) async fn unfinished(&self) -> Result<Vec<JobInfo>, Failure> {
+        self.request(|| self.session.node.jobs(&self.app)).await
+    }
+
+    /// Returns the newest `limit` jobs that match the query.
+    pub(crate) async fn list(
+        &self,
+        mut query: JobQuery,
+        limit: usize,
+    ) -> Result<Vec<JobRecord>, Failure> {
+        query.limit = Some(limit.min(PAGE));
+        self.scan(query, limit, |_| true).await
+    }
+
+    async fn scan(
+        &self,
+        mut query: JobQuery,
+        limit: usize,
+        matches: impl Fn(&JobRecord) -> bool,
+    ) -> Result<Vec<JobRecord>, Failure> {
+        let mut jobs = Vec::new();
+        while jobs.len() < limit {
+            let page = self
+                .request(|| self.session.node.job_history(&self.app, &query))
+                .await;
+            let page = page.map_err(|failure| self.explain(failure))?;
+            jobs.extend(page.jobs.into_iter().filter(&matches));
+            if page.next.is_none() || page.next == query.cursor {
+                break;
+            }
+            query.cursor = page.next;
+        }
+        jobs.truncate(limit);
+        Ok(jobs)
+    }
+
+    /// Finds one job by its key, else by the end of its id, else by its name.
+    pub(crate) async fn find(
+        &self,
+        wanted: &str,
+        name: Option<&str>,
+    ) -> Result<JobRecord, Failure> {
+        let mut jobs = self.list(query(name, Some(wanted), &[]), 2).await?;
+        if jobs.is_empty() {
+            jobs = self.with_id(wanted, name, &[]).await?;
+        }
+        if jobs.is_empty() && name.is_none() {
+            jobs = self.list(query(Some(wanted), None, &[]), 2).await?;
+        }
+        self.only(jobs, "job", wanted)
+    }
+
+    /// Like [`find`](Self::find), but prefers an unfinished job. Only a key or an id selects a finished one.
+    pub(crate) async fn find_to_control(
+        &self,
+        wanted: &str,
+        name: Option<&str>,
+    ) -> Result<JobRecord, Failure> {
+        let mut jobs = self.list(query(name, Some(wanted), &UNFINISHED), 2).await?;
+        if jobs.is_empty() {
+            // All stages, since the job may have been retried meanwhile.
+            jobs = self.list(query(name, Some(wanted), &[]), 2).await?;
+        }
+        if jobs.is_empty() {
+            jobs = self.with_id(wanted, name, &UNFINISHED).await?;
+        }
+        if jobs.is_empty() && name.is_none() {
+            jobs = self.list(query(Some(wanted), None, &UNFINISHED), 2).await?;
+        }
+        if jobs.is_empty() {
+            jobs = self.with_id(wanted, name, &FINISHED).await?;
+        }
+        self.only(jobs, "unfinished job", wanted)
+    }
+
+    /// Returns a job's current record, unless the hub has discarded it.
+    pub(crate) async fn refresh(&self, job: &JobRecord) -> Result<Option<JobRecord>, Failure> {
+        let query = query(Some(&job.name), job.key.as_deref(), &[]);
+        Ok(self.scan(query, 1, |found| found.id == job.id).await?.pop())
+    }
+
+    /// Returns up to two jobs whose id ends with `wanted`.
+    async fn with_id(
+        &self,
+        wanted: &str,
+        name: Option<&str>,
+        stages: &[JobStage],
+    ) -> Result<Vec<JobRecord>, Failure> {
+        // This reads every job in these stages, so a mistyped key should not trigger it.
+        if wanted.len() < SHORT_ID || !wanted.chars().all(|c| c.is_ascii_hexdigit() || c == '-') {
+            return Ok(Vec::new());
+        }
+        let matches = |job: &JobRecord| job.id.to_text().ends_with(wanted);
+        self.scan(query(name, None, stages), 2, matches).await
+    }
+
+    fn only(
+        &self,
+        mut jobs: Vec<JobRecord>,
+        kind: &str,
+        wanted: &str,
+    ) -> Result<JobRecord, Failure> {
+        match jobs.pop() {
+            Some(job) if jobs.is_empty() => Ok(job),
+            Some(_) => Err(ambiguous(self.command, wanted)),
+            None => Err(no_such_job(self.command, &self.app, kind, wanted)),
+        }
+    }
+
+    /// Rewords the response of an app that has no history.
+    fn explain(&self, failure: Failure) -> Failure {
+        if failure.kind() != Some("not-found") && failure.reason != "no-processor" {
+            return failure;
+        }
+        let message = format!(
+            "{} is not a hub, and keeps no job history or logs",
+            self.app
+        );
+        Failure::new(Exit::SaidNo, self.command, NOT_A_HUB, message).hint("name the hub with -t, or start one with `nacp-cli hub`; `nacp-cli jobs` lists unfinished jobs")
+    }
+}
+
+/// No `stages` means all.
+fn query(name: Option<&str>, key: Option<&str>, stages: &[JobStage]) -> JobQuery {
+    let mut query = JobQuery::default();
+    query.name = name.map(str::to_owned);
+    query.key = key.map(str::to_owned);
+    query.stages = stages.to_vec();
+    query.limit = Some(PAGE);
+    query
+}
+
+/// Returns whether a query has failed because the app is not a hub.
+pub(crate) fn lacks_history(failure: &Failure) -> bool {
+    // A 0.2 app with permissions takes the query for an ordinary ability.
+    matches!(&*failure.reason, NOT_A_HUB | "forbidden")
+}
+
+fn is_transient(failure: &Failure) -> bool {
+    matches!(failure.exit, Exit::LinkLost | Exit::TimedOut)
+        || failure
+            .payload
+            .as_ref()
+            .is_some_and(|payload| payload["isUnavailable"] == true)
+}

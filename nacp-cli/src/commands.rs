@@ -1,0 +1,31 @@
+//! One module for each command, with its arguments. Code that two commands need belongs elsewhere.
+
+pub(crate) mod bench;
+pub(crate) mod call;
+pub(crate) mod check;
+pub(crate) mod completions;
+pub(crate) mod console;
+pub(crate) mod decode;
+pub(crate) mod demo;
+pub(crate) mod emit;
+pub(crate) mod explain;
+pub(crate) mod gateway;
+pub(crate) mod hub;
+pub(crate) mod jobs;
+pub(crate) mod keys;
+pub(crate) mod logs;
+pub(crate) mod ls;
+pub(crate) mod man;
+pub(crate) mod mcp;
+pub(crate) mod ping;
+pub(crate) mod probe;
+pub(crate) mod proxy;
+pub(crate) mod result;
+pub(crate) mod retry;
+pub(crate) mod serve;
+pub(crate) mod signal;
+pub(crate) mod steer;
+pub(crate) mod sub;
+pub(crate) mod top;
+pub(crate) mod watch;
+pub(crate) mod work;

@@ -1,0 +1,108 @@
+//! Calls an ability or runs a job.
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+
+use crate::client::call::{self, Request};
+use crate::client::dial::Plan;
+use crate::client::options::DialArgs;
+use crate::client::words::Words;
+use crate::error::failure::Stop;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+use crate::value::argument::argument;
+
+const EXAMPLES: &str = r#"Examples:
+  nacp-cli call add '{"a":1,"b":2}'         the app that `nacp-cli serve` runs
+  nacp-cli call countdown '{"from":3}'      a job: progress, then the result
+  nacp-cli call weather@host:7420 today     a specific app
+  nacp-cli call store @record.json          the argument from a file
+  echo '[1,2,3]' | nacp-cli call sum -      the argument from standard input
+  nacp-cli call countdown --job-key c1      start this job, or join it
+  nacp-cli call countdown --detach          print its key instead of waiting
+
+`nacp-cli ls` lists the abilities and jobs. If the app publishes a schema, the
+argument is validated before it is sent. To call an app behind a gateway, use
+the gateway's address: APP@host:7420. A TypeScript gateway does not reveal its
+name; unless that is `gateway`, write APP@GATEWAY@host:7420.
+
+In a terminal, the keys p, r and a pause, resume and abort the job, and updates
+such as {"done":3,"total":9} draw a progress bar. Ctrl-C aborts the job and
+waits for its response; a second Ctrl-C exits at once. The job continues during
+a reconnect. --timeout limits the time between two updates.
+
+A job with an idempotency key outlives its callers. A call with the same key
+joins it or returns its result; the argument must match or be omitted. Ctrl-C
+leaves such a job running, and `nacp-cli abort KEY` ends it.
+
+At a hub, a job without --job-key gets a generated key, so the call survives a
+restart of the hub. If the call fails and the job may exist, it prints that key.
+
+Values that JSON lacks are read and printed as {"$bytes":"00ff"},
+{"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}."#;
+
+/// Call an ability, or run a job and show its progress
+#[derive(Debug, Clone, Args)]
+#[command(
+    after_long_help = EXAMPLES,
+    override_usage = "nacp-cli call [OPTIONS] [TARGET] <NAME> [JSON]"
+)]
+pub(crate) struct CallArgs {
+    /// The ability or job
+    pub(crate) name: String,
+
+    /// The argument: JSON, @FILE, or - for standard input [default: an empty map]
+    #[arg(value_name = "JSON", allow_hyphen_values = true)]
+    pub(crate) data: Option<String>,
+
+    /// The last of three words, of which the first is a target.
+    #[arg(hide = true, allow_hyphen_values = true)]
+    pub(crate) last: Option<String>,
+
+    /// The 0.1 spelling of the JSON argument.
+    #[arg(
+        short = 'd',
+        long = "data",
+        value_name = "JSON",
+        hide = true,
+        allow_hyphen_values = true
+    )]
+    pub(crate) data_option: Option<String>,
+
+    /// Run it as a job, even if the app does not declare it
+    #[arg(long, alias = "event")]
+    pub(crate) job: bool,
+
+    /// Start or join the job with this idempotency key
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) job_key: Option<String>,
+
+    /// Print the job's key and exit once the job is accepted
+    ///
+    /// Without --job-key, a key is generated. `nacp-cli result KEY` returns the result. Standard error, or
+    /// `created` in JSON, says whether the job is new.
+    #[arg(long)]
+    pub(crate) detach: bool,
+
+    #[command(flatten)]
+    pub(crate) dial: DialArgs,
+}
+
+pub(crate) async fn run(
+    args: CallArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let words = Words::with_data(&args.name, args.data.as_deref(), args.last.as_deref())?;
+    let words = words.or_data(args.data_option.as_deref())?;
+    let plan = Plan::new(&args.dial, words.target.as_ref())?;
+    let payload = argument(words.data, plan.timeout, interrupt).await?;
+    let request = Request {
+        name: words.name,
+        argument: words.data.map(|_| payload),
+        is_job: args.job,
+        job_key: args.job_key.as_deref(),
+        detach: args.detach,
+    };
+    call::run(request, &plan, output, interrupt).await
+}

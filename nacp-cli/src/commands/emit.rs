@@ -1,0 +1,245 @@
+//! Publishes events to subscribed apps.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use nacp::proto::AppId;
+use nacp::transport::Address;
+use nacp::{Builder, NApp, NotifyError, Payload};
+use serde::Serialize;
+use serde::de::IgnoredAny;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::client::dial::{Plan, Session};
+use crate::client::options::DialArgs;
+use crate::client::target::{address_to_listen_on, event_name};
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::escape::escaped;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+use crate::value;
+use crate::value::argument::{argument, endless};
+use crate::value::input::stdin_lines;
+
+const EXAMPLES: &str = r#"Examples:
+  nacp-cli emit -t log@host:7420 order:7:paid '{"eur":9}'  to one app
+  printf 'a:b 1\na:c {"x":2}\n' | nacp-cli emit -t host:7420  one per line
+  nacp-cli emit --listen 127.0.0.1:7421 a:b 1              to inbound apps
+
+The command waits up to --timeout for a matching subscription, and exits with 1
+if there is none. Standard input is read to its end, or until an explicit
+--timeout expires."#;
+
+/// Publish events to subscribed apps
+#[derive(Debug, Clone, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct EmitArgs {
+    /// Event name; if omitted, lines of NAME JSON are read from standard input
+    #[arg(value_parser = event_name)]
+    pub(crate) name: Option<String>,
+
+    /// Payload: JSON, @FILE, or - for standard input [default: an empty map]
+    #[arg(value_name = "JSON", allow_hyphen_values = true)]
+    pub(crate) data: Option<String>,
+
+    /// Listen for subscribers instead of connecting
+    // A target of the environment is no contradiction to it.
+    #[arg(long, value_name = "HOST:PORT", value_parser = address_to_listen_on)]
+    pub(crate) listen: Option<Address>,
+
+    #[command(flatten)]
+    pub(crate) dial: DialArgs,
+}
+
+#[derive(Default, Serialize)]
+struct Emitted {
+    /// Events that had at least one subscriber.
+    emitted: u64,
+    /// Subscriptions that they hit, together.
+    delivered: u64,
+}
+
+/// Where the events come from.
+enum Source {
+    One(String, Payload),
+    /// Lines from standard input, with an optional timeout.
+    Lines(Option<Duration>),
+}
+
+/// A node that emits.
+struct Emitter<'a> {
+    node: &'a NApp,
+    /// Notified after each response, which may have confirmed a subscription.
+    answered: Arc<Notify>,
+    plan: &'a Plan,
+    done: Emitted,
+}
+
+pub(crate) async fn run(
+    args: EmitArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let plan = Plan::new(&args.dial, None)?;
+    let source = match &args.name {
+        Some(name) => {
+            let payload = argument(args.data.as_deref(), plan.timeout, interrupt);
+            Source::One(name.clone(), payload.await?)
+        }
+        None => Source::Lines(args.dial.timeout),
+    };
+    let listen = args.listen.clone();
+    let configure = |builder: Builder| match &listen {
+        Some(address) => builder.listen(address).admit_everybody(),
+        None => builder,
+    };
+    let session = Session::start(&plan, configure).await?;
+    let mut emitter = Emitter::new(&session.node, &plan)?;
+    let emitting = async {
+        let peer = match &listen {
+            None => Some(session.connect(plan.deadline()).await?),
+            Some(_) => {
+                for address in session.node.listen_addresses() {
+                    let app = session.node.app_id();
+                    output
+                        .notes()
+                        .note(format_args!("listening on {app}@{address}"));
+                }
+                None
+            }
+        };
+        emitter.all(source, peer.as_ref()).await
+    };
+    let ended = interrupt.guard("emit", emitting).await;
+    let done = emitter.done;
+    session.close(interrupt).await;
+    if ended.is_ok() || done.emitted > 0 {
+        let Emitted { emitted, delivered } = &done;
+        output.word(format_args!("{emitted} emitted, {delivered} delivered"))?;
+    }
+    output.document("emit", done, ended.as_ref().err())?;
+    ended.map_err(Stop::Told)
+}
+
+impl<'a> Emitter<'a> {
+    fn new(node: &'a NApp, plan: &'a Plan) -> Result<Self, Failure> {
+        let answered = Arc::new(Notify::new());
+        let told = Arc::clone(&answered);
+        // When the answer to a subscribe leaves, its subscription is in the books.
+        let listener = node.listen("nacp:outbound:response", move |_| told.notify_one());
+        listener.map_err(|error| Failure::local("emit", error.to_string()))?;
+        Ok(Self {
+            node,
+            answered,
+            plan,
+            done: Emitted::default(),
+        })
+    }
+
+    async fn all(&mut self, source: Source, peer: Option<&AppId>) -> Result<(), Failure> {
+        match source {
+            Source::One(name, payload) => self.emit(&name, payload, peer).await,
+            Source::Lines(limit) => {
+                let ends = limit.map(|limit| (limit, Instant::now() + limit));
+                let mut lines = stdin_lines();
+                while let Some(line) = next(&mut lines, ends).await? {
+                    if line.trim().is_empty() {
+                        continue;
+                    }
+                    let (name, payload) = read(&line)?;
+                    self.emit(&name, payload, peer).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Waits for a subscriber, then emits one event.
+    async fn emit(
+        &mut self,
+        name: &str,
+        payload: Payload,
+        peer: Option<&AppId>,
+    ) -> Result<(), Failure> {
+        let deadline = self.plan.deadline();
+        loop {
+            let hits = match peer {
+                Some(peer) => self.notify(peer, name, &payload, deadline).await?,
+                None => self.node.emit_raw(name, payload.clone()),
+            };
+            if hits > 0 {
+                self.done.emitted += 1;
+                self.done.delivered += hits as u64;
+                return Ok(());
+            }
+            if timeout_at(deadline, self.answered.notified())
+                .await
+                .is_err()
+            {
+                return Err(self.nobody(name));
+            }
+        }
+    }
+
+    async fn notify(
+        &self,
+        peer: &AppId,
+        name: &str,
+        payload: &Payload,
+        deadline: Instant,
+    ) -> Result<usize, Failure> {
+        let value = payload.to_value::<ciborium::Value>();
+        let value = value.map_err(|error| Failure::usage(error.to_string()))?;
+        match timeout_at(deadline, self.node.notify(peer, name, &value)).await {
+            Ok(Ok(hits)) => Ok(hits),
+            Ok(Err(NotifyError::NotSubscribed)) => Ok(0),
+            Ok(Err(error)) => Err(Failure::new(
+                Exit::LinkLost,
+                "emit",
+                "peer-gone",
+                format!("{} was not delivered: {error}", escaped(name)),
+            )),
+            Err(_) => Err(Failure::timed_out("emit", "timed out sending the event")),
+        }
+    }
+
+    fn nobody(&self, name: &str) -> Failure {
+        let limit = self.plan.timeout;
+        let message = format!("no app subscribed to {} within {limit:?}", escaped(name));
+        Failure::new(Exit::SaidNo, "emit", "not-subscribed", message)
+            .hint("the receiver must subscribe to the app id given by --as")
+    }
+}
+
+/// The next line, if it comes before the end of the limit.
+async fn next(
+    lines: &mut mpsc::Receiver<io::Result<String>>,
+    ends: Option<(Duration, Instant)>,
+) -> Result<Option<String>, Failure> {
+    let unreadable =
+        |error: io::Error| Failure::usage(format!("cannot read standard input: {error}"));
+    let Some((limit, ends)) = ends else {
+        return lines.recv().await.transpose().map_err(unreadable);
+    };
+    tokio::select! {
+        biased;
+        () = sleep_until(ends) => Err(endless(limit)),
+        line = lines.recv() => line.transpose().map_err(unreadable),
+    }
+}
+
+fn read(line: &str) -> Result<(String, Payload), Failure> {
+    let line = line.trim();
+    if line == "{" || line == "[" || serde_json::from_str::<IgnoredAny>(line).is_ok() {
+        let failure = Failure::usage("a line of standard input is JSON without an event name");
+        return Err(failure.hint(r#"write NAME JSON on each line, as in: order:paid {"eur":9}"#));
+    }
+    let (name, data) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+    let payload = value::payload(data)
+        .map_err(|error| Failure::usage(format!("{}: the value is {error}", escaped(name))))?;
+    Ok((name.to_owned(), payload))
+}

@@ -1,0 +1,91 @@
+//! The `gateway` command.
+
+use std::future::pending;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use nacp_fabric_nats::Nats;
+use tokio::time::timeout;
+
+use crate::error::failure::{Failure, Stop};
+use crate::service::{Config, Role, Service};
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+
+const EXAMPLES: &str = r#"Examples:
+  nacp-cli gateway                        listen on 127.0.0.1:7420
+  nacp-cli gateway gateway.toml           run with a configuration file
+  nacp-cli gateway gateway.toml --check   validate it and its files
+
+A minimal file:
+  listen = ["tls://[::]:7420"]
+  [tls]
+  keys = "keys"   # created by `nacp-cli keys`; admits apps by certificate
+
+All keys:
+  top level     name listen metrics memory-max grace origins trusted-proxies
+                everybody
+  [tls]         keys ca cert key
+  [apps.NAME]   secret-file user offer
+  [nats]        servers network user password-file token-file nkey-file
+                credentials-file ca cert key
+
+SIGHUP reloads everybody, [tls] and [apps], and disconnects apps that are no
+longer admitted. Other keys need a restart. An invalid file changes nothing.
+docs/guide/service.md describes each key."#;
+
+/// Run a gateway, which relays messages between connected apps
+#[derive(Debug, Clone, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct GatewayArgs {
+    /// Configuration file, in TOML
+    pub(crate) config: Option<PathBuf>,
+
+    /// Do everything that a start does except listen, then exit
+    #[arg(long, requires = "config")]
+    pub(crate) check: bool,
+}
+
+/// How long `--check` waits for NATS.
+const NATS_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(crate) async fn run(
+    args: GatewayArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let load = move || Config::load(Role::Gateway, args.config.as_deref());
+    let mut service = Service::prepare(load, output.notes()).await?;
+    let config = service.config();
+    let nats = match &config.nats {
+        Some(nats) => Some(nats.connect(&config.folder).await?),
+        None => None,
+    };
+    if args.check {
+        // As at a start, this is not an error: the gateway would serve its own apps and keep trying.
+        if let Some(nats) = &nats
+            && !connects(nats).await
+        {
+            output.notes().warning("NATS did not accept a connection");
+        }
+        return service.report_valid(output);
+    }
+    service
+        .serve_metrics(nats.as_ref().map(Nats::status))
+        .await?;
+    let mut builder = service.builder().gateway();
+    if let Some(nats) = nats {
+        builder = builder.fabric(nats);
+    }
+    let start = async { builder.start().await.map_err(Failure::from) };
+    let node = interrupt.guard("start", start).await?;
+    service.serve(&node, pending(), output, interrupt).await?;
+    Ok(())
+}
+
+async fn connects(nats: &Nats) -> bool {
+    let mut status = nats.status();
+    let settled = status.wait_for(|status| status.is_connected || status.error.is_some());
+    matches!(timeout(NATS_TIMEOUT, settled).await, Ok(Ok(status)) if status.is_connected)
+}

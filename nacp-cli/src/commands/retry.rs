@@ -1,0 +1,85 @@
+//! Queues a failed or aborted job again.
+
+use clap::Args;
+use nacp::JobStage;
+use serde::Serialize;
+
+use crate::client::jobs::lookup::{JobArgs, with_job};
+use crate::client::jobs::record::Record;
+use crate::client::jobs::title;
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+
+const EXAMPLES: &str = "\
+Examples:
+  nacp-cli retry run-8                           from its last checkpoint
+  nacp-cli retry host:7420 run-9 --from-start
+
+This needs a hub, and returns once the job is queued. Without a hub, call the
+job again with the same key and argument.";
+
+/// Queue a failed or aborted job again
+#[derive(Debug, Clone, Args)]
+#[command(after_long_help = EXAMPLES, override_usage = "nacp-cli retry [OPTIONS] [TARGET] <JOB>")]
+pub(crate) struct RetryArgs {
+    /// Discard the job's checkpoint
+    #[arg(long)]
+    pub(crate) from_start: bool,
+
+    #[command(flatten)]
+    pub(crate) job: JobArgs,
+}
+
+#[derive(Serialize)]
+struct Retried<'a> {
+    app: &'a str,
+    job: Record,
+}
+
+pub(crate) async fn run(
+    args: RetryArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    with_job(
+        "retry",
+        &args.job,
+        output,
+        interrupt,
+        async |history, job, output| {
+            if !matches!(job.stage, JobStage::Failed | JobStage::Aborted) {
+                let message = format!(
+                    "only a failed or aborted job can be retried; its stage is `{}`",
+                    job.stage
+                );
+                let failure = Failure::new(Exit::SaidNo, "retry", "processor-rejected", message);
+                return Err(failure
+                    .hint("to run the same work again, call it with a new key")
+                    .into());
+            }
+            let job = history
+                .request(|| {
+                    history
+                        .session
+                        .node
+                        .retry_job(&history.app, &job, args.from_start)
+                })
+                .await?;
+            output.word(format_args!(
+                "queued {}",
+                title(&job.name, job.key.as_deref())
+            ))?;
+            Ok(output.document(
+                "retry",
+                Retried {
+                    app: history.app.as_str(),
+                    job: job.into(),
+                },
+                None,
+            )?)
+        },
+    )
+    .await
+}

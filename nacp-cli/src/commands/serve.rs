@@ -1,0 +1,193 @@
+//! An app to test against.
+
+mod abilities;
+mod countdown;
+mod flood;
+mod friend;
+mod trouble;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use nacp::proto::AppId;
+use nacp::{Cause, Certificates, LinkChange, NApp};
+use serde::Serialize;
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::client::target::Place;
+use crate::client::tls::TlsArgs;
+use crate::error::failure::{Failure, Stop};
+use crate::service::store_file::open_store_file;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+use crate::value::duration::duration;
+use crate::value::share::share;
+use friend::Friend;
+use trouble::Trouble;
+
+const EXAMPLES: &str = r#"Examples:
+  nacp-cli serve                 on 127.0.0.1:7420, loopback only
+  nacp-cli serve '[::]:7420'     for the network, IPv6 and IPv4
+  nacp-cli serve 127.0.0.1:0     on a free port, printed on the first line
+  nacp-cli serve --store jobs    keyed jobs resume after a restart
+
+On tls:// with --keys or --ca, clients must present a certificate for their app
+id: see `nacp-cli keys --help`. unix:PATH and, for browsers, ws://HOST:PORT are
+also supported.
+
+Abilities: echo returns its argument; add takes {"a":1,"b":2}; sleep takes
+{"ms":500}; fail takes {"error":".."} and always fails; sink returns the size of
+its argument in bytes.
+
+Jobs: countdown takes {"from":5,"ms":500}, reports each number, and accepts
+pause, resume, abort and a number as input; flood emits events for `bench`. The
+server also emits clock:tick every second."#;
+
+/// Run a test server
+#[derive(Debug, Clone, Args)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct ServeArgs {
+    /// Listen address; 0 picks a free port
+    #[arg(
+        value_name = "[SCHEME://]HOST:PORT",
+        default_value = "127.0.0.1:7420",
+        value_parser = Place::to_listen_on
+    )]
+    pub(crate) listen: Place,
+
+    /// The server's app id
+    #[arg(
+        long = "as",
+        env = "NACP_AS",
+        hide_env = true,
+        value_name = "APP",
+        default_value = "nacp-cli-serve"
+    )]
+    pub(crate) own: AppId,
+
+    #[command(flatten)]
+    pub(crate) tls: TlsArgs,
+
+    /// Allow WebSocket pages from this origin as well as loopback; `*` allows any
+    #[arg(long = "origin", value_name = "ORIGIN")]
+    pub(crate) origins: Vec<String>,
+
+    /// Persist keyed jobs in this file, to resume after a restart
+    #[arg(long, value_name = "FILE")]
+    pub(crate) store: Option<PathBuf>,
+
+    /// Also relay messages between connected apps, as `nacp-cli gateway` does
+    #[arg(long, hide_short_help = true)]
+    pub(crate) gateway: bool,
+
+    /// Delay every response
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) latency: Option<Duration>,
+
+    /// Fraction of requests to fail: 0.05 or 5%
+    #[arg(long, value_name = "SHARE", default_value = "0", value_parser = share)]
+    pub(crate) error_rate: f64,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "event", rename_all = "kebab-case")]
+enum Record {
+    Listening {
+        target: String,
+        app: String,
+        address: String,
+    },
+    Link {
+        app: String,
+        state: &'static str,
+        resumed: Option<bool>,
+    },
+}
+
+pub(crate) async fn run(
+    args: ServeArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    (args.tls).check_to_listen(&args.own, std::slice::from_ref(&args.listen))?;
+    let (tls, is_closed) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
+    let builder = NApp::builder(args.own).listen(args.listen).tls(tls);
+    let mut builder = builder.origins(args.origins);
+    if args.gateway {
+        builder = builder.gateway();
+    }
+    if let Some(file) = &args.store {
+        builder = builder.jobs(open_store_file(file)?);
+    }
+    let builder = if is_closed {
+        builder.policy(Certificates)
+    } else {
+        builder.admit_everybody()
+    };
+    let trouble = Trouble {
+        latency: args.latency,
+        error_rate: args.error_rate,
+    };
+    let friend = Friend::start(builder, trouble).await?;
+    let mut changes = friend.node().watch_links();
+    let target = friend.target()?;
+    output.human(&target)?;
+    let listening = Record::Listening {
+        app: friend.node().app_id().as_str().to_owned(),
+        address: target.address.to_string(),
+        target: target.to_string(),
+    };
+    output.record("serve-event", listening)?;
+    if !is_closed && !friend.is_private() {
+        output
+            .notes()
+            .note("every app that reaches this address may register");
+    }
+    output.notes().note(
+        "abilities echo, add, sleep, fail, sink; jobs countdown, flood; emits clock:tick \
+         every second; Ctrl-C to stop",
+    );
+    let mut ticks = interval(Duration::from_secs(1));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut tick = 0_u64;
+    let ended = loop {
+        tokio::select! {
+            biased;
+            () = interrupt.times(1) => break Failure::interrupted("serve").into(),
+            _ = ticks.tick() => {
+                // A number can always be encoded.
+                let _ = friend.node().emit("clock:tick", &tick);
+                tick += 1;
+            }
+            change = changes.next() => match change {
+                None => break Failure::local("serve", "the app has ended").into(),
+                Some(change) => if let Err(error) = told(&change, output) {
+                    break Stop::Output(error);
+                },
+            },
+        }
+    };
+    friend.close(interrupt).await;
+    Err(ended)
+}
+
+fn told(change: &LinkChange, output: &mut Output) -> std::io::Result<()> {
+    let state = change.state.as_str();
+    if output.is_human() {
+        let now = if change.cause == Cause::Unregistered {
+            "has left".to_owned()
+        } else {
+            format!("is {state}")
+        };
+        output.notes().note(format_args!("{} {now}", change.app));
+    }
+    output.record(
+        "serve-event",
+        Record::Link {
+            app: change.app.as_str().to_owned(),
+            state,
+            resumed: change.resumed,
+        },
+    )
+}

@@ -1,0 +1,7 @@
+//! The web console. The page is itself an app, whose WebSocket is proxied to the target unchanged.
+
+pub(crate) mod browser;
+mod files;
+mod page;
+
+pub(crate) use page::Page;

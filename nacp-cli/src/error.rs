@@ -1,0 +1,6 @@
+//! Failures, exit codes and reasons.
+
+pub(crate) mod exit;
+pub(crate) mod failure;
+pub(crate) mod password;
+pub(crate) mod reasons;

@@ -1,0 +1,9 @@
+//! The terminal: output, progress, keys and interrupts.
+
+pub(crate) mod cleanup;
+pub(crate) mod interrupt;
+pub(crate) mod keys;
+pub(crate) mod latency;
+pub(crate) mod meter;
+pub(crate) mod missed;
+pub(crate) mod output;

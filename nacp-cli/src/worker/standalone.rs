@@ -1,0 +1,100 @@
+//! `work --listen`: a private hub in the worker's process, so that every job command works without a separate hub.
+
+use std::io;
+use std::path::Path;
+
+use async_trait::async_trait;
+use nacp::transport::Options;
+use nacp::{
+    AppId, Builder, Certificates, Channel, HubConfig, Listener, NApp, Proof, Rights, Stages,
+    StartError, Target, Transport, TransportError, Wish,
+};
+
+use crate::client::dial::Plan;
+use crate::client::target::Place;
+use crate::error::failure::Failure;
+use crate::service::store_file::open_store_file;
+
+/// The id is fixed, so that a restarted hub resumes its jobs without waiting for a lease to expire.
+const WORKER: &str = "built-in";
+
+pub(super) async fn start_hub(
+    place: &Place,
+    store: &Path,
+    options: &super::Options,
+    plan: &Plan,
+) -> Result<NApp, Failure> {
+    options
+        .dial
+        .tls
+        .check_to_listen(&plan.own, std::slice::from_ref(place))?;
+    let store = open_store_file(store)?;
+    let mut builder = NApp::builder(plan.own.clone())
+        .listen(place)
+        .tls(plan.tls.clone())
+        .hub(store, HubConfig::new([&options.name]))
+        .rights(OwnWorkerOnly);
+    if options.dial.tls.knows_apps() {
+        builder = builder.policy(Certificates);
+    }
+    match builder.start().await {
+        Err(StartError::Open { .. }) => Err(Failure::usage(format!(
+            "refusing to listen on {place} without authentication"
+        ))
+        .hint("listen on loopback, or on tls:// with --keys; see `nacp-cli keys --help`")),
+        started => Ok(started?),
+    }
+}
+
+pub(super) async fn start_worker(
+    hub: &NApp,
+    configure: impl FnOnce(Builder) -> Builder,
+) -> Result<NApp, Failure> {
+    let worker = configure(NApp::builder(WORKER))
+        .transport(InProcess(hub.to_unowned()))
+        .start()
+        .await?;
+    let connected = worker
+        .connect(Target::at(WORKER).expect(hub.app_id().clone()))
+        .await;
+    connected.map_err(|error| Failure::local("start", error.to_string()))?;
+    Ok(worker)
+}
+
+/// Keeps callers from taking jobs, and with them other callers' arguments.
+struct OwnWorkerOnly;
+
+impl Rights for OwnWorkerOnly {
+    fn allow(&self, _: &AppId, _: Wish<'_>) -> bool {
+        true
+    }
+
+    fn allow_offer(&self, app: &AppId, _: &str) -> Option<bool> {
+        Some(app.as_str() == WORKER)
+    }
+}
+
+/// Connects to the hub through memory, already authenticated as the worker.
+#[derive(Debug)]
+struct InProcess(NApp);
+
+#[async_trait]
+impl Transport for InProcess {
+    async fn dial(&self, _: &Target, _: &Stages) -> Result<Channel, TransportError> {
+        let (ours, theirs) = tokio::io::duplex(64 << 10);
+        let proof = Proof {
+            certificate: AppId::new(WORKER).into_iter().collect(),
+            ..Proof::default()
+        };
+        self.0.accept(
+            Channel::from_io(theirs, &Options::default())
+                .private()
+                .proof(proof),
+        );
+        Ok(Channel::from_io(ours, &Options::default()).private())
+    }
+
+    async fn listen(&self, _: &str) -> Result<Box<dyn Listener>, TransportError> {
+        Err(io::Error::from(io::ErrorKind::Unsupported).into())
+    }
+}

@@ -1,0 +1,166 @@
+//! Supervised processes and FIFOs.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Child, Command, ExitStatus};
+use std::sync::{Mutex, PoisonError};
+
+use nix::sys::stat::Mode;
+use rustix::process::{Pid, Signal, WaitOptions, wait};
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::net::UnixStream;
+use tokio::net::unix::pipe;
+use tokio::process::{ChildStderr, ChildStdout};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::worker::error::AttemptError;
+use crate::worker::scratch::Scratch;
+use crate::worker::supervisor::{FLAG, Report};
+use crate::worker::tree::Tree;
+
+/// Keeps [`reap_children`] from taking a child for which a failing `spawn` waits.
+static SPAWNING: Mutex<()> = Mutex::new(());
+
+/// Reaps all children from now on: supervisors, and in process 1 every orphan of the container.
+pub(in crate::worker) fn reap_children() -> io::Result<()> {
+    let mut exits = signal(SignalKind::child())?;
+    let reap = || {
+        let _spawning = SPAWNING.lock().unwrap_or_else(PoisonError::into_inner);
+        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+    };
+    tokio::spawn(async move {
+        reap();
+        while exits.recv().await.is_some() {
+            reap();
+        }
+    });
+    Ok(())
+}
+
+/// A program and its descendants, under a [supervisor](crate::worker::supervisor). Dropping it kills them.
+#[derive(Debug)]
+pub(in crate::worker) struct Process {
+    supervisor: Child,
+    socket: Lines<BufReader<UnixStream>>,
+    /// For use if the supervisor is killed.
+    tree: Tree,
+}
+
+impl Process {
+    /// Returns a command that runs `program` with the arguments that are added to it.
+    pub(in crate::worker) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
+        // This link stays valid when an upgrade replaces the binary.
+        let running = Path::new("/proc/self/exe");
+        let mut command = if running.exists() {
+            Command::new(running)
+        } else {
+            Command::new(std::env::current_exe()?)
+        };
+        command
+            .arg0("nacp-supervisor")
+            .arg(FLAG)
+            .args([scratch.path(), program]);
+        Ok(command)
+    }
+
+    pub(in crate::worker) async fn spawn(mut command: Command) -> io::Result<Self> {
+        let (ours, theirs) = UnixStream::pair()?;
+        command.stdin(OwnedFd::from(theirs.into_std()?));
+        let supervisor = {
+            let _spawning = SPAWNING.lock().unwrap_or_else(PoisonError::into_inner);
+            command.spawn()?
+        };
+        // Its copy of the socket would hide the supervisor's exit.
+        drop(command);
+        let mut socket = BufReader::new(ours).lines();
+        let program = match next(&mut socket).await {
+            Some(Report::Started(id)) => Pid::from_raw(id).ok_or_else(supervisor_lost)?,
+            Some(Report::NotStarted(error)) => return Err(io::Error::other(error)),
+            Some(Report::Exited(_) | Report::Shutdown | Report::Finished) | None => {
+                return Err(supervisor_lost());
+            }
+        };
+        let tree = Tree::new(Pid::from_child(&supervisor), program);
+        Ok(Self {
+            supervisor,
+            socket,
+            tree,
+        })
+    }
+
+    pub(in crate::worker) fn take_pipes(&mut self) -> io::Result<(ChildStdout, ChildStderr)> {
+        let pipes = self
+            .supervisor
+            .stdout
+            .take()
+            .zip(self.supervisor.stderr.take());
+        let (stdout, stderr) = pipes.expect("both streams are piped");
+        Ok((
+            ChildStdout::from_std(stdout)?,
+            ChildStderr::from_std(stderr)?,
+        ))
+    }
+
+    /// Waits for the program itself. Cancel safe.
+    pub(in crate::worker) async fn exited(&mut self) -> Result<ExitStatus, AttemptError> {
+        match next(&mut self.socket).await {
+            Some(Report::Exited(status)) => Ok(ExitStatus::from_raw(status)),
+            Some(Report::Shutdown) => Err(AttemptError::Shutdown),
+            Some(Report::Started(_) | Report::NotStarted(_) | Report::Finished) | None => {
+                Err(supervisor_lost().into())
+            }
+        }
+    }
+
+    /// Waits for the whole tree. Cancel safe.
+    pub(in crate::worker) async fn finished(&mut self) {
+        while let Some(report) = next(&mut self.socket).await {
+            if matches!(report, Report::Finished) {
+                return;
+            }
+        }
+        self.tree.signal(Signal::KILL);
+    }
+
+    pub(in crate::worker) fn pause(&mut self) -> io::Result<()> {
+        self.signal(Signal::STOP)
+    }
+
+    pub(in crate::worker) fn resume(&mut self) {
+        // This and the following fail only if the supervisor has ended, which `finished` handles.
+        let _ = self.signal(Signal::CONT);
+    }
+
+    pub(in crate::worker) fn terminate(&mut self) {
+        let _ = self.signal(Signal::TERM);
+        // A stopped process cannot run its handler.
+        self.resume();
+    }
+
+    pub(in crate::worker) fn kill(&mut self) {
+        let _ = self.signal(Signal::KILL);
+    }
+
+    fn signal(&mut self, signal: Signal) -> io::Result<()> {
+        let number = u8::try_from(signal.as_raw()).map_err(io::Error::other)?;
+        rustix::io::write(self.socket.get_ref().get_ref(), &[number])?;
+        Ok(())
+    }
+}
+
+async fn next(socket: &mut Lines<BufReader<UnixStream>>) -> Option<Report> {
+    serde_json::from_str(&socket.next_line().await.ok()??).ok()
+}
+
+fn supervisor_lost() -> io::Error {
+    io::Error::other("its supervisor process ended unexpectedly")
+}
+
+/// Creates a FIFO. The program may reopen it any number of times: it ends only after the second value is dropped.
+pub(in crate::worker) fn fifo(path: &Path) -> io::Result<(pipe::Receiver, pipe::Sender)> {
+    nix::unistd::mkfifo(path, Mode::S_IRUSR | Mode::S_IWUSR)?;
+    let options = pipe::OpenOptions::new();
+    Ok((options.open_receiver(path)?, options.open_sender(path)?))
+}
