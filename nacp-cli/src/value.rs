@@ -14,19 +14,21 @@ mod from_json;
 pub(crate) mod input;
 pub(crate) mod share;
 pub(crate) mod size;
+mod syntax;
 mod to_json;
 pub(crate) mod toml_text;
 
 use nacp::proto::{Payload, PayloadError};
 use thiserror::Error;
 
+use syntax::SyntaxError;
 pub(crate) use to_json::{Json, shown, to_json};
 
 /// Why a text is no payload.
 #[derive(Debug, Error)]
 pub(crate) enum ValueError {
-    #[error("not JSON: {0}; quote strings, as in '\"text\"'")]
-    NotJson(#[from] serde_json::Error),
+    #[error("not JSON: {0}")]
+    NotJson(SyntaxError),
     #[error("{0}")]
     NotSendable(#[from] PayloadError),
     #[error("nested more than {} levels deep", from_json::MAX_DEPTH)]
@@ -36,6 +38,12 @@ pub(crate) enum ValueError {
         key: &'static str,
         expected: &'static str,
     },
+}
+
+impl From<serde_json::Error> for ValueError {
+    fn from(error: serde_json::Error) -> Self {
+        Self::NotJson(SyntaxError::of_part(&error))
+    }
 }
 
 /// Reads JSON as a payload. A text of nothing but white space is the empty map.

@@ -96,7 +96,7 @@ pub(crate) async fn run(
     let words = Words::with_data(&args.name, args.data.as_deref(), args.last.as_deref())?;
     let words = words.or_data(args.data_option.as_deref())?;
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
-    let payload = argument(words.data, plan.timeout, interrupt).await?;
+    let payload = argument(words.data, plan.timeout, output.notes(), interrupt).await?;
     let request = Request {
         name: words.name,
         argument: words.data.map(|_| payload),

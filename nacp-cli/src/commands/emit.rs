@@ -21,9 +21,9 @@ use crate::error::failure::{Failure, Stop};
 use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
-use crate::value;
 use crate::value::argument::{argument, endless};
 use crate::value::input::stdin_lines;
+use crate::value::{self, ValueError};
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli emit -t log@host:7420 order:7:paid '{"eur":9}'  to one app
@@ -87,7 +87,12 @@ pub(crate) async fn run(
     let plan = Plan::new(&args.dial, None)?;
     let source = match &args.name {
         Some(name) => {
-            let payload = argument(args.data.as_deref(), plan.timeout, interrupt);
+            let payload = argument(
+                args.data.as_deref(),
+                plan.timeout,
+                output.notes(),
+                interrupt,
+            );
             Source::One(name.clone(), payload.await?)
         }
         None => Source::Lines(args.dial.timeout),
@@ -146,11 +151,20 @@ impl<'a> Emitter<'a> {
             Source::Lines(limit) => {
                 let ends = limit.map(|limit| (limit, Instant::now() + limit));
                 let mut lines = stdin_lines();
-                while let Some(line) = next(&mut lines, ends).await? {
-                    if line.trim().is_empty() {
+                for number in 1_u64.. {
+                    let Some(line) = next(&mut lines, ends).await? else {
+                        break;
+                    };
+                    let event = line.map_err(|error| {
+                        Failure::usage(format!("cannot read standard input: {error}"))
+                    });
+                    let event = event.and_then(|line| read(&line)).map_err(|mut failure| {
+                        failure.message = format!("line {number}: {}", failure.message);
+                        failure
+                    });
+                    let Some((name, payload)) = event? else {
                         continue;
-                    }
-                    let (name, payload) = read(&line)?;
+                    };
                     self.emit(&name, payload, peer).await?;
                 }
                 Ok(())
@@ -219,27 +233,52 @@ impl<'a> Emitter<'a> {
 async fn next(
     lines: &mut mpsc::Receiver<io::Result<String>>,
     ends: Option<(Duration, Instant)>,
-) -> Result<Option<String>, Failure> {
-    let unreadable =
-        |error: io::Error| Failure::usage(format!("cannot read standard input: {error}"));
+) -> Result<Option<io::Result<String>>, Failure> {
     let Some((limit, ends)) = ends else {
-        return lines.recv().await.transpose().map_err(unreadable);
+        return Ok(lines.recv().await);
     };
     tokio::select! {
         biased;
         () = sleep_until(ends) => Err(endless(limit)),
-        line = lines.recv() => line.transpose().map_err(unreadable),
+        line = lines.recv() => Ok(line),
     }
 }
 
-fn read(line: &str) -> Result<(String, Payload), Failure> {
-    let line = line.trim();
-    if line == "{" || line == "[" || serde_json::from_str::<IgnoredAny>(line).is_ok() {
-        let failure = Failure::usage("a line of standard input is JSON without an event name");
-        return Err(failure.hint(r#"write NAME JSON on each line, as in: order:paid {"eur":9}"#));
+/// Reads `NAME [JSON]`, or `None` from a blank line.
+fn read(line: &str) -> Result<Option<(String, Payload)>, Failure> {
+    // Concatenated files have a byte order mark at the start of each.
+    let line = line.trim_start_matches('\u{feff}').trim_end();
+    let event = line.trim_start();
+    if event.is_empty() {
+        return Ok(None);
     }
-    let (name, data) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
-    let payload = value::payload(data)
-        .map_err(|error| Failure::usage(format!("{}: the value is {error}", escaped(name))))?;
-    Ok((name.to_owned(), payload))
+    if let Some(message) = mistake(event) {
+        return Err(Failure::usage(message)
+            .hint(r#"write NAME JSON on each line, as in: order:paid {"eur":9}"#));
+    }
+    let (name, data) = event.split_once(char::is_whitespace).unwrap_or((event, ""));
+    let payload = value::payload(data).map_err(|mut error| {
+        if let ValueError::NotJson(error) = &mut error {
+            error.place_in_line(line.len() - data.len());
+        }
+        Failure::usage(format!("{}: the value is {error}", escaped(name)))
+    })?;
+    Ok(Some((name.to_owned(), payload)))
+}
+
+/// Recognises a line of another format, which would otherwise pass for an event's name.
+fn mistake(line: &str) -> Option<String> {
+    let starts_with = |prefixes: &[&str]| prefixes.iter().any(|prefix| line.starts_with(prefix));
+    if starts_with(&["```", "~~~"]) {
+        Some("a Markdown fence is not an event".to_owned())
+    } else if matches!(line, "{" | "[")
+        || starts_with(&["{\"", "[{", "[\""])
+        || serde_json::from_str::<IgnoredAny>(line).is_ok()
+    {
+        Some("this is JSON without an event name".to_owned())
+    } else if line.bytes().all(|byte| byte.is_ascii_punctuation()) {
+        Some(format!("{line} is not an event name"))
+    } else {
+        None
+    }
 }

@@ -119,7 +119,7 @@ async fn begin(
 ) -> Result<Found, Stop> {
     let plan = Plan::new(&args.dial, args.target.as_ref())?;
     let argument = match &args.data {
-        Some(data) => Some(argument(Some(data), plan.timeout, interrupt).await?),
+        Some(data) => Some(argument(Some(data), plan.timeout, output.notes(), interrupt).await?),
         None => None,
     };
     let scope = Scope {

@@ -79,7 +79,7 @@ pub(crate) async fn run(
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
     let signal = match (kind, words.data) {
         (None | Some("normal"), data) => {
-            Signal::Normal(argument(data, plan.timeout, interrupt).await?)
+            Signal::Normal(argument(data, plan.timeout, output.notes(), interrupt).await?)
         }
         (Some("pause"), None) => Signal::Pause,
         (Some("resume"), None) => Signal::Resume,

@@ -1,5 +1,6 @@
 use std::fs::File;
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use nacp::Payload;
@@ -9,17 +10,25 @@ use tokio::time::timeout;
 use crate::error::failure::Failure;
 use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Notes;
 use crate::value;
-use crate::value::input::{MAX_BYTES, read_text};
+use crate::value::input::{MAX_BYTES, read_text, stdin_file_len};
 
-/// JSON, `@FILE`, or `-` for standard input, which must end within the limit.
+/// JSON, `@FILE`, or `-` for standard input, which must end within the limit. Without `data` it is the empty map.
 pub(crate) async fn argument(
     data: Option<&str>,
     limit: Duration,
+    notes: Notes,
     interrupt: &Interrupt,
 ) -> Result<Payload, Failure> {
     let text = match data {
-        None => return Ok(Payload::empty()),
+        None => {
+            // Not read: in a loop such as `while read …; done < list`, it belongs to the script.
+            if stdin_file_len() > 0 {
+                notes.warning("standard input is a file, and is ignored: pass - to read it");
+            }
+            return Ok(Payload::empty());
+        }
         Some("-" | "@-") => {
             let reading = timeout(limit, read(None));
             let reading = async { reading.await.map_err(|_| endless(limit))? };
@@ -34,7 +43,19 @@ pub(crate) async fn argument(
             }
         },
     };
-    value::payload(&text).map_err(|error| Failure::usage(format!("the argument is {error}")))
+    value::payload(&text).map_err(|error| match data.filter(|data| is_file_name(data)) {
+        Some(file) => Failure::usage("the argument is a file name, not JSON")
+            .hint(format!("to read the file, write @{}", escaped(file))),
+        None => Failure::usage(format!("the argument is {error}")),
+    })
+}
+
+fn is_file_name(word: &str) -> bool {
+    let path = Path::new(word);
+    let is_json = path
+        .extension()
+        .is_some_and(|extension| extension == "json");
+    !is_argument(word) && (is_json || path.is_file())
 }
 
 /// Whether a text can be meant as an argument.

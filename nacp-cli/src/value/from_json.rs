@@ -12,7 +12,7 @@ use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
-use super::{ValueError, bigint};
+use super::{SyntaxError, ValueError, bigint};
 
 type Result<T = ()> = std::result::Result<T, ValueError>;
 
@@ -24,7 +24,8 @@ const DOUBLE: u8 = 0xfb;
 
 pub(super) fn from_json(json: &str) -> Result<Vec<u8>> {
     let mut writer = Writer::default();
-    writer.value(serde_json::from_str(json)?)?;
+    let invalid = |error| ValueError::NotJson(SyntaxError::new(json, &error));
+    writer.value(serde_json::from_str(json).map_err(invalid)?)?;
     Ok(writer.cbor)
 }
 

@@ -1,5 +1,6 @@
 //! Reads text of bounded size, in any encoding that [`nacp::net::text`] accepts.
 
+use std::fs::{File, Metadata};
 use std::io::{self, BufRead, Read};
 
 use nacp::net::text;
@@ -13,6 +14,19 @@ pub(crate) fn read_text(source: impl Read, limit: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     source.take(limit + 1).read_to_end(&mut bytes)?;
     text::decode(within(bytes, limit)?)
+}
+
+/// Returns the size of standard input in bytes if it is a regular file, and otherwise 0.
+pub(crate) fn stdin_file_len() -> u64 {
+    #[cfg(unix)]
+    let handle = std::os::fd::AsFd::as_fd(&io::stdin()).try_clone_to_owned();
+    #[cfg(windows)]
+    let handle = std::os::windows::io::AsHandle::as_handle(&io::stdin()).try_clone_to_owned();
+    let metadata = handle.and_then(|handle| File::from(handle).metadata());
+    metadata
+        .ok()
+        .filter(Metadata::is_file)
+        .map_or(0, |file| file.len())
 }
 
 /// Returns the lines of standard input as they arrive.

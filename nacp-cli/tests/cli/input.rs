@@ -140,3 +140,74 @@ fn only_port_problems_get_a_hint_about_ports() {
         assert!(!run.stderr.contains("port"), "{run:?}");
     }
 }
+
+#[test]
+fn a_file_on_standard_input_is_not_read_but_causes_a_warning() {
+    let (served, file) = (Served::start(), format!("{}/a.json", folder()));
+    let warning = "warning: standard input is a file, and is ignored: pass - to read it\n";
+    let with = |content: &str, args: &[&str]| {
+        fs::write(&file, content).unwrap();
+        let mut command = command();
+        command.args(args).stdin(File::open(&file).unwrap());
+        finish(command.spawn().unwrap())
+    };
+    let call = with("7", &["call", &served.target, "echo"]);
+    assert_eq!(
+        (call.code, &*call.stdout, &*call.stderr),
+        (0, "{}\n", warning)
+    );
+    let closed = closed_port().to_string();
+    for name in ["emit", "signal"] {
+        assert_fails(&with("7", &[name, "a", "-t", &closed]), 3, warning);
+    }
+    for (content, argument) in [("", None), ("7", Some("1")), ("7", Some("-"))] {
+        let args = [&["call", &served.target, "echo"], argument.as_slice()].concat();
+        assert_eq!(with(content, &args).stderr, "", "{content:?} {argument:?}");
+    }
+}
+
+#[test]
+fn emit_names_the_line_that_is_no_event() {
+    for (input, message) in [
+        (
+            "```\na:b 1\n```\n",
+            "line 1: a Markdown fence is not an event",
+        ),
+        ("\n~~~text\n", "line 2: a Markdown fence is not an event"),
+        ("\n\n---\n", "line 3: --- is not an event name"),
+        (
+            "\n{\"a\":1},\n",
+            "line 2: this is JSON without an event name",
+        ),
+        (
+            "\r\n a:b [1 2]\n",
+            "line 2: a:b: the value is not JSON: expected `,` or `]` at column 9",
+        ),
+    ] {
+        let emit = ["emit", "--listen", "127.0.0.1:0", "--json"];
+        let run = run_with_input(&emit, input.as_bytes());
+        assert_eq!(
+            (run.code, &run.json()["error"]["message"]),
+            (2, &json!(message))
+        );
+    }
+}
+
+#[test]
+fn a_file_name_as_an_argument_gets_a_hint_about_the_at_sign() {
+    let (closed, folder) = (closed_port().to_string(), folder());
+    fs::write(format!("{folder}/data"), "1").unwrap();
+    for (name, file) in [
+        ("call", "data"),
+        ("emit", "data"),
+        ("signal", "missing.json"),
+    ] {
+        let mut command = command();
+        command
+            .args([name, "-t", &closed, "a", file])
+            .current_dir(&folder);
+        let run = finish(command.spawn().unwrap());
+        assert_fails(&run, 2, &format!("hint: to read the file, write @{file}\n"));
+        assert!(!run.stderr.contains("quote"), "{run:?}");
+    }
+}
