@@ -1,7 +1,7 @@
 //! Peers that are not NACP apps or refuse registration. Each case reports the stage, cause and hint
 //! within the timeout, as text and as JSON.
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::time::Duration;
 
 use nacp::proto::{Outcome, Payload};
@@ -464,4 +464,22 @@ fn a_limit_above_the_node_s_own_is_kept() {
     assert_eq!(run.code, 5, "{run:?}");
     assert!(run.took > Duration::from_millis(10_900), "{run:?}");
     assert!(run.stderr.contains("within 11s"), "{run:?}");
+}
+
+#[test]
+fn a_server_that_waits_for_a_whole_line_is_named_long_before_the_timeout() {
+    let address = server(|mut stream| {
+        let mut line = [0; 3];
+        if stream.read_exact(&mut line).is_ok() && line == *b"?\r\n" {
+            let _ = stream.write_all(b"<!DOCTYPE HTML>");
+        }
+        stay_silent(stream);
+    });
+    for name in ["probe", "ls"] {
+        let run = run(&[name, &address.to_string(), "--timeout", "1h", "--json"]);
+        assert_eq!(
+            run.json()["error"]["message"],
+            "not a NACP app: an HTTP server answers there"
+        );
+    }
 }

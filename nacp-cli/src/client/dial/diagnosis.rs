@@ -223,6 +223,11 @@ pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8], target: &Target) 
         failure.message = format!("{}; its first bytes are {begin}", failure.message);
         return failure;
     };
+    not_nacp(stranger, target)
+}
+
+/// Reports the well-known server that [`stranger::name`] has found.
+pub(super) fn not_nacp(stranger: &str, target: &Target) -> Failure {
     let message = format!("not a NACP app: {stranger} answers there");
     let failure = Failure::new(Exit::Violation, "register", "not-nacp", message);
     if stranger != stranger::TLS {

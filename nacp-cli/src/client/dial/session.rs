@@ -2,6 +2,7 @@ mod route;
 
 use std::convert::Infallible;
 use std::future::{Future, pending};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use nacp::{
     Undelivered,
 };
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Plan, Seen, diagnosis, stranger};
 use crate::client::target::{Place, Target};
@@ -36,7 +37,7 @@ pub(crate) struct Session {
 /// How long the unregister at the end may take; the peer's answer to it is a courtesy.
 const PARTING: Duration = Duration::from_millis(800);
 
-/// How much of the limit is kept to find out what else answers there, at most.
+/// The time to find out what else answers at an address, and the silence after which that is tried.
 const LOOK: Duration = Duration::from_secs(1);
 
 impl Session {
@@ -142,14 +143,16 @@ impl Session {
     /// be learned within the limit.
     pub(crate) async fn connect(&self, deadline: Instant) -> Result<AppId, Failure> {
         let reserve = LOOK.min(self.timeout / 4);
-        let failure = match self.register(deadline - reserve).await {
+        let registered = tokio::select! {
+            biased;
+            registered = self.register(deadline - reserve) => registered,
+            failure = self.recognise_stranger() => return Err(failure),
+        };
+        let failure = match registered {
             Ok(peer) => return Ok(peer),
             Err(failure) => failure,
         };
-        let remote = self.seen().silent_remote();
-        // Behind TLS or a WebSocket there is more than its first bytes tell.
-        let is_bare = matches!(self.target.address, Place::Tcp(_));
-        let Some(remote) = remote.filter(|_| is_bare) else {
+        let Some(remote) = self.silent_remote() else {
             return Err(failure);
         };
         let deadline = deadline.min(Instant::now() + LOOK);
@@ -157,6 +160,29 @@ impl Session {
             Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
             None => failure,
         })
+    }
+
+    /// Completes only if the register meets silence, and a well-known server of another protocol answers a second connection.
+    async fn recognise_stranger(&self) -> Failure {
+        self.wait_for(|seen| seen.connected.is_some()).await;
+        sleep(LOOK).await;
+        // Another address of the target may still lead to the app.
+        if self.target.fallbacks.is_empty()
+            && let Some(remote) = self.silent_remote()
+            && let Some(bytes) = stranger::first_bytes(remote, Instant::now() + LOOK).await
+            && let Some(name) = stranger::name(&bytes)
+            && self.silent_remote() == Some(remote)
+        {
+            return diagnosis::not_nacp(name, &self.target);
+        }
+        pending().await
+    }
+
+    /// Returns the peer's address if it has ignored the register, and its first bytes could identify it.
+    fn silent_remote(&self) -> Option<SocketAddr> {
+        // Behind TLS or a WebSocket there is more than its first bytes tell.
+        let is_bare = matches!(self.target.address, Place::Tcp(_));
+        self.seen().silent_remote().filter(|_| is_bare)
     }
 
     /// Waits for the answer to a call, as long as there is time and a link.
