@@ -155,6 +155,9 @@ impl FromStr for Target {
         let others = target.addresses().iter().skip(1).map(|text| read(text));
         let (address, fallbacks) = match (read(target.address())?, others.collect()) {
             // The comma is part of a path.
+            _ if is_one_secure_url(target.addresses()) => {
+                (read(&target.addresses().join(","))?, Vec::new())
+            }
             (Place::Unix(_) | Place::Web(_), Err(_)) => {
                 (read(&target.addresses().join(","))?, Vec::new())
             }
@@ -176,6 +179,20 @@ impl FromStr for Target {
         }
         Ok(parsed)
     }
+}
+
+/// Whether the parts are a `wss://` URL with commas in its path or query. No plain fallback can be meant, as that needs `tcp://`.
+fn is_one_secure_url(parts: &[String]) -> bool {
+    let [first, rest @ ..] = parts else {
+        return false;
+    };
+    let has_path = first.split_once("://").is_some_and(|(scheme, url)| {
+        scheme.eq_ignore_ascii_case("wss") && url.contains(['/', '?'])
+    });
+    has_path
+        && rest
+            .iter()
+            .all(|part| !part.contains("://") && !part.starts_with("unix:"))
 }
 
 impl Target {
@@ -278,6 +295,23 @@ mod tests {
             assert_eq!(parse(text).unwrap().to_string(), text);
         }
         assert_eq!(parse("tls://a@h:1,g:2"), parse("a@tls://h:1,tls://g:2"));
+    }
+
+    #[test]
+    fn a_comma_belongs_to_the_path_of_a_secure_url_unless_a_scheme_follows() {
+        for (text, fallbacks) in [
+            ("wss://h/x,g:2", 0),
+            ("a@wss://h/?to=f:1,g:2,i:3", 0),
+            ("wss://h/x,tcp://g:2", 1),
+            ("wss://h/x,unix:/a", 1),
+            ("ws://h/x,g:2", 1),
+        ] {
+            let target = parse(text).unwrap();
+            assert_eq!(
+                (&*target.to_string(), target.fallbacks.len()),
+                (text, fallbacks)
+            );
+        }
     }
 
     #[test]
