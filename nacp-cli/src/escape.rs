@@ -12,7 +12,8 @@ impl<T: AsRef<str>> fmt::Display for Escaped<T> {
             let attaches = previous
                 .replace(character)
                 .is_some_and(|base| attaches_to(base, character));
-            if attaches || matches!(character, '\'' | '"' | '\\') {
+            // U+3000 is the ordinary space of Chinese and Japanese, and too wide to be mistaken for U+0020.
+            if attaches || matches!(character, '\'' | '"' | '\\' | '\u{3000}') {
                 f.write_char(character)?;
             } else {
                 write!(f, "{}", character.escape_debug())?;
@@ -86,6 +87,13 @@ mod tests {
             escaped("é\u{202e}a\u{200d}\u{2028}"),
             r"é\u{202e}a\u{200d}\u{2028}"
         );
+    }
+
+    #[test]
+    fn an_ideographic_space_is_shown_as_written_but_a_no_break_space_is_not() {
+        let (name, shown) = ("山田\u{3000}太郎\u{a0}", "山田\u{3000}太郎\\u{a0}");
+        assert_eq!(escaped(name), shown);
+        assert_eq!(nacp::AppId::new(name).unwrap().to_string(), shown);
     }
 
     #[test]
