@@ -85,6 +85,15 @@ pub(crate) fn title(name: &str, key: Option<&str>) -> String {
     key.map_or_else(|| escaped(name), |key| escaped(format!("{name} {key}")))
 }
 
+/// Describes a state in the terms of a hub's stages. JSON and CSV have the state's own name.
+pub(super) fn state_text(state: JobState) -> String {
+    match state {
+        JobState::Runs => JobStage::Running.to_string(),
+        JobState::Waits { place } => format!("{}, position {place}", JobStage::Queued),
+        JobState::Paused | JobState::Away | JobState::Ended | _ => state.to_string(),
+    }
+}
+
 fn short_id(id: &str) -> String {
     escaped(id.get(id.len().saturating_sub(SHORT_ID)..).unwrap_or(id))
 }
@@ -160,7 +169,7 @@ impl Job {
             rough(Duration::from_millis(self.age_ms)),
             match self.quarantined {
                 Some(_) => "quarantined".to_owned(),
-                None => self.state.to_string(),
+                None => state_text(self.state),
             },
             self.progress(),
         ]

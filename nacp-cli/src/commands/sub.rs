@@ -213,6 +213,11 @@ impl Listening<'_> {
                 () = wait_until(silence_ends) => return self.silent(),
             }
         }
+        if self.args.count == Some(self.count) {
+            // Every event that was asked for came before the app left.
+            self.lost
+                .take_if(|lost| lost.reason == Undelivered::PeerGone.as_str());
+        }
         self.result()
     }
 
@@ -243,18 +248,33 @@ impl Listening<'_> {
             .iter()
             .enumerate()
             .map(async |(index, pattern)| {
-                let subscribed = session.node.subscribe(peer, pattern).await;
-                subscribed
-                    .map(|events| heard(index, events))
-                    .map_err(|error| {
+                match session.node.subscribe(peer, pattern).await {
+                    Ok(events) => Ok(Ok(heard(index, events))),
+                    Err(error) => {
                         let mut failure = not_subscribed("subscribe", &error);
                         failure.message = format!("{}: {}", escaped(pattern), failure.message);
-                        failure
-                    })
+                        // An app that has left may have sent events for the other patterns.
+                        if has_left(&error) {
+                            Ok(Err((index, failure)))
+                        } else {
+                            Err(failure)
+                        }
+                    }
+                }
             });
         let late = |_| Failure::timed_out("subscribe", "no response to the subscribe");
-        let events = timeout_at(deadline, try_join_all(subscribing)).await;
-        Ok(events.map_err(late)??.into_iter().collect())
+        let subscribed = timeout_at(deadline, try_join_all(subscribing)).await;
+        let subscribed = subscribed.map_err(late)??;
+        let is_any_confirmed = subscribed.iter().any(Result::is_ok);
+        let streams = subscribed.into_iter().map(|events| match events {
+            Ok(events) => Ok(events),
+            Err((index, _)) if is_any_confirmed => {
+                let end = StreamEnd::Undelivered(Undelivered::PeerGone);
+                Ok(stream::iter([Heard::Ended(index, end)]).boxed())
+            }
+            Err((_, failure)) => Err(failure),
+        });
+        streams.collect()
     }
 
     fn silence_ends(&self) -> Option<Instant> {
@@ -348,6 +368,13 @@ impl Listening<'_> {
         }
         notes.note(format_args!("{} {events}, {missed}", self.count));
     }
+}
+
+const fn has_left(error: &SubscribeError) -> bool {
+    matches!(
+        error,
+        SubscribeError::Undelivered(Undelivered::PeerGone | Undelivered::NoRoute)
+    )
 }
 
 /// The events of a subscription, and then why it has ended.

@@ -1,7 +1,10 @@
+use std::future::ready;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::stream::{self, Stream, StreamExt as _};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -10,7 +13,7 @@ use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::cleanup;
 
-/// Counts Ctrl-C presses. SIGTERM counts as one, and after [`GRACE`] as any number.
+/// Counts Ctrl-C presses. SIGTERM counts as one, and after [`GRACE`] or a further signal as any number.
 ///
 /// A command normally observes the count and shuts down gracefully. If it does not, [`supervise`](Self::supervise)
 /// cancels it. If its thread is blocked, the process exits.
@@ -40,6 +43,9 @@ const UNOBSERVED_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// How long a graceful shutdown may take after SIGTERM.
 const GRACE: Duration = Duration::from_millis(500);
+
+/// Signals this close together are one request: `timeout`, for example, signals its child and then its process group.
+const DUPLICATE: Duration = Duration::from_millis(50);
 
 /// The interval of liveness notifications, and the time allowed for cleanup before a forced exit.
 const TICK: Duration = Duration::from_millis(100);
@@ -174,12 +180,23 @@ async fn count(mut signals: Signals, state: Arc<State>) {
         }
         // No command waits for more than two presses.
         if is_of_system || times > 2 {
-            sleep(GRACE).await;
+            let further = stream::unfold(signals, |mut signals| async {
+                Some((signals.recv().await?, signals))
+            });
+            grace(further, GRACE).await;
             state.times.send_replace(u32::MAX);
             sleep(BLOCKED_TIMEOUT - GRACE).await;
             return force_exit().await;
         }
     }
+}
+
+/// Waits for `limit`, or for a further signal.
+async fn grace(signals: impl Stream<Item = Wish>, limit: Duration) {
+    let start = Instant::now();
+    let further = signals.filter(|_| ready(start.elapsed() >= DUPLICATE));
+    // Either way the grace period is over.
+    let _ = timeout(limit, pin!(further).next()).await;
 }
 
 async fn exit_if_blocked(state: Arc<State>) {
@@ -268,5 +285,25 @@ impl Signals {
 
     async fn recv(&mut self) -> Option<Wish> {
         self.0.recv().await.map(|()| Wish::Interrupt)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_second_signal_ends_the_grace_period_but_a_duplicate_does_not() {
+        let start = Instant::now();
+        let signals = stream::repeat(Wish::Terminate).then(|wish| async move {
+            tokio::task::yield_now().await;
+            wish
+        });
+        let ended = timeout(
+            Duration::from_secs(60),
+            grace(signals, Duration::from_secs(3600)),
+        );
+        assert_eq!(ended.await, Ok(()));
+        assert!(start.elapsed() >= DUPLICATE);
     }
 }

@@ -143,14 +143,14 @@ fn call_tells_whenever_its_job_stands_otherwise() {
     let (mut second, _lines) = call("two");
     let mut told = BufReader::new(second.stderr.take().unwrap()).lines();
     let mut told = || told.next().unwrap().unwrap();
-    assert_eq!(told(), "waits, place 1");
+    assert_eq!(told(), "queued, position 1");
     steer("abort", "one");
     assert_eq!(finish(first).code, 1);
-    assert_eq!(told(), "runs");
+    assert_eq!(told(), "running");
     steer("pause", "two");
     assert_eq!(told(), "paused");
     steer("resume", "two");
-    assert_eq!(told(), "runs");
+    assert_eq!(told(), "running");
     steer("pause", "two");
     assert_eq!(told(), "paused");
     signal(second.id(), "INT");
@@ -205,7 +205,7 @@ fn keys_pause_resume_and_abort_a_job_in_a_terminal() {
         terminal.wait_for("paused");
         terminal.press("r");
         terminal.wait_for("resume requested");
-        terminal.wait_for("runs");
+        terminal.wait_for("running");
         terminal.press("a");
         let (code, screen, all) = terminal.finish_with_bytes();
         assert_eq!(code, 1, "{screen}");
@@ -509,5 +509,38 @@ fn what_a_payload_says_does_not_reach_the_terminal_as_a_command() {
         let run = run(&[&args[..], form].concat());
         assert_eq!(run.code, 0, "{run:?}");
         assert!(run.stdout.contains(r"a\u009b2J\u202e"), "{run:?}");
+    }
+}
+
+#[test]
+fn sub_prints_the_events_of_an_app_that_leaves_before_confirming_every_pattern() {
+    let address = server(|stream| {
+        let mut peer = FakePeer::new(stream, "brief");
+        peer.accept();
+        while let Some(message) = peer.recv() {
+            if message.message_type() != MessageType::Ack {
+                peer.ack(&message);
+            }
+            if let Body::Subscribe { target_sub_name } = &message.body
+                && *target_sub_name == "a:b"
+            {
+                peer.answer(&message, Outcome::Ok, Payload::empty());
+                let notify = Body::Notify {
+                    parent_id: message.id.clone(),
+                    target_sub_name: "a:b".into(),
+                    hit_sub_name: "a:b".into(),
+                    payload: Payload::new(&1).unwrap(),
+                    seq: None,
+                    joined: None,
+                };
+                peer.send(&message.from, notify);
+                peer.send(&message.from, Body::Unregister);
+            }
+        }
+    });
+    let target = format!("brief@{address}");
+    for (options, code) in [(&[][..], 6), (&["-n", "1"], 0)] {
+        let run = run(&[&["sub", "-t", &target, "--force", "c:d", "a:b"], options].concat());
+        assert_eq!((run.code, &*run.stdout), (code, "a:b 1\n"), "{run:?}");
     }
 }

@@ -123,3 +123,28 @@ fn while_reading_the_argument_from_a_named_pipe() {
     let _writer = File::create(pipe).unwrap();
     assert_interrupted(child, 130);
 }
+
+#[test]
+fn after_sigterm_a_call_unregisters_even_if_its_job_ignores_the_abort() {
+    let (sender, received) = channel();
+    let address = server(move |stream| {
+        let mut peer = FakePeer::new(stream, "w");
+        peer.accept();
+        while let Some(message) = peer.recv() {
+            if message.message_type() != MessageType::Ack {
+                peer.ack(&message);
+                let _ = sender.send(message.message_type());
+            }
+            if let Body::Subscribe { .. } = message.body {
+                peer.answer(&message, Outcome::Ok, Payload::empty());
+            }
+        }
+    });
+    let call = start(&["call", "work", "--job", "-t", &format!("w@{address}")]);
+    let mut received = std::iter::from_fn(|| received.recv_timeout(TIMEOUT).ok());
+    assert!(received.any(|kind| kind == MessageType::Request));
+    signal(call.id(), "TERM");
+    assert_eq!(finish(call).code, 130);
+    assert!(received.any(|kind| kind == MessageType::Signal));
+    assert!(received.any(|kind| kind == MessageType::Unregister));
+}

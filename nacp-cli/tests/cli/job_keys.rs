@@ -62,7 +62,7 @@ fn a_call_without_a_key_survives_a_restart_of_a_hub_behind_a_gateway() {
         .spawn()
         .unwrap();
     let mut notes = BufReader::new(call.stderr.take().unwrap()).lines();
-    assert_eq!(notes.next().unwrap().unwrap(), "waits, place 1");
+    assert_eq!(notes.next().unwrap().unwrap(), "queued, position 1");
     hub.runtime.block_on(hub.node.terminate());
     drop(hub);
     let hub = start();

@@ -203,7 +203,7 @@ fn the_screen_of_a_job_that_is_steered_by_keys_is_as_recorded() {
         for (line, key) in [
             (r#"{"left":8}"#, "p"),
             ("paused", "r"),
-            ("runs", ""),
+            ("running", ""),
             (r#"{"left":6}"#, "a"),
         ] {
             terminal.wait_for(line);

@@ -533,7 +533,7 @@ fn the_deployment_example_allows_parallel_submissions_and_an_abort_beside_a_foll
     places.sort();
     assert_eq!(
         places,
-        [1, 2, 3].map(|place| format!("waits, place {place}"))
+        [1, 2, 3].map(|place| format!("queued, position {place}"))
     );
     let mut follower = spawn("admin/*", "logs -f a");
     assert_eq!(

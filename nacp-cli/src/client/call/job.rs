@@ -1,5 +1,7 @@
 //! Follows a job until its response.
 
+use std::time::Duration;
+
 use futures_util::FutureExt as _;
 use nacp::proto::AppId;
 use nacp::proto::Form;
@@ -10,11 +12,15 @@ use super::items::{Items, View};
 use super::{Call, Called, Key, Mode};
 use crate::client::dial::{Plan, Session, part, wait_until};
 use crate::client::job_key;
+use crate::client::jobs::state_text;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::keys::Keys;
 use crate::ui::output::Output;
+
+/// How long a job has to confirm its abort after SIGTERM. The rest of the grace period is for unregistering.
+const ABORT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Runs a job and prints its items. Returns its result, or `None` after detaching.
 pub(super) async fn run(
@@ -47,6 +53,7 @@ pub(super) async fn run(
         interrupt,
         is_shared: is_key_given,
         is_aborted: false,
+        abort_deadline: None,
         silence_ends: plan.silence_ends(),
     };
     let items = called.items.get_or_insert_default();
@@ -154,6 +161,8 @@ struct Running<'a> {
     is_shared: bool,
     /// Whether Ctrl-C has aborted it.
     is_aborted: bool,
+    /// When to stop waiting for an abort that SIGTERM has caused.
+    abort_deadline: Option<Instant>,
     silence_ends: Option<Instant>,
 }
 
@@ -173,6 +182,7 @@ impl Running<'_> {
                 () = self.interrupt.times(if self.is_aborted { 2 } else { 1 }) => {
                     self.interrupted(output).await?;
                 }
+                () = wait_until(self.abort_deadline) => return Err(Failure::interrupted("call").into()),
                 Some(state) = self.watch.next() => self.show_status(state, output),
                 item = self.job.next() => match item {
                     None => return Ok(()),
@@ -209,7 +219,7 @@ impl Running<'_> {
         }
         self.silence_ends = self.plan.silence_ends();
         if was_held || self.is_held {
-            self.view.above(|| output.notes().note(state));
+            self.view.above(|| output.notes().note(state_text(state)));
         }
     }
 
@@ -232,6 +242,7 @@ impl Running<'_> {
         }
         self.is_aborted = true;
         output.notes().note(if self.interrupt.is_of_system() {
+            self.abort_deadline = Some(Instant::now() + ABORT_TIMEOUT);
             "aborting"
         } else {
             "aborting; press Ctrl-C again to exit"
@@ -266,6 +277,7 @@ impl Running<'_> {
             result = sending => result.map_err(|error| error.to_string()),
             () = self.session.lost() => Err("the connection has ended".to_owned()),
             () = sleep_until(self.plan.deadline()) => Err("no answer".to_owned()),
+            () = wait_until(self.abort_deadline) => Err("no answer".to_owned()),
             () = self.interrupt.times(2) => Err("interrupted".to_owned()),
         };
         if let Err(error) = &result {
