@@ -21,7 +21,7 @@ use crate::name::Name;
 use crate::{
     AbilityContext, AbilityHandler, DuplicateHandler, Fabric, HandlerError, Handlers, IntoAbility,
     IntoAppId, IntoJob, JobContext, JobHandler, JobStorage, Listener, NApp, Reconnect,
-    RegisterPolicy, Sockets, StorageError, Transport, TransportError,
+    RegisterPolicy, ScheduleError, Sockets, StorageError, Transport, TransportError,
 };
 
 /// An error returned by [`Builder::start`].
@@ -77,6 +77,9 @@ pub enum StartError {
         /// The listen address.
         address: String,
     },
+    /// A schedule of the hub is invalid.
+    #[error(transparent)]
+    Schedule(#[from] ScheduleError),
     /// The operating system could not provide the random seed for ids.
     #[error("no random bytes from the operating system: {0}")]
     Random(std::io::Error),
@@ -409,6 +412,7 @@ impl Builder {
         let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
         decl.events.extend_from_slice(&hub_jobs);
         let config = self.config?;
+        self.hub.as_ref().map_or(Ok(()), Hub::check)?;
         // A generated id may differ at each start, so a hub's store belongs to the prefix.
         let owner = config.app_id().clone();
         let (config, name) = match config.app_id() {

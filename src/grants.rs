@@ -49,6 +49,7 @@ pub struct Allowed {
     watches: Vec<String>,
     offers: Vec<String>,
     has_private_keys: bool,
+    max_priority: Option<i32>,
 }
 
 impl Allowed {
@@ -107,6 +108,13 @@ impl Allowed {
     /// app's job. The app must keep its id across restarts to find its jobs again.
     pub const fn private_keys(mut self) -> Self {
         self.has_private_keys = true;
+        self
+    }
+
+    /// Caps the [priority](crate::JobOptions::priority) that the app may give a job at a hub. Below 0, it is also the priority of
+    /// the app's jobs that have none. By default there is no cap.
+    pub const fn max_priority(mut self, priority: i32) -> Self {
+        self.max_priority = Some(priority);
         self
     }
 
@@ -203,6 +211,10 @@ impl Rights for Grants {
         let granted = self.read();
         app.lookup(|entry| granted.apps.contains_key(entry).then(|| entry.clone()))
     }
+
+    fn max_priority(&self, app: &AppId, _: &str) -> Option<i32> {
+        self.read().of(app).max_priority
+    }
 }
 
 /// Permissions run under the driver's lock, so a panic must not unwind out of them.
@@ -233,6 +245,10 @@ impl<R: Rights> Rights for DenyOnPanic<R> {
 
     fn principal(&self, app: &AppId) -> Option<AppId> {
         catch_unwind(AssertUnwindSafe(|| self.0.principal(app))).unwrap_or(None)
+    }
+
+    fn max_priority(&self, app: &AppId, job: &str) -> Option<i32> {
+        catch_unwind(AssertUnwindSafe(|| self.0.max_priority(app, job))).unwrap_or(Some(0))
     }
 }
 

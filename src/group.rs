@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_jobs::{Placement, Submission};
+use nacp_jobs::{JobOptions, Placement, Submission};
 use nacp_proto::{AppId, Headers, Payload, PayloadError, RequestKind};
 use nacp_runtime::{Call, Driver};
 use serde::Serialize;
@@ -34,6 +34,7 @@ pub struct AnyRequest<R, J = Job> {
     limit: Option<Duration>,
     placement: Placement,
     among: Option<AppId>,
+    options: Option<Box<JobOptions>>,
     result: PhantomData<fn() -> (R, J)>,
 }
 
@@ -45,6 +46,7 @@ impl<R> AnyRequest<R> {
             limit: self.limit,
             placement: self.placement,
             among: self.among,
+            options: self.options,
             result: PhantomData,
         }
     }
@@ -97,6 +99,13 @@ impl<R, J> AnyRequest<R, J> {
         self
     }
 
+    /// Sets how a hub schedules a job, as [`JobRequest::options`](crate::JobRequest::options) does. The request fails if the
+    /// worker that it goes to is not a hub.
+    pub fn options(mut self, options: JobOptions) -> Self {
+        self.options = (options != JobOptions::default()).then(|| Box::new(options));
+        self
+    }
+
     /// Fails with [`RequestError::NoWorker`] instead of waiting for a worker. A keyed job still waits for a slot.
     pub const fn now_or_never(mut self) -> Self {
         self.placement.now_or_never = true;
@@ -136,7 +145,7 @@ impl<R, J> AnyRequest<R, J> {
             ..self.request?
         };
         let mut submission = Submission::new(request);
-        submission.among = self.among;
+        (submission.among, submission.options) = (self.among, self.options);
         Ok(self.driver.dispatch(submission, self.placement))
     }
 }
@@ -203,6 +212,7 @@ impl NApp {
             limit: None,
             placement: Placement::default(),
             among: None,
+            options: None,
             result: PhantomData,
         }
     }

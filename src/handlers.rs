@@ -1,6 +1,6 @@
 use std::collections::HashSet;
 
-use nacp_jobs::wire::RESERVED;
+use nacp_jobs::wire::{BATCH_ABILITIES, RESERVED};
 use nacp_proto::{Decl, Entry, Payload, RequestKind};
 use nacp_runtime::Registration;
 use thiserror::Error;
@@ -220,7 +220,8 @@ impl Handlers {
 
     /// Returns the handlers if their names are distinct and not reserved.
     pub(crate) fn checked(self, hub_jobs: &[Entry]) -> Result<Vec<Registration>, DuplicateHandler> {
-        let mut names = HashSet::from(RESERVED.map(|name| (RequestKind::Ability, name)));
+        let reserved = RESERVED.iter().chain(BATCH_ABILITIES);
+        let mut names: HashSet<_> = reserved.map(|name| (RequestKind::Ability, *name)).collect();
         if let Some(job) = hub_jobs
             .iter()
             .find(|job| !names.insert((RequestKind::Event, &job.name)))

@@ -1,12 +1,13 @@
 //! Submitting to a hub, and reading its history (specification, section 16).
 
+use nacp_jobs::Failure;
 use nacp_jobs::wire::{self, Selection};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::{
-    IntoAppId, JobLog, JobPage, JobQuery, JobRecord, NApp, Payload, QueueInfo, Rejection,
-    RequestError,
+    HubSchedule, IntoAppId, JobLog, JobPage, JobQuery, JobRecord, NApp, Payload, QueueInfo,
+    Rejection, RequestError, ScheduleError,
 };
 
 /// Calls to a [hub](crate::Builder::hub), which may be this app.
@@ -40,7 +41,7 @@ impl NApp {
         hub: impl IntoAppId,
         query: &JobQuery,
     ) -> Result<JobPage, RequestError> {
-        self.call_hub(hub, wire::HISTORY, Payload::new(query)?)
+        self.call_hub(hub, wire::history(query), Payload::new(query)?)
             .await
     }
 
@@ -76,26 +77,68 @@ impl NApp {
         self.call_hub(hub, wire::QUEUES, Payload::empty()).await
     }
 
+    /// Pauses or resumes the queue of a job name, until that is changed again. A paused queue accepts jobs and lets attempts
+    /// continue, but starts none. It needs the permission to [control](crate::Wish::Steer) the name.
+    #[doc(alias("pause_queue", "resume_queue"))]
+    pub async fn set_queue_paused(
+        &self,
+        hub: impl IntoAppId,
+        name: &str,
+        is_paused: bool,
+    ) -> Result<(), RequestError> {
+        self.call_hub_raw(hub, wire::PAUSE, wire::pause(name, is_paused))
+            .await
+            .map(drop)
+    }
+
+    /// Replaces the [schedules](crate::HubConfig::schedules) of this app's own hub, until it is restarted. Those whose id and
+    /// recurrence are unchanged continue as they were.
+    ///
+    /// # Errors
+    ///
+    /// Fails, and changes nothing, if a schedule is invalid or this app is not a hub.
+    pub fn set_schedules(&self, schedules: Vec<HubSchedule>) -> Result<(), ScheduleError> {
+        self.driver().set_schedules(schedules)
+    }
+
     /// Waits until a standby has taken over this hub's store or the store has gone back in time, and this app has
     /// terminated. Start a new hub then. It never completes otherwise. Cancel safe.
     pub async fn fenced(&self) {
         self.driver().fenced().await;
     }
 
-    async fn call_hub<T: DeserializeOwned>(
+    pub(crate) async fn call_hub<T: DeserializeOwned>(
         &self,
         hub: impl IntoAppId,
         ability: &str,
         argument: Payload,
     ) -> Result<T, RequestError> {
+        Ok(self.call_hub_raw(hub, ability, argument).await?.decode()?)
+    }
+
+    pub(crate) async fn call_hub_raw(
+        &self,
+        hub: impl IntoAppId,
+        ability: &str,
+        argument: Payload,
+    ) -> Result<Payload, RequestError> {
         let hub = hub.into_app_id()?;
-        if hub != *self.app_id() {
-            return Ok(self.request_raw(hub, ability, argument).await?.decode()?);
+        if hub == *self.app_id() {
+            let answer = self.driver().call_hub(ability, &argument).await?;
+            return answer
+                .result()
+                .cloned()
+                .ok_or_else(|| Rejection::of(answer).into());
         }
-        let answer = self.driver().call_hub(ability, &argument).await?;
-        match answer.result() {
-            Some(result) => Ok(result.decode()?),
-            None => Err(Rejection::of(answer).into()),
-        }
+        self.request_raw(hub, ability, argument)
+            .await
+            .map_err(|error| {
+                let rejection = error
+                    .rejection()
+                    .filter(|_| wire::BATCH_ABILITIES.contains(&ability));
+                let refusal =
+                    rejection.and_then(|it| Failure::unsupported(it.why.as_deref(), &it.payload));
+                refusal.map_or(error, |refusal| Rejection::of(refusal).into())
+            })
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_core::Stream;
 use futures_util::{StreamExt as _, TryFutureExt as _, future};
-use nacp_jobs::{Outcome, Submission};
+use nacp_jobs::{JobOptions, Outcome, Submission};
 use nacp_link::Undelivered;
 use nacp_proto::{
     AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
@@ -70,6 +70,7 @@ pub struct JobRequest<J = Job> {
     resumes: bool,
     max_away: Option<Duration>,
     skips_repeats: bool,
+    options: Option<Box<JobOptions>>,
     handle: PhantomData<fn() -> J>,
 }
 
@@ -88,6 +89,7 @@ impl JobRequest {
             resumes: false,
             max_away: None,
             skips_repeats: false,
+            options: None,
             handle: PhantomData,
         }
     }
@@ -101,6 +103,7 @@ impl JobRequest {
             resumes: self.resumes,
             max_away: self.max_away,
             skips_repeats: self.skips_repeats,
+            options: self.options,
             handle: PhantomData,
         }
     }
@@ -168,6 +171,14 @@ impl<J> JobRequest<J> {
         self
     }
 
+    /// Sets how a hub schedules the job. Unless they are the defaults, any other peer, a hub up to 0.2.1 included, fails the
+    /// job with [`RequestError::Refused`] and does not run it.
+    #[doc(alias("priority", "delay", "concurrency_key"))]
+    pub fn options(mut self, options: JobOptions) -> Self {
+        self.options = (options != JobOptions::default()).then(|| Box::new(options));
+        self
+    }
+
     async fn send(self) -> Result<Job, RequestError> {
         let mut submission = Submission::new(self.request?);
         submission.retries = self.retries;
@@ -175,6 +186,7 @@ impl<J> JobRequest<J> {
         submission.resumes = self.resumes;
         submission.max_away = self.max_away;
         submission.skips_repeats = self.skips_repeats;
+        submission.options = self.options;
         let worker = submission.request.to.clone();
         let sent = self.driver.submit(submission).await;
         sent.map(Job::new)

@@ -11,6 +11,7 @@
 //! | Have the compiler check names and types | [`Builder::serve`], [`Builder::serve_job`] | [`Ability`], [`JobType`], [`EventType`] |
 //! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`JobRequest::key`] |
 //! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::run`], [`NApp::enqueue`] |
+//! | Schedule jobs, and run batches | [`HubJob`], [`HubSchedule`] | [`JobOptions`], [`NApp::submitter`] |
 //! | Balance load across workers | [`Builder::at_most`] | [`NApp::run_any`] |
 //! | Publish events | [`NApp::emit`] | [`NApp::subscribe`] |
 //! | Relay between apps | [`Builder::gateway`] | [`NApp::connect`] |
@@ -27,6 +28,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod address;
+mod batch;
 mod builder;
 mod call;
 mod closures;
@@ -66,8 +68,10 @@ pub use nacp_transport_ws as websocket;
 
 pub use nacp_bus::ListenerId;
 pub use nacp_jobs::{
-    AttemptEnd, AttemptInfo, Health, HubConfig, HubJob, Interrupted, JobInfo, JobLog, JobPage,
-    JobQuery, JobRecord, JobStage, JobState, Member, MemberChange, QueueInfo, WorkerInfo,
+    AttemptEnd, AttemptInfo, BatchInfo, BulkAction, Health, HubConfig, HubJob, HubSchedule,
+    Interrupted, JobInfo, JobLog, JobOptions, JobPage, JobQuery, JobRecord, JobResult,
+    JobSelection, JobStage, JobState, Member, MemberChange, QueueInfo, Recurrence, ResultPage,
+    ScheduleError, ScheduleInfo, SubmitReport, WorkerInfo,
 };
 pub use nacp_link::{
     Cause, Config, ConfigError, DialError, JobAccess, JobAction, LinkChange, LinkInfo, LinkState,
@@ -97,6 +101,7 @@ pub use nacp_store::{ConnectStoreError, ConnectStoreErrorKind, PostgresStore};
 pub use nacp_store::{JobStore, OpenError, OpenErrorKind};
 
 pub use address::IntoAppId;
+pub use batch::Submitter;
 pub use builder::{Builder, StartError};
 pub use call::{RawRequest, Rejection, Request, RequestError};
 pub use closures::{IntoAbility, IntoJob, IntoTypedJob, With};

@@ -1,7 +1,7 @@
 //! Decodes the arguments of reserved requests.
 
 use nacp_link::Answer;
-use nacp_proto::Payload;
+use nacp_proto::{Payload, PayloadError};
 use serde::de::DeserializeOwned;
 
 use crate::failure::bad_argument;
@@ -14,6 +14,12 @@ pub(crate) fn decode<T: DeserializeOwned>(payload: &Payload) -> Result<T, Answer
         return Err(bad_argument(&"it exceeds 1 MiB"));
     }
     payload.decode().map_err(|error| bad_argument(&error))
+}
+
+/// Checks a job's argument. `NApp.attempt` adds one level of nesting, and a worker disconnects over a message with too many.
+pub(crate) fn check_depth(argument: &Payload) -> Result<(), PayloadError> {
+    let nested = Payload::array(std::slice::from_ref(argument));
+    Payload::from_received(nested.into_bytes()).map(drop)
 }
 
 /// Splits an array into a decoded header, a job's argument and an optional third item.

@@ -23,6 +23,11 @@ impl Digest {
         }
         Self(hash.finalize().into())
     }
+
+    /// Returns its first 128 bits.
+    pub(crate) fn prefix(self) -> u128 {
+        u128::from_be_bytes(std::array::from_fn(|index| self.0[index]))
+    }
 }
 
 struct Input<'a>(&'a [u8]);

@@ -20,6 +20,9 @@ pub struct Failure {
     /// Whether the worker accepts no work at the moment, so that another may be tried.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unavailable: bool,
+    /// Whether a refusal comes from an app that knows the request, where an earlier release would give the same.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_understood: bool,
 }
 
 impl Failure {
@@ -39,6 +42,15 @@ impl Failure {
     pub const WORKER_LOST: &str = "worker-lost";
     /// The job's last attempt exceeded the hub's timeout.
     pub const TIMED_OUT: &str = "timed-out";
+
+    /// The peer is not a hub, or is one that cannot schedule jobs or handle batches.
+    pub const UNSUPPORTED: &str = "unsupported";
+
+    /// Returns the refusal to report if an error response to a job with options, or to one of the
+    /// [`BATCH_ABILITIES`](crate::wire::BATCH_ABILITIES), shows that the peer does not know the request.
+    pub fn unsupported(why: Option<&str>, payload: &Payload) -> Option<Answer> {
+        (is_ambiguous(why, payload) && !Self::read(payload).is_understood).then(unsupported)
+    }
 
     /// Creates a failure with a message.
     pub fn new(error: impl Into<String>) -> Self {
@@ -129,12 +141,42 @@ pub(crate) fn is_declined(why: Option<&str>, failure: &Failure) -> bool {
     why == Some(REJECTED) && failure.kind.is_none()
 }
 
+/// Returns whether an error response is what an app gives to a request that it does not know.
+pub(crate) fn is_ambiguous(why: Option<&str>, payload: &Payload) -> bool {
+    why == Some("forbidden") || FailureClass::of(why, payload) == FailureClass::NotFound
+}
+
+/// Marks a refusal of a request that earlier releases do not know.
+pub(crate) fn understood(refusal: Answer) -> Answer {
+    let Some(why) = refusal
+        .why()
+        .filter(|why| is_ambiguous(Some(why), refusal.payload()))
+    else {
+        return refusal;
+    };
+    let mut failure = Failure::read(refusal.payload());
+    if failure.error.is_empty() {
+        "this app lacks the permission".clone_into(&mut failure.error);
+    }
+    failure.is_understood = true;
+    failure.answer(why)
+}
+
+pub(crate) fn unsupported() -> Answer {
+    let error = "scheduling options, batches and selections need a hub of release 0.2.2 or later";
+    Failure::new(error).of_kind(Failure::UNSUPPORTED).rejected()
+}
+
 pub(crate) fn forbidden() -> Answer {
     Answer::not_ok("forbidden", Payload::empty())
 }
 
 pub(crate) fn not_found(error: impl Into<String>) -> Answer {
     Failure::new(error).of_kind(Failure::NOT_FOUND).failed()
+}
+
+pub(crate) fn unknown_job(name: &str) -> Answer {
+    not_found(format!("the hub accepts no job named `{name}`"))
 }
 
 pub(crate) fn bad_argument(error: &impl std::fmt::Display) -> Answer {

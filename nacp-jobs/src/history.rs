@@ -1,9 +1,16 @@
 //! What operators see of a hub (specification, 16.4).
 
+use std::collections::BTreeMap;
 use std::fmt;
 
+use nacp_link::Answer;
 use nacp_proto::{AppId, MessageId, Payload};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+
+use crate::argument::decode;
+use crate::failure::bad_argument;
+use crate::record::is_default;
 
 macro_rules! named {
     ($(#[$doc:meta])+ $name:ident { $($(#[$variant_doc:meta])+ $variant:ident = $text:literal,)+ }) => {
@@ -32,7 +39,7 @@ named! {
     JobStage {
         /// Waiting for a free worker.
         Queued = "queued",
-        /// Waiting for the delay before a retry.
+        /// Waiting for its start time, or for the delay before a retry.
         Delayed = "delayed",
         /// Paused, on a worker or before an attempt.
         Paused = "paused",
@@ -104,6 +111,29 @@ pub struct JobQuery {
     /// The [`next`](JobPage::next) of the previous page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<u64>,
+    /// The name of a batch. Hubs up to 0.2.1 refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub batch: Option<String>,
+    /// The [id](JobRecord::id) of one job. Hubs up to 0.2.1 refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<MessageId>,
+}
+
+impl JobQuery {
+    /// Decodes a query, and refuses an unknown field, without which it would match more jobs than its sender meant.
+    pub(crate) fn read(payload: &Payload) -> Result<Self, Answer> {
+        const FIELDS: [&str; 8] = [
+            "stages", "name", "key", "maxAgeMs", "limit", "cursor", "batch", "id",
+        ];
+        let fields: BTreeMap<String, IgnoredAny> = decode(payload)?;
+        match fields
+            .keys()
+            .find(|field| !FIELDS.contains(&field.as_str()))
+        {
+            Some(field) => Err(bad_argument(&format!("a query has no field `{field:.64}`"))),
+            None => decode(payload),
+        }
+    }
 }
 
 /// One page of the jobs that match a [`JobQuery`].
@@ -141,10 +171,10 @@ pub struct JobRecord {
     /// When it finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<u64>,
-    /// When a delayed job will be queued again.
+    /// When a delayed job will be queued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<u64>,
-    /// The queue position, from 1. Far back in a moving queue it may be out of date.
+    /// The queue position by priority and submission, from 1. Far back in a moving queue it may be out of date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<u64>,
     /// The latest progress update of at most 1 KiB.
@@ -164,6 +194,18 @@ pub struct JobRecord {
     /// In the response to a submission: whether that started the job. Hubs up to 0.2.1 do not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_created: Option<bool>,
+    /// Its [priority](crate::JobOptions::priority).
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub priority: i32,
+    /// The earliest time of its first attempt, if it was given a delay or a start time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_at: Option<u64>,
+    /// Its [concurrency key](crate::JobOptions::concurrency_key).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency_key: Option<String>,
+    /// The last 16 [batches](crate::JobOptions::batch) that it was submitted to, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub batches: Vec<String>,
 }
 
 /// One run of a hub's job on a worker. Times are milliseconds since 1970, by the hub's clock.
@@ -215,7 +257,7 @@ pub struct QueueInfo {
     pub name: String,
     /// Jobs that wait for a free worker.
     pub queued: u64,
-    /// Jobs that wait for the delay before a retry.
+    /// Jobs that wait for their start time, or for the delay before a retry.
     pub delayed: u64,
     /// Paused jobs.
     pub paused: u64,
@@ -227,10 +269,41 @@ pub struct QueueInfo {
     pub failed: u64,
     /// Retained aborts.
     pub aborted: u64,
-    /// Milliseconds since the oldest queued job was submitted; 0 if none is queued.
+    /// Milliseconds since the oldest queued job was submitted or, if that is later, was due; 0 if none is queued.
     pub oldest_age_ms: u64,
     /// The workers that accept this job or hold an attempt of it.
     pub workers: Vec<WorkerInfo>,
+    /// Whether the queue is paused, so that no attempt starts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_paused: bool,
+    /// The [limit](crate::HubJob::concurrency) on its attempts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<u32>,
+    /// The [limit](crate::HubJob::concurrency_per_key) on the attempts of one concurrency key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency_per_key: Option<u32>,
+    /// The schedules that submit this job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedules: Vec<ScheduleInfo>,
+}
+
+/// The state of a [`HubSchedule`](crate::HubSchedule). Times are milliseconds since 1970, by the hub's clock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct ScheduleInfo {
+    /// Its id.
+    pub id: String,
+    /// A description of when it ticks, such as `every 5m`.
+    pub recurrence: String,
+    /// Its next tick, which is in the past while the queue is full or the store fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_at: Option<u64>,
+    /// The last tick that made a job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_at: Option<u64>,
+    /// How many ticks have been skipped since it was first configured.
+    pub skipped: u64,
 }
 
 /// A worker's share of one job name.

@@ -8,6 +8,7 @@
 
 mod admission;
 mod attempts;
+mod batches;
 mod blame;
 mod catalog;
 mod clock;
@@ -19,12 +20,15 @@ mod lifecycle;
 mod lingering;
 mod load;
 mod oversized;
+mod plan;
 mod queries;
 mod record;
 mod relay;
 mod reports;
 mod retention;
 mod scheduler;
+mod schedules;
+mod selections;
 mod state;
 mod store;
 mod timeouts;
@@ -47,6 +51,7 @@ use crate::owner::readers::Readers;
 use crate::record::Verdict;
 use crate::uptime::Uptime;
 use attempts::Attempt;
+use batches::PageReader;
 use catalog::Catalog;
 use clock::Clock;
 pub use config::{HubConfig, HubJob};
@@ -55,6 +60,7 @@ pub use load::{HubIndex, HubStoreError};
 use record::Meta;
 use reports::LogReader;
 use scheduler::Scheduler;
+use schedules::Schedules;
 use store::Store;
 use workers::Workers;
 
@@ -91,6 +97,7 @@ enum Read {
         parts: u64,
     },
     Log(Box<LogReader>),
+    Page(Box<PageReader>),
     /// The log that a report appends to.
     Report(JobId, u32, Box<Requested>),
 }
@@ -107,6 +114,7 @@ pub(crate) struct Hub {
     outage: Option<String>,
     catalog: Catalog,
     scheduler: Scheduler,
+    schedules: Schedules,
     attempts: BTreeMap<JobId, Attempt>,
     workers: Workers,
     lingering: Lingering,
@@ -141,7 +149,8 @@ impl Hub {
             store: Store::new(meta),
             outage: None,
             catalog: Catalog::new(&config.jobs),
-            scheduler: Scheduler::default(),
+            scheduler: Scheduler::new(&config.jobs),
+            schedules: Schedules::default(),
             lingering: Lingering::default(),
             attempts: BTreeMap::new(),
             workers: Workers::default(),
@@ -162,6 +171,14 @@ impl Hub {
         }
         for (id, job) in index.jobs {
             hub.restore(io, id, job);
+        }
+        for name in &hub.store.meta.paused {
+            tracing::warn!(job = %name, "this queue is paused");
+            hub.scheduler.set_paused(name, true);
+        }
+        match hub.config.check_schedules(&hub.config.schedules) {
+            Ok(()) => hub.load_schedules(io, index.cursors),
+            Err(error) => tracing::error!(%error, "running no schedule"),
         }
         for (name, jobs) in hub.catalog.unconfigured() {
             tracing::warn!(job = %name, jobs, "this name is not configured, but has unfinished jobs; they still need a worker that may offer it");
@@ -230,12 +247,10 @@ impl Hub {
                 None
             }
         });
-        let reads = reads.into_iter().filter_map(|read| {
-            if let Read::Log(reader) = read {
-                Some(reader.operator)
-            } else {
-                None
-            }
+        let reads = reads.into_iter().filter_map(|read| match read {
+            Read::Log(reader) => Some(reader.operator),
+            Read::Page(reader) => Some(reader.operator),
+            Read::Inputs(..) | Read::Outcome { .. } | Read::Report(..) => None,
         });
         for operator in commits.chain(reads) {
             if let Operator::Local(token) = operator {
@@ -429,8 +444,7 @@ impl Hub {
             }
         }
         self.store.flush(io);
-        let next = self.catalog.next_deadline().filter(|_| !self.is_closed);
-        let next = next.map(|at| self.clock.instant(at).max(io.now));
+        let next = self.next_deadline(io).filter(|_| !self.is_closed);
         io.set(&mut self.deadline, Timer::Hub(HubTimer::Deadline), next);
         if !self.tick.is_set() && !self.workers.is_empty() {
             io.set(
@@ -448,6 +462,17 @@ impl Hub {
         });
     }
 
+    fn next_deadline(&self, io: &Io) -> Option<Instant> {
+        let dates = [self.catalog.next_start(), self.schedules.next_date()];
+        let date = dates.into_iter().flatten().min();
+        let deadline = self.catalog.next_deadline();
+        let deadline = deadline.map(|at| self.clock.instant(at).max(io.now));
+        deadline
+            .into_iter()
+            .chain(date.map(|date| self.clock.check_at(io, date)))
+            .min()
+    }
+
     fn complete_read(&mut self, io: &mut Io, read: Read, mut values: Vec<Option<Payload>>) {
         match read {
             Read::Inputs(id, number) => self.handle_inputs(io, id, number, values),
@@ -461,6 +486,7 @@ impl Hub {
                 lifecycle::ending(job, record::answer(why, values.pop().flatten()), parts),
             ),
             Read::Log(reader) => reader.respond(io, record::log(values)),
+            Read::Page(reader) => reader.respond(io, values),
             Read::Report(id, number, request) => {
                 if let Some(attempt) = self.attempt_mut(id, number) {
                     attempt.log.get_or_insert_with(|| record::log(values));

@@ -98,7 +98,7 @@ pub(crate) enum HubPurpose {
 pub(crate) enum HubTimer {
     Tick,
     Uptime,
-    /// A retry delay, an attempt timeout or a retention period ends.
+    /// A delay, an attempt timeout or a retention period ends, or a date may have come.
     Deadline,
     Worker(AppId),
     Positions(Text),

@@ -2,6 +2,7 @@
 #![warn(missing_docs)]
 
 mod argument;
+mod batch;
 mod caller;
 mod clock;
 mod config;
@@ -18,8 +19,10 @@ mod io;
 mod journal;
 mod log;
 mod mailbox;
+mod options;
 mod owner;
 mod record;
+mod schedule;
 mod status;
 mod submission;
 #[cfg(test)]
@@ -28,16 +31,20 @@ mod uptime;
 pub mod wire;
 mod worker;
 
+pub use batch::{BatchInfo, BulkAction, JobResult, JobSelection, ResultPage, SubmitReport, Upload};
 pub use config::Config;
 pub use directory::{Directory, Member, MemberChange, MemberCursor};
 pub use effect::{Change, Effect, Outcome, Part, Start};
 pub use endpoint::Endpoint;
 pub use failure::{Failure, FailureClass};
 pub use history::{
-    AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo, WorkerInfo,
+    AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo,
+    ScheduleInfo, WorkerInfo,
 };
 pub use hub::{HubConfig, HubIndex, HubJob, HubStoreError};
 pub use ids::{CallId, HandlerId, RunId};
 pub use mailbox::{Interrupted, Mailbox};
+pub use options::JobOptions;
+pub use schedule::{HubSchedule, Recurrence, ScheduleError};
 pub use status::{Health, JobInfo, JobState};
 pub use submission::{Placement, Submission, is_key};

@@ -5,6 +5,8 @@ use std::time::Duration;
 use nacp_link::Request;
 use nacp_proto::AppId;
 
+use crate::options::JobOptions;
+
 /// Returns whether a string is a valid idempotency key: 1 to 256 bytes.
 pub fn is_key(text: &str) -> bool {
     (1..=256).contains(&text.len())
@@ -28,6 +30,8 @@ pub struct Submission {
     pub skips_repeats: bool,
     /// The app or name prefix to which the dispatcher is confined.
     pub among: Option<AppId>,
+    /// How a hub schedules the job. With any, a peer that is not a hub refuses it.
+    pub options: Option<Box<JobOptions>>,
 }
 
 impl Submission {
@@ -41,6 +45,7 @@ impl Submission {
             max_away: None,
             skips_repeats: false,
             among: None,
+            options: None,
         }
     }
 

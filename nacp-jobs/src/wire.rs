@@ -1,5 +1,6 @@
 //! The reserved requests of the job protocol (specification, sections 15 and 16).
 
+mod batch;
 mod hub;
 
 use std::num::NonZeroU16;
@@ -9,8 +10,10 @@ use nacp_link::Seen;
 use nacp_proto::{AppId, Decl, MessageId, Payload, Signal, Text};
 use serde::{Deserialize, Serialize};
 
-use crate::history::JobStage;
+use crate::history::{JobQuery, JobStage};
 use crate::status::JobState;
+pub(crate) use batch::{Action, Add, Added, Batches, MAX_ADDED, Pause, Select, Selected, Submit};
+pub use batch::{batches, pause};
 pub(crate) use hub::{
     Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED, derive_id,
 };
@@ -26,7 +29,7 @@ pub const STEER: &str = "NApp.steer";
 pub const HEALTH: &str = "NApp.health";
 /// Submits a job to a hub without waiting for it. The argument is made by [`enqueue`].
 pub const ENQUEUE: &str = "NApp.enqueue";
-/// Lists a hub's jobs: a [`JobQuery`](crate::JobQuery) returns a [`JobPage`](crate::JobPage).
+/// Lists a hub's jobs: a [`JobQuery`] returns a [`JobPage`](crate::JobPage).
 pub const HISTORY: &str = "NApp.history";
 /// Returns a [`JobLog`](crate::JobLog) from a hub. The argument is a [`Selection`].
 pub const LOG: &str = "NApp.log";
@@ -34,6 +37,19 @@ pub const LOG: &str = "NApp.log";
 pub const RETRY: &str = "NApp.retry";
 /// Lists a hub's queues as [`QueueInfo`](crate::QueueInfo).
 pub const QUEUES: &str = "NApp.queues";
+/// Submits many jobs to a hub. The argument is made by an [`Upload`](crate::Upload).
+pub const ADD: &str = "NApp.add";
+/// As [`HISTORY`], for a query that an earlier hub would misread. See [`history`].
+pub const FIND: &str = "NApp.find";
+/// Lists a hub's jobs with their values: a [`JobQuery`] returns a [`ResultPage`](crate::ResultPage).
+pub const RESULTS: &str = "NApp.results";
+/// Applies one step of a [`JobSelection`](crate::JobSelection) at a hub.
+pub const SELECT: &str = "NApp.select";
+/// Lists a hub's batches as [`BatchInfo`](crate::BatchInfo). The argument is made by [`batches`].
+pub const BATCHES: &str = "NApp.batches";
+/// Pauses or resumes one of a hub's queues. The argument is made by [`pause`].
+pub const PAUSE: &str = "NApp.pause";
+pub(crate) const SUBMIT: &str = "NApp.submit";
 pub(crate) const ATTEMPT: &str = "NApp.attempt";
 pub(crate) const LEASE: &str = "NApp.lease";
 pub(crate) const REPORT: &str = "NApp.report";
@@ -50,6 +66,17 @@ pub const RESERVED: [&str; 15] = [
     ENQUEUE, HISTORY, LOG, RETRY, QUEUES, LEASE, REPORT, JOBS, STEER, HEALTH, LOCATE, SUPERSEDE,
     DECLARE, MEMBERS, LINKS,
 ];
+
+/// Further abilities that an endpoint serves itself. Releases up to 0.2.1 do not know them.
+pub const BATCH_ABILITIES: &[&str] = &[ADD, FIND, RESULTS, SELECT, BATCHES, PAUSE];
+
+/// Returns the ability that lists the jobs of a query.
+pub const fn history(query: &JobQuery) -> &'static str {
+    match query.batch.is_some() || query.id.is_some() {
+        true => FIND,
+        false => HISTORY,
+    }
+}
 
 /// The first `wire` version with marked resubmissions, key lookups and declaration updates.
 pub(crate) const MARKED: u64 = 2;

@@ -40,6 +40,12 @@ pub trait Rights: Send + Sync {
     fn principal(&self, _app: &AppId) -> Option<AppId> {
         None
     }
+
+    /// Returns the highest priority that an app may give a job of this name at a hub. Below 0, it is also the priority of the
+    /// app's jobs that have none. The default, `None`, allows any.
+    fn max_priority(&self, _app: &AppId, _job: &str) -> Option<i32> {
+        None
+    }
 }
 
 /// What an app does to a job.
@@ -86,9 +92,12 @@ impl<'a> JobAccess<'a> {
 }
 
 /// Abilities that every app may call.
-const OPEN: [&str; 17] = [
+const OPEN: [&str; 23] = [
+    "NApp.add",
+    "NApp.batches",
     "NApp.declare",
     "NApp.enqueue",
+    "NApp.find",
     "NApp.health",
     "NApp.heartbeat",
     "NApp.history",
@@ -98,9 +107,12 @@ const OPEN: [&str; 17] = [
     "NApp.locate",
     "NApp.log",
     "NApp.part",
+    "NApp.pause",
     "NApp.queues",
     "NApp.report",
+    "NApp.results",
     "NApp.retry",
+    "NApp.select",
     "NApp.state",
     "NApp.steer",
     "NApp.supersede",
@@ -143,7 +155,11 @@ impl<'a> Wish<'a> {
             RequestKind::Ability if OPEN.contains(&target) => None,
             RequestKind::Ability => Some(Self::Call(target)),
             // It is asked for the job that is joined.
-            RequestKind::Event if matches!(target, "NApp.join" | "NApp.resubmit") => None,
+            RequestKind::Event
+                if matches!(target, "NApp.join" | "NApp.resubmit" | "NApp.submit") =>
+            {
+                None
+            }
             RequestKind::Event => Some(Self::Run(target)),
         }
     }

@@ -13,7 +13,7 @@ use crate::ids::CallId;
 use crate::io::{Alarm, Io, Outstanding, Purpose, Timer};
 use crate::status::JobState;
 use crate::submission::Submission;
-use crate::wire::{self, Mode, Resubmit, Status};
+use crate::wire::{self, Mode, Resubmit, Status, Submit};
 
 /// The worker that has accepted the current submission.
 #[derive(Debug)]
@@ -150,11 +150,22 @@ impl Call {
         };
         let mode = self.mode(io);
         self.mark = mode.filter(|_| !self.is_mark_refused && io.wire(&request.to) >= wire::MARKED);
-        if let Some(mode) = self.mark {
+        if let Some(options) = &self.submission.options {
+            // No other form may follow, since a peer would run the job without them.
+            self.mark = mode;
+            let submit = Submit {
+                name: std::mem::replace(&mut request.target, wire::SUBMIT.into()),
+                options: (**options).clone(),
+                mode,
+                id: mode.map(|_| self.submission_id(io, id)),
+                retry: self.retry,
+            };
+            request.payload = Payload::array(&[wire::encode(&submit), request.payload]);
+        } else if let Some(mode) = self.mark {
             let mark = Resubmit {
                 name: std::mem::replace(&mut request.target, wire::RESUBMIT.into()),
                 mode,
-                id: self.first.clone().unwrap_or_else(|| unsent_id(io, id)),
+                id: self.submission_id(io, id),
                 retry: self.retry,
             };
             request.payload = Payload::array(&[wire::encode(&mark), request.payload]);
@@ -185,6 +196,14 @@ impl Call {
         );
         self.request = Some(sent);
         Ok(())
+    }
+
+    /// A submission that was aborted before its first request needs an id too.
+    fn submission_id(&self, io: &Io, call: CallId) -> MessageId {
+        self.first.clone().unwrap_or_else(|| {
+            let instance = u128::from_be_bytes(io.node.instance().0);
+            MessageId::from_uuid_bytes((instance ^ u128::from(call.0)).to_be_bytes())
+        })
     }
 
     /// Notes that a request has had no effect, so that the next may take its place as the first.
@@ -299,10 +318,4 @@ impl Call {
             io.settle(token, result);
         }
     }
-}
-
-/// Identifies a submission that was aborted before its first request.
-fn unsent_id(io: &Io, call: CallId) -> MessageId {
-    let instance = u128::from_be_bytes(io.node.instance().0);
-    MessageId::from_uuid_bytes((instance ^ u128::from(call.0)).to_be_bytes())
 }

@@ -139,8 +139,14 @@ impl Call {
         if let Verdict::NotOk { why } = &response.outcome {
             let (why, payload) = (why.as_deref(), &response.payload);
             let (class, failure) = (FailureClass::of(why, payload), Failure::read(payload));
-            let is_unknown = class == FailureClass::NotFound || why == Some("forbidden");
-            let next = if self.mark.is_some() && response.is_joined.is_none() && is_unknown {
+            let is_unknown = response.is_joined.is_none() && failure::is_ambiguous(why, payload);
+            let has_options = self.submission.options.is_some();
+            let next = if has_options
+                && is_unknown
+                && let Some(refusal) = Failure::unsupported(why, payload)
+            {
+                Some(Next::Finish(Outcome::local_error(refusal)))
+            } else if !has_options && self.mark.is_some() && is_unknown {
                 // The request may have been replayed to an older release, or the worker drives a bare node.
                 self.is_mark_refused = true;
                 Some(Next::Resubmit(Duration::ZERO))

@@ -10,17 +10,38 @@ use crate::failure;
 use crate::history::QueueInfo;
 use crate::hub::{Hub, HubConfig, HubIndex};
 use crate::io::Io;
+use crate::owner::access;
 use crate::owner::controls::Operator;
+use crate::owner::keyed::Keyed;
+use crate::schedule::{HubSchedule, ScheduleError};
 use crate::status::JobInfo;
-use crate::wire::Control;
+use crate::wire::{self, Control};
 
 /// The hub.
 impl Endpoint {
     /// Makes this app a hub, with the jobs of a store that no other hub can write to. Call it once, before the first
-    /// connection. `unix` is the wall clock at `now`. It does not change the declaration.
+    /// connection. `unix` is the wall clock at `now`. It does not change the declaration. Invalid schedules are logged and none
+    /// runs, so [check](HubConfig::check_schedules) them first.
     pub fn start_hub(&mut self, now: Instant, unix: Duration, config: HubConfig, index: HubIndex) {
         self.track_members(now);
         self.hub = Some(Box::new(Hub::new(&mut self.io, unix, config, index)));
+    }
+
+    /// Replaces the hub's schedules. Those whose id and recurrence are unchanged continue as they were.
+    ///
+    /// # Errors
+    ///
+    /// Fails, and changes nothing, if a schedule is invalid or this app is not a hub.
+    pub fn set_schedules(
+        &mut self,
+        now: Instant,
+        schedules: Vec<HubSchedule>,
+    ) -> Result<(), ScheduleError> {
+        self.touch(now);
+        match &mut self.hub {
+            Some(hub) => hub.set_schedules(&self.io, schedules),
+            None => HubConfig::default().check_schedules(&schedules),
+        }
     }
 
     /// Reports the wall clock that a hub takes its dates from. It has no effects, so it can precede every input.
@@ -84,8 +105,29 @@ impl Endpoint {
     ) {
         match &mut self.hub {
             Some(hub) => hub.serve(&mut self.io, app, ability, argument, operator),
+            None if wire::BATCH_ABILITIES.contains(&ability) => {
+                operator.respond(&mut self.io, failure::understood(not_a_hub()))
+            }
             None => operator.respond(&mut self.io, not_a_hub()),
         }
+    }
+
+    /// Refuses a job with options that no hub of this app has taken. Returns `false` for any other request.
+    pub(super) fn refuse_options(&mut self, request: &Requested) -> bool {
+        if request.target.as_deref() != Some(wire::SUBMIT) {
+            return false;
+        }
+        let refusal = match Keyed::name_of(request) {
+            _ if self.hub.is_none() => failure::unsupported(),
+            Some(name) if access::may_run(&self.io, &request.from, &name) => {
+                failure::unknown_job(&name)
+            }
+            Some(_) => failure::forbidden(),
+            None => failure::bad_argument(&"expected the job's name and options, and its argument"),
+        };
+        self.io
+            .respond(&request.running, failure::understood(refusal));
+        true
     }
 
     pub(super) fn serve_report(&mut self, request: &Requested) -> Result<(), Answer> {

@@ -32,7 +32,7 @@ impl Endpoint {
             wire::DECLARE => self.serve_declare(request).map(Some),
             wire::LEASE => self.serve_lease(request).map(Some),
             wire::REPORT => self.serve_report(request).map(|()| None),
-            name @ (wire::ENQUEUE | wire::HISTORY | wire::LOG | wire::RETRY | wire::QUEUES) => {
+            name if is_for_hub(name) => {
                 self.serve_hub(
                     &request.from,
                     name,
@@ -127,6 +127,18 @@ impl Endpoint {
             .then_some(())
             .ok_or_else(failure::forbidden)
     }
+}
+
+fn is_for_hub(ability: &str) -> bool {
+    [
+        wire::ENQUEUE,
+        wire::HISTORY,
+        wire::LOG,
+        wire::RETRY,
+        wire::QUEUES,
+    ]
+    .contains(&ability)
+        || wire::BATCH_ABILITIES.contains(&ability)
 }
 
 /// The response to `NApp.links`.

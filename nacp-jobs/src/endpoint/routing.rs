@@ -193,7 +193,8 @@ impl Endpoint {
     fn observe(&mut self, event: &Event) -> bool {
         match event {
             Event::Request(request) if request.kind == RequestKind::Event => {
-                return self.worker.handle_request(&mut self.io, request);
+                return self.refuse_options(request)
+                    || self.worker.handle_request(&mut self.io, request);
             }
             Event::Request(request) => return self.serve_reserved(request),
             Event::Cancelled { running, reason } => {

@@ -14,6 +14,7 @@ use crate::failure::{self, Failure};
 use crate::history::JobStage;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
+use crate::options::JobOptions;
 use crate::owner::access;
 use crate::owner::admission::{self, Admission, Found, Previous};
 use crate::owner::controls::Operator;
@@ -34,6 +35,10 @@ impl Hub {
         if !self.is_closed
             && let Err(refusal) = self.attach(io, request)
         {
+            let refusal = match request.target.as_deref() {
+                Some(wire::SUBMIT) => failure::understood(refusal),
+                _ => refusal,
+            };
             self.refuse(io, Operator::Remote(request.running.clone()), refusal);
         }
         true
@@ -77,7 +82,10 @@ impl Hub {
                     .ok_or_else(|| keyed.not_found())?,
                 true,
             ),
-            None => self.admit(io, &origin, &keyed)?,
+            None => {
+                self.check_options(io, (from, &keyed.key.name), &keyed.options)?;
+                self.admit(io, &origin, &keyed)?
+            }
         };
         let job = self.catalog.get(id).ok_or_else(failure::expired)?;
         let reader = self.readers.attach(io, id, request, Some(is_joined));
@@ -126,23 +134,40 @@ impl Hub {
         headers: Option<&Headers>,
     ) -> Result<(JobId, bool), Answer> {
         let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
-        check_key(&key)?;
-        let id = fresh_id(io);
-        let keyed = Keyed {
-            key: access::scoped(io, from, name, key),
-            mode: None,
-            submission: (id.clone(), 0),
-            digest: Some(Digest::of(&argument)),
-            argument,
-        };
-        let origin = Origin {
-            from,
-            id: &id,
-            headers,
-            has_key: true,
-        };
-        let (id, existed) = self.admit(io, &origin, &keyed)?;
+        let key = access::scoped(io, from, name, key);
+        let keyed = detached(io, key, &argument, &JobOptions::default())?;
+        let (id, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed)?;
         Ok((id, !existed))
+    }
+
+    /// Submits a job that replaces no outcome. Returns whether that has created it.
+    pub(super) fn submit_new(
+        &mut self,
+        io: &mut Io,
+        (from, headers): (&AppId, Option<&Headers>),
+        key: JobKey,
+        argument: &Payload,
+        options: &JobOptions,
+    ) -> Result<bool, Answer> {
+        let mut keyed = detached(io, key, argument, options)?;
+        keyed.mode = self.catalog.find(&keyed.key).map(|_| Mode::Join);
+        let (_, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed)?;
+        Ok(!existed)
+    }
+
+    /// Submits a job of the hub's own app, under an unused key.
+    pub(super) fn submit_own(
+        &mut self,
+        io: &mut Io,
+        key: JobKey,
+        argument: &Payload,
+        options: &JobOptions,
+    ) -> Result<JobId, Answer> {
+        let (keyed, from) = (
+            detached(io, key, argument, options)?,
+            io.node.app_id().clone(),
+        );
+        Ok(self.admit(io, &Origin::of(&keyed, &from, None), &keyed)?.0)
     }
 
     /// Returns the job of a request, and whether it existed before.
@@ -162,33 +187,50 @@ impl Hub {
                 && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
                 && owner.is_none_or(|owner| owner == origin.from)
         };
+        let batch = keyed
+            .options
+            .batch
+            .as_deref()
+            .filter(|_| allows(JobAction::Start));
         let found = found.map_or(Found::Nothing { has_run: false }, |(id, job)| {
             held(id, job, keyed)
         });
         let replaced = match admission::decide(keyed, found, allows)? {
-            Admission::Join(id) | Admission::Read(id) => return Ok((id, true)),
+            Admission::Join(id) | Admission::Read(id) => {
+                self.add_to_batch(io, id, batch);
+                if batch.is_some() {
+                    self.restore_argument(io, id, &keyed.argument);
+                }
+                return Ok((id, true));
+            }
             Admission::Start(replaced) => replaced.and_then(|id| Some((id, self.catalog.get(id)?))),
         };
         self.check_capacity(origin.from, &keyed.key.name, keyed.argument.len())?;
-        // `NApp.attempt` adds one level of nesting, and a worker disconnects over a message with too many.
-        let nested = Payload::array(std::slice::from_ref(&keyed.argument));
-        Payload::from_received(nested.into_bytes())
-            .map_err(|error| failure::bad_argument(&error))?;
+        argument::check_depth(&keyed.argument).map_err(|error| failure::bad_argument(&error))?;
         let id = match replaced.map(|(id, job)| (id, keyed.differs_from(Some(job.record.digest)))) {
             // The same work keeps its history.
             Some((id, false)) if keyed.mode.is_some() => {
                 if let Some(record) = self.catalog.record_mut(id) {
                     record.set_submission(keyed.submission.clone());
                 }
-                self.revive(io, id, origin.from, keyed.mode == Some(Mode::Retry));
+                self.retry_one(io, id, origin.from, keyed.mode == Some(Mode::Retry));
+                self.add_to_batch(io, id, batch);
                 id
             }
-            replaced => {
-                if let Some((id, _)) = replaced {
-                    self.delete(io, id);
+            Some((id, _)) => {
+                // The key stays in its batches, whose results would otherwise lack it.
+                let batches = self
+                    .catalog
+                    .get(id)
+                    .map(|job| job.record.batches().to_vec());
+                self.delete(io, id);
+                let id = self.create(io, origin, keyed);
+                for batch in batches.into_iter().flatten() {
+                    self.add_to_batch(io, id, Some(&batch));
                 }
-                self.create(io, origin, keyed)
+                id
             }
+            None => self.create(io, origin, keyed),
         };
         Ok((id, false))
     }
@@ -207,6 +249,12 @@ impl Hub {
             self.clock.date(io.now),
         );
         record.set_submission(keyed.submission.clone());
+        record.plan = self.plan(io, &record, &keyed.options);
+        let early = record.plan.as_ref().filter(|plan| plan.is_early);
+        let due = early.and_then(|plan| plan.due);
+        if early.is_some() {
+            (record.stage, record.at) = (JobStage::Delayed, record.start_at());
+        }
         let id = self.store.next_job();
         let headers = origin.headers.filter(|headers| !headers.is_empty());
         self.store.set(
@@ -221,8 +269,13 @@ impl Hub {
         self.store.after_commit(Commit::Accept(id));
         let mut job = Job::new(record);
         job.is_accepted = false;
-        self.insert(io, id, job, None);
+        self.insert(io, id, job, due);
         id
+    }
+
+    pub(super) fn check_name(&self, name: &str) -> Result<(), Answer> {
+        let policy = self.catalog.policy(name);
+        policy.map(drop).ok_or_else(|| failure::unknown_job(name))
     }
 
     pub(super) fn check_capacity(
@@ -231,11 +284,7 @@ impl Hub {
         name: &str,
         bytes: usize,
     ) -> Result<(), Answer> {
-        if self.catalog.policy(name).is_none() {
-            return Err(failure::not_found(format!(
-                "the hub accepts no job named `{name}`"
-            )));
-        }
+        self.check_name(name)?;
         self.config
             .check_size("argument", bytes)
             .map_err(|error| Failure::new(error).answer("limit-reached"))?;
@@ -301,6 +350,35 @@ struct Origin<'a> {
     headers: Option<&'a Headers>,
     /// Whether the caller chose the key.
     has_key: bool,
+}
+
+impl<'a> Origin<'a> {
+    fn of(detached: &'a Keyed, from: &'a AppId, headers: Option<&'a Headers>) -> Self {
+        Self {
+            from,
+            id: &detached.submission.0,
+            headers,
+            has_key: true,
+        }
+    }
+}
+
+/// Returns an unmarked submission that no request waits for.
+fn detached(
+    io: &mut Io,
+    key: JobKey,
+    argument: &Payload,
+    options: &JobOptions,
+) -> Result<Keyed, Answer> {
+    check_key(&key.key)?;
+    Ok(Keyed {
+        key,
+        mode: None,
+        submission: (fresh_id(io), 0),
+        digest: Some(Digest::of(argument)),
+        argument: argument.clone(),
+        options: options.clone(),
+    })
 }
 
 fn held(id: JobId, job: &Job, keyed: &Keyed) -> Found<JobId> {

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use nacp_link::{Refused, Request, RunningId};
+use nacp_link::{Answer, Refused, Request, RunningId};
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
 use super::blame::{Cause, Company};
@@ -168,11 +168,17 @@ impl Hub {
         }
     }
 
-    fn insert_attempt(&mut self, io: &Io, id: JobId, name: &Text, mut attempt: Attempt) {
+    fn insert_attempt(
+        &mut self,
+        io: &Io,
+        id: JobId,
+        (name, key): (&Text, Option<Text>),
+        mut attempt: Attempt,
+    ) {
         attempt.since = self.clock.now(io);
         let (app, now) = (&attempt.worker, self.clock.now(io));
         self.workers.change_or_insert(app).attempts.insert(id);
-        self.scheduler.occupy(app, name, attempt.claim, now);
+        self.scheduler.occupy((app, name), &key, attempt.claim, now);
         self.attempts.insert(id, attempt);
     }
 
@@ -214,7 +220,7 @@ impl Hub {
             claim,
         );
         attempt.due = due;
-        self.insert_attempt(io, id, &record.name, attempt);
+        self.insert_attempt(io, id, (&record.name, record.concurrency_key()), attempt);
         let worker = self.workers.change_or_insert(&last.worker);
         (worker.via_gateway, worker.was_unreachable) = (record.via_gateway, true);
         self.schedule(id);
@@ -264,6 +270,7 @@ impl Hub {
             let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
             let claim = claim(record, self.config.max_losses, in_transit);
             let key = self.store.meta.attempt_key(id, record, number);
+            let queue = (name, record.concurrency_key());
             let channel = Channel::Preparing {
                 is_committed: false,
                 inputs: None,
@@ -271,7 +278,7 @@ impl Hub {
             self.insert_attempt(
                 io,
                 id,
-                name,
+                queue,
                 Attempt::new(worker, number, key, channel, claim),
             );
             self.apply(io, id, Input::Assign);
@@ -313,7 +320,7 @@ impl Hub {
             return;
         };
         if let Some((field, _)) = damaged {
-            return self.end_attempt(io, id, Cause::Hopeless, record::damaged(field));
+            return self.hold_damaged(io, id, field);
         }
         let [argument, headers, checkpoint]: [_; 3] = values.try_into().unwrap_or_default();
         *resumed_from = checkpoint
@@ -328,6 +335,16 @@ impl Hub {
             checkpoint,
         }));
         self.schedule(id);
+    }
+
+    /// Pauses a job whose input is missing. That is not the job's fault, and an operator may be able to restore the value.
+    fn hold_damaged(&mut self, io: &mut Io, id: JobId, field: Field) {
+        let error = record::missing(field);
+        if let Some(record) = self.catalog.record_mut(id) {
+            tracing::error!(job = %record.name, key = record.key.as_str(), error, "pausing a job: restore the store from a backup, or abort the job");
+            record.pause = Some(true);
+        }
+        self.end_attempt(io, id, Cause::HandedOver, Answer::failed(&error));
     }
 
     /// Sends an attempt's request and signals, as far as they are due. After an error it must be called again.

@@ -1,7 +1,9 @@
 //! A hub's jobs in memory, and the indexes over them.
 
+mod batches;
 mod select;
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hashbrown::HashMap;
@@ -18,6 +20,8 @@ use crate::owner::index::KeyIndex;
 use crate::owner::pool::Pool;
 use crate::owner::shares::Shares;
 use crate::wire::Status;
+use batches::Batches;
+pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order};
 
 #[derive(Debug)]
 pub(super) struct Job {
@@ -39,10 +43,11 @@ impl Job {
     /// Wraps a committed record.
     pub(super) fn new(mut record: Record) -> Box<Self> {
         record.attempts.shrink_to_fit();
+        let is_early = record.plan.as_ref().is_some_and(|plan| plan.is_early);
         Box::new(Self {
             is_accepted: true,
             is_abort_committed: record.is_aborted,
-            state: State::restored(record.stage, record.current_attempt().is_some()),
+            state: State::restored(record.stage, record.current_attempt().is_some(), is_early),
             deadline: None,
             bytes: 0,
             share: None,
@@ -76,29 +81,38 @@ impl Job {
         }
     }
 
+    /// Orders the jobs that wait for a date.
+    fn start(&self, id: JobId) -> Option<(u64, Rank)> {
+        let waits = self.state == State::Scheduled && self.deadline.is_none();
+        waits.then(|| (self.record.start_at().unwrap_or(0), self.rank(id)))
+    }
+
+    fn rank(&self, id: JobId) -> Rank {
+        (Reverse(self.record.priority()), id)
+    }
+
     /// Orders outcomes by their expiry.
     fn age(&self, id: JobId) -> (u64, JobId) {
         (self.deadline.unwrap_or(0), id)
     }
 }
 
+/// Orders jobs by priority and submission.
+type Rank = (Reverse<i32>, JobId);
+
 /// The jobs of one name.
 #[derive(Debug, Default)]
 struct Queue {
     /// `None` if the name is only found in the store.
     policy: Option<HubJob>,
-    queued: Pool,
-    others: BTreeMap<JobStage, BTreeSet<JobId>>,
+    /// The positions of the queued jobs.
+    queued: Pool<Rank>,
+    stages: batches::Stages,
 }
 
 impl Queue {
     fn jobs(&self, stage: JobStage) -> &BTreeSet<JobId> {
-        const NONE: &BTreeSet<JobId> = &BTreeSet::new();
-        if stage == JobStage::Queued {
-            self.queued.queue()
-        } else {
-            self.others.get(&stage).unwrap_or(NONE)
-        }
+        &self.stages[stage as usize]
     }
 }
 
@@ -117,7 +131,10 @@ pub(super) struct Catalog {
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, BTreeSet<JobId>>,
     deadlines: BTreeSet<(u64, JobId)>,
+    /// By date, unlike the deadlines.
+    starts: BTreeSet<(u64, Rank)>,
     queues: BTreeMap<Text, Queue>,
+    batches: Batches,
     /// The names whose queue positions have changed.
     moved: BTreeSet<Text>,
     outcomes: Shares<(u64, JobId)>,
@@ -205,7 +222,19 @@ impl Catalog {
         Some(self.deadlines.first()?.0)
     }
 
-    pub(super) fn pop_due(&mut self, now: u64) -> Option<JobId> {
+    pub(super) fn next_start(&self) -> Option<u64> {
+        Some(self.starts.first()?.0)
+    }
+
+    pub(super) const fn batches(&self) -> &Batches {
+        &self.batches
+    }
+
+    /// Returns a job whose deadline has come at `now`, or whose start time has at `date`.
+    pub(super) fn pop_due(&mut self, now: u64, date: u64) -> Option<JobId> {
+        if self.next_start().is_some_and(|start| start <= date) {
+            return self.starts.pop_first().map(|(_, (_, id))| id);
+        }
         self.next_deadline().filter(|at| *at <= now)?;
         Some(self.deadlines.pop_first()?.1)
     }
@@ -215,7 +244,7 @@ impl Catalog {
         let name = self.moved.pop_first()?;
         let queued = &mut self.queues.get_mut(&name)?.queued;
         let places = queued.refresh_throttled(io, || Timer::Hub(HubTimer::Positions(name)));
-        let jobs = places.into_iter().filter_map(|(id, place)| {
+        let jobs = places.into_iter().filter_map(|((_, id), place)| {
             self.jobs.get_mut(&id)?.place = place;
             Some(id)
         });
@@ -258,6 +287,18 @@ impl Catalog {
         );
     }
 
+    /// Changes a part of a record by which the job is indexed.
+    pub(super) fn reindex(&mut self, io: &Io, id: JobId, change: impl FnOnce(&mut Record)) {
+        let Some((state, deadline)) = self.get(id).map(|job| (job.state, job.deadline)) else {
+            return;
+        };
+        self.shift(io, id, Some(state.stage()), None);
+        if let Some(record) = self.record_mut(id) {
+            change(record);
+        }
+        self.shift(io, id, None, Some((state, deadline)));
+    }
+
     /// Updates the indexes that depend on a job's state. `None` is outside the catalog.
     fn shift(
         &mut self,
@@ -270,25 +311,26 @@ impl Catalog {
             return;
         };
         self.deadlines.remove(&job.age(id));
+        job.start(id).map(|start| self.starts.remove(&start));
         if from.is_some_and(JobStage::is_finished) {
             self.outcomes
                 .remove(job.share.as_ref(), job.age(id), job.bytes);
         }
         (job.state, job.deadline) = to.unwrap_or((job.state, None));
         self.deadlines.extend(job.deadline.map(|at| (at, id)));
+        self.starts.extend(to.and_then(|_| job.start(id)));
+        let rank = job.rank(id);
         let (record, to) = (&job.record, to.map(|(state, _)| state.stage()));
         if from != to {
             let queue = self.queues.entry(record.name.clone()).or_default();
-            match from {
-                Some(JobStage::Queued) => queue.queued.remove(id),
-                Some(stage) => drop(queue.others.entry(stage).or_default().remove(&id)),
-                None => {}
-            }
+            self.batches.shift(id, record, from, to);
+            from.map(|stage| queue.stages[stage as usize].remove(&id));
+            to.map(|stage| queue.stages[stage as usize].insert(id));
             job.place = 0;
-            match to {
-                Some(JobStage::Queued) => job.place = queue.queued.push(id),
-                Some(stage) => drop(queue.others.entry(stage).or_default().insert(id)),
-                None => {}
+            if from == Some(JobStage::Queued) {
+                queue.queued.remove(rank);
+            } else if to == Some(JobStage::Queued) {
+                job.place = queue.queued.push(rank);
             }
             if [from, to].contains(&Some(JobStage::Queued)) {
                 self.moved.insert(record.name.clone());

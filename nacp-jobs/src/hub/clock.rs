@@ -8,10 +8,15 @@ use crate::io::Io;
 /// A smaller difference from the reported wall clock is noise, and must not make a date precede an earlier one.
 const MAX_DRIFT_MICROS: u64 = 250_000;
 
+/// In milliseconds.
+const MAX_WAIT_FOR_DATE: u64 = 5000;
+
 #[derive(Debug)]
 pub(super) struct Clock {
     start: Instant,
     wall: WallClock,
+    /// The last report, which `wall` may be a little ahead of.
+    reported: WallClock,
 }
 
 impl Clock {
@@ -19,11 +24,13 @@ impl Clock {
         Self {
             start: now,
             wall: WallClock::new(now, unix),
+            reported: WallClock::new(now, unix),
         }
     }
 
     pub(super) fn set_wall(&mut self, now: Instant, unix: Duration) {
         let wall = WallClock::new(now, unix);
+        self.reported = wall;
         if wall.micros(now).abs_diff(self.wall.micros(now)) > MAX_DRIFT_MICROS {
             self.wall = wall;
         }
@@ -45,6 +52,24 @@ impl Clock {
     /// Returns the time since 1970.
     pub(super) fn date(&self, now: Instant) -> u64 {
         self.wall.micros(now) / 1000
+    }
+
+    /// Returns a date that has certainly been reached, for what must not happen early.
+    pub(super) fn certain_date(&self, now: Instant) -> u64 {
+        self.date(now).min(self.reported.micros(now) / 1000)
+    }
+
+    /// Returns when to look next whether a date has been reached. The wall clock can step, or the machine sleep, meanwhile.
+    pub(super) fn check_at(&self, io: &Io, date: u64) -> Instant {
+        let left = date.saturating_sub(self.certain_date(io.now));
+        match left {
+            0 => io.now,
+            // A fixed grid keeps a busy hub from moving the timer at each input.
+            MAX_WAIT_FOR_DATE.. => {
+                self.instant((self.now(io) + 1).next_multiple_of(MAX_WAIT_FOR_DATE))
+            }
+            _ => self.instant(self.now(io) + left),
+        }
     }
 
     pub(super) fn date_of(&self, at: u64) -> u64 {

@@ -1,9 +1,12 @@
 //! The options of a hub.
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::time::Duration;
 
+use crate::argument;
 use crate::io::backoff;
+use crate::schedule::{HubSchedule, ScheduleError};
 
 /// The ticks in one lease.
 pub(super) const TICKS: u32 = 8;
@@ -38,6 +41,8 @@ pub struct HubConfig {
     pub stop_timeout: Duration,
     /// The hub's previous name. A database records the name of its hub and refuses any other, unless it is that hub renamed.
     pub renamed_from: Option<String>,
+    /// The recurring jobs. A stored schedule that is not listed is forgotten.
+    pub schedules: Vec<HubSchedule>,
 }
 
 impl Default for HubConfig {
@@ -55,6 +60,7 @@ impl Default for HubConfig {
             max_value_bytes: 16 << 20,
             stop_timeout: Duration::from_secs(30),
             renamed_from: None,
+            schedules: Vec::new(),
         }
     }
 }
@@ -66,6 +72,34 @@ impl HubConfig {
             jobs: names.into_iter().map(HubJob::new).collect(),
             ..Self::default()
         }
+    }
+
+    /// Checks that a hub with these options could run the schedules, such as its [own](Self::schedules).
+    ///
+    /// # Errors
+    ///
+    /// Names the first schedule with a bad or repeated id, an unknown job, invalid options or an argument beyond the limits.
+    pub fn check_schedules(&self, schedules: &[HubSchedule]) -> Result<(), ScheduleError> {
+        let mut ids = BTreeSet::new();
+        schedules.iter().try_for_each(|schedule| {
+            let checked = if !(1..=128).contains(&schedule.id.len()) {
+                Err("an id has 1 to 128 bytes".to_owned())
+            } else if !ids.insert(&schedule.id) {
+                Err("two schedules have this id".to_owned())
+            } else if self.jobs.iter().all(|job| job.name != schedule.job) {
+                Err(format!("the hub has no job named `{}`", schedule.job))
+            } else {
+                (schedule.options.check(0).map_err(str::to_owned))
+                    .and_then(|()| self.check_size("argument", schedule.argument.len()))
+                    .and_then(|()| {
+                        argument::check_depth(&schedule.argument).map_err(|it| it.to_string())
+                    })
+            };
+            checked.map_err(|why| ScheduleError::Refused {
+                id: schedule.id.clone(),
+                why,
+            })
+        })
     }
 
     pub(super) fn tick(&self) -> Duration {
@@ -89,7 +123,7 @@ impl HubConfig {
     }
 }
 
-/// A job name of a hub, with its retry policy.
+/// A job name of a hub, with its retry policy and its limits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HubJob {
@@ -105,6 +139,13 @@ pub struct HubJob {
     /// How long one attempt may run. A pause stops the clock, and a resume restarts it from zero. Outages of the hub or the
     /// worker do not count. Unlimited by default.
     pub attempt_timeout: Option<Duration>,
+    /// The most attempts at a time, on all workers together; 0 counts as 1. Unlimited by default.
+    pub concurrency: Option<u32>,
+    /// The most attempts at a time with one [concurrency key](crate::JobOptions::concurrency_key); 0 counts as 1. It does not
+    /// limit jobs without a key. Unlimited by default.
+    ///
+    /// A limit of 1 is not a mutex: an attempt on an unreachable worker can overlap the one that replaces it.
+    pub concurrency_per_key: Option<u32>,
 }
 
 impl HubJob {
@@ -117,6 +158,8 @@ impl HubJob {
             retries: 0,
             retry_delay: Duration::from_secs(1),
             attempt_timeout: None,
+            concurrency: None,
+            concurrency_per_key: None,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Signals on their way from callers and operators to attempts (specification, 16.1.5).
 
-use nacp_link::{Answer, JobAccess, JobAction, Refused, RunningId};
+use nacp_link::{Answer, JobAction, Refused, RunningId};
 use nacp_proto::{AppId, Payload, Signal};
 
 use super::attempts::Channel;
@@ -21,12 +21,7 @@ use crate::wire::Control;
 pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
     let (action, owner) = (JobAction::Watch, Some(&record.from));
     access::allows_by_key(io, app, action, &record.job_key(), owner)
-        || access::allows(
-            io,
-            app,
-            JobAccess::new(action, &record.name, Some(&record.key), owner),
-            false,
-        )
+        || access::allows(io, app, record.access(action), false)
 }
 
 impl Hub {
@@ -37,12 +32,7 @@ impl Hub {
             .is_some_and(|record| {
                 let is_attached = record.from == *app
                     || self.readers.of(id).any(|(_, reader)| reader.from == *app);
-                access::allows(
-                    io,
-                    app,
-                    JobAccess::new(action, &record.name, Some(&record.key), Some(&record.from)),
-                    is_attached,
-                )
+                access::allows(io, app, record.access(action), is_attached)
             })
     }
 
@@ -103,30 +93,15 @@ impl Hub {
             return;
         };
         let (state, record) = (job.state(), &mut job.record);
-        let is_abort = signal == Signal::Abort;
-        if record.is_aborted || (state.verdict().is_some() && !is_abort) {
-            return;
-        }
         match signal {
+            _ if record.is_aborted => return,
             Signal::Abort => {
-                record.is_aborted = true;
-                if state.verdict() == Some(Verdict::Succeeded) {
-                    // The success stands, unless it cannot be stored.
-                    return self.discard_oversized(io, id);
+                if state.verdict() != Some(Verdict::Succeeded) {
+                    tracing::info!(job = %record.name, key = record.key.as_str(), by = %from, "aborting a job");
                 }
-                record.operators.get_or_insert_default().aborted_by = Some(from.clone());
-                tracing::info!(job = %record.name, key = record.key.as_str(), by = %from, "aborting a job");
-                self.store.save(id, record);
-                self.store.after_commit(Commit::Abort(id));
-                self.discard_oversized(io, id);
-                if !state.has_attempt() {
-                    return self.finish(io, id, Verdict::Aborted, failure::aborted());
-                }
-                if state == State::Starting {
-                    return self.end_attempt(io, id, Cause::Aborted, failure::aborted());
-                }
-                self.relay_parts(io, id);
+                return self.abort(io, id, from);
             }
+            _ if state.verdict().is_some() => return,
             Signal::Pause | Signal::Resume => {
                 let wants_pause = signal == Signal::Pause;
                 record.pause = Some(wants_pause);
@@ -140,6 +115,35 @@ impl Hub {
             }
             Signal::Normal(_) => {}
         }
+        self.forward(io, id, from, signal);
+    }
+
+    /// Aborts an unfinished job for the first time.
+    pub(super) fn abort(&mut self, io: &mut Io, id: JobId, from: &AppId) {
+        let Some(job) = self.catalog.get_mut(id) else {
+            return;
+        };
+        let (state, record) = (job.state(), &mut job.record);
+        record.is_aborted = true;
+        if state.verdict() == Some(Verdict::Succeeded) {
+            // The success stands, unless it cannot be stored.
+            return self.discard_oversized(io, id);
+        }
+        record.operators.get_or_insert_default().aborted_by = Some(from.clone());
+        self.store.save(id, record);
+        self.store.after_commit(Commit::Abort(id));
+        self.discard_oversized(io, id);
+        if !state.has_attempt() {
+            return self.finish(io, id, Verdict::Aborted, failure::aborted());
+        }
+        if state == State::Starting {
+            return self.end_attempt(io, id, Cause::Aborted, failure::aborted());
+        }
+        self.relay_parts(io, id);
+        self.forward(io, id, from, Signal::Abort);
+    }
+
+    fn forward(&mut self, io: &Io, id: JobId, from: &AppId, signal: Signal) {
         let charge = io
             .node
             .account_of(from)

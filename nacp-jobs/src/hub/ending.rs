@@ -227,8 +227,12 @@ impl Hub {
             return;
         };
         let (slot, now) = ((&attempt.worker, &record.name), self.clock.now(io));
-        self.scheduler
-            .vacate(slot, (id, attempt.claim), cause.evidence(), now);
+        self.scheduler.vacate(
+            slot,
+            (record.ticket(id), attempt.claim),
+            cause.evidence(),
+            now,
+        );
         let allowance = Allowance {
             policy: self.catalog.policy(&record.name),
             max_losses: self.config.max_losses,

@@ -7,12 +7,11 @@ use nacp_proto::{AppId, Text};
 
 use super::blame::{self, Tally};
 use super::catalog::Job;
-use super::record::{Error, Field, Record};
-use super::scheduler::Needs;
+use super::record::{Error, Field};
 use super::state::{Input, State};
 use super::{Commit, Hub};
 use crate::failure::Failure;
-use crate::history::{AttemptEnd, JobStage};
+use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::{HubPurpose, Io, Purpose};
 use crate::owner::readers::Ending;
@@ -43,21 +42,6 @@ pub(super) fn error_text(answer: &Answer) -> Option<String> {
     Some(text[..text.floor_char_boundary(MAX_ERROR_BYTES)].to_owned())
 }
 
-fn needs(record: &Record, max_losses: u32) -> Needs {
-    let failed = record.attempts.iter().rev();
-    let failed =
-        failed.filter(|it| matches!(it.end, Some(AttemptEnd::Failed | AttemptEnd::TimedOut)));
-    Needs {
-        is_suspect: record.tally().is_suspect(),
-        is_solitary: record.tally().is_solitary(max_losses),
-        // An operator's retry starts afresh.
-        failed_on: failed
-            .take(record.failures as usize)
-            .map(|it| it.worker.clone())
-            .collect(),
-    }
-}
-
 impl Hub {
     /// Adds a stored job. The wall clock may have stepped, or the options changed, since its record was written.
     pub(super) fn restore(&mut self, io: &Io, id: JobId, mut job: Box<Job>) {
@@ -84,6 +68,7 @@ impl Hub {
                 }),
             State::Queued
             | State::Blocked
+            | State::Scheduled
             | State::Held
             | State::Starting
             | State::Paused
@@ -104,8 +89,8 @@ impl Hub {
         if job.state() == State::Queued {
             self.scheduler.push(
                 &job.record.name,
-                id,
-                needs(&job.record, self.config.max_losses),
+                job.record.ticket(id),
+                job.record.needs(self.config.max_losses),
             );
         }
         self.catalog.insert(io, id, job, deadline);
@@ -128,10 +113,13 @@ impl Hub {
         let (from, record) = (job.state(), &job.record);
         tracing::trace!(job = %record.name, key = record.key.as_str(), ?from, ?input, ?to, "job transition");
         if from == State::Queued {
-            self.scheduler.remove(&record.name, id);
+            self.scheduler.remove(&record.name, record.ticket(id));
         } else if to == State::Queued {
-            self.scheduler
-                .push(&record.name, id, needs(record, self.config.max_losses));
+            self.scheduler.push(
+                &record.name,
+                record.ticket(id),
+                record.needs(self.config.max_losses),
+            );
         }
         let due = || self.attempts.get(&id).filter(|_| to == State::Running)?.due;
         self.enter(io, id, to, deadline.or_else(due));
@@ -149,6 +137,7 @@ impl Hub {
         let stored = match to {
             State::Committing(verdict, _) => (verdict.stage(), Some(self.clock.date(io.now))),
             State::Finished(_) | State::Overdue | State::Stopping => (record.stage, record.at),
+            State::Scheduled => (to.stage(), record.start_at()),
             State::Running | State::Delayed => {
                 (to.stage(), deadline.map(|at| self.clock.date_of(at)))
             }
@@ -172,8 +161,10 @@ impl Hub {
             .get(id)
             .is_some_and(|job| job.record.pause == Some(true));
         let blocked_until = self.lingering.until(id, self.clock.now(io));
+        let early = self.early_plan(io, id).map(|plan| plan.due);
         let (input, deadline) = match (delay.filter(|delay| !delay.is_zero()), blocked_until) {
             _ if is_paused => (Input::Hold, None),
+            _ if early.is_some() => (Input::Schedule, early.flatten()),
             (Some(delay), _) => (Input::Delay, Some(self.clock.after(io, delay))),
             (None, Some(until)) => (Input::Block, Some(until)),
             (None, None) => (Input::Queue, None),
@@ -196,7 +187,9 @@ impl Hub {
         });
         if verdict == Verdict::Succeeded {
             for field in Field::INPUTS {
-                self.store.set(id, record, field, None);
+                if field != Field::Argument || !record.keeps_argument() {
+                    self.store.set(id, record, field, None);
+                }
             }
         } else if verdict == Verdict::Failed {
             tracing::warn!(job = %record.name, key = record.key.as_str(), error = error_text(&answer), "job failed");
@@ -239,6 +232,14 @@ impl Hub {
         }
     }
 
+    /// As [`revive`](Self::revive), and logs it.
+    pub(super) fn retry_one(&mut self, io: &mut Io, id: JobId, by: &AppId, from_start: bool) {
+        if let Some(Job { record, .. }) = self.catalog.get(id) {
+            tracing::info!(job = %record.name, key = record.key.as_str(), %by, "retrying a job");
+        }
+        self.revive(io, id, by, from_start);
+    }
+
     /// Queues a failed or aborted job again.
     pub(super) fn revive(&mut self, io: &mut Io, id: JobId, by: &AppId, from_start: bool) {
         let Some(job) = self.catalog.get_mut(id) else {
@@ -247,7 +248,6 @@ impl Hub {
         (job.is_accepted, job.is_abort_committed) = (false, false);
         let record = &mut job.record;
         record.operators.get_or_insert_default().retried_by = Some(by.clone());
-        tracing::info!(job = %record.name, key = record.key.as_str(), %by, "retrying a job");
         record.set_tally(Tally::default());
         (record.is_aborted, record.pause, record.error) = (false, None, None);
         self.store.set(id, record, Field::Result, None);
@@ -260,8 +260,10 @@ impl Hub {
     }
 
     pub(super) fn handle_deadlines(&mut self, io: &mut Io) {
+        self.handle_ticks(io);
+        let (now, date) = (self.clock.now(io), self.clock.certain_date(io.now));
         for _ in 0..DEADLINE_BATCH {
-            let Some(id) = self.catalog.pop_due(self.clock.now(io)) else {
+            let Some(id) = self.catalog.pop_due(now, date) else {
                 return;
             };
             match self.attempts.get(&id) {

@@ -1,5 +1,6 @@
 //! Loads a hub's records page by page.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use nacp_proto::{AppId, Payload};
@@ -9,7 +10,7 @@ use thiserror::Error;
 
 use super::catalog::Job;
 use super::config::HubConfig;
-use super::record::{FORMAT, META, Meta, RECORDS, VALUES};
+use super::record::{Cursor, FORMAT, META, Meta, RECORDS, SCHEDULES, VALUES};
 use crate::ids::JobId;
 
 /// Why a hub cannot use a store.
@@ -39,6 +40,7 @@ pub enum HubStoreError {
 pub struct HubIndex {
     pub(super) meta: Option<Meta>,
     pub(super) jobs: Vec<(JobId, Box<Job>)>,
+    pub(super) cursors: BTreeMap<String, Cursor>,
     pub(super) owner: Option<AppId>,
     next_key: Vec<u8>,
 }
@@ -62,6 +64,17 @@ impl HubIndex {
         for (key, value) in entries {
             if key == META {
                 self.meta = Some(read_meta(value)?);
+                continue;
+            }
+            if let Some(id) = key.strip_prefix(SCHEDULES).filter(|_| self.meta.is_some()) {
+                let id = String::from_utf8_lossy(id).into_owned();
+                match decode(value) {
+                    Some(cursor) => drop(self.cursors.insert(id, cursor)),
+                    None => tracing::error!(
+                        schedule = id,
+                        "this schedule's stored state is damaged; it continues from now"
+                    ),
+                }
                 continue;
             }
             let number = key

@@ -1,8 +1,8 @@
-//! The abilities that list, describe and retry a hub's jobs (specification, 16.4).
+//! The abilities that list, describe and retry a hub's jobs (specification, 16.4), and the dispatch of the others.
 
 use std::time::Instant;
 
-use nacp_link::{Answer, JobAction, Wish};
+use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Headers, Payload};
 
 use super::catalog::Job;
@@ -16,13 +16,16 @@ use crate::io::Io;
 use crate::owner::access;
 use crate::owner::controls::Operator;
 use crate::status::JobInfo;
-use crate::wire::{self, Selection, encode};
+use crate::wire::{self, Batches, Pause, Selection, encode};
 
 enum Reply {
     Now(Payload),
     /// The job's record, once that is committed, and whether a submission has created it.
     Record(JobId, Option<bool>),
+    /// A response that waits for the changes made so far.
+    Committed(Payload),
     Log(JobId, u64),
+    Results(JobQuery),
 }
 
 impl Hub {
@@ -35,7 +38,14 @@ impl Hub {
         operator: Operator,
     ) {
         match self.reply(io, app, ability, argument) {
+            Err(refusal) if wire::BATCH_ABILITIES.contains(&ability) => {
+                self.refuse(io, operator, failure::understood(refusal))
+            }
             Err(refusal) => self.refuse(io, operator, refusal),
+            Ok(Reply::Committed(payload)) => self
+                .store
+                .after_commit(Commit::Respond(operator, Answer::ok(payload))),
+            Ok(Reply::Results(query)) => self.read_results(io, app, &query, operator),
             Ok(Reply::Now(payload)) => operator.respond(io, Answer::ok(payload)),
             Ok(Reply::Record(id, is_created)) => {
                 let record = self.catalog.get(id).map(|job| JobRecord {
@@ -62,13 +72,43 @@ impl Hub {
                 app,
                 &decode::<Option<_>>(argument)?.unwrap_or_default(),
             )))),
+            wire::FIND => Ok(Reply::Now(encode(&self.history(
+                io,
+                app,
+                &JobQuery::read(argument)?,
+            )))),
+            wire::RESULTS => {
+                self.check_store()?;
+                self.check_open_pages(app)?;
+                Ok(Reply::Results(JobQuery::read(argument)?))
+            }
+            wire::BATCHES => {
+                let Batches { batch } = decode::<Option<_>>(argument)?.unwrap_or_default();
+                Ok(Reply::Now(encode(&self.batches(io, app, batch.as_deref()))))
+            }
+            wire::ADD => {
+                self.check_store()?;
+                Ok(Reply::Committed(encode(&self.add(
+                    io,
+                    app,
+                    (argument, headers),
+                )?)))
+            }
+            wire::SELECT => Ok(Reply::Committed(encode(&self.select_step(
+                io,
+                app,
+                &decode(argument)?,
+            )?))),
+            wire::PAUSE => {
+                self.pause_queue(io, app, decode(argument)?)?;
+                Ok(Reply::Committed(Payload::empty()))
+            }
             wire::QUEUES => {
                 let mut queues = self.queues(io.now);
                 queues.retain(|queue| {
                     // A name that has left the configuration is not declared, so its workers learn of it only here.
                     let is_retired = || self.catalog.policy(&queue.name).is_none();
-                    app == io.node.app_id()
-                        || io.node.may(app, Wish::Steer(&queue.name))
+                    access::may_steer(io, app, &queue.name)
                         || (is_retired() && self.scheduler.is_offered(app, &queue.name))
                 });
                 Ok(Reply::Now(encode(&queues)))
@@ -105,18 +145,49 @@ impl Hub {
             .ok_or_else(|| failure::not_found(format!("the hub has no job `{}`", selection.job)))
     }
 
-    fn retry(&mut self, io: &mut Io, app: &AppId, selection: &Selection) -> Result<JobId, Answer> {
-        let (id, job) = self.select(io, app, selection)?;
-        let record = &job.record;
-        if !self.allows_with_key(io, app, JobAction::Control, id, selection.key.as_deref())
-            || !access::allows_by_key(
+    fn pause_queue(
+        &mut self,
+        io: &Io,
+        app: &AppId,
+        Pause { name, is_paused }: Pause,
+    ) -> Result<(), Answer> {
+        if !access::may_steer(io, app, &name) {
+            return Err(failure::forbidden());
+        }
+        if !self.owns(&name) {
+            return Err(failure::unknown_job(&name));
+        }
+        self.check_store()?;
+        tracing::info!(job = %name, is_paused, by = %app, "pausing or resuming a queue");
+        self.scheduler.set_paused(&name, is_paused);
+        if is_paused {
+            self.store.meta.paused.insert(name);
+            self.store.require_format(3);
+        } else {
+            self.store.meta.paused.remove(&name);
+        }
+        self.store.save_meta();
+        Ok(())
+    }
+
+    pub(super) fn may_retry(&self, io: &Io, app: &AppId, id: JobId, key: Option<&str>) -> bool {
+        let may_start = |Job { record, .. }: &Job| {
+            access::allows_by_key(
                 io,
                 app,
                 JobAction::Start,
                 &record.job_key(),
                 Some(&record.from),
             )
-        {
+        };
+        self.allows_with_key(io, app, JobAction::Control, id, key)
+            && self.catalog.get(id).is_some_and(may_start)
+    }
+
+    fn retry(&mut self, io: &mut Io, app: &AppId, selection: &Selection) -> Result<JobId, Answer> {
+        let (id, job) = self.select(io, app, selection)?;
+        let record = &job.record;
+        if !self.may_retry(io, app, id, selection.key.as_deref()) {
             return Err(failure::forbidden());
         }
         if !matches!(job.stage(), JobStage::Failed | JobStage::Aborted) {
@@ -135,16 +206,15 @@ impl Hub {
             &record.name,
             record.size(Field::Argument) as usize,
         )?;
-        self.revive(io, id, app, selection.from_start);
+        self.retry_one(io, id, app, selection.from_start);
         Ok(id)
     }
 
     fn history(&self, io: &Io, app: &AppId, query: &JobQuery) -> JobPage {
         let now = self.clock.date(io.now);
-        let since = query.max_age_ms.map_or(0, |age| now.saturating_sub(age));
         let key = query.key.as_deref();
         let is_visible = |id| self.allows_with_key(io, app, JobAction::Watch, id, key);
-        let (jobs, next) = self.catalog.page(query, since, is_visible);
+        let (jobs, next) = self.catalog.page(query, now, is_visible);
         let jobs = jobs.into_iter().map(describe).collect();
         JobPage { jobs, next }
     }
@@ -179,8 +249,10 @@ impl Hub {
                 let (counts, oldest) = self.catalog.counts(name);
                 let [queued, delayed, paused, running, succeeded, failed, aborted] = counts;
                 let oldest_age_ms = oldest.map_or(0, |job| {
-                    self.clock.date(now).saturating_sub(job.record.since)
+                    let due = job.record.since.max(job.record.start_at().unwrap_or(0));
+                    self.clock.date(now).saturating_sub(due)
                 });
+                let policy = self.catalog.policy(name);
                 QueueInfo {
                     name: name.clone().into(),
                     queued,
@@ -192,13 +264,17 @@ impl Hub {
                     aborted,
                     oldest_age_ms,
                     workers: self.scheduler.describe(name),
+                    is_paused: self.store.meta.paused.contains(name),
+                    concurrency: policy.and_then(|policy| policy.concurrency),
+                    concurrency_per_key: policy.and_then(|policy| policy.concurrency_per_key),
+                    schedules: self.schedules.describe(name),
                 }
             })
             .collect()
     }
 }
 
-fn describe(job: &Job) -> JobRecord {
+pub(super) fn describe(job: &Job) -> JobRecord {
     let (record, stage) = (&job.record, job.stage());
     let operators = record.operators.as_deref().cloned().unwrap_or_default();
     JobRecord {
@@ -221,5 +297,9 @@ fn describe(job: &Job) -> JobRecord {
         aborted_by: operators.aborted_by,
         retried_by: operators.retried_by,
         is_created: None,
+        priority: record.priority(),
+        start_at: record.start_at(),
+        concurrency_key: record.concurrency_key().map(String::from),
+        batches: record.batches().iter().map(ToString::to_string).collect(),
     }
 }

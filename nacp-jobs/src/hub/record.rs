@@ -4,30 +4,40 @@
 //! | --- | --- |
 //! | `HM` | [`Meta`] |
 //! | `HR`, job number | [`Record`] |
+//! | `HS`, schedule id | [`Cursor`]; format 3 |
 //! | `HV`, job number, [`Field`] | that value |
 //! | `HW`, job number, n | the nth chunk appended to the log; format 2 |
 //!
-//! A start reads only the first two kinds. A store has format 1 until it first holds a chunk.
+//! A start reads only the first three kinds. A store has format 1 until it first holds something that needs a later one, which
+//! an earlier release would ignore. A [`Plan`] and a paused queue need format 3.
 
-use nacp_link::Answer;
+use std::collections::BTreeSet;
+
+use nacp_link::{Answer, JobAccess, JobAction};
 use nacp_proto::{AppId, Instance, MessageId, Payload, Text};
 use serde::{Deserialize, Serialize};
 
 use super::blame::Tally;
+use super::scheduler::{Needs, Ticket};
 use crate::digest::Digest;
+use crate::failure::Failure;
 use crate::history::{AttemptEnd, AttemptInfo, JobStage};
 use crate::ids::{JobId, JobKey};
 use crate::log::Log;
 use crate::record::{SubmissionId, is_default};
 use crate::uptime::Ledger;
 
-pub(super) const FORMAT: u32 = 2;
+pub(super) const FORMAT: u32 = 3;
 pub(super) const META: &[u8] = b"HM";
 pub(super) const RECORDS: &[u8] = b"HR";
+pub(super) const SCHEDULES: &[u8] = b"HS";
 pub(super) const VALUES: &[u8] = b"HV";
 
 /// The attempts remembered for each job.
 const HISTORY: usize = 10;
+
+/// A success keeps an argument of so many bytes, which is no more than its record may take.
+const SMALL_ARGUMENT: u64 = 1024;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -46,6 +56,41 @@ pub(super) struct Meta {
     /// A recent date at which the hub was running attempts that have a timeout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) seen: Option<u64>,
+    /// The names whose queues are paused.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) paused: BTreeSet<Text>,
+}
+
+/// How far a schedule has come.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    /// Its description, which shows whether it has changed.
+    pub(super) recurrence: String,
+    /// No tick up to this date is still to come.
+    pub(super) date: u64,
+    /// The last tick that made a job, and that job's number.
+    pub(super) last: Option<(u64, u64)>,
+    pub(super) skipped: u64,
+}
+
+/// What a job's options have become.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct Plan {
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) priority: i32,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) start_at: Option<u64>,
+    /// Whether the start time is not known to have come.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) is_early: bool,
+    /// The end of a delay that this run of the hub has begun, on the monotonic clock.
+    #[serde(skip)]
+    pub(super) due: Option<u64>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) concurrency_key: Option<Text>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(super) batches: Box<[Text]>,
 }
 
 impl Meta {
@@ -58,6 +103,7 @@ impl Meta {
             owner: None,
             uptime: None,
             seen: None,
+            paused: BTreeSet::new(),
         }
     }
 
@@ -130,7 +176,7 @@ pub(super) struct Record {
     pub(super) submission: Option<Box<SubmissionId>>,
     pub(super) since: u64,
     pub(super) stage: JobStage,
-    /// The end of the retry delay, the timeout of the attempt, or when the job finished.
+    /// The start time, the end of the retry delay, the timeout of the attempt, or when the job finished.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) at: Option<u64>,
     /// The bytes of each [`Field`]; 0 if it is absent.
@@ -182,6 +228,8 @@ pub(super) struct Record {
     /// The boot of the hub in which the job last finished.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) boot: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(super) plan: Option<Box<Plan>>,
 }
 
 /// The apps that last aborted and retried a job.
@@ -234,6 +282,7 @@ impl Record {
             total_parts: 0,
             error: None,
             boot: 0,
+            plan: None,
         }
     }
 
@@ -249,9 +298,62 @@ impl Record {
         self.sizes[field as usize] as u64
     }
 
+    /// Returns the bytes that count towards the limit on outcomes.
     pub(super) fn bytes(&self) -> u64 {
         let chunks = self.chunks.map(|(_, bytes)| bytes);
-        self.sizes.into_iter().chain(chunks).map(u64::from).sum()
+        let bytes: u64 = self.sizes.into_iter().chain(chunks).map(u64::from).sum();
+        match self.size(Field::Argument) {
+            free @ ..=SMALL_ARGUMENT if self.stage == JobStage::Succeeded => bytes - free,
+            _ => bytes,
+        }
+    }
+
+    /// Returns whether the argument outlives a success.
+    pub(super) fn keeps_argument(&self) -> bool {
+        self.size(Field::Argument) <= SMALL_ARGUMENT || !self.batches().is_empty()
+    }
+
+    pub(super) fn access(&self, action: JobAction) -> JobAccess<'_> {
+        JobAccess::new(action, &self.name, Some(&self.key), Some(&self.from))
+    }
+
+    pub(super) fn priority(&self) -> i32 {
+        self.plan.as_ref().map_or(0, |plan| plan.priority)
+    }
+
+    pub(super) fn start_at(&self) -> Option<u64> {
+        self.plan.as_ref()?.start_at
+    }
+
+    pub(super) fn concurrency_key(&self) -> Option<Text> {
+        self.plan.as_ref()?.concurrency_key.clone()
+    }
+
+    pub(super) fn batches(&self) -> &[Text] {
+        self.plan.as_ref().map_or(&[], |plan| &plan.batches)
+    }
+
+    pub(super) fn ticket(&self, id: JobId) -> Ticket {
+        Ticket {
+            id,
+            priority: self.priority(),
+            key: self.concurrency_key(),
+        }
+    }
+
+    pub(super) fn needs(&self, max_losses: u32) -> Needs {
+        let failed = self.attempts.iter().rev();
+        let failed =
+            failed.filter(|it| matches!(it.end, Some(AttemptEnd::Failed | AttemptEnd::TimedOut)));
+        Needs {
+            is_suspect: self.tally().is_suspect(),
+            is_solitary: self.tally().is_solitary(max_losses),
+            // An operator's retry starts afresh.
+            failed_on: failed
+                .take(self.failures as usize)
+                .map(|it| it.worker.clone())
+                .collect(),
+        }
     }
 
     pub(super) fn current_attempt(&self) -> Option<&AttemptInfo> {
@@ -318,14 +420,14 @@ pub(super) fn answer(why: Option<Text>, result: Option<Payload>) -> Answer {
     match (why, result) {
         (None, Some(result)) => Answer::ok(result),
         (Some(why), Some(result)) => Answer::not_ok(why, result),
-        (_, None) => damaged(Field::Result),
+        (_, None) => Failure::new(missing(Field::Result))
+            .of_kind(Failure::EXPIRED)
+            .failed(),
     }
 }
 
-pub(super) fn damaged(field: Field) -> Answer {
-    Answer::failed(&format!(
-        "the hub's stored {field:?} entry is missing or damaged"
-    ))
+pub(super) fn missing(field: Field) -> String {
+    format!("the hub's stored {field:?} entry is missing or damaged")
 }
 
 /// Joins a stored log and its chunks.

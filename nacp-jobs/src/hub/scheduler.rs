@@ -1,18 +1,19 @@
-//! Which job starts next, and on which worker (specification, 16.2.7). It sees ids, not records.
+//! Which job starts next, and on which worker (specification, 16.2.7 and 16.7). It sees ids, not records.
 
 mod health;
-mod lanes;
+mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_proto::{AppId, Text};
 
 use super::blame::Evidence;
+use super::config::HubJob;
 use crate::history::WorkerInfo;
 use crate::ids::JobId;
 use health::Streak;
-use lanes::Lanes;
-pub(super) use lanes::Needs;
+use queue::Queue;
+pub(super) use queue::{Needs, Ticket};
 
 /// A worker that has yet to receive so many bytes of its attempts gets no more.
 const WINDOW: u64 = 8 << 20;
@@ -86,7 +87,7 @@ struct Slots {
 
 #[derive(Debug, Default)]
 struct Name {
-    queue: Lanes,
+    queue: Queue,
     /// The workers with a free slot, by load.
     free: BTreeSet<(u64, AppId)>,
     /// The workers that are worth waiting for, and those of them that do not seem broken.
@@ -127,17 +128,31 @@ impl Name {
 }
 
 impl Scheduler {
-    pub(super) fn push(&mut self, name: &Text, id: JobId, needs: Needs) {
-        let queue = &mut self.names.entry(name.clone()).or_default().queue;
-        queue.push(id, needs);
-        self.changed.insert(name.clone());
+    pub(super) fn new(policies: &[HubJob]) -> Self {
+        let mut scheduler = Self::default();
+        for job in policies {
+            let queue = scheduler.queue(&Text::new(&job.name));
+            queue.set_limits(job.concurrency, job.concurrency_per_key);
+        }
+        scheduler
     }
 
-    pub(super) fn remove(&mut self, name: &Text, id: JobId) {
-        if let Some(entry) = self.names.get_mut(name) {
-            entry.queue.remove(id);
-            self.changed.insert(name.clone());
-        }
+    /// Returns a name's queue to change.
+    fn queue(&mut self, name: &Text) -> &mut Queue {
+        self.changed.insert(name.clone());
+        &mut self.names.entry(name.clone()).or_default().queue
+    }
+
+    pub(super) fn push(&mut self, name: &Text, ticket: Ticket, needs: Needs) {
+        self.queue(name).push(ticket, needs);
+    }
+
+    pub(super) fn remove(&mut self, name: &Text, ticket: Ticket) {
+        self.queue(name).remove(ticket);
+    }
+
+    pub(super) fn set_paused(&mut self, name: &Text, is_paused: bool) {
+        self.queue(name).is_paused = is_paused;
     }
 
     pub(super) fn poll_changed(&mut self) -> Option<Text> {
@@ -220,7 +235,14 @@ impl Scheduler {
     }
 
     /// Takes a slot for an attempt.
-    pub(super) fn occupy(&mut self, app: &AppId, name: &Text, claim: Claim, now: u64) {
+    pub(super) fn occupy(
+        &mut self,
+        (app, name): (&AppId, &Text),
+        key: &Option<Text>,
+        claim: Claim,
+        now: u64,
+    ) {
+        self.queue(name).start(key);
         let is_probe = self
             .names
             .get(name)
@@ -272,17 +294,18 @@ impl Scheduler {
     pub(super) fn vacate(
         &mut self,
         (app, name): (&AppId, &Text),
-        (id, mut claim): (JobId, Claim),
+        (ticket, mut claim): (Ticket, Claim),
         evidence: Evidence,
         now: u64,
     ) {
+        self.queue(name).finish(&ticket.key);
         self.deliver(app, &mut claim);
         self.end_isolation(app, &mut claim);
         self.change(app, |member| {
             let slots = member.slots.entry(name.clone()).or_default();
             slots.used -= 1;
             slots.is_refusing &= evidence == Evidence::None;
-            if slots.streak.note(id, evidence, now) {
+            if slots.streak.note(ticket.id, evidence, now) {
                 tracing::warn!(worker = %app, job = %name, "this worker keeps failing; it gets few jobs while another one works");
             }
         });

@@ -8,7 +8,10 @@ pub(super) enum State {
     Queued,
     /// Waiting until a reachable worker has stopped an attempt that was given up.
     Blocked,
+    /// Waiting for the delay before a retry.
     Delayed,
+    /// Waiting for its start time.
+    Scheduled,
     /// Paused without an attempt.
     Held,
     /// Its attempt waits for the store, and has not been sent.
@@ -29,6 +32,7 @@ pub(super) enum Input {
     Queue,
     Block,
     Delay,
+    Schedule,
     Hold,
     Assign,
     Send,
@@ -51,6 +55,7 @@ impl State {
         Some(match (self, input) {
             (S::Finished(V::Failed | V::Aborted), I::Queue) => S::Queued,
             (S::Finished(V::Failed | V::Aborted), I::Block) => S::Blocked,
+            (S::Finished(V::Aborted) | S::Held | S::Scheduled, I::Schedule) => S::Scheduled,
             (S::Committing(verdict, _), I::Committed(stored)) if verdict == stored => {
                 S::Finished(verdict)
             }
@@ -77,7 +82,7 @@ impl State {
     }
 
     /// Returns the state of a stored job.
-    pub(super) const fn restored(stage: JobStage, has_attempt: bool) -> Self {
+    pub(super) const fn restored(stage: JobStage, has_attempt: bool, is_early: bool) -> Self {
         match stage {
             JobStage::Succeeded => Self::Finished(Verdict::Succeeded),
             JobStage::Failed => Self::Finished(Verdict::Failed),
@@ -85,6 +90,7 @@ impl State {
             JobStage::Paused if has_attempt => Self::Paused,
             JobStage::Paused => Self::Held,
             _ if has_attempt => Self::Running,
+            _ if is_early => Self::Scheduled,
             JobStage::Delayed => Self::Delayed,
             JobStage::Queued | JobStage::Running => Self::Queued,
         }
@@ -94,7 +100,7 @@ impl State {
     pub(super) const fn stage(self) -> JobStage {
         match self {
             Self::Queued | Self::Blocked => JobStage::Queued,
-            Self::Delayed => JobStage::Delayed,
+            Self::Delayed | Self::Scheduled => JobStage::Delayed,
             Self::Held | Self::Paused => JobStage::Paused,
             Self::Starting | Self::Running | Self::Overdue | Self::Stopping => JobStage::Running,
             Self::Committing(_, stage) => stage,
@@ -127,7 +133,7 @@ mod tests {
     fn the_transitions_are_those_of_the_table() {
         let verdicts = [Verdict::Succeeded, Verdict::Failed, Verdict::Aborted];
         let mut inputs = vec![
-            Queue, Block, Delay, Hold, Assign, Send, Pause, Resume, Expire, Excuse, Stop,
+            Queue, Block, Delay, Schedule, Hold, Assign, Send, Pause, Resume, Expire, Excuse, Stop,
         ];
         inputs.extend(verdicts.map(Finish));
         inputs.extend(verdicts.map(Committed));

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use hashbrown::HashMap;
 use nacp_proto::Payload;
 
-use super::record::{Field, META, Meta, Record, chunk_key, record_key};
+use super::record::{Cursor, Field, META, Meta, Record, SCHEDULES, chunk_key, record_key};
 use crate::effect::{Change, Effect};
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer, backoff};
@@ -14,7 +14,7 @@ use crate::log::{Log, MAX_BYTES};
 use crate::wire::encode;
 
 /// A batch of reads ends once it has so many keys or bytes.
-const BATCH_KEYS: usize = 256;
+const BATCH_KEYS: usize = 512;
 const BATCH_BYTES: u64 = 16 << 20;
 
 /// A log that fits in a page, or is mostly new, is as cheap to rewrite as to append to.
@@ -33,7 +33,7 @@ enum Value {
     Stored(Entry),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Entry {
     key: Vec<u8>,
     /// 0 if it is absent.
@@ -163,7 +163,28 @@ impl<C, R> Store<C, R> {
         self.journal.put(META.to_vec(), Some(encode(&self.meta)));
     }
 
+    pub(super) const fn last_job(&self) -> u64 {
+        self.numbers.1
+    }
+
+    /// Makes the releases that read only earlier formats refuse the store.
+    pub(super) fn require_format(&mut self, format: u32) {
+        if self.meta.format < format {
+            self.meta.format = format;
+            self.save_meta();
+        }
+    }
+
+    pub(super) fn save_cursor(&mut self, schedule: &str, cursor: Option<&Cursor>) {
+        self.require_format(3);
+        let key = [SCHEDULES, schedule.as_bytes()].concat();
+        self.journal.put(key, cursor.map(encode));
+    }
+
     pub(super) fn save(&mut self, id: JobId, record: &Record) {
+        if record.plan.is_some() {
+            self.require_format(3);
+        }
         self.journal.put(record_key(id), Some(encode(record)));
     }
 
@@ -207,11 +228,7 @@ impl<C, R> Store<C, R> {
         };
         self.put(chunk_key(id, count), Some(encode(&chunk)));
         record.chunks = Some((count + 1, bytes as u32));
-        // An earlier release would not read the chunk.
-        if self.meta.format < 2 {
-            self.meta.format = 2;
-            self.save_meta();
-        }
+        self.require_format(2);
     }
 
     pub(super) fn rewrite_log(&mut self, id: JobId, record: &mut Record, log: &mut Log) {
@@ -259,6 +276,19 @@ impl<C, R> Store<C, R> {
         self.read_entries(entries, read);
     }
 
+    /// Reads values of several jobs. Without a field, the value is `None`.
+    pub(super) fn read_many(&mut self, values: Vec<(JobId, &Record, Option<Field>)>, read: R) {
+        let entries = values.into_iter().map(|(id, record, field)| {
+            field.map_or_else(Entry::default, |field| Entry::of(id, record, field))
+        });
+        self.read_entries(entries, read);
+    }
+
+    /// Returns what waits for a read.
+    pub(super) fn reads(&self) -> impl Iterator<Item = &R> {
+        self.reads.iter().map(|(read, _)| read)
+    }
+
     /// Reads the values that [`log`](super::record::log) joins.
     pub(super) fn read_log(&mut self, id: JobId, record: &Record, read: R) {
         let (count, bytes) = record.chunks.unwrap_or_default();
@@ -288,13 +318,17 @@ impl<C, R> Store<C, R> {
 
     /// Returns the next completed read. A value is `None` if it is absent or damaged.
     pub(super) fn poll_read(&mut self) -> Option<(R, Vec<Option<Payload>>)> {
-        let values = self.reads.front()?.1.iter().map(|value| match value {
-            Value::Known(value) => Some(value.clone()),
-            Value::Stored(..) => None,
-        });
-        let values = values.collect::<Option<_>>()?;
+        let is_known = |value: &Value| matches!(value, Value::Known(_));
+        // Values arrive in order, so the last is the likeliest to be missing.
+        let (read, values) = self
+            .reads
+            .pop_front_if(|(_, values)| values.iter().rev().all(is_known))?;
         self.barrier = self.barrier.saturating_sub(1);
-        Some((self.reads.pop_front()?.0, values))
+        let values = values.into_iter().map(|value| match value {
+            Value::Known(value) => value,
+            Value::Stored(_) => None,
+        });
+        Some((read, values.collect()))
     }
 
     pub(super) fn flush(&mut self, io: &mut Io) {

@@ -8,12 +8,19 @@ use crate::io::Io;
 
 /// Returns what a key means when this app uses it.
 pub(crate) fn scoped(io: &Io, app: &AppId, name: Text, key: Text) -> JobKey {
-    let scope = io
-        .node
-        .config()
-        .permissions()
-        .and_then(|rights| rights.key_scope(app, &name));
+    let scope = key_scope(io, app, &name);
     JobKey { name, key, scope }
+}
+
+pub(crate) fn key_scope(io: &Io, app: &AppId, name: &str) -> Option<Text> {
+    io.node.config().permissions()?.key_scope(app, name)
+}
+
+pub(crate) fn max_priority(io: &Io, app: &AppId, name: &str) -> Option<i32> {
+    let rights = io.node.config().permissions();
+    rights
+        .filter(|_| app != io.node.app_id())?
+        .max_priority(app, name)
 }
 
 fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
@@ -25,6 +32,10 @@ fn ruling(io: &Io, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
 
 pub(crate) fn may_run(io: &Io, app: &AppId, name: &str) -> bool {
     app == io.node.app_id() || io.node.may(app, Wish::Run(name))
+}
+
+pub(crate) fn may_steer(io: &Io, app: &AppId, name: &str) -> bool {
+    app == io.node.app_id() || io.node.may(app, Wish::Steer(name))
 }
 
 /// Decides for an app that names a job by its key.

@@ -9,6 +9,8 @@ use crate::failure::{self, Failure};
 use crate::record::Verdict;
 use crate::wire::Mode;
 
+pub(crate) const KEY_IN_USE: &str = "key-in-use";
+
 /// What the owner has under a request's key. `J` names a job.
 pub(crate) enum Found<J> {
     Nothing {
@@ -61,7 +63,7 @@ pub(crate) fn decide<J>(
     };
     authorize(JobAction::Watch)?;
     if keyed.differs_from(digest) {
-        return Err(Answer::not_ok("key-in-use", Payload::empty()));
+        return Err(Answer::not_ok(KEY_IN_USE, Payload::empty()));
     }
     existing
 }

@@ -2,6 +2,7 @@
 
 use nacp_link::{Answer, Requested};
 use nacp_proto::{Payload, Text};
+use serde::Deserialize;
 
 use super::access;
 use crate::argument;
@@ -9,9 +10,10 @@ use crate::digest::Digest;
 use crate::failure;
 use crate::ids::JobKey;
 use crate::io::Io;
+use crate::options::JobOptions;
 use crate::record::SubmissionId;
 use crate::submission::is_key;
-use crate::wire::{self, Mode, Resubmit};
+use crate::wire::{self, Mode, Resubmit, Submit};
 
 pub(crate) fn check_key(key: &str) -> Result<(), Answer> {
     if is_key(key) {
@@ -30,15 +32,25 @@ pub(crate) struct Keyed {
     pub(crate) argument: Payload,
     /// `None` for `NApp.join`, which has no argument.
     pub(crate) digest: Option<Digest>,
+    pub(crate) options: JobOptions,
 }
 
 impl Keyed {
     /// Returns the name of the job that a request is for.
     pub(crate) fn name_of(request: &Requested) -> Option<Text> {
+        #[derive(Deserialize)]
+        struct Named {
+            name: Text,
+        }
         match request.target.as_deref()? {
             wire::JOIN => request.payload.decode().ok(),
             wire::RESUBMIT => Some(
                 argument::decode::<Resubmit>(&request.payload.items().next()?)
+                    .ok()?
+                    .name,
+            ),
+            wire::SUBMIT => Some(
+                argument::decode::<Named>(&request.payload.items().next()?)
                     .ok()?
                     .name,
             ),
@@ -50,6 +62,7 @@ impl Keyed {
         check_key(&key)?;
         let target = request.target.clone().unwrap_or_default();
         let unmarked = (request.id.clone(), 0);
+        let mut options = JobOptions::default();
         let (name, mode, submission, argument) = match target.as_str() {
             wire::JOIN => (
                 request.payload.decode().unwrap_or_default(),
@@ -66,6 +79,12 @@ impl Keyed {
                     Some(argument),
                 )
             }
+            wire::SUBMIT => {
+                let (submit, argument, _): (Submit, _, _) = argument::split(&request.payload)?;
+                options = submit.options;
+                let submission = submit.id.map_or(unmarked, |id| (id, submit.retry));
+                (submit.name, submit.mode, submission, Some(argument))
+            }
             _ => (target, None, unmarked, Some(request.payload.clone())),
         };
         Ok(Self {
@@ -74,6 +93,7 @@ impl Keyed {
             submission,
             digest: argument.as_ref().map(Digest::of),
             argument: argument.unwrap_or_default(),
+            options,
         })
     }
 

@@ -14,22 +14,37 @@ const SWEEP: usize = 96;
 /// The shortest time between two refreshes of one queue's positions.
 const POSITION_INTERVAL: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Default)]
-pub(crate) struct Pool {
+/// `T` orders the jobs.
+#[derive(Debug)]
+pub(crate) struct Pool<T = JobId> {
     limit: Option<usize>,
     busy: usize,
-    queue: BTreeSet<JobId>,
+    queue: BTreeSet<T>,
     /// Jobs and runs that need the handler, plus one while it is registered.
     pub(crate) users: usize,
     /// Whether positions have changed since the current sweep began.
     is_stale: bool,
     /// The last job that the sweep has visited, and how many jobs are queued up to it.
-    sweep: Option<(JobId, u64)>,
+    sweep: Option<(T, u64)>,
     /// Whether the last refresh was too recent for another.
     pub(crate) is_throttled: bool,
 }
 
-impl Pool {
+impl<T> Default for Pool<T> {
+    fn default() -> Self {
+        Self {
+            limit: None,
+            busy: 0,
+            queue: BTreeSet::new(),
+            users: 0,
+            is_stale: false,
+            sweep: None,
+            is_throttled: false,
+        }
+    }
+}
+
+impl<T: Copy + Ord> Pool<T> {
     pub(crate) fn new(limit: Option<usize>) -> Self {
         Self {
             limit: limit.map(|limit| limit.max(1)),
@@ -42,20 +57,19 @@ impl Pool {
         self.limit.is_some()
     }
 
-    pub(crate) const fn queue(&self) -> &BTreeSet<JobId> {
-        &self.queue
-    }
-
-    /// Queues a job by its age, and returns its position or an upper bound of it.
-    pub(crate) fn push(&mut self, job: JobId) -> u64 {
+    /// Queues a job in its order, and returns its position or an upper bound of it.
+    pub(crate) fn push(&mut self, job: T) -> u64 {
         self.queue.insert(job);
         if self.queue.last() != Some(&job) {
             (self.is_stale, self.sweep) = (true, None);
+            if let Some(ahead) = self.queue.iter().take(FRONT).position(|it| *it == job) {
+                return ahead as u64 + 1;
+            }
         }
         self.queue.len() as u64
     }
 
-    pub(crate) fn remove(&mut self, job: JobId) {
+    pub(crate) fn remove(&mut self, job: T) {
         self.queue.remove(&job);
         self.is_stale = !self.queue.is_empty();
         if let Some((_, count)) = self.sweep.as_mut().filter(|(last, _)| job <= *last) {
@@ -64,7 +78,7 @@ impl Pool {
     }
 
     /// Returns the job that may start now.
-    pub(crate) fn next(&self) -> Option<JobId> {
+    pub(crate) fn next(&self) -> Option<T> {
         let has_slot = self.limit.is_none_or(|limit| self.busy < limit);
         self.queue.first().copied().filter(|_| has_slot)
     }
@@ -82,7 +96,7 @@ impl Pool {
         &mut self,
         io: &mut Io,
         timer: impl FnOnce() -> Timer,
-    ) -> Vec<(JobId, u64)> {
+    ) -> Vec<(T, u64)> {
         let places = self.refresh();
         if !places.is_empty() {
             self.is_throttled = true;
@@ -92,7 +106,7 @@ impl Pool {
     }
 
     /// Returns a bounded number of exact positions, or none if all are up to date.
-    fn refresh(&mut self) -> Vec<(JobId, u64)> {
+    fn refresh(&mut self) -> Vec<(T, u64)> {
         if self.is_throttled || (self.sweep.is_none() && !std::mem::take(&mut self.is_stale)) {
             return Vec::new();
         }

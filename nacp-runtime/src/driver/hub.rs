@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::select;
-use nacp_jobs::{Change, HubConfig, HubIndex};
+use nacp_jobs::{Change, HubConfig, HubIndex, HubSchedule, ScheduleError};
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Entry, Payload};
 use nacp_store::{HubStorage, StorageError, WriteError};
@@ -62,6 +62,15 @@ impl Hub {
             description: job.description.as_str().into(),
             ..Entry::default()
         })
+    }
+
+    /// Checks the hub's schedules.
+    ///
+    /// # Errors
+    ///
+    /// As [`HubConfig::check_schedules`].
+    pub fn check(&self) -> Result<(), ScheduleError> {
+        self.config.check_schedules(&self.config.schedules)
     }
 
     /// Waits as a standby until this hub is the store's only writer, and loads the index. Cancel safe.
@@ -163,6 +172,21 @@ impl Driver {
             endpoint.call_hub(now, ability, argument, token);
         });
         calling.await
+    }
+
+    /// Replaces the hub's schedules.
+    ///
+    /// # Errors
+    ///
+    /// Fails, and changes nothing, if a schedule is invalid.
+    pub fn set_schedules(
+        self: &Arc<Self>,
+        schedules: Vec<HubSchedule>,
+    ) -> Result<(), ScheduleError> {
+        self.drive(|state, now| {
+            state.endpoint.set_hub_clock(now, wall_clock_at(now));
+            state.endpoint.set_schedules(now, schedules)
+        })
     }
 
     fn fence(self: &Arc<Self>) {

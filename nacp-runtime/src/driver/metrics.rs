@@ -154,6 +154,15 @@ impl Driver {
                 .set(queue.oldest_age_ms as f64 / 1000.0);
             gauge!("nacp_hub_workers", &labels).set(slots.clone().count() as f64);
             gauge!("nacp_hub_slots", &labels).set(slots.sum::<u64>() as f64);
+            gauge!("nacp_hub_queue_paused", &labels).set(u8::from(queue.is_paused));
+            for schedule in queue.schedules {
+                let [app, name] = labels.clone();
+                counter!(
+                    "nacp_hub_skipped_ticks_total",
+                    &[app, name, ("schedule", schedule.id)]
+                )
+                .absolute(schedule.skipped);
+            }
         }
     }
 
@@ -211,6 +220,11 @@ fn describe() {
         "nacp_hub_oldest_queued_seconds",
         Unit::Seconds,
         "Age of the oldest queued job."
+    );
+    describe_gauge!("nacp_hub_queue_paused", "1 while the queue is paused.");
+    describe_counter!(
+        "nacp_hub_skipped_ticks_total",
+        "Ticks of a schedule that made no job."
     );
     describe_gauge!("nacp_hub_workers", "Workers that accept the job.");
     describe_gauge!("nacp_hub_slots", "Slots of those workers, free or in use.");

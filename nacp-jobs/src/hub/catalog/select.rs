@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
+use std::ops::Range;
 
 use nacp_proto::AppId;
 
@@ -10,41 +11,89 @@ use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
 
 const DEFAULT_PAGE: usize = 100;
-const MAX_PAGE: usize = 1000;
-/// The most jobs examined for one page, however few of them the app may see.
-const MAX_SCANNED: usize = 10_000;
+pub(in crate::hub) const MAX_PAGE: usize = 1000;
+/// The most jobs examined for one request, however few of them the app may see.
+pub(in crate::hub) const MAX_SCANNED: usize = 10_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::hub) enum Order {
+    OldestFirst,
+    NewestFirst,
+}
 
 impl Catalog {
-    /// Returns the visible jobs that match and were submitted at or after `since`, newest first, and the next cursor.
+    /// Returns the candidates for a query at the date `now`, with the job if it matches. Each takes bounded time.
+    pub(in crate::hub) fn scan(
+        &self,
+        query: &JobQuery,
+        now: u64,
+        range: Range<JobId>,
+        order: Order,
+    ) -> impl Iterator<Item = (JobId, Option<&Job>)> {
+        let since = query.max_age_ms.map_or(0, |age| now.saturating_sub(age));
+        let stages = JobStage::ALL.map(|it| query.stages.is_empty() || query.stages.contains(&it));
+        let is_wanted = move |name: &str, stage| {
+            query.name.as_ref().is_none_or(|wanted| wanted == name) && stages[stage as usize]
+        };
+        let (mut few, mut sets) = (BTreeSet::new(), Vec::new());
+        if let Some(id) = &query.id {
+            few.extend(self.by_id.get(id));
+        } else if let Some(key) = &query.key {
+            few.extend(self.by_key.candidates(key));
+        } else if let Some(batch) = &query.batch {
+            for (group, jobs) in self.batches.named(batch) {
+                let stages = JobStage::ALL
+                    .into_iter()
+                    .filter(|it| is_wanted(&group.name, *it));
+                sets.extend(stages.map(|stage| &jobs[stage as usize]));
+            }
+        } else {
+            sets = self.sets(is_wanted);
+        }
+        few.retain(|id| range.contains(id));
+        let sets = sets
+            .into_iter()
+            .map(move |set| set.range(range.clone()).copied());
+        let ids: Box<dyn Iterator<Item = JobId>> = match order {
+            Order::OldestFirst => Box::new(
+                few.into_iter()
+                    .chain(merge(sets.map(|ids| ids.map(Reverse))).map(|id| id.0)),
+            ),
+            Order::NewestFirst => {
+                Box::new(few.into_iter().rev().chain(merge(sets.map(Iterator::rev))))
+            }
+        };
+        ids.filter_map(|id| Some((id, self.get(id)?)))
+            .take_while(move |(_, job)| order == Order::OldestFirst || job.latest >= since)
+            .map(move |(id, job)| {
+                let record = &job.record;
+                let is_match = record.since >= since
+                    && is_wanted(&record.name, job.stage())
+                    && query
+                        .key
+                        .as_ref()
+                        .is_none_or(|key| record.key == key.as_str())
+                    && (query.batch.as_ref())
+                        .is_none_or(|batch| record.batches().iter().any(|it| it == batch.as_str()));
+                (id, is_match.then_some(job))
+            })
+    }
+
+    /// Returns the visible jobs that match at the date `now`, newest first, and the next cursor.
     pub(in crate::hub) fn page(
         &self,
         query: &JobQuery,
-        since: u64,
+        now: u64,
         is_visible: impl Fn(JobId) -> bool,
     ) -> (Vec<&Job>, Option<u64>) {
-        let stages: BTreeSet<_> = query.stages.iter().collect();
-        let is_wanted = |name: &str, stage| {
-            query.name.as_ref().is_none_or(|wanted| wanted == name)
-                && (stages.is_empty() || stages.contains(&stage))
-        };
-        let with_key = query.key.as_deref().map(|key| self.with_key(key));
-        let sets = with_key
-            .as_ref()
-            .map_or_else(|| self.sets(is_wanted), |jobs| vec![jobs]);
-        let before = JobId(query.cursor.unwrap_or(u64::MAX));
+        let range = JobId(0)..JobId(query.cursor.unwrap_or(u64::MAX));
         let limit = query.limit.unwrap_or(DEFAULT_PAGE).clamp(1, MAX_PAGE);
-        let jobs = merge(sets.into_iter().map(|set| set.range(..before).rev()))
-            .filter_map(|id| Some((*id, self.get(*id)?)))
-            .take_while(|(_, job)| job.latest >= since);
         let mut page = Vec::new();
-        for (scanned, (id, job)) in jobs.enumerate() {
+        for (scanned, (id, job)) in self.scan(query, now, range, Order::NewestFirst).enumerate() {
             if page.len() == limit || scanned == MAX_SCANNED {
                 return (page, Some(id.0 + 1));
             }
-            let record = &job.record;
-            if record.since >= since && is_wanted(&record.name, job.stage()) && is_visible(id) {
-                page.push(job);
-            }
+            page.extend(job.filter(|_| is_visible(id)));
         }
         (page, None)
     }
@@ -88,12 +137,13 @@ impl Catalog {
             return ([0; 7], None);
         };
         let counts = JobStage::ALL.map(|stage| queue.jobs(stage).len() as u64);
-        (counts, queue.queued.next().and_then(|id| self.get(id)))
-    }
-
-    fn with_key(&self, key: &str) -> BTreeSet<JobId> {
-        let has_key = |id: &JobId| self.get(*id).is_some_and(|job| job.record.key == key);
-        self.by_key.candidates(key).filter(has_key).collect()
+        (
+            counts,
+            queue
+                .jobs(JobStage::Queued)
+                .first()
+                .and_then(|id| self.get(*id)),
+        )
     }
 
     fn sets(&self, is_wanted: impl Fn(&str, JobStage) -> bool) -> Vec<&BTreeSet<JobId>> {

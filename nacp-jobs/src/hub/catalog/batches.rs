@@ -1,0 +1,90 @@
+//! The jobs of each batch.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use nacp_proto::Text;
+
+use crate::history::JobStage;
+use crate::hub::record::Record;
+use crate::ids::JobId;
+
+/// The part of a batch that has one job name and one key scope, and so one set of permissions.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::hub) struct Group {
+    pub(in crate::hub) batch: Text,
+    pub(in crate::hub) name: Text,
+    pub(in crate::hub) scope: Option<Text>,
+}
+
+#[derive(Debug)]
+struct Members {
+    age: u64,
+    stages: Stages,
+}
+
+/// In the order of [`JobStage::ALL`].
+pub(in crate::hub) type Stages = [BTreeSet<JobId>; 7];
+
+#[derive(Debug, Default)]
+pub(in crate::hub) struct Batches {
+    groups: BTreeMap<Group, Members>,
+    by_age: BTreeMap<u64, Group>,
+    last_age: u64,
+}
+
+impl Batches {
+    /// Moves a job between stages. `None` is outside the catalog.
+    pub(super) fn shift(
+        &mut self,
+        id: JobId,
+        record: &Record,
+        from: Option<JobStage>,
+        to: Option<JobStage>,
+    ) {
+        for batch in record.batches() {
+            let group = Group {
+                batch: batch.clone(),
+                name: record.name.clone(),
+                scope: record.scope.clone(),
+            };
+            let members = self.groups.entry(group.clone()).or_insert_with(|| {
+                self.last_age += 1;
+                self.by_age.insert(self.last_age, group.clone());
+                Members {
+                    age: self.last_age,
+                    stages: Stages::default(),
+                }
+            });
+            if let Some(stage) = from {
+                let jobs = &mut members.stages[stage as usize];
+                if jobs.remove(&id) && jobs.is_empty() {
+                    // An emptied set keeps its node, and there can be as many batches as jobs.
+                    jobs.clear();
+                }
+            }
+            if let Some(stage) = to {
+                members.stages[stage as usize].insert(id);
+            } else if members.stages.iter().all(BTreeSet::is_empty) {
+                self.by_age.remove(&members.age);
+                self.groups.remove(&group);
+            }
+        }
+    }
+
+    pub(in crate::hub) fn named(&self, batch: &str) -> impl Iterator<Item = (&Group, &Stages)> {
+        let first = Group {
+            batch: Text::new(batch),
+            ..Group::default()
+        };
+        let batch = first.batch.clone();
+        self.groups
+            .range(first..)
+            .take_while(move |(group, _)| group.batch == batch)
+            .map(|(group, members)| (group, &members.stages))
+    }
+
+    pub(in crate::hub) fn newest(&self) -> impl Iterator<Item = (&Group, &Stages)> {
+        let groups = self.by_age.values().rev();
+        groups.filter_map(|group| Some((group, &self.groups.get(group)?.stages)))
+    }
+}

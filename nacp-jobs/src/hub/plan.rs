@@ -1,0 +1,139 @@
+//! Applies a job's options: its priority, its start time and its batches (specification, 16.7 and 16.8.1).
+
+use std::time::Duration;
+
+use nacp_link::Answer;
+use nacp_proto::{AppId, Payload, Text};
+
+use super::Hub;
+use super::record::{Field, Plan, Record};
+use super::state::State;
+use crate::failure::{self, Failure};
+use crate::history::JobStage;
+use crate::ids::JobId;
+use crate::io::Io;
+use crate::options::JobOptions;
+use crate::owner::access;
+
+/// The most batches that one job is in.
+const MAX_BATCHES: usize = 16;
+
+pub(super) fn check_priority(
+    io: &Io,
+    app: &AppId,
+    name: &str,
+    priority: i32,
+) -> Result<(), Answer> {
+    match access::max_priority(io, app, name) {
+        Some(max) if priority > max => {
+            let error = format!("this app's highest priority for `{name}` is {max}");
+            Err(Failure::new(error).answer("forbidden"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+impl Hub {
+    pub(super) fn check_options(
+        &self,
+        io: &Io,
+        (app, name): (&AppId, &str),
+        options: &JobOptions,
+    ) -> Result<(), Answer> {
+        options
+            .check(self.clock.date(io.now))
+            .map_err(|error| failure::bad_argument(&error))?;
+        options
+            .priority
+            .map_or(Ok(()), |priority| check_priority(io, app, name, priority))
+    }
+
+    /// Returns what a new job's record holds of its options.
+    pub(super) fn plan(&self, io: &Io, record: &Record, options: &JobOptions) -> Option<Box<Plan>> {
+        let cap = || access::max_priority(io, &record.from, &record.name);
+        let delay = options.delay_ms.filter(|delay| *delay > 0);
+        let due = delay.map(|delay| self.clock.after(io, Duration::from_millis(delay)));
+        let plan = Plan {
+            priority: (options.priority).unwrap_or_else(|| cap().unwrap_or(0).min(0)),
+            // A date is rounded down.
+            start_at: (due.map(|due| self.clock.date_of(due) + 1)).or(options.start_at),
+            is_early: due.is_some() || options.start_at > Some(self.clock.certain_date(io.now)),
+            due,
+            concurrency_key: options.concurrency_key.as_deref().map(Text::new),
+            batches: options.batch.iter().map(Text::new).collect(),
+        };
+        (plan != Plan::default()).then(|| Box::new(plan))
+    }
+
+    /// Returns the plan of a job that must not start yet. Once its time has come, no step of the clock holds it back again.
+    pub(super) fn early_plan(&mut self, io: &Io, id: JobId) -> Option<&Plan> {
+        let plan = self.catalog.record_mut(id)?.plan.as_deref_mut()?;
+        plan.is_early &= match plan.due {
+            Some(due) => due > self.clock.now(io),
+            None => plan.start_at > Some(self.clock.certain_date(io.now)),
+        };
+        plan.is_early.then_some(plan)
+    }
+
+    /// Adds an existing job to the batch of a request that has found it.
+    pub(super) fn add_to_batch(&mut self, io: &Io, id: JobId, batch: Option<&str>) {
+        if let Some((batch, job)) = batch.zip(self.catalog.get(id))
+            && job.record.batches().iter().all(|known| known != batch)
+        {
+            self.change_plan(io, id, |plan| {
+                let dropped = plan.batches.len().saturating_sub(MAX_BATCHES - 1);
+                let kept = plan.batches[dropped..].iter().cloned();
+                plan.batches = kept.chain([Text::new(batch)]).collect();
+            });
+        }
+    }
+
+    /// Gives a success that has joined a batch its argument back, from a request with an equal one.
+    pub(super) fn restore_argument(&mut self, io: &Io, id: JobId, argument: &Payload) {
+        let lacks_it = self.catalog.get(id).is_some_and(|job| {
+            job.stage() == JobStage::Succeeded && job.record.size(Field::Argument) == 0
+        });
+        if lacks_it && self.config.check_size("argument", argument.len()).is_ok() {
+            self.catalog.reindex(io, id, |record| {
+                self.store
+                    .set(id, record, Field::Argument, Some(argument.clone()));
+                self.store.save(id, record);
+            });
+            self.evict(io);
+        }
+    }
+
+    pub(super) fn set_priority(&mut self, io: &Io, id: JobId, priority: i32) {
+        let Some(job) = self
+            .catalog
+            .get(id)
+            .filter(|it| it.record.priority() != priority)
+        else {
+            return;
+        };
+        let is_queued = job.state() == State::Queued;
+        if is_queued {
+            self.scheduler
+                .remove(&job.record.name, job.record.ticket(id));
+        }
+        self.change_plan(io, id, |plan| plan.priority = priority);
+        if let Some(record) = self
+            .catalog
+            .get(id)
+            .filter(|_| is_queued)
+            .map(|it| &it.record)
+        {
+            let needs = record.needs(self.config.max_losses);
+            self.scheduler.push(&record.name, record.ticket(id), needs);
+        }
+    }
+
+    fn change_plan(&mut self, io: &Io, id: JobId, change: impl FnOnce(&mut Plan)) {
+        self.catalog
+            .reindex(io, id, |record| change(record.plan.get_or_insert_default()));
+        if let Some(job) = self.catalog.get(id) {
+            self.store.save(id, &job.record);
+        }
+        self.publish(id);
+    }
+}

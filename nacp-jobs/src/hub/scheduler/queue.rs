@@ -1,0 +1,303 @@
+//! The order of one name's queued jobs, and its concurrency limits (specification, 16.7.4 and 16.7.5).
+//!
+//! Jobs with equal needs share a lane, so those that no free worker suits are passed in one step. Only the first job of each
+//! key competes in a lane, and only while the key has room, so a saturated key costs nothing.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use nacp_proto::{AppId, Text};
+
+use crate::ids::JobId;
+
+/// Where a job may start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::hub) struct Needs {
+    pub(in crate::hub) is_suspect: bool,
+    /// Whether it is a suspect whose next loss is its last.
+    pub(in crate::hub) is_solitary: bool,
+    pub(in crate::hub) failed_on: BTreeSet<AppId>,
+}
+
+static NO_NEEDS: Needs = Needs {
+    is_suspect: false,
+    is_solitary: false,
+    failed_on: BTreeSet::new(),
+};
+
+/// What decides a queued job's place.
+#[derive(Debug, Clone)]
+pub(in crate::hub) struct Ticket {
+    pub(in crate::hub) id: JobId,
+    pub(in crate::hub) priority: i32,
+    pub(in crate::hub) key: Option<Text>,
+}
+
+/// `None` for the many jobs without needs.
+type Lane = Option<Arc<Needs>>;
+
+/// The priority, the key's turn and the job.
+type Rank = (Reverse<i32>, u64, JobId);
+
+/// The key's number, the lane, the priority and the job.
+type Entry = (u64, Lane, Reverse<i32>, JobId);
+
+/// A concurrency key that has queued or running jobs.
+#[derive(Debug, Clone, Copy)]
+struct Key {
+    number: u64,
+    turn: u64,
+    queued: u64,
+    running: u32,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    pub(super) is_paused: bool,
+    limit: Option<u32>,
+    limit_per_key: Option<u32>,
+    running: u32,
+    entries: BTreeSet<Entry>,
+    /// The lanes of the queued jobs that have needs.
+    lanes: BTreeMap<JobId, Arc<Needs>>,
+    keys: HashMap<Option<Text>, Key>,
+    turns: u64,
+    ready: Ready,
+}
+
+/// The jobs that compete for a slot.
+#[derive(Debug, Default)]
+struct Ready {
+    lanes: BTreeMap<Lane, BTreeSet<Rank>>,
+    /// The first of each lane. Solitary jobs precede the others, which may be what has killed them.
+    heads: BTreeMap<(Reverse<bool>, Rank), Lane>,
+}
+
+impl Ready {
+    fn set(&mut self, lane: &Lane, rank: Rank, is_ready: bool) {
+        let ranks = self.lanes.entry(lane.clone()).or_default();
+        let before = ranks.first().copied();
+        match is_ready {
+            true => ranks.insert(rank),
+            false => ranks.remove(&rank),
+        };
+        let after = ranks.first().copied();
+        if before != after {
+            let class = Reverse(lane.as_ref().is_some_and(|needs| needs.is_solitary));
+            before.and_then(|rank| self.heads.remove(&(class, rank)));
+            self.heads
+                .extend(after.map(|rank| ((class, rank), lane.clone())));
+        }
+        if after.is_none() && lane.is_some() {
+            self.lanes.remove(lane);
+        }
+    }
+}
+
+impl Queue {
+    /// A limit of 0 counts as 1.
+    pub(super) fn set_limits(&mut self, limit: Option<u32>, limit_per_key: Option<u32>) {
+        [self.limit, self.limit_per_key] = [limit, limit_per_key].map(|it| Some(it?.max(1)));
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Returns the first job of each lane that may start, in order.
+    pub(super) fn heads(&self) -> impl Iterator<Item = (JobId, &Needs)> {
+        let is_open = !self.is_paused && self.limit.is_none_or(|limit| self.running < limit);
+        let heads = self.ready.heads.iter().take_while(move |_| is_open);
+        heads.map(|((_, (.., id)), lane)| (*id, lane.as_deref().unwrap_or(&NO_NEEDS)))
+    }
+
+    pub(super) fn push(&mut self, ticket: Ticket, needs: Needs) {
+        let lane = (needs != NO_NEEDS).then(|| Arc::new(needs));
+        self.lanes
+            .extend(lane.clone().map(|needs| (ticket.id, needs)));
+        self.change(&ticket.key, Some(&lane), |queue, key| {
+            let entry = (
+                key.number,
+                lane.clone(),
+                Reverse(ticket.priority),
+                ticket.id,
+            );
+            key.queued += u64::from(queue.entries.insert(entry));
+        });
+    }
+
+    pub(super) fn remove(&mut self, ticket: Ticket) {
+        let lane = self.lanes.remove(&ticket.id);
+        self.change(&ticket.key, Some(&lane), |queue, key| {
+            let entry = (
+                key.number,
+                lane.clone(),
+                Reverse(ticket.priority),
+                ticket.id,
+            );
+            key.queued -= u64::from(queue.entries.remove(&entry));
+        });
+    }
+
+    /// Counts an attempt, and sends its key to the back.
+    pub(super) fn start(&mut self, key: &Option<Text>) {
+        self.running += 1;
+        self.change(key, None, |queue, key| {
+            queue.turns += 1;
+            (key.turn, key.running) = (queue.turns, key.running + 1);
+        });
+    }
+
+    pub(super) fn finish(&mut self, key: &Option<Text>) {
+        self.running -= 1;
+        self.change(key, None, |_, key| key.running -= 1);
+    }
+
+    /// Changes a key, and ranks its jobs again: those of one lane, or all.
+    fn change(
+        &mut self,
+        name: &Option<Text>,
+        lane: Option<&Lane>,
+        change: impl FnOnce(&mut Self, &mut Key),
+    ) {
+        let mut key = self.keys.get(name).copied().unwrap_or_else(|| {
+            self.turns += 1;
+            Key {
+                number: self.turns,
+                turn: self.turns,
+                queued: 0,
+                running: 0,
+            }
+        });
+        let limit = self.limit_per_key.filter(|_| name.is_some());
+        self.rank(key, limit, lane, false);
+        change(self, &mut key);
+        self.rank(key, limit, lane, true);
+        if key.queued == 0 && key.running == 0 {
+            self.keys.remove(name);
+        } else {
+            self.keys.insert(name.clone(), key);
+        }
+    }
+
+    fn rank(&mut self, key: Key, limit: Option<u32>, only: Option<&Lane>, is_ready: bool) {
+        if key.queued == 0 || limit.is_some_and(|limit| key.running >= limit) {
+            return;
+        }
+        let lane = only.cloned().unwrap_or_default();
+        let mut from = Bound::Included((key.number, lane, Reverse(i32::MAX), JobId(0)));
+        while let Some((number, lane, priority, id)) =
+            self.entries.range((from, Bound::Unbounded)).next()
+            && *number == key.number
+            && only.is_none_or(|only| only == lane)
+        {
+            self.ready.set(lane, (*priority, key.turn, *id), is_ready);
+            if only.is_some() || self.lanes.is_empty() {
+                return;
+            }
+            from = Bound::Excluded((*number, lane.clone(), Reverse(i32::MIN), JobId(u64::MAX)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand_chacha::ChaCha8Rng;
+    use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    /// The rule as it is specified, without indexes.
+    #[derive(Default)]
+    struct Model {
+        queued: Vec<(Ticket, Needs)>,
+        running: Vec<Option<Text>>,
+        ring: Vec<Option<Text>>,
+    }
+
+    impl Model {
+        fn next(&self, suits: impl Fn(&Needs) -> bool) -> Option<JobId> {
+            let load = |key| self.running.iter().filter(|it| *it == key).count();
+            let open = self.queued.iter().filter(|(ticket, needs)| {
+                self.running.len() < 6
+                    && (ticket.key.is_none() || load(&ticket.key) < 2)
+                    && suits(needs)
+            });
+            let first = open.min_by_key(|(ticket, needs)| {
+                let turn = self.ring.iter().position(|key| *key == ticket.key);
+                (
+                    !needs.is_solitary,
+                    Reverse(ticket.priority),
+                    turn,
+                    ticket.id,
+                )
+            });
+            first.map(|(ticket, _)| ticket.id)
+        }
+
+        fn forget_idle_keys(&mut self) {
+            self.ring.retain(|key| {
+                self.running.contains(key) || self.queued.iter().any(|(it, _)| it.key == *key)
+            });
+        }
+    }
+
+    #[test]
+    fn the_order_is_priority_then_turns_then_submission_within_the_limits() {
+        let mut started = 0;
+        for seed in 0..200 {
+            let mut rng = ChaCha8Rng::seed_from_u64(seed);
+            let mut below = |limit: usize| rng.next_u32() as usize % limit;
+            let (mut queue, mut model) = (Queue::default(), Model::default());
+            queue.set_limits(Some(6), Some(2));
+            for id in (1..300).map(JobId) {
+                match below(8) {
+                    0..3 => {
+                        let ticket = Ticket {
+                            id,
+                            priority: [i32::MIN, 0, 0, 5, i32::MAX][below(5)],
+                            key: [None, Some("a"), Some("b"), Some("c")][below(4)].map(Text::new),
+                        };
+                        let needs = Needs {
+                            is_suspect: below(4) == 0,
+                            is_solitary: below(16) == 0,
+                            ..Needs::default()
+                        };
+                        if !model.ring.contains(&ticket.key) {
+                            model.ring.push(ticket.key.clone());
+                        }
+                        model.queued.push((ticket.clone(), needs.clone()));
+                        queue.push(ticket, needs);
+                    }
+                    3 if !model.queued.is_empty() => {
+                        queue.remove(model.queued.remove(below(model.queued.len())).0);
+                    }
+                    4 | 5 if !model.running.is_empty() => {
+                        queue.finish(&model.running.remove(below(model.running.len())));
+                    }
+                    _ => {
+                        let takes_suspects = below(2) == 0;
+                        let suits = |needs: &Needs| takes_suspects || !needs.is_suspect;
+                        let next = queue.heads().find(|(_, needs)| suits(needs));
+                        let next = next.map(|(id, _)| id);
+                        assert_eq!(next, model.next(suits), "seed {seed}");
+                        for (ticket, _) in model.queued.extract_if(.., |it| Some(it.0.id) == next) {
+                            model.ring.retain(|key| *key != ticket.key);
+                            model.ring.push(ticket.key.clone());
+                            model.running.push(ticket.key.clone());
+                            queue.start(&ticket.key);
+                            queue.remove(ticket);
+                            started += 1;
+                        }
+                    }
+                }
+                model.forget_idle_keys();
+                assert_eq!(queue.keys.len(), model.ring.len(), "seed {seed}");
+            }
+        }
+        assert!(started > 10_000, "{started}");
+    }
+}

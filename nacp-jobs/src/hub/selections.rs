@@ -1,0 +1,150 @@
+//! Applies an action to the jobs of a query, one bounded step at a time (specification, 16.8.5).
+
+use nacp_link::{Answer, JobAction};
+use nacp_proto::AppId;
+
+use super::Hub;
+use super::batches::is_countable;
+use super::catalog::{Job, MAX_SCANNED, Order};
+use super::plan::check_priority;
+use super::record::Field;
+use crate::failure;
+use crate::history::{JobQuery, JobStage};
+use crate::ids::JobId;
+use crate::io::Io;
+use crate::record::Verdict;
+use crate::wire::{Action, Select, Selected};
+
+/// The most jobs changed in one step.
+const MAX_APPLIED: u64 = 1000;
+
+/// Returns whether an action is meant for jobs in this stage.
+const fn selects(action: Action, stage: JobStage) -> bool {
+    match action {
+        Action::Retry => matches!(stage, JobStage::Failed | JobStage::Aborted),
+        Action::Abort => !stage.is_finished(),
+        Action::Delete => stage.is_finished(),
+        Action::Prioritize => !stage.is_finished() && !matches!(stage, JobStage::Running),
+    }
+}
+
+fn has_effect(action: Action, job: &Job) -> bool {
+    match action {
+        Action::Retry => job.record.size(Field::Argument) > 0,
+        Action::Abort => {
+            !job.record.is_aborted && job.state().verdict() != Some(Verdict::Succeeded)
+        }
+        Action::Delete => true,
+        Action::Prioritize => job.state().verdict().is_none(),
+    }
+}
+
+impl Hub {
+    pub(super) fn select_step(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        select: &Select,
+    ) -> Result<Selected, Answer> {
+        let action = select.action;
+        if select.priority.is_some() != (action == Action::Prioritize) {
+            let error = "`priority` belongs to the action `prioritize`, which needs it";
+            return Err(failure::bad_argument(&error));
+        }
+        // Deleting is how an operator makes room in a full store.
+        if action != Action::Delete || self.is_closed {
+            self.check_store()?;
+        }
+        let mut query = JobQuery::read(&select.query)?;
+        let stages = JobStage::ALL.into_iter().filter(|stage| {
+            selects(action, *stage) && (query.stages.is_empty() || query.stages.contains(stage))
+        });
+        query.stages = stages.collect();
+        let mut step = Selected::default();
+        if query.stages.is_empty() {
+            return Ok(step);
+        }
+        let all = [0, self.store.last_job() + 1];
+        let [from, to] = select.range.unwrap_or(all);
+        // An aborted attempt frees its slot for a queued job, so those go first.
+        let order = match action {
+            Action::Abort => Order::NewestFirst,
+            Action::Retry | Action::Delete | Action::Prioritize => Order::OldestFirst,
+        };
+        let range = JobId(from)..JobId(to.max(from));
+        let jobs = self
+            .catalog
+            .scan(&query, self.clock.date(io.now), range, order);
+        let jobs = jobs.map(|(id, job)| (id, job.is_some()));
+        let jobs: Vec<_> = jobs.take(MAX_SCANNED + 1).collect();
+        for (scanned, (id, is_match)) in jobs.into_iter().enumerate() {
+            let is_full = step.applied == MAX_APPLIED && !select.is_dry_run;
+            let is_done = match is_full || scanned == MAX_SCANNED {
+                false if is_match => self.select_job(io, app, id, (select, &query), &mut step),
+                false => Ok(()),
+                true => Err(None),
+            };
+            match is_done {
+                Ok(()) => continue,
+                Err(Some(refusal)) if step == Selected::default() => return Err(refusal),
+                Err(_) if order == Order::NewestFirst => step.range = Some([from, id.0 + 1]),
+                Err(_) => step.range = Some([id.0, to]),
+            }
+            break;
+        }
+        if step.applied > 0 && !select.is_dry_run {
+            let (batch, job) = (query.batch.as_deref(), query.name.as_deref());
+            tracing::info!(?action, batch, job, jobs = step.applied, by = %app, "applying an action to a selection");
+        }
+        Ok(step)
+    }
+
+    fn select_job(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        id: JobId,
+        (select, query): (&Select, &JobQuery),
+        step: &mut Selected,
+    ) -> Result<(), Option<Answer>> {
+        let Some(job) = self.catalog.get(id) else {
+            return Ok(());
+        };
+        let (record, key) = (&job.record, query.key.as_deref());
+        if !self.allows_with_key(io, app, JobAction::Watch, id, key) {
+            step.denied += u64::from(is_countable(io, app, query, job));
+            return Ok(());
+        }
+        let is_allowed = match select.action {
+            Action::Retry => self.may_retry(io, app, id, key),
+            Action::Abort | Action::Delete | Action::Prioritize => {
+                self.allows_with_key(io, app, JobAction::Control, id, key)
+            }
+        };
+        if !is_allowed {
+            step.denied += 1;
+            return Ok(());
+        }
+        let is_retired = || self.catalog.policy(&record.name).is_none();
+        if !has_effect(select.action, job) || (select.action == Action::Retry && is_retired()) {
+            step.skipped += 1;
+            return Ok(());
+        }
+        if let Some(priority) = select.priority {
+            check_priority(io, app, &record.name, priority)?;
+        }
+        match select.action {
+            _ if select.is_dry_run => {}
+            Action::Retry => {
+                let bytes = record.size(Field::Argument) as usize;
+                self.check_capacity(&record.from, &record.name, bytes)?;
+                self.revive(io, id, app, select.from_start);
+            }
+            Action::Abort => self.abort(io, id, app),
+            Action::Delete => self.expire(io, id),
+            Action::Prioritize => self.set_priority(io, id, select.priority.unwrap_or(0)),
+        }
+        step.applied += 1;
+        Ok(())
+    }
+}

@@ -1,0 +1,150 @@
+//! Submitting, changing and reading many of a hub's jobs at once (specification, 16.8).
+
+use nacp_jobs::{Upload, wire};
+use nacp_proto::{AppId, AppIdError, Text};
+use serde::Serialize;
+
+use crate::{
+    BatchInfo, IntoAppId, JobOptions, JobQuery, JobSelection, NApp, Payload, Rejection,
+    RequestError, ResultPage, SubmitReport,
+};
+
+/// Submits any number of jobs to a hub, up to 1000 or 1 MiB with each request. [`NApp::submitter`] returns it.
+///
+/// Submitting the same jobs again is safe while the hub retains them: it creates only those whose keys are unknown, and
+/// replaces no failure. Jobs that are not [flushed](Self::flush) when it is dropped are not submitted.
+///
+/// ```
+/// # async fn example(app: nacp::NApp, paths: Vec<String>) -> Result<(), nacp::RequestError> {
+/// let mut jobs = app.submitter("hub", "summarize", nacp::JobOptions::default().batch("june"));
+/// for path in &paths {
+///     jobs.push(Some(path), path).await?;
+/// }
+/// println!("{} new jobs", jobs.flush().await?.created);
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+#[must_use = "jobs are not submitted unless it is flushed"]
+pub struct Submitter {
+    app: NApp,
+    hub: Result<AppId, AppIdError>,
+    upload: Upload,
+}
+
+impl Submitter {
+    /// Sets the start of the keys that [`push`](Self::push) derives. By default it is the name of the batch and `/`, so that
+    /// another batch runs the same arguments again.
+    pub fn key_prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.upload.set_key_prefix(prefix.into());
+        self
+    }
+
+    /// Adds a job and returns its key, after a [`flush`](Self::flush) if a request is full.
+    ///
+    /// Without a key, it derives one from the argument and the number of equal arguments before it. So each push is a job,
+    /// and the same arguments in any order are the same jobs. That takes up to 27 bytes for each of at most 2²⁴ arguments.
+    ///
+    /// # Errors
+    ///
+    /// Those of `flush`, and those of an invalid key or argument. The job has then not been added, nor if the future is dropped.
+    pub async fn push(
+        &mut self,
+        key: Option<&str>,
+        argument: &(impl Serialize + ?Sized),
+    ) -> Result<Text, RequestError> {
+        self.push_raw(key, self.app.encode(argument)?).await
+    }
+
+    /// As [`push`](Self::push), with an encoded argument.
+    pub async fn push_raw(
+        &mut self,
+        key: Option<&str>,
+        argument: Payload,
+    ) -> Result<Text, RequestError> {
+        if self.upload.is_full(&argument) {
+            self.flush().await?;
+        }
+        Ok(self.upload.push(key, argument).map_err(Rejection::of)?)
+    }
+
+    /// Waits until the hub has stored every job pushed so far. Check the report for [conflicts](SubmitReport::conflicts).
+    ///
+    /// # Errors
+    ///
+    /// A refusal concerns the job at the position [`SubmitReport::total`]. After any error, call it again to continue.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. Jobs whose response is lost, here or through an error, later count as existing.
+    pub async fn flush(&mut self) -> Result<&SubmitReport, RequestError> {
+        while let Some(request) = self.upload.next_request() {
+            let response = self
+                .app
+                .call_hub_raw(self.hub.clone()?, wire::ADD, request)
+                .await?;
+            self.upload
+                .handle_response(&response)
+                .map_err(Rejection::of)?;
+        }
+        Ok(self.report())
+    }
+
+    /// Returns what the hub has confirmed so far.
+    pub const fn report(&self) -> &SubmitReport {
+        self.upload.report()
+    }
+}
+
+/// Batches at a [hub](crate::Builder::hub), with the errors and cancel safety of [`job_history`](Self::job_history). A hub up to
+/// 0.2.1 fails each with [`RequestError::Refused`].
+impl NApp {
+    /// Returns a [`Submitter`] for many jobs of one name with the same options.
+    #[doc(alias("enqueue_all", "map"))]
+    pub fn submitter(&self, hub: impl IntoAppId, name: &str, options: JobOptions) -> Submitter {
+        Submitter {
+            app: self.clone(),
+            hub: hub.into_app_id(),
+            upload: Upload::new(name, options),
+        }
+    }
+
+    /// Counts the retained jobs of one batch, or of the newest 1000, for each job name. The list has the names that this app may
+    /// control or watch and, for a named batch, those that it may run.
+    pub async fn batches(
+        &self,
+        hub: impl IntoAppId,
+        batch: Option<&str>,
+    ) -> Result<Vec<BatchInfo>, RequestError> {
+        self.call_hub(hub, wire::BATCHES, wire::batches(batch))
+            .await
+    }
+
+    /// Returns one page of jobs with their arguments and outcomes, oldest first. An app may wait for 8 pages at a time.
+    pub async fn job_results(
+        &self,
+        hub: impl IntoAppId,
+        query: &JobQuery,
+    ) -> Result<ResultPage, RequestError> {
+        self.call_hub(hub, wire::RESULTS, Payload::new(query)?)
+            .await
+    }
+
+    /// Applies a selection step by step, and returns when all its changes are stored. Each job needs the permissions that the
+    /// action needs for a single job.
+    ///
+    /// After an error or a cancellation, the selection counts the steps that were confirmed, and one more may have been applied.
+    /// Call this again to continue.
+    #[doc(alias("retry_all", "abort_all", "delete_jobs", "set_priority"))]
+    pub async fn apply_selection(
+        &self,
+        hub: impl IntoAppId,
+        selection: &mut JobSelection,
+    ) -> Result<(), RequestError> {
+        let hub = hub.into_app_id()?;
+        while let Some(request) = selection.next_request() {
+            selection.handle_response(&self.call_hub_raw(&hub, wire::SELECT, request).await?)?;
+        }
+        Ok(())
+    }
+}
