@@ -118,6 +118,7 @@ pub enum StartError {
 /// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
 /// | `schema` | JSON Schemas for handler arguments and results |
+/// | `cron` | cron expressions and time zones for a hub's [schedules](crate::Recurrence) |
 /// | `metrics` | reporting through the `metrics` crate |
 #[must_use = "a builder does nothing until `start` is called"]
 pub struct Builder {

@@ -63,6 +63,10 @@ impl Database {
         move || *entries.lock().unwrap() = copy
     }
 
+    pub(crate) fn remove(&self, key: &[u8]) {
+        self.entries.lock().unwrap().remove(key).unwrap();
+    }
+
     pub(crate) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.entries.lock().unwrap().get(key).cloned()
     }

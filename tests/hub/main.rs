@@ -16,6 +16,7 @@ mod network;
 mod wire;
 
 mod answers;
+mod batches;
 mod blame;
 mod callers;
 #[cfg(target_os = "linux")]
@@ -33,4 +34,6 @@ mod outages;
 mod oversized;
 mod retention;
 mod retries;
+mod schedules;
+mod scheduling;
 mod transfers;

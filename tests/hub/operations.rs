@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use nacp::{NApp, StartError};
+use nacp::{JobStage, NApp, Signal, StartError};
 
 use crate::cluster::{Cluster, Outcome, join, pass, submit, waits, within};
 use crate::database::Mode;
@@ -10,6 +10,8 @@ use crate::database::Mode;
 in_each_topology! {
     a_hub_stops_when_its_store_has_lost_a_result,
     a_hub_stops_when_its_store_has_lost_an_argument,
+    a_value_that_is_missing_at_the_start_fails_no_job,
+    a_restored_backup_loses_only_the_later_writes,
     a_store_refuses_a_hub_with_another_name_unless_it_is_renamed,
     an_idle_hub_shows_that_its_store_is_down,
     few_submissions_rewrite_the_metadata,
@@ -41,6 +43,56 @@ async fn a_hub_stops_when_its_store_has_lost_an_argument(cluster: &mut Cluster) 
     cluster.worker("a").await;
     within(1, cluster.app("hub").fenced()).await;
     waits(5, job.response::<String>()).await;
+    Ok(())
+}
+
+async fn a_value_that_is_missing_at_the_start_fails_no_job(cluster: &mut Cluster) -> Outcome {
+    let (caller, _job, attempt) = cluster.running().await;
+    attempt.succeed("done");
+    assert_eq!(join(&caller, "k").await?, "done");
+    cluster.crash("a").await;
+    let mut job = submit(&caller, "second").await;
+    cluster.crash("hub").await;
+    let restore = cluster.database.back_up();
+    // The result of the first job, and the argument of the second.
+    cluster.database.remove(b"HV\0\0\0\0\0\0\0\x01\x03");
+    cluster.database.remove(b"HV\0\0\0\0\0\0\0\x02\x00");
+    let hub = cluster.hub().await;
+    cluster.worker("b").await;
+    cluster.no_attempt(60).await;
+    assert_fails!(join(&caller, "k").await, Expired);
+    let record = cluster.record("second").await;
+    let error = "the hub's stored Argument entry is missing or damaged";
+    assert_eq!(
+        (record.stage, record.attempts[0].error.as_deref()),
+        (JobStage::Paused, Some(error))
+    );
+    restore();
+    hub.steer("hub", &record.id, Signal::Resume).await?;
+    cluster.attempt(1).await.succeed("whole");
+    assert_eq!(within(1, job.response::<String>()).await?, "whole");
+    Ok(())
+}
+
+async fn a_restored_backup_loses_only_the_later_writes(cluster: &mut Cluster) -> Outcome {
+    let (caller, mut job, attempt) = cluster.running().await;
+    let restore = cluster.database.back_up();
+    cluster.worker("b").await;
+    let mut later = submit(&caller, "later").await;
+    let lost = cluster.attempt(1).await;
+    lost.checkpoint(&7).await?;
+    cluster.crash("hub").await;
+    restore();
+    cluster.hub().await;
+    assert_fails!(within(10, later.response::<String>()).await, Expired);
+    lost.stop().await;
+    let mut new = submit(&caller, "new").await;
+    let fresh = cluster.attempt(5).await;
+    assert_eq!(fresh.origin(), (1, None));
+    fresh.succeed("new");
+    attempt.succeed("kept");
+    assert_eq!(within(5, new.response::<String>()).await?, "new");
+    assert_eq!(within(5, job.response::<String>()).await?, "kept");
     Ok(())
 }
 

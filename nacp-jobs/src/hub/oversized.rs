@@ -34,6 +34,8 @@ impl Hub {
             }
             tracing::warn!(job = %record.name, key = record.key.as_str(), value = ?field, "discarding a value of an aborted job, which cannot be stored");
             if field == Field::Result {
+                // The job has done its work, and its checkpoint is gone, so it must not be retried.
+                self.store.set(id, record, Field::Argument, None);
                 return self.finish(io, id, Verdict::Aborted, failure::aborted());
             }
             // A retry starts from the beginning.

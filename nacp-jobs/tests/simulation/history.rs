@@ -110,6 +110,8 @@ pub(crate) enum Fact {
     Stored(Key, Record),
     /// A commit has changed or deleted the hub's job with this number.
     HubStored(u64, Option<Box<crate::hub::Stored>>),
+    /// Follows the changed jobs of each commit, if the hub has plans.
+    HubCommitted(Box<crate::hub::State>),
     Attempt {
         run: usize,
         job: u64,

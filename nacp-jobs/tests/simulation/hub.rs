@@ -5,7 +5,9 @@ mod format;
 mod generate;
 mod hardships;
 mod oracle;
+mod plans;
 mod rewinds;
+mod scheduling;
 
 use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage};
 use nacp_proto::{Headers, Payload};
@@ -16,6 +18,7 @@ use crate::history::{Entry, Fact, run_of};
 use crate::scenario::{Action, Faults, Scenario};
 use crate::stored::Entries;
 pub(crate) use generate::scenario;
+pub(crate) use scheduling::State;
 
 pub(crate) fn check(scenario: &Scenario, history: &[Entry]) {
     if scenario.faults == Faults::Rewind {
@@ -23,6 +26,7 @@ pub(crate) fn check(scenario: &Scenario, history: &[Entry]) {
     }
     oracle::check(scenario, history);
     fairness::check(scenario, history);
+    scheduling::check(scenario, history);
 }
 
 /// A job as it is in the hub's store.
@@ -44,6 +48,8 @@ pub(crate) struct Stored {
     #[serde(default)]
     shared_losses: u32,
     chunks: Option<(u8, u32)>,
+    #[serde(default)]
+    plan: scheduling::Plan,
     /// The call that created it, until it has succeeded.
     #[serde(skip)]
     pub(crate) call: Option<usize>,
@@ -140,6 +146,18 @@ fn every_seed_keeps_the_invariants_of_a_hub() {
                 matches!(fact, Fact::Steered(_, JobStage::Succeeded))
             }),
             ("input", |fact| matches!(fact, Fact::Input { .. })),
+            (
+                "a start time",
+                |fact| matches!(fact, Fact::HubStored(_, Some(job)) if job.plan.start_at.is_some() && job.current().is_some()),
+            ),
+            (
+                "a paused queue",
+                |fact| matches!(fact, Fact::HubCommitted(state) if !state.paused.is_empty()),
+            ),
+            (
+                "a skipped tick",
+                |fact| matches!(fact, Fact::HubCommitted(state) if state.cursor.is_some_and(|it| it.skipped > 0)),
+            ),
             ("a fenced write", |fact| *fact == Fact::Fenced),
         ],
     );

@@ -1,6 +1,6 @@
 //! The input of a simulation: a cluster, its workload and its faults. Times are milliseconds.
 
-use nacp_jobs::{Config, HubConfig, Placement};
+use nacp_jobs::{BulkAction, Config, HubConfig, Placement};
 
 /// An app id. Its prefix gives the role.
 pub(crate) type Host = &'static str;
@@ -15,6 +15,8 @@ pub(crate) const GATEWAYS: [Host; 2] = ["gateway/a", "gateway/b"];
 /// Both have the app id and the store of the first.
 pub(crate) const HUBS: [Host; 2] = ["hub", "standby"];
 pub(crate) const JOBS: [&str; 2] = ["render", "encode"];
+/// The job of a hub's schedule. No worker offers it, so it lasts until an operator aborts it.
+pub(crate) const TICK: &str = "tick";
 pub(crate) const ABILITY: &str = "add";
 pub(crate) const KEYS: [Key; 8] = ["k0", "k1", "k2", "k3", "k4", "k5", "k6", "k7"];
 /// The key of the record that [`Action::Damage`] adds.
@@ -96,6 +98,12 @@ impl Cluster {
         }
     }
 
+    /// Returns whether the hub has options, limits and a schedule to deal with.
+    pub(crate) fn has_plans(&self) -> bool {
+        let mut jobs = self.hub.iter().flat_map(|hub| &hub.config.jobs);
+        jobs.any(|job| job.name == TICK)
+    }
+
     pub(crate) fn retention(&self) -> u64 {
         self.config.keep_results.as_millis() as u64
     }
@@ -150,6 +158,17 @@ pub(crate) struct Call {
     pub(crate) max_away: Option<u64>,
     /// How long it takes to consume a part.
     pub(crate) read_time: u64,
+    pub(crate) options: Options,
+}
+
+/// How a hub is to schedule a job. A start time replaces a delay.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Options {
+    pub(crate) priority: i32,
+    pub(crate) delay: Option<u64>,
+    pub(crate) start_at: Option<u64>,
+    pub(crate) key: Option<&'static str>,
+    pub(crate) batch: Option<&'static str>,
 }
 
 /// What a caller does with a call.
@@ -219,6 +238,15 @@ pub(crate) enum Action {
     Steer {
         nth: usize,
     },
+    /// As the hub's operator, applies an action to the jobs of a name.
+    Select {
+        name: &'static str,
+        action: BulkAction,
+    },
+    /// Changes the priority of a batch.
+    Prioritize(i32),
+    /// Lasts until the other actions have ended.
+    PauseQueue(&'static str),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

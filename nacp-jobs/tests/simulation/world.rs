@@ -6,6 +6,7 @@ mod faults;
 mod handler;
 mod hub;
 mod network;
+mod operator;
 mod process;
 mod settle;
 
@@ -19,6 +20,9 @@ use crate::stored::Entries;
 use disk::Disk;
 use network::Network;
 use process::{Input, Process};
+
+/// The wall clock at the start, in seconds since 1970.
+const EPOCH: u64 = 1_800_000_000;
 
 /// No scenario needs nearly so many events and effects.
 const MAX_STEPS: u32 = 200_000;
@@ -181,9 +185,8 @@ impl Env {
     }
 
     fn wall_clock(&self, host: Host) -> Duration {
-        Duration::from_secs(
-            1_800_000_000_u64.saturating_add_signed(self.machines[host].clock_offset),
-        ) + Duration::from_millis(self.at)
+        Duration::from_secs(EPOCH.saturating_add_signed(self.machines[host].clock_offset))
+            + Duration::from_millis(self.at)
     }
 
     fn machine(&mut self, host: Host) -> &mut Machine {

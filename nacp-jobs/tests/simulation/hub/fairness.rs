@@ -10,7 +10,7 @@ use super::hardships::{STALL, own_time};
 use crate::history::{End, Entry, Fact};
 use crate::oracle::require;
 use crate::scenario::{
-    Action, Command, Faults, HUBS, HubSetup, KEYS, Quirk, Scenario, WATCHER, Work,
+    Action, Command, Faults, HUBS, HubSetup, KEYS, Quirk, Scenario, TICK, WATCHER, Work,
 };
 
 /// The wall clock of a machine at the start, in milliseconds.
@@ -147,7 +147,8 @@ impl<'a> Oracle<'a> {
     fn check_commit(&mut self, entry: &'a Entry, id: u64, job: &'a Stored) {
         let before = self.jobs.insert(id, job);
         self.creators.extend(job.call.map(|call| (id, call)));
-        if !job.stage.is_finished() {
+        // The hub's own jobs have a share of their own.
+        if !job.stage.is_finished() || job.name == TICK {
             self.outcomes.remove(&id);
         } else if before.is_none_or(|before| before.stage != job.stage) {
             self.outcomes.insert(id, entry);

@@ -86,6 +86,9 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
         outlast_lease(&mut scenario, rng, lease);
     }
     super::hardships::add(&mut scenario, rng);
+    if seed % 3 == 2 {
+        super::plans::add(&mut scenario, rng);
+    }
     scenario.actions.sort_by_key(|(at, ..)| *at);
     scenario
 }

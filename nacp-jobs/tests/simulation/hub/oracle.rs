@@ -203,8 +203,10 @@ impl<'a> Oracle<'a> {
                 other.name == job.name && !self.paused.contains(id) && !self.ended.contains(id)
             });
             require(
-                !older
-                    .any(|(_, other)| other.stage == JobStage::Queued && other.attempts.is_empty()),
+                scenario.cluster.has_plans()
+                    || !older.any(|(_, other)| {
+                        other.stage == JobStage::Queued && other.attempts.is_empty()
+                    }),
                 "16.6.5 a job overtakes an older one",
                 entry,
             );

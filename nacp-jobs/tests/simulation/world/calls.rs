@@ -1,15 +1,15 @@
 //! The user code of a caller.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use nacp_jobs::{CallId, Effect, Outcome, Submission, wire};
+use nacp_jobs::{CallId, Effect, JobOptions, Outcome, Submission, wire};
 use nacp_link::Request;
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal};
 
-use super::Env;
 use super::process::{Input, Process, Waiter};
+use super::{EPOCH, Env};
 use crate::history::{Fact, Reply};
-use crate::scenario::{ABILITY, Action, Command, Quirk, Scenario};
+use crate::scenario::{ABILITY, Action, Command, Options, Quirk, Scenario};
 
 /// Returns the call that a request belongs to.
 pub(super) fn call_of(headers: &Headers) -> usize {
@@ -60,7 +60,32 @@ fn submission(scenario: &Scenario, index: usize) -> Submission {
     submission.resumes = call.resumes;
     submission.skips_repeats = call.skips_repeats;
     submission.max_away = call.max_away.map(Duration::from_millis);
+    submission.options = job_options(call.options);
     submission
+}
+
+fn job_options(wanted: Options) -> Option<Box<JobOptions>> {
+    let mut options = JobOptions::default();
+    if wanted.priority != 0 {
+        options = options.priority(wanted.priority);
+    }
+    let start = |at| UNIX_EPOCH + Duration::from_millis(EPOCH * 1000 + at);
+    let options = wanted
+        .delay
+        .map(Duration::from_millis)
+        .into_iter()
+        .fold(options, JobOptions::delay);
+    let options = wanted
+        .start_at
+        .map(start)
+        .into_iter()
+        .fold(options, JobOptions::start_at);
+    let options = wanted
+        .key
+        .into_iter()
+        .fold(options, JobOptions::concurrency_key);
+    let options = wanted.batch.into_iter().fold(options, JobOptions::batch);
+    (options != JobOptions::default()).then(|| Box::new(options))
 }
 
 impl Process {

@@ -20,6 +20,9 @@ impl World {
             Action::Damage => self.act(host, Action::Crash { time: 100 }),
             Action::Rewind { commits } => self.rewind(commits),
             Action::Steer { nth } => self.steer(nth),
+            Action::Select { name, action } => self.select(name, action),
+            Action::Prioritize(priority) => self.prioritize(priority),
+            Action::PauseQueue(name) => self.set_paused(name, true),
             Action::Crash { time } => {
                 self.with(host, |process, _| process.exit = Some((time, None)))
             }

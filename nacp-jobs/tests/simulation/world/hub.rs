@@ -10,7 +10,7 @@ use nacp_proto::Signal;
 use super::process::{Input, Process, Waiter};
 use super::{Env, Event, World};
 use crate::history::Fact;
-use crate::hub::{Stored, job_of};
+use crate::hub::{State, Stored, job_of};
 use crate::scenario::{Action, Command, HUBS, Host};
 
 /// How often a standby checks whether the active hub is running.
@@ -61,6 +61,9 @@ impl World {
 
     /// Resumes paused jobs, and aborts those whose parts have no reader left.
     pub(super) fn attend_hub(&mut self) {
+        if self.env.scenario.cluster.has_plans() {
+            self.end_scheduling();
+        }
         let (hub, entries) = (
             self.env.active_hub,
             &self.env.machines[HUBS[0]].disk.entries,
@@ -203,6 +206,10 @@ impl Env {
         {
             let stored = Stored::read(&self.machines[HUBS[0]].disk.entries, job);
             self.record(self.active_hub, Fact::HubStored(job, stored.map(Box::new)));
+        }
+        if self.scenario.cluster.has_plans() {
+            let state = State::read(&self.machines[HUBS[0]].disk.entries);
+            self.record(self.active_hub, Fact::HubCommitted(Box::new(state)));
         }
     }
 }

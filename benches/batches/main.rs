@@ -1,0 +1,29 @@
+//! A million jobs through `nacp-cli`: how fast `submit` and `results` are, and what a deep queue with priorities and
+//! concurrency keys costs. Linux only.
+//!
+//! `cargo bench -p nacp-cli --bench batches -- [ROUNDS]` prints one line for each round of each part.
+#![expect(clippy::print_stdout, reason = "it prints its figures")]
+
+mod commands;
+mod depth;
+mod hub;
+
+type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+#[tokio::main]
+async fn main() -> Outcome {
+    let arguments: Vec<_> = std::env::args().collect();
+    let (jobs, rounds) = match arguments.iter().any(|it| it == "--test") {
+        true => (2000, 1),
+        false => (1_000_000, 3),
+    };
+    let rounds = arguments
+        .iter()
+        .find_map(|it| it.parse().ok())
+        .unwrap_or(rounds);
+    for _ in 0..rounds {
+        commands::run(jobs).await?;
+        depth::run(jobs).await?;
+    }
+    Ok(())
+}
