@@ -12,6 +12,7 @@ mod cursor;
 pub(crate) mod duration;
 mod from_json;
 pub(crate) mod input;
+pub(crate) mod label;
 pub(crate) mod share;
 pub(crate) mod size;
 mod syntax;

@@ -3,6 +3,7 @@
 pub(crate) mod control;
 pub(crate) mod history;
 pub(crate) mod lookup;
+pub(crate) mod options;
 pub(crate) mod record;
 
 use std::time::Duration;
