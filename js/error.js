@@ -37,6 +37,13 @@ export const TIMED_OUT = Object.freeze({ error: "the attempt exceeded its timeou
 /** The response of a worker that is shutting down. The caller tries another worker. */
 export const DRAINING = Object.freeze({ isOk: false, whyNotOk: "processor-rejected", payload: { error: "the worker is draining", isUnavailable: true } });
 
+/** The response to a job with scheduling options, and the error for a peer that does not know such a request. */
+export const UNSUPPORTED = Object.freeze({
+  isOk: false,
+  whyNotOk: "processor-rejected",
+  payload: Object.freeze({ error: "the app does not support scheduling or batches: it is not a hub, or is an earlier release", kind: "unsupported" }),
+});
+
 /** The response for a handler that has failed. */
 export function failure(payload) {
   return { isOk: false, whyNotOk: "processor-failed", payload };

@@ -3,7 +3,7 @@
 import { ABANDON } from "./abandon.js";
 import { Attempts } from "./attempts.js";
 import { digest } from "./digest.js";
-import { ABORTED, DRAINING, EXPIRED, failure } from "./error.js";
+import { ABORTED, DRAINING, EXPIRED, UNSUPPORTED, failure } from "./error.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "./limits.js";
 import { Listing } from "./listing.js";
@@ -106,6 +106,7 @@ export class Handlers {
   /** Runs the handler of a request, or says that there is none. */
   serve(link, request) {
     const { id, kind, target, key } = request;
+    if (target === "NApp.submit") return link.respond(id, { ...UNSUPPORTED, kind });
     if (kind === "event" && key) return this.#serveKeyed(link, request);
     if (target === "NApp.health") return link.respond(id, { kind, payload: this.#health });
     if (target === "NApp.locate") return this.#locate(link, request);

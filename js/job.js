@@ -4,6 +4,7 @@ import { call } from "./callback.js";
 import { Encoded } from "./cbor.js";
 import { ABORTED, EXPIRED, RequestError } from "./error.js";
 import { PartCounter } from "./parts.js";
+import { explainRefusal, unsupported } from "./scheduling.js";
 import { MAY_COME_BACK, Signals } from "./signals.js";
 import { Stream } from "./stream.js";
 import { Submission, derivedKey } from "./submission.js";
@@ -46,6 +47,8 @@ export class Job extends Stream {
 
   /** Whether the latest response has `isJoined`, and so is the job's outcome and no refusal. */
   #hasOutcome = false;
+  /** Whether a hub has confirmed the latest request, which it therefore knows. */
+  #isConfirmed = false;
   #probeInterval = Infinity;
 
   name;
@@ -118,14 +121,15 @@ export class Job extends Stream {
 
   /** Sends one request for the job, and resolves with its result. */
   async #submit(name, argument, until, isResubmission) {
-    const { key, headers } = this.#options;
+    const { key, headers, scheduling } = this.#options;
     const worker = this.#link.peer;
     const mode = this.#submission.mode(worker);
     // A foreign worker has no keys: its run ended with the session, and any request would start another.
     if (mode === "abort" && worker.wire === 0) throw new RequestError("processor-failed", ABORTED);
+    if (scheduling && this.#link.isForeign) throw unsupported();
     if (mode === "abort") this.#submission.id ??= this.id;
-    const { target, payload } = name === "NApp.join" ? { target: name, payload: argument } : this.#submission.request(worker, name, argument);
-    this.#hasOutcome = false;
+    const { target, payload } = name === "NApp.join" ? { target: name, payload: argument } : this.#submission.request(worker, name, argument, scheduling);
+    this.#hasOutcome = this.#isConfirmed = false;
     const response = this.#link.ask("event", target, payload, { key, headers, timeout: until - performance.now(), job: this });
     // A worker acknowledges signals even for a request that it refuses, so they wait until it has accepted a resubmission.
     if (!this.lost && (!isResubmission || worker.wire < 2)) this.#signals.attach(this.#link, this.id);
@@ -137,7 +141,7 @@ export class Job extends Stream {
     } catch (error) {
       const isUnknown = !this.#hasOutcome && error.kind === (target === "NApp.join" ? "not-found" : "expired");
       if (isUnknown && mode === "abort") throw new RequestError("processor-failed", ABORTED);
-      if (!isUnknown || mode !== "join") throw error;
+      if (!isUnknown || mode !== "join") throw scheduling && !this.#hasOutcome && !this.#isConfirmed ? explainRefusal(error) : error;
       // The link may have replayed the request to a worker that restarted without a store.
       throw this.#submission.mode(this.#link.peer) === "join" ? new RequestError("processor-failed", EXPIRED) : new RequestError("session-lost");
     }
@@ -278,6 +282,7 @@ export class Job extends Stream {
       this.#submission.accepted(this.#link.peer, state.isStored === true);
       this.#signals.attach(this.#link, this.id);
     }
+    if (state.isStored) this.#isConfirmed = true;
     if (state.isAborted) this.#confirmAbort();
     // What was accepted once is so for good.
     this.state = { ...state, isAccepted: this.state.isAccepted || state.isAccepted !== false };

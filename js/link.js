@@ -1,8 +1,10 @@
 // What this app remembers of another one: what is on its way there, and who waits for what (specification, sections 4 to 8).
 
 import { ABANDON, Notices, onAbort, parseNotice } from "./abandon.js";
+import { DecodeBudget } from "./budget.js";
 import { call } from "./callback.js";
 import { RequestError } from "./error.js";
+import { checkExtendedFields } from "./fields.js";
 import { FrameError, frames } from "./frames.js";
 import { RECEIPT, unqueuedId } from "./ids.js";
 import { Job, MAX_TIMER } from "./job.js";
@@ -10,6 +12,7 @@ import { PROTOCOL } from "./limits.js";
 import { Listeners } from "./listeners.js";
 import { Outbox } from "./outbox.js";
 import { Queries } from "./queries.js";
+import { SCHEDULING, parseScheduling } from "./scheduling.js";
 import { FULL, flowOf } from "./sockets.js";
 import { Subscription, matches, triggersItself } from "./stream.js";
 import { backgroundTimer } from "./timer.js";
@@ -98,8 +101,10 @@ export class Link extends Queries {
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
-  run(name, argument = {}, { key, timeout, headers, skipRepeats } = {}) {
-    return new Job(this, name, argument, { key, timeout, headers, skipRepeats });
+  run(name, argument = {}, options = {}) {
+    checkExtendedFields("option", options, ["key", "timeout", "headers", "skipRepeats"], SCHEDULING);
+    const { key, timeout, headers, skipRepeats } = options;
+    return new Job(this, name, argument, { key, timeout, headers, skipRepeats, scheduling: parseScheduling(options) });
   }
 
   /** Joins a job with a key, or gets its result; starts none. */
@@ -160,6 +165,16 @@ export class Link extends Queries {
 
   get isNative() {
     return this.#theirs.link !== undefined;
+  }
+
+  /** A dropped link knows nothing about its peer, so it is neither native nor foreign. */
+  get isForeign() {
+    return this.state !== "dropped" && !this.isNative;
+  }
+
+  /** Decodes a value that the peer has sent inside a byte string. */
+  decode(bytes) {
+    return this.#napp.decode(bytes, new DecodeBudget(this.#napp.limits.memoryMax));
   }
 
   /** The connection, or the `Relay` through a gateway, while the link is online. */

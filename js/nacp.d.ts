@@ -87,7 +87,7 @@ type CallOf<Spec, O> = "argument" extends keyof Spec ? [argument: Spec["argument
 /**
  * A link whose names, arguments and results are checked at compile time. `Api` has the form
  * `{ abilities: { NAME: { argument, result } }, jobs: { NAME: { argument, result, progress, checkpoint } } }`, where every property may
- * be omitted. Nothing is checked at run time.
+ * be omitted. Nothing is checked at run time. `add` and `results` take their types as type arguments instead.
  */
 export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "join" | "enqueue" | "status" | "online"> {
   request<N extends keyof Abilities<Api>>(name: N, ...call: CallOf<Abilities<Api>[N], CallOptions>): Promise<Field<Abilities<Api>[N], "result">>;
@@ -200,13 +200,84 @@ export interface CallOptions extends RequestOptions {
   signal?: AbortSignal;
 }
 
-export interface RunOptions extends RequestOptions, JoinOptions {
+/**
+ * When a hub starts a job. A job keeps the options of the call that created it; a later call only adds it to its `batch`.
+ *
+ * Any other peer, and an earlier hub, fails the call with the kind `unsupported`. An invalid value throws before anything is sent, and
+ * so does an unknown option next to one of these.
+ */
+export interface SchedulingOptions {
+  /** A signed 32-bit integer, 0 by default. Higher starts first. A priority above this app's cap at the hub is `forbidden`. */
+  priority?: number;
+  /** The least time from the hub's receipt of the job to its start. */
+  delay?: number;
+  /** The earliest start, by the hub's clock: a `Date`, or a time as from `Date.now()`. It cannot be combined with `delay`. */
+  startAt?: Date | number;
+  /**
+   * 1 to 256 bytes. Keys take turns, and the hub may limit the attempts of each. A limit of 1 is not a mutex, because a lost attempt
+   * can overlap its successor.
+   */
+  concurrencyKey?: string;
+  /** A name of 1 to 128 bytes, by which jobs are counted and selected together. */
+  batch?: string;
+}
+
+export interface RunOptions extends RequestOptions, JoinOptions, SchedulingOptions {
   /** An idempotency key of at most 256 bytes. */
   key?: string;
 }
 
-export interface EnqueueOptions extends RequestOptions {
+export interface EnqueueOptions extends RequestOptions, SchedulingOptions {
   key: string;
+}
+
+/** Both options apply to each request of a call that makes several. What the hub has already received still takes effect. */
+export type HubOptions = Omit<CallOptions, "headers">;
+
+/** A job for `Link.add`. */
+export interface BatchJob<A = unknown> {
+  /** An idempotency key of 1 to 256 bytes. */
+  key: string;
+  /** `{}` by default. */
+  argument?: A;
+}
+
+export interface AddOptions extends CallOptions, SchedulingOptions {
+  /** Called with the totals after each commit, which shows how far a call got before it failed. */
+  onprogress?: (counts: AddCounts) => void;
+}
+
+export interface AddCounts {
+  created: number;
+  /** Jobs that the hub already had, in any stage. */
+  existing: number;
+  /** The keys that were in use with another argument. Those jobs were not submitted. */
+  conflicts: string[];
+}
+
+/**
+ * `retry` applies to failed and aborted jobs, `abort` to unfinished ones, `delete` to finished ones, whose keys can then run again, and
+ * `prioritize` to queued, delayed and paused ones.
+ */
+export type SelectAction = "retry" | "abort" | "delete" | "prioritize";
+
+export interface SelectOptions extends HubOptions {
+  /** Counts the jobs without changing them. */
+  dryRun?: boolean;
+  /** For `prioritize`, which requires it. */
+  priority?: number;
+  /** For `retry`: ignores the checkpoints. */
+  fromStart?: boolean;
+  /** Called with the totals after each step, which shows how far a call got before it failed. */
+  onprogress?: (counts: SelectCounts) => void;
+}
+
+export interface SelectCounts {
+  applied: number;
+  /** Jobs that are already aborted, are about to succeed, or cannot be retried because their argument or their name is gone. */
+  skipped: number;
+  /** Jobs that this app may see, but not change. */
+  denied: number;
 }
 
 /** The contents of PEM files, such as those from `nacp-cli keys`. */
@@ -340,8 +411,25 @@ export class Link {
    * with `undefined` if the job is unfinished, or the peer is an older release. Knowing the key suffices as permission at a hub.
    */
   controlJob(job: JobSelector, action: "pause" | "resume" | "abort", options?: Timeout): Promise<JobStage | undefined>;
-  /** Hub only. Submits a job, and resolves once it is committed. Unlike `run`, it leaves no request open and is not resubmitted. */
+  /**
+   * Hub only. Submits a job, and resolves once it is committed. Unlike `run`, it leaves no request open and is not resubmitted. With a
+   * scheduling option it acts as `add`, and so does not start a failed or aborted job again.
+   */
   enqueue(name: string, argument: unknown, options: EnqueueOptions): Promise<JobRecord>;
+  /**
+   * Hub only. Submits many jobs, and resolves once all are committed. It reads `jobs` one request at a time: up to 1000 jobs or about
+   * 1 MiB. No job is duplicated or replaced, so after a failure, which leaves the earlier jobs submitted, repeat the whole call.
+   */
+  add<A = unknown>(name: string, jobs: Iterable<BatchJob<A>> | AsyncIterable<BatchJob<A>>, options?: AddOptions): Promise<AddCounts>;
+  /** Hub only. Iterates over jobs with their arguments and outcomes, oldest first, fetching pages on demand. It does not wait for a job. */
+  results<R = any, A = any>(query?: JobQuery, options?: HubOptions): JobResults<R, A>;
+  /**
+   * Hub only. Applies an action to the matching jobs, in committed steps of up to 1000. Jobs submitted after the first step are left out.
+   * `{}` matches every job, so a field that is unknown, `undefined` or empty rejects with a `TypeError`.
+   */
+  select(filter: JobFilter, action: SelectAction, options?: SelectOptions): Promise<SelectCounts>;
+  /** Hub only. Counts the retained jobs for each batch and job name, at most for the 1000 newest. An app that may only run jobs must name its batch. */
+  batches(query?: { batch?: string }, options?: HubOptions): Promise<BatchInfo[]>;
   /** Hub only. Iterates over unfinished and finished jobs, newest first, fetching pages on demand. */
   history(query?: JobQuery, options?: Timeout): AsyncIterable<JobRecord>;
   /** Hub only. Reads a job's log from a byte offset. To follow it, poll with the previous `end`. */
@@ -350,6 +438,9 @@ export class Link {
   retry(job: JobSelector, options?: Timeout & { fromStart?: boolean }): Promise<JobRecord>;
   /** Hub only. Returns the job counts and the workers for each job name. */
   queues(options?: Timeout): Promise<QueueInfo[]>;
+  /** Hub only. Starts no more jobs of this name, and resolves once that is committed. Running jobs continue, and new ones are accepted. */
+  pauseQueue(name: string, options?: HubOptions): Promise<void>;
+  resumeQueue(name: string, options?: HubOptions): Promise<void>;
   /** Gateway only. Lists the apps that are online. */
   members(options?: Timeout): Promise<Member[]>;
   /**
@@ -398,7 +489,7 @@ export interface JobInfo {
   quarantined?: string;
 }
 
-/** A `delayed` job is waiting for a retry. */
+/** A `delayed` job is waiting for a retry or for its start time, until `retryAt`. */
 export type JobStage = "queued" | "delayed" | "paused" | "running" | "succeeded" | "failed" | "aborted";
 
 /** A job at a hub. Times named `…At` are comparable with `Date.now()`. */
@@ -417,6 +508,12 @@ export interface JobRecord<P = any> {
   /** The apps that last aborted and retried the job. */
   abortedBy?: string;
   retriedBy?: string;
+  /** Absent if it is 0. */
+  priority?: number;
+  startAt?: number;
+  concurrencyKey?: string;
+  /** The last 16 batches that the job was submitted to. */
+  batches?: string[];
   /** Only from `enqueue`: whether that call started the job. Older hubs omit it. */
   isCreated?: boolean;
   /** The last ten attempts. */
@@ -437,14 +534,41 @@ export interface AttemptInfo {
   error?: string;
 }
 
-/** A job must match every filter that is set. */
-export interface JobQuery {
+/** A job must match every field that is set. With `batch` or `id`, an earlier hub fails the call with the kind `unsupported`. */
+export interface JobFilter {
   stages?: JobStage[];
   name?: string;
   key?: string;
   maxAgeMs?: number;
-  /** Jobs for each request; 100 by default and 1000 at most. */
+  batch?: string;
+  id?: string;
+}
+
+export interface JobQuery extends JobFilter {
+  /** Jobs for each request; 100 by default, and at most 1000 for `history` and 256 for `results`. */
   pageSize?: number;
+}
+
+/** A job with its values. It has neither `result` nor `error` while it is unfinished, or if the hub has lost its outcome. */
+export interface JobResult<R = any, A = any> {
+  record: JobRecord;
+  /** Only for the job's caller and apps that may control it. A success deletes an argument above 1 KiB, unless the job is in a batch. */
+  argument?: A;
+  result?: R;
+  /** What `Job.response` rejects with for a failed or aborted job. */
+  error?: RequestError;
+}
+
+export interface JobResults<R = any, A = any> extends AsyncIterable<JobResult<R, A>> {
+  /** The jobs that were left out so far because this app may not read them. */
+  readonly denied: number;
+}
+
+export interface BatchInfo extends Record<JobStage, number> {
+  /** The name of the batch, and that of its jobs. */
+  name: string;
+  job: string;
+  submittedAt: number;
 }
 
 export interface JobLog {
@@ -462,6 +586,23 @@ export interface QueueInfo extends Record<JobStage, number> {
   /** The age of the oldest queued job. */
   oldestAgeMs: number;
   workers: { app: string; running: number; slots: number }[];
+  isPaused?: boolean;
+  /** The limits on attempts: in all, and for each concurrency key. */
+  concurrency?: number;
+  concurrencyPerKey?: number;
+  schedules?: ScheduleInfo[];
+}
+
+/** A schedule from a hub's configuration. */
+export interface ScheduleInfo {
+  id: string;
+  /** A description of its times. */
+  recurrence: string;
+  nextAt?: number;
+  /** The last tick that made a job. */
+  lastAt?: number;
+  /** Ticks that made no job, because the previous one was unfinished or the key was in use. */
+  skipped: number;
 }
 
 export interface JobState {
@@ -540,7 +681,7 @@ export class Subscription<P = any> implements AsyncIterable<{ name: string; payl
 export class RequestError extends Error {
   /** The reason code: `processor-failed`, `timeout`, `peer-gone`, `session-lost`, `forbidden`, … */
   readonly reason: string;
-  /** The kind of failure, if known: `aborted`, `expired`, `not-found`, `panicked`, `timed-out`, `worker-lost`, … */
+  /** The kind of failure, if known: `aborted`, `expired`, `not-found`, `panicked`, `timed-out`, `unsupported`, `worker-lost`, … */
   readonly kind?: string;
   /** The payload of the peer's response. */
   readonly payload?: any;

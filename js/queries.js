@@ -1,21 +1,17 @@
 // @ts-check
 // The built-in abilities of workers, gateways and hubs, as methods of `Link`. `nacp.d.ts` documents them.
 
+import { HUB_OPTIONS, Results, add, askHub, encodeQuery, select } from "./batches.js";
 import { RequestError } from "./error.js";
+import { checkExtendedFields, checkFields } from "./fields.js";
 import { Job } from "./job.js";
+import { SCHEDULING, isUnknownRequest, parseScheduling } from "./scheduling.js";
 import { STAGES } from "./stages.js";
 
 /** @typedef {import("./nacp.js").JobRecord} JobRecord */
 /** @typedef {import("./nacp.js").JobSelector} JobSelector */
 /** @typedef {{ timeout?: number }} Options */
-
-/**
- * A worker with permissions refuses an ability that it does not know as forbidden.
- * @param {unknown} error
- */
-const isUnsupported = (error) => error instanceof RequestError && (error.kind === "not-found" || ["no-processor", "forbidden"].includes(error.reason));
-
-/** @typedef {Pick<import("./nacp.js").Link, "request" | "history" | "jobs">} Self */
+/** @typedef {import("./batches.js").Hub & Pick<import("./nacp.js").Link, "history" | "jobs"> & { caller: string }} Self */
 
 /**
  * Returns the id by which an app knows a job, looking it up if only the key is given.
@@ -49,9 +45,37 @@ async function withKey(link, name, key, options) {
     for await (const record of link.history({ name, key }, options)) records.push(record);
     return records;
   } catch (error) {
-    if (!isUnsupported(error)) throw error;
+    if (!isUnknownRequest(error)) throw error;
   }
   return (await link.jobs(options)).filter((job) => job.key === key && (name === undefined || job.name === name));
+}
+
+/**
+ * Enqueues a job with scheduling options, which `NApp.enqueue` cannot carry.
+ * @param {Self} link
+ * @param {string} name
+ * @param {import("./nacp.js").BatchJob} job
+ * @param {import("./nacp.js").AddOptions} options
+ */
+async function enqueueScheduled(link, name, job, options) {
+  const { created, conflicts } = await add(link, name, [job], options);
+  if (conflicts.length > 0) throw new RequestError("key-in-use");
+  // An operator also sees the jobs that have this key in other scopes.
+  const records = await withKey(link, name, job.key, options);
+  const record = records.find(({ from }) => from === link.caller) ?? records[0];
+  if (!record) throw new RequestError("forbidden", { error: "the hub has the job, but does not show its record to this app" });
+  return { ...record, isCreated: created > 0 };
+}
+
+/**
+ * @param {Self} link
+ * @param {string} name
+ * @param {boolean} isPaused
+ * @param {Options} options
+ */
+async function setPaused(link, name, isPaused, options = {}) {
+  checkFields("option", options, HUB_OPTIONS);
+  await askHub(link, "NApp.pause", { name, isPaused }, options);
 }
 
 export class Queries {
@@ -125,7 +149,7 @@ export class Queries {
       for await (const record of this.history({ name, key }, options)) return record;
       return undefined;
     } catch (error) {
-      if (!isUnsupported(error)) throw error;
+      if (!isUnknownRequest(error)) throw error;
     }
     const job = (await this.jobs(options)).find((job) => job.name === name && job.key === key);
     if (job) return { id: job.id, name, key, from: job.from, stage: STAGES[job.state], place: job.place, progress: job.progress };
@@ -137,10 +161,13 @@ export class Queries {
    * @this {Self}
    * @param {string} name
    * @param {unknown} argument
-   * @param {Options & { key?: string, headers?: Record<string, string> }} options
+   * @param {Partial<import("./nacp.js").EnqueueOptions>} given
    */
-  async enqueue(name, argument = {}, { key, ...options } = {}) {
+  async enqueue(name, argument = {}, given = {}) {
+    checkExtendedFields("option", given, ["key", "headers", ...HUB_OPTIONS], SCHEDULING);
+    const { key, ...options } = given;
     if (!key) throw new TypeError("`enqueue` requires the option `key`");
+    if (parseScheduling(options)) return enqueueScheduled(this, name, { key, argument }, options);
     return this.request("NApp.enqueue", [{ name, key }, argument], options);
   }
 
@@ -150,13 +177,16 @@ export class Queries {
    * @param {Options} [options]
    * @returns {AsyncGenerator<JobRecord>}
    */
-  async *history({ pageSize, maxAgeMs: age = Infinity, ...filter } = {}, options) {
-    // A hub takes only whole numbers.
-    const maxAgeMs = age < Number.MAX_SAFE_INTEGER ? Math.max(Math.ceil(age), 0) : undefined;
+  async *history(query = {}, options) {
+    checkExtendedFields("query field", query, ["stages", "name", "key", "maxAgeMs", "pageSize"], ["batch", "id"]);
+    // An earlier hub would ignore these fields in `NApp.history`.
+    const needsFind = query.batch !== undefined || query.id !== undefined;
+    const fields = encodeQuery(query);
     /** @type {{ jobs: JobRecord[], next?: number | bigint } | undefined} */
     let page;
     do {
-      page = await this.request("NApp.history", { ...filter, maxAgeMs, limit: pageSize, cursor: page?.next }, options);
+      const argument = { ...fields, cursor: page?.next };
+      page = await (needsFind ? askHub(this, "NApp.find", argument, options) : this.request("NApp.history", argument, options));
       yield* page?.jobs ?? [];
     } while (page?.next !== undefined && page.next !== null);
   }
@@ -185,5 +215,53 @@ export class Queries {
    */
   queues(options) {
     return this.request("NApp.queues", null, options);
+  }
+
+  /**
+   * @this {Self}
+   * @param {string} name
+   * @param {Options} [options]
+   */
+  pauseQueue(name, options) {
+    return setPaused(this, name, true, options);
+  }
+
+  /**
+   * @this {Self}
+   * @param {string} name
+   * @param {Options} [options]
+   */
+  resumeQueue(name, options) {
+    return setPaused(this, name, false, options);
+  }
+
+  /**
+   * @this {Self}
+   * @param {string} name
+   * @param {Parameters<typeof add>[2]} jobs
+   */
+  add(name, jobs, options = {}) {
+    return add(this, name, jobs, options);
+  }
+
+  /** @this {Self} */
+  results(query = {}, options = {}) {
+    return new Results(this, query, options);
+  }
+
+  /**
+   * @this {Self}
+   * @param {import("./nacp.js").JobFilter} filter
+   * @param {string} action
+   */
+  select(filter, action, options = {}) {
+    return select(this, filter, action, options);
+  }
+
+  /** @this {Self} */
+  async batches(query = {}, options = {}) {
+    checkFields("query field", query, ["batch"]);
+    checkFields("option", options, HUB_OPTIONS);
+    return askHub(this, "NApp.batches", query, options);
   }
 }

@@ -50,11 +50,14 @@ export class Submission {
    * @param {Worker} worker
    * @param {string} name
    * @param {unknown} argument
+   * @param {object} [options] Scheduling options, which no other form of request can carry.
    * @returns {{ target: string, payload: unknown }}
    */
-  request(worker, name, argument) {
+  request(worker, name, argument, options) {
     const mode = this.mode(worker);
-    if (mode && worker.wire >= 2) return { target: "NApp.resubmit", payload: [{ name, mode, id: this.id, retry: 0 }, argument] };
+    const mark = mode && { mode, id: this.id, retry: 0 };
+    if (options) return { target: "NApp.submit", payload: [{ name, options, ...mark }, argument] };
+    if (mode && worker.wire >= 2) return { target: "NApp.resubmit", payload: [{ name, ...mark }, argument] };
     return mode === "join" || mode === "abort" ? { target: "NApp.join", payload: name } : { target: name, payload: argument };
   }
 }

@@ -82,3 +82,11 @@ export async function hub(t, ...options) {
   const store = join(await tempFolder(t), "jobs.redb");
   return server(t, (address) => ["hub", "--listen", address, "--store", store, ...options]);
 }
+
+/** Like `hub`, with further tables for its configuration file. */
+export async function configuredHub(t, tables) {
+  const folder = await tempFolder(t);
+  const file = join(folder, "hub.toml");
+  await writeFile(file, `everybody = true\n${tables}`);
+  return server(t, (address) => ["hub", file, "--listen", address, "--store", join(folder, "jobs.redb")]);
+}

@@ -59,6 +59,11 @@ test("the gateway and hub programs run", async (t) => {
   assert.equal(await run(durable.replace("127.0.0.1:7420", target)), "queued\nmodel.bin\nrun-7 succeeded\n");
 });
 
+test("the batch program runs", async (t) => {
+  const { target } = await hub(t, "--job", "square");
+  assert.equal(await run(examples("js")[5].replace("127.0.0.1:7420", target)), "3 created\n1 1\n2 4\n3 9\n3 deleted\n");
+});
+
 test("the TypeScript program compiles", async (t) => {
   const cwd = await tempFolder(t);
   await mkdir(join(cwd, "node_modules"));

@@ -39,6 +39,13 @@ lab.run("train", { epochs: "1" });
 lab.run("train");
 // @ts-expect-error Misspelt property.
 lab.enqueue("train", { epoch: 1 }, { key: "k" });
+lab.run("train", { epochs: 1 }, { priority: 1, startAt: new Date(), concurrencyKey: "a", batch: "june" });
+(await lab.add("train", [{ key: "k", argument: { epochs: 1 } }], { batch: "june" })).conflicts satisfies string[];
+// @ts-expect-error Wrong argument.
+lab.add<{ epochs: number }>("train", [{ key: "k", argument: { epochs: "1" } }]);
+for await (const { result } of lab.results<string>({ batch: "june" })) result satisfies string | undefined;
+// @ts-expect-error Misspelt filter.
+lab.select({ bach: "june" }, "delete");
 // @ts-expect-error A job is not an ability.
 lab.request("train", { epochs: 1 });
 

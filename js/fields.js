@@ -1,0 +1,44 @@
+// @ts-check
+// Checks the names in options and queries, so that a typo cannot change what a call does.
+
+/** Names that have been warned of. A program has only a few, unless it passes its data as options. */
+const warned = new Set();
+const MAX_WARNINGS = 64;
+
+/**
+ * @param {object} given
+ * @param {string[]} known
+ */
+const unknownNames = (given, known) => Object.keys(given).filter((name) => !known.includes(name));
+
+/**
+ * Throws a `TypeError` unless `given` is a plain object with only known fields.
+ * @param {string} what What a field is called in the error.
+ * @param {unknown} given
+ * @param {string[]} known
+ */
+export function checkFields(what, given, known) {
+  // Not compared with `Object.prototype`, which each realm has its own of.
+  const isPlain = typeof given === "object" && given !== null && !Object.getPrototypeOf(Object.getPrototypeOf(given) ?? given);
+  if (!isPlain) throw new TypeError(`expected a plain object with any ${what} of ${known.join(", ")}`);
+  const [name] = unknownNames(given, known);
+  if (name !== undefined) throw new TypeError(`unknown ${what} \`${name}\`: expected one of ${known.join(", ")}`);
+}
+
+/**
+ * Like `checkFields`, for a method that earlier releases let ignore unknown fields. A call that uses none of the `added` fields
+ * may have been written for those, so it only causes a warning.
+ * @param {string} what
+ * @param {object} given
+ * @param {string[]} released
+ * @param {string[]} added
+ */
+export function checkExtendedFields(what, given, released, added) {
+  const known = [...released, ...added];
+  if (added.some((name) => Reflect.get(given, name) !== undefined)) return checkFields(what, { ...given }, known);
+  for (const name of unknownNames(given, known)) {
+    if (warned.has(name) || warned.size >= MAX_WARNINGS) continue;
+    warned.add(name);
+    console.warn(`nacp: the unknown ${what} \`${name}\` is ignored: expected one of ${known.join(", ")}`);
+  }
+}
