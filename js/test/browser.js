@@ -6,13 +6,14 @@ import { after } from "node:test";
 import { chromium } from "playwright-core";
 
 import { start } from "./cli.js";
+import { eventually } from "./network.js";
 
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
 after(() => browser.close());
 
 /** Opens a page that is closed with the test, and fails it on an uncaught error. */
 export async function visit(t, url) {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 860 }, colorScheme: "light" });
+  const page = await browser.newPage({ viewport: { width: 1280, height: 860 }, colorScheme: "light", timezoneId: "UTC" });
   t.after(() => page.close());
   page.on("pageerror", (error) => assert.fail(error));
   await page.goto(url);
@@ -27,3 +28,7 @@ export async function visitConsole(t, target) {
 
 /** Waits until an element that the locator matches contains the text. */
 export const shows = (locator, text) => locator.filter({ hasText: text }).first().waitFor();
+
+export const row = (page, key) => page.locator("#jobs li", { has: page.getByText(key, { exact: true }) });
+export const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
+export const lists = (page, selector, texts) => eventually(async () => String(await page.locator(selector).allTextContents()) === String(texts));

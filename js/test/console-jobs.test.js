@@ -6,13 +6,9 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Progress } from "../../nacp-cli/console/progress.mjs";
-import { shows, visitConsole } from "./browser.js";
+import { lists, press, row, shows, visitConsole } from "./browser.js";
 import { crash, eventually, gateway, hub, member } from "./network.js";
 import { range } from "./scenario.js";
-
-const row = (page, key) => page.locator("#jobs li", { has: page.getByText(key, { exact: true }) });
-const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
-const lists = (page, selector, texts) => eventually(async () => String(await page.locator(selector).allTextContents()) === String(texts));
 
 async function train({ error, isQuick }, { attempt, log, progress, inputs, signal }) {
   log(`<b>attempt ${attempt}</b>\n`);
@@ -57,7 +53,7 @@ test("at a hub it shows each stage, attempts, a live log and workers, and retrie
   const page = await visitConsole(t, target);
   await shows(page.locator("#workers"), /4 queued.*No worker is connected/);
   (await member(t, target, "gpu-1")).job("train", train, { atMost: 1 });
-  await lists(page, "#jobs [data-state]", ["queued", "running", "failed", "succeeded"]);
+  await lists(page, "#jobs [data-state]", ["running", "queued", "failed", "succeeded"]);
   await shows(page.locator("#workers"), /gpu-1\s*1 of 1 slots/);
 
   await row(page, "long").getByText("Attempts and log").click();

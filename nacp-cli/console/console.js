@@ -3,12 +3,13 @@
 import { h } from "./dom.mjs";
 import { defaultPatterns, missedLabel } from "./events.mjs";
 import { age, number } from "./format.mjs";
+import { HubPanels } from "./hub-panels.mjs";
 import { JobPanel } from "./job-panel.mjs";
 import { JobSource } from "./job-source.mjs";
 import { parse, parseNumber, print as shown } from "./json.mjs";
 import { NApp } from "./nacp.js";
 import { triggersItself } from "./stream.js";
-import { MAX_ROWS, queueRow, sortLinks } from "./workers.mjs";
+import { MAX_ROWS, sortLinks } from "./workers.mjs";
 
 /** Milliseconds from one look at links and jobs to the next, and how many looks a plot has: five minutes. */
 const LOOK = 1000;
@@ -129,12 +130,10 @@ function showReported(reported) {
 
 let workers = new Set();
 const source = new JobSource(app, link);
-const jobs = new JobPanel($("#jobs"), source, ({ queues }) => {
-  const atHub = new Set(queues?.flatMap((queue) => queue.workers.map(({ app }) => app)));
-  workers = new Set([...source.workers, ...atHub]);
-  $("#workers").hidden = !queues?.length;
-  $("#workers .rows").replaceChildren(...(queues ?? []).map(queueRow));
-  count("workers", atHub.size);
+const panels = new HubPanels(() => jobs.refresh());
+const jobs = new JobPanel($("#jobs"), source, (page, filter) => {
+  workers = new Set([...source.workers, ...(page.queues ?? []).flatMap((queue) => queue.workers.map(({ app }) => app))]);
+  panels.show(page, filter.app);
 });
 
 // What the app offers, with a form for each.

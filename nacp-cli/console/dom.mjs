@@ -35,15 +35,14 @@ export function setChildren(parent, children) {
 }
 
 /**
- * Sets the options that follow the first one. The selected option stays even if it is not among them.
+ * Sets the options that follow the first one, and selects `value` even if it is not among them.
  * @param {HTMLSelectElement} select
  * @param {string[]} values
  */
-export function setOptions(select, values) {
-  const { value } = select;
+export function setOptions(select, values, value = "") {
   const wanted = [...new Set([value, ...values])].filter(Boolean).sort();
   const [first, ...current] = Array.from(select.options);
-  if (wanted.length === current.length && current.every((option, at) => option.value === wanted[at])) return;
-  select.replaceChildren(first, ...wanted.map((name) => new Option(name, name)));
-  select.value = value;
+  const isSame = wanted.length === current.length && current.every((option, at) => option.value === wanted[at]);
+  if (!isSame) select.replaceChildren(first, ...wanted.map((name) => new Option(name, name)));
+  if (select.value !== value) select.value = value;
 }

@@ -1,5 +1,5 @@
 // @ts-check
-// Formats durations, counts and errors.
+// Formats durations, dates, counts and errors.
 
 /** @param {number} ms */
 export function age(ms) {
@@ -15,3 +15,19 @@ export const number = (count) => count.toLocaleString("en");
 
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
+
+/**
+ * @param {number} count
+ * @param {string} noun
+ */
+export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
+
+const DATE = new Intl.DateTimeFormat("en-GB", {
+  year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short",
+});
+
+/**
+ * Formats a time in the browser's time zone.
+ * @param {number} time
+ */
+export const date = (time) => (Number.isNaN(new Date(time).getTime()) ? String(time) : DATE.format(time));

@@ -2,8 +2,10 @@
 // One job in the list. A row is updated in place, so that its buttons keep the focus.
 
 import { h, setText } from "./dom.mjs";
-import { age, messageOf, number } from "./format.mjs";
+import { hrefOf } from "./filter.mjs";
+import { age, date, messageOf, number } from "./format.mjs";
 import { TIMEOUT } from "./job-source.mjs";
+import { JobValues } from "./job-values.mjs";
 import { print } from "./json.mjs";
 import { Progress } from "./progress.mjs";
 
@@ -16,6 +18,10 @@ const MAX_LOG_LENGTH = 256 << 10;
 export class JobRow {
   #state = h("span");
   #summary = h("span");
+  #options = h("div", { className: "tags" });
+  /** What `#options` shows, whose links must stay attached while that is unchanged. */
+  #shownOptions = "";
+  #values = new JobValues();
   #bar = h("progress", { max: 1 });
   #update = h("code", { className: "soft" });
   #failure = h("div", { className: "error" });
@@ -29,6 +35,10 @@ export class JobRow {
   #resume = this.#button("Resume", (job) => control(job, "resume"));
   #abort = this.#button("Abort", (job) => control(job, "abort"), "Confirm abort");
   #retry = this.#button("Retry", (job) => job.link.retry(job));
+  #prioritize = h("button", { type: "button", onclick: () => this.#editPriority(this.#priorityForm.hidden) }, "Priority");
+  #priority = h("input", { type: "number", required: true, min: -(2 ** 31), max: 2 ** 31 - 1 });
+  #priorityForm = h("form", { className: "priority", hidden: true, onsubmit: (/** @type {Event} */ event) => this.#savePriority(event) },
+    h("label", {}, "New priority ", this.#priority), h("button", {}, "Set"), h("span", { className: "soft" }, "Higher starts first."));
   #progress = new Progress();
   #logOffset = 0;
   #isReadingLog = false;
@@ -46,12 +56,16 @@ export class JobRow {
     this.element = h("li", {},
       h("div", { className: "head" },
         h("span", { className: "name" }, job.name), h("span", { className: "key" }, job.key ?? ""), this.#state,
-        h("span", { className: "buttons" }, this.#pause, this.#resume, this.#abort, this.#retry)),
-      h("div", { className: "soft" }, this.#summary), this.#bar, this.#update, this.#failure, this.#alert, this.#details);
+        h("span", { className: "buttons" }, this.#prioritize, this.#pause, this.#resume, this.#abort, this.#retry)),
+      h("div", { className: "soft" }, this.#summary), this.#options, this.#priorityForm, this.#bar, this.#update, this.#failure, this.#alert,
+      h("div", { className: "more" }, this.#values.element, this.#details));
   }
 
-  /** @param {Job} job */
-  show(job) {
+  /**
+   * @param {Job} job
+   * @param {string} [app] The app that the list is filtered by.
+   */
+  show(job, app) {
     const { stage, attempts } = (this.#job = job);
     const canRetry = stage === "failed" || stage === "aborted";
     const isFinished = canRetry || stage === "succeeded";
@@ -68,8 +82,45 @@ export class JobRow {
     this.#resume.hidden = stage !== "paused";
     this.#abort.hidden = isFinished;
     this.#retry.hidden = !canRetry;
+    this.#prioritize.hidden = !job.hasSelections || isFinished || stage === "running";
+    if (this.#prioritize.hidden) this.#editPriority(false);
     this.#details.hidden = attempts.length === 0;
+    this.#showOptions(job, app);
+    this.#values.show(job);
     this.#followLog();
+  }
+
+  /**
+   * @param {Job} job
+   * @param {string} [app]
+   */
+  #showOptions({ priority, startAt, concurrencyKey, batches = [] }, app) {
+    const labels = [priority && `priority ${priority}`, startAt && `start ${date(startAt)}`, concurrencyKey && `concurrency key ${concurrencyKey}`];
+    const shown = print([labels, batches, app]);
+    if (shown === this.#shownOptions) return;
+    this.#shownOptions = shown;
+    this.#options.replaceChildren(
+      ...batches.map((batch) => h("a", { href: hrefOf({ app, batch }) }, `batch ${batch}`)),
+      ...labels.flatMap((label) => (label ? [h("span", {}, label)] : [])));
+  }
+
+  /** @param {boolean} isOpen */
+  #editPriority(isOpen) {
+    this.#priorityForm.hidden = !isOpen;
+    this.#prioritize.ariaExpanded = String(isOpen);
+    if (!isOpen) return;
+    this.#priority.value = String(this.#job.priority ?? 0);
+    this.#priority.focus();
+    this.#priority.select();
+  }
+
+  /** @param {Event} event */
+  async #savePriority(event) {
+    event.preventDefault();
+    const error = await prioritize(this.#job, this.#priority.valueAsNumber).then(() => "", messageOf);
+    this.#alert.textContent = error;
+    if (!error) this.#editPriority(false);
+    this.#onchange();
   }
 
   async #followLog() {
@@ -129,6 +180,16 @@ async function control(job, action) {
 
 /**
  * @param {Job} job
+ * @param {number} priority
+ */
+async function prioritize({ link, id, name }, priority) {
+  const { applied, denied } = await link.select({ id, name }, "prioritize", { priority });
+  if (applied > 0) return;
+  throw new Error(denied > 0 ? "This console is not permitted to change the job's priority." : "Too late to change the priority: the job is no longer queued.");
+}
+
+/**
+ * @param {Job} job
  * @param {number} [eta]
  */
 function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, retryAt, abortedBy, retriedBy, attempts }, eta) {
@@ -142,7 +203,7 @@ function summarize({ link, hasHistory, from, place, submittedAt, finishedAt, ret
     abortedBy && `aborted by ${abortedBy}`,
     retriedBy && `retried by ${retriedBy}`,
     finishedAt ? `finished ${age(now - finishedAt)} ago` : submittedAt && `submitted ${age(now - submittedAt)} ago`,
-    retryAt && `retry in ${age(retryAt - now)}`,
+    retryAt && `${latest ? "retry" : "starts"} in ${age(retryAt - now)}`,
     eta && `ETA ${age(eta)}`,
   ].filter(Boolean).join(" · ");
 }

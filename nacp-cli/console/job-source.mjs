@@ -4,22 +4,27 @@
 import { messageOf } from "./format.mjs";
 import { STAGES } from "./stages.js";
 
-/** @import { JobRecord, JobStage, Link, NApp, QueueInfo } from "../../js/nacp.js" */
+/** @import { BatchInfo, JobRecord, JobStage, Link, NApp, QueueInfo } from "../../js/nacp.js" */
 
-/** @typedef {JobRecord & { link: Link, hasHistory?: boolean, quarantined?: string }} Job */
-/** @typedef {{ app?: string, stages?: JobStage[], name?: string, key?: string, cursor?: number }} Query */
+/** @typedef {JobRecord & { link: Link, hasHistory?: boolean, hasSelections?: boolean, quarantined?: string }} Job */
+/** @typedef {{ group: number, at?: number }} Cursor A position within one group of stages. */
+/** @typedef {{ app?: string, stages?: JobStage[], name?: string, batch?: string, key?: string, cursor?: Cursor }} Query */
 
 /**
  * @typedef {object} Page
  * @property {Job[]} jobs
- * @property {number} [next] The cursor of the following page.
+ * @property {Cursor} [next] The cursor of the following page.
  * @property {Partial<Record<JobStage, number>>} counts
  * @property {string[]} names
  * @property {string[]} problems Why the list is incomplete.
  * @property {QueueInfo[]} [queues] Only from a hub.
+ * @property {BatchInfo[]} [batches] Only from a hub with batches and selections.
+ * @property {Link} [hub] The link to such a hub.
  */
 
 export const TIMEOUT = { timeout: 5000 };
+/** @type {JobStage[]} */
+export const ALL_STAGES = ["succeeded", "failed", "aborted", "running", "paused", "queued", "delayed"];
 const PAGE_SIZE = 20;
 /** Apps behind a gateway that are polled together. */
 const MAX_APPS = 32;
@@ -33,6 +38,8 @@ export class JobSource {
   #reached = new Map();
   /** @type {WeakSet<object>} Declarations of apps that are not hubs. Each reconnect brings a new one. */
   #withoutHistory = new WeakSet();
+  /** @type {WeakSet<object>} Likewise, of hubs that predate batches. */
+  #withoutBatches = new WeakSet();
   #app;
   #link;
 
@@ -61,8 +68,9 @@ export class JobSource {
       try {
         const link = await this.#reach(app);
         const queues = await this.#queues(link);
+        if (!queues && query.batch) throw new Error("only a hub has batches");
         if (!queues) return await unfinished(link);
-        if (apps.length === 1) history = await historyPage(link, queues, query);
+        if (apps.length === 1) history = await historyPage(link, queues, await this.#batches(link), query);
         else problems.push(`${app} is a hub. Select it to see its queue and history.`);
       } catch (error) {
         problems.push(`Cannot list the jobs of ${app}: ${messageOf(error)}.`);
@@ -105,7 +113,26 @@ export class JobSource {
       return undefined;
     });
   }
+
+  /** @param {Link} link */
+  async #batches(link) {
+    if (this.#withoutBatches.has(link.decl)) return undefined;
+    return link.batches({}, TIMEOUT).catch((error) => {
+      if (error.kind !== "unsupported") throw error;
+      this.#withoutBatches.add(link.decl);
+      return undefined;
+    });
+  }
 }
+
+/** @param {Record<JobStage, number>[]} entries */
+export function countStages(entries) {
+  const sums = ALL_STAGES.map((stage) => [stage, entries.reduce((sum, entry) => sum + entry[stage], 0)]);
+  return /** @type {Record<JobStage, number>} */ (Object.fromEntries(sums));
+}
+
+/** @param {Job[]} jobs */
+const runningFirst = (jobs) => jobs.sort((one, other) => Number(other.stage === "running") - Number(one.stage === "running"));
 
 /**
  * @param {Link} link
@@ -123,39 +150,54 @@ async function unfinished(link) {
  * @param {Query} query
  * @returns {Page}
  */
-function paginate(all, { stages, name, key, cursor = 0 }) {
+function paginate(all, { stages, name, key, cursor }) {
   const named = all.filter((job) => !name || job.name === name);
   /** @type {Page["counts"]} */
   const counts = { queued: 0, running: 0, paused: 0 };
   for (const { stage } of named) counts[stage] = (counts[stage] ?? 0) + 1;
   const matching = named.filter((job) => (!stages || stages.includes(job.stage)) && (!key || job.key === key));
-  const end = cursor + PAGE_SIZE;
+  const start = cursor?.at ?? 0;
+  const end = start + PAGE_SIZE;
   const names = [...new Set(all.map((job) => job.name))];
-  return { jobs: matching.slice(cursor, end), next: end < matching.length ? end : undefined, counts, names, problems: [] };
+  const next = end < matching.length ? { group: 0, at: end } : undefined;
+  return { jobs: runningFirst(matching).slice(start, end), next, counts, names, problems: [] };
 }
 
 /**
  * @param {Link} link
  * @param {QueueInfo[]} queues
+ * @param {BatchInfo[] | undefined} batches
  * @param {Query} query
  * @returns {Promise<Page>}
  */
-async function historyPage(link, queues, { stages, name, key, cursor }) {
-  /** @type {Job[]} */
-  const jobs = [];
-  let next = cursor;
+async function historyPage(link, queues, batches, query) {
+  const { name, batch } = query;
+  // The list of all batches may lack an old one.
+  const counts = countStages(batch
+    ? (await link.batches({ batch }, TIMEOUT)).filter(({ job }) => !name || job === name)
+    : queues.filter((queue) => !name || queue.name === name));
+  const { records, next } = await fetchRecords(link, query);
+  const jobs = records.map((record) => ({ ...record, link, hasHistory: true, hasSelections: batches !== undefined }));
+  return { jobs, next, counts, names: link.decl.events.map((entry) => entry.name), queues, batches, hub: batches && link, problems: [] };
+}
+
+/**
+ * Fetches one page. A hub lists the newest jobs first, which would bury the running ones under its queue, so those are fetched first.
+ * @param {Link} link
+ * @param {Query} query
+ */
+async function fetchRecords(link, { stages, name, batch, key, cursor }) {
+  const groups = stages || key ? [stages] : [["running"], ALL_STAGES.filter((stage) => stage !== "running")];
+  /** @type {Map<string, JobRecord>} By id, because a job can move to the next group between two requests. */
+  const records = new Map();
+  let { group, at } = cursor ?? { group: 0 };
   // A hub may return a short page before the end.
-  do {
-    const page = await link.request("NApp.history", { stages, name, key, cursor: next, limit: PAGE_SIZE - jobs.length }, TIMEOUT);
-    for (const job of page.jobs) jobs.push({ ...job, link, hasHistory: true });
-    next = page.next ?? undefined;
-  } while (next !== undefined && jobs.length < PAGE_SIZE);
-  /** @type {Page["counts"]} */
-  const counts = {};
-  for (const queue of queues.filter((queue) => !name || queue.name === name)) {
-    for (const stage of /** @type {const} */ (["queued", "delayed", "paused", "running", "succeeded", "failed", "aborted"])) {
-      counts[stage] = (counts[stage] ?? 0) + queue[stage];
-    }
+  while (group < groups.length && records.size < PAGE_SIZE) {
+    const query = { stages: groups[group], name, batch, key, cursor: at, limit: PAGE_SIZE - records.size };
+    const page = await link.request(batch ? "NApp.find" : "NApp.history", query, TIMEOUT);
+    for (const record of page.jobs) records.set(record.id, record);
+    at = page.next ?? undefined;
+    if (at === undefined) group += 1;
   }
-  return { jobs, next, counts, names: link.decl.events.map((entry) => entry.name), queues, problems: [] };
+  return { records: [...records.values()], next: group < groups.length ? { group, at } : undefined };
 }

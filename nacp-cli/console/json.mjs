@@ -65,31 +65,33 @@ function* tokenize(json) {
  * Prints a decoded value as JSON, extended where JSON has no form for it. Byte strings are shown as their length.
  * @param {unknown} root
  * @param {number} indent Spaces for each level; 0 prints one line.
+ * @param {number} maxLength The text is cut off there, and the rest of the value is not visited.
  */
-export function print(root, indent = 0) {
-  /** @type {string[]} */
-  const out = [];
+export function print(root, indent = 0, maxLength = Infinity) {
+  let text = "";
   /** @param {number} depth */
   const newline = (depth) => (indent > 0 ? `\n${" ".repeat(indent * depth)}` : "");
   /** @type {(value: unknown, depth: number) => void} */
   const write = (value, depth) => {
-    if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array) return void out.push(scalar(value));
+    if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array) return void (text += scalar(value));
     const isList = Array.isArray(value) || value instanceof Set;
-    const entries = isList || value instanceof Map ? [...value.entries()] : Object.entries(value);
-    out.push(isList ? "[" : "{");
-    entries.forEach(([key, item], at) => {
-      out.push(at > 0 ? "," : "", newline(depth + 1));
+    let isEmpty = true;
+    text += isList ? "[" : "{";
+    for (const [key, item] of isList || value instanceof Map ? value.entries() : Object.entries(value)) {
+      if (text.length >= maxLength) return;
+      text += (isEmpty ? "" : ",") + newline(depth + 1);
+      isEmpty = false;
       if (!isList) {
         // Keys of other types are not quoted: escaping nested keys would double their length at each level.
         write(key, depth + 1);
-        out.push(indent > 0 ? ": " : ":");
+        text += indent > 0 ? ": " : ":";
       }
       write(item, depth + 1);
-    });
-    out.push(entries.length > 0 ? newline(depth) : "", isList ? "]" : "}");
+    }
+    text += (isEmpty ? "" : newline(depth)) + (isList ? "]" : "}");
   };
   write(root, 0);
-  return out.join("");
+  return text.slice(0, maxLength);
 }
 
 /** @param {unknown} value */

@@ -1,36 +1,70 @@
 // @ts-check
-// The workers of a hub, and the order in which links are listed.
+// The queues and workers of a hub, and the order in which links are listed.
 
-import { h } from "./dom.mjs";
-import { age, number } from "./format.mjs";
+import { h, setText } from "./dom.mjs";
+import { age, messageOf, number } from "./format.mjs";
 
-/** Links, and workers of one job name, that are rendered. */
+/** @import { Link, QueueInfo } from "../../js/nacp.js" */
+
+/** Links, batches, schedules, and workers of one job name, that are rendered. */
 export const MAX_ROWS = 50;
 
-/**
- * Returns the row for one job name.
- * @param {import("../../js/nacp.js").QueueInfo} queue
- */
-export function queueRow({ name, queued, oldestAgeMs, workers }) {
-  const backlog = queued > 0 ? `${number(queued)} queued, oldest ${age(oldestAgeMs)}` : "none queued";
-  const rows = workers.slice(0, MAX_ROWS).map(({ app, running, slots }) =>
-    h("div", { className: "pair" }, h("span", {}, app), h("span", { className: "soft" }, `${running} of ${slots} slots in use`)));
-  return h("li", {},
-    h("div", { className: "pair" }, h("span", { className: "name" }, name), h("span", { className: "soft" }, backlog)),
-    ...rows,
-    workers.length > MAX_ROWS && h("p", { className: "soft" }, `and ${number(workers.length - MAX_ROWS)} more`),
-    workers.length === 0 && h("p", { className: queued > 0 ? "problems" : "soft" }, "No worker is connected."));
+/** The queue of one job name, with its workers. */
+export class QueueRow {
+  #name = h("span", { className: "name" });
+  #paused = h("span", { data: { state: "paused" } }, "paused");
+  #toggle = h("button", { type: "button" });
+  #backlog = h("div", { className: "soft small" });
+  #alert = h("div", { className: "error", role: "alert" });
+  #workers = h("div");
+  element = h("li", {},
+    h("div", { className: "head" }, this.#name, this.#paused, h("span", { className: "buttons" }, this.#toggle)),
+    this.#backlog, this.#alert, this.#workers);
+  #onchange;
+
+  /** @param {() => void} onchange Called after the user has paused or resumed the queue. */
+  constructor(onchange) {
+    this.#onchange = onchange;
+  }
+
+  /** @param {QueueInfo & { hub?: Link }} queue `hub` is absent if it cannot pause a queue. */
+  show({ name, queued, delayed, oldestAgeMs, workers, isPaused, concurrency, concurrencyPerKey, hub }) {
+    setText(this.#name, name);
+    this.#paused.hidden = !isPaused;
+    this.#toggle.hidden = !hub;
+    setText(this.#toggle, isPaused ? "Resume queue" : "Pause queue");
+    this.#toggle.onclick = hub ? () => this.#act(isPaused ? hub.resumeQueue(name) : hub.pauseQueue(name)) : null;
+    setText(this.#backlog, [
+      queued > 0 ? `${number(queued)} queued, oldest ${age(oldestAgeMs)}` : "none queued",
+      delayed > 0 && `${number(delayed)} delayed`,
+      concurrency && `at most ${number(concurrency)} at a time`,
+      concurrencyPerKey && `at most ${number(concurrencyPerKey)} for each key`,
+    ].filter(Boolean).join(" · "));
+    const rows = workers.slice(0, MAX_ROWS).map(({ app, running, slots }) =>
+      h("div", { className: "pair" }, h("span", {}, app), h("span", { className: "soft" }, `${running} of ${slots} slots in use`)));
+    if (workers.length > MAX_ROWS) rows.push(h("div", { className: "soft" }, `and ${number(workers.length - MAX_ROWS)} more`));
+    if (workers.length === 0) rows.push(h("div", { className: queued > 0 ? "problems" : "soft" }, "No worker is connected."));
+    this.#workers.replaceChildren(...rows);
+  }
+
+  /** @param {Promise<void>} request */
+  async #act(request) {
+    this.#toggle.disabled = true;
+    this.#alert.textContent = await request.then(() => "", messageOf);
+    this.#toggle.disabled = false;
+    this.#onchange();
+  }
 }
 
 /**
  * Sorts links: online workers, other online apps, this page, and then offline links, which are often closed pages.
- * @template {{ app: string, state: string }} Link
- * @param {Link[]} links
+ * @template {{ app: string, state: string }} Peer
+ * @param {Peer[]} links
  * @param {Set<string>} workers
  * @param {string} own
  */
 export function sortLinks(links, workers, own) {
-  /** @param {Link} link */
+  /** @param {Peer} link */
   const rank = ({ app, state }) => (state !== "online" ? 3 : app === own ? 2 : workers.has(app) ? 0 : 1);
   return links.sort((one, other) => rank(one) - rank(other) || one.app.localeCompare(other.app));
 }

@@ -1,0 +1,161 @@
+// The console's batches, bulk actions, job values, queues and schedules.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { print } from "../../nacp-cli/console/json.mjs";
+import { never } from "./apps.js";
+import { lists, press, row, shows, visit, visitConsole } from "./browser.js";
+import { configuredHub, eventually, hub, member } from "./network.js";
+import { range } from "./scenario.js";
+
+const MARKUP = '<img src="x"> & #?=%+';
+
+const numbered = (count, prefix = "k") => range(count).map((n) => ({ key: `${prefix}${n}`, argument: n }));
+const open = (page, key) => row(page, key).getByText("Argument and result").click();
+
+async function setUp(t, starting = hub(t, "--job", "train")) {
+  const { target } = await starting;
+  const link = await (await member(t, undefined, "caller")).connect(target);
+  const work = async (handler, atMost) => (await member(t, target, "worker")).job("train", handler, { atMost });
+  return { target, link, work };
+}
+
+/** Confirms a bulk action whose dry run has found `count`. */
+async function applyToAll(page, verb, count) {
+  await press(page, `${verb} all…`);
+  await press(page.getByRole("dialog", { name: `${verb} ${count}?` }), verb);
+}
+
+test("printing stops at the length limit", () => {
+  const unreachable = { get value() { return assert.fail("visited"); } };
+  assert.equal(print([[1234, 5678], unreachable], 0, 8), "[[1234,5");
+});
+
+test("running jobs come first, and paging lists every job once", async (t) => {
+  const { target, link, work } = await setUp(t);
+  await link.add("train", numbered(30));
+  await work(never, 2);
+  const page = await visitConsole(t, target);
+  await lists(page, "#jobs .key", [1, 0, ...range(18).map((n) => 29 - n)].map((n) => `k${n}`));
+  await press(page, "Next");
+  await lists(page, "#jobs .key", range(10).map((n) => `k${11 - n}`));
+});
+
+test("a job shows its options, argument and result as text, and cuts off a large value", async (t) => {
+  const { target, link, work } = await setUp(t);
+  await link.enqueue("train", MARKUP, { key: MARKUP, batch: MARKUP, concurrencyKey: MARKUP, priority: -3, startAt: Date.UTC(2020, 5, 15, 12) });
+  await link.enqueue("train", "x".repeat(50_000), { key: "large" });
+  await link.enqueue("train", null, { key: "bad" });
+  const page = await visitConsole(t, target);
+  await open(page, MARKUP);
+  await shows(row(page, MARKUP), "There is no result yet.");
+  await work((value) => value ?? Promise.reject(new Error(MARKUP)));
+  await shows(row(page, MARKUP).getByLabel("Result"), JSON.stringify(MARKUP));
+  await shows(row(page, MARKUP).getByLabel("Argument"), JSON.stringify(MARKUP));
+  const tags = await row(page, MARKUP).locator(".tags > *").allTextContents();
+  assert.deepEqual(tags, [`batch ${MARKUP}`, "priority -3", "start 15 Jun 2020, 12:00:00 UTC", `concurrency key ${MARKUP}`]);
+  await open(page, "large");
+  await shows(row(page, "large"), /has not kept the argument.*Cut off after 10,000 characters/);
+  assert.equal(await row(page, "large").getByLabel("Result").locator("pre").textContent(), `"${"x".repeat(9999)}`);
+  await open(page, "bad");
+  await shows(row(page, "bad").getByLabel("Error"), JSON.stringify(MARKUP));
+  await page.locator("#batches").getByRole("link", { name: MARKUP }).click();
+  await lists(page, "#jobs .key", [MARKUP]);
+  await press(page, "Delete all…");
+  await shows(page.getByRole("dialog", { name: "Delete 1 job?" }), MARKUP);
+  assert.equal(await page.locator("img").count(), 0);
+});
+
+test("bulk actions apply to the filter, after a confirmation with their count", async (t) => {
+  const { target, link, work } = await setUp(t);
+  await link.add("train", numbered(6), { batch: "june" });
+  await link.add("train", numbered(2, "other"), { batch: "july" });
+  await link.add("train", numbered(1100, "later"), { batch: "june", delay: 3_600_000 });
+  await work((n, { attempt }) => (n % 2 && attempt === 1 ? Promise.reject(new Error("odd")) : n));
+  const page = await visitConsole(t, target);
+  const [june, outcome] = [page.locator("#batches li", { hasText: "june" }), page.locator("#jobs .outcome")];
+  await shows(june, /6 of 1,106 finished.*3 succeeded.*3 failed.*1,100 delayed/);
+  await june.getByRole("link", { name: "3 failed" }).click();
+  await lists(page, "#jobs .key", ["k5", "k3", "k1"]);
+  await lists(page, "#jobs .bulk button:visible", ["Retry all…", "Delete all…"]);
+  await press(page, "Delete all…");
+  await press(page.getByRole("dialog", { name: "Delete 3 jobs?" }), "Cancel");
+  await applyToAll(page, "Retry", "3 jobs");
+  await shows(outcome, /^Retried 3 jobs\.$/);
+  await shows(june, "6 succeeded");
+  await press(page, "All 1,106");
+  await applyToAll(page, "Abort", "1,100 jobs");
+  await shows(outcome, /^Aborted 1,100 jobs\.$/);
+  await applyToAll(page, "Delete", "1,106 jobs");
+  await shows(outcome, /^Deleted 1,106 jobs\.$/);
+  assert.deepEqual((await link.batches()).map(({ name, succeeded, failed }) => [name, succeeded, failed]), [["july", 1, 1]]);
+});
+
+test("it says what its permissions deny", async (t) => {
+  const tables = '[hub.jobs.train]\n[hub.jobs.export]\n[apps."*"]\nwatch = ["*"]\ncontrol = ["export"]\n[apps.caller]\nrun = ["*"]';
+  const { target, link } = await setUp(t, configuredHub(t, tables));
+  await link.add("train", numbered(3));
+  await link.add("export", numbered(2, "export"));
+  const page = await visitConsole(t, target);
+  await open(page, "k0");
+  await shows(row(page, "k0"), "The hub withholds the argument");
+  await press(row(page, "k0"), "Priority");
+  await press(row(page, "k0"), "Set");
+  await shows(row(page, "k0").getByRole("alert"), "not permitted");
+  await applyToAll(page, "Abort", "2 jobs");
+  await shows(page.locator("#jobs .outcome"), "Aborted 2 jobs. 3 denied");
+});
+
+test("it changes a queued job's priority, and pauses and resumes a queue", async (t) => {
+  const { target, link } = await setUp(t);
+  await link.add("train", numbered(3));
+  const page = await visitConsole(t, target);
+  await press(row(page, "k2"), "Priority");
+  await page.keyboard.type("12\n");
+  await shows(row(page, "k2"), /position 1 .*priority 12/);
+  await press(page, "Pause queue");
+  await page.locator("#workers").getByText("paused").waitFor();
+  assert.equal((await link.queues())[0].isPaused, true);
+  await press(page, "Resume queue");
+  await eventually(async () => !(await link.queues())[0].isPaused);
+});
+
+test("filters are in the URL's fragment, so that reloading, going back and a link to another console work", async (t) => {
+  const { target, link } = await setUp(t);
+  await link.add("train", numbered(2), { batch: MARKUP });
+  await link.add("train", numbered(1, "other"));
+  const page = await visitConsole(t, target);
+  const base = page.url();
+  await page.getByLabel("Batch", { exact: true }).selectOption(MARKUP);
+  await press(page, "Queued 2");
+  await page.getByLabel("Find by key").pressSequentially("k0");
+  const { hash } = new URL(page.url());
+  assert.equal(page.url(), `${base}#${new URLSearchParams({ stage: "queued", batch: MARKUP, key: "k0" })}`);
+  await page.reload();
+  for (const each of [page, await visit(t, (await visitConsole(t, target)).url() + hash)]) {
+    await lists(each, "#jobs .key", ["k0"]);
+    await lists(each, "#jobs [aria-pressed=true]", ["Queued 2"]);
+    assert.deepEqual([await each.getByLabel("Batch", { exact: true }).inputValue(), await each.getByLabel("Find by key").inputValue()], [MARKUP, "k0"]);
+  }
+  for (const [tab, keys] of [["Queued 2", ["k1", "k0"]], ["All 2", ["k1", "k0"]], ["All 3", ["other0", "k1", "k0"]]]) {
+    await page.goBack();
+    await lists(page, "#jobs [aria-pressed=true]", [tab]);
+    await lists(page, "#jobs .key", keys);
+  }
+  assert.equal(await page.getByLabel("Find by key").inputValue(), "");
+});
+
+test("at a hub without batches it lists jobs, hides what the hub lacks, and refuses to filter by batch", async (t) => {
+  const counts = { queued: 1, delayed: 0, paused: 0, running: 0, succeeded: 0, failed: 0, aborted: 0 };
+  const abilities = {
+    "NApp.queues": () => [{ name: "train", ...counts, oldestAgeMs: 0, workers: [] }],
+    "NApp.history": ({ stages }) => ({ jobs: stages.includes("queued") ? [{ id: "1", name: "train", key: "k", stage: "queued", attempts: [] }] : [] }),
+  };
+  const page = await visitConsole(t, await (await member(t, undefined, "hub", { abilities })).listen("127.0.0.1:0"));
+  await lists(page, "#jobs .key", ["k"]);
+  await lists(page, ":is(#jobs li, #jobs .bulk, #workers) :is(button, summary):visible", ["Pause", "Abort"]);
+  await page.goto(`${page.url()}#batch=june`);
+  await shows(page.locator("#jobs .problems"), "does not support scheduling or batches");
+  await lists(page, "#jobs .key", []);
+});
