@@ -1,7 +1,7 @@
 use async_trait::async_trait;
 use nacp_jobs::Failure;
 use nacp_link::{ANSWER_LOST, Answer};
-use nacp_proto::{Payload, PayloadError, PayloadReadError, Text};
+use nacp_proto::{Payload, PayloadError, Text};
 use nacp_runtime::{Handler, Invocation};
 
 use crate::{AbilityContext, JobContext, Rejection};
@@ -82,8 +82,9 @@ impl HandlerError {
         }
     }
 
-    /// Rejects an undecodable argument, which any other worker would also reject.
-    pub(crate) fn bad_argument(error: &PayloadReadError) -> Self {
+    /// Rejects an argument that any other worker would also reject. The error has the kind `bad-argument`, and a hub does not
+    /// retry it.
+    pub fn bad_argument(error: &(impl std::fmt::Display + ?Sized)) -> Self {
         let text = format!("cannot read the argument: {error}");
         Self {
             answer: Failure::new(text).of_kind(Failure::BAD_ARGUMENT).rejected(),

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use flate2::read::GzDecoder;
 use nacp::{
-    Allowed, AttemptEnd, Grants, Headers, HubStorage as _, JobStage, JobStorage, JobStore, Signal,
+    Allowed, AttemptEnd, Grants, Headers, HubSchedule, HubStorage as _, JobOptions, JobQuery,
+    JobStage, JobStorage, JobStore, NApp, Recurrence, Signal,
 };
 use tempfile::TempDir;
 
@@ -15,11 +17,23 @@ use crate::cluster::{Cluster, Outcome, join, pass, result, secs, send, submit, w
 
 #[tokio::test(start_paused = true)]
 async fn a_store_in_format_1_opens_whole() -> Outcome {
+    let (_folder, path) = unpack(1)?;
+    Cluster::test(false, async |cluster| check(cluster, &path).await).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_in_format_3_opens_whole() -> Outcome {
+    let (_folder, path) = unpack(3)?;
+    Cluster::test(false, async |cluster| check_plans(cluster, &path).await).await?;
+    Cluster::test(false, async |cluster| check(cluster, &path).await).await
+}
+
+fn unpack(format: u32) -> io::Result<(TempDir, PathBuf)> {
     let folder = TempDir::new()?;
     let path = folder.path().join("jobs.redb");
-    let fixture = File::open("tests/compat/store/hub-1.redb.gz")?;
+    let fixture = File::open(format!("tests/compat/store/hub-{format}.redb.gz"))?;
     io::copy(&mut GzDecoder::new(fixture), &mut File::create(&path)?)?;
-    Cluster::test(false, async |cluster| check(cluster, &path).await).await
+    Ok((folder, path))
 }
 
 /// Also copies the store to `NACP_RECORD`, if that is set.
@@ -31,6 +45,7 @@ async fn a_store_in_the_current_format_opens_whole() -> Outcome {
     if let Some(fixture) = std::env::var_os("NACP_RECORD") {
         fs::copy(&path, fixture)?;
     }
+    Cluster::test(false, async |cluster| check_plans(cluster, &path).await).await?;
     Cluster::test(false, async |cluster| check(cluster, &path).await).await
 }
 
@@ -45,9 +60,66 @@ async fn fill(storage: impl JobStorage, entries: nacp::Entries) {
     storage.write(changes.collect()).await.unwrap();
 }
 
+/// The first second of the year 9000.
+const FAR: u64 = 221_845_392_000;
+
+fn schedule() -> HubSchedule {
+    HubSchedule::new("s", "other", Recurrence::every(secs(10)).unwrap())
+}
+
+/// Adds what needs format 3, under the name `other`.
+async fn record_plans(cluster: &mut Cluster, caller: &NApp) -> Outcome {
+    let options = JobOptions::default()
+        .priority(-3)
+        .concurrency_key("tenant")
+        .batch("june");
+    let mut jobs = caller.submitter("hub", "other", options.start_at(UNIX_EPOCH + secs(FAR)));
+    jobs.push(Some("planned"), "argument").await?;
+    jobs.flush().await?;
+    caller.set_queue_paused("hub", "other", true).await?;
+    Ok(cluster.app("hub").set_schedules(vec![schedule()])?)
+}
+
+async fn check_plans(cluster: &mut Cluster, path: &Path) -> Outcome {
+    cluster.config.schedules = vec![schedule()];
+    let caller = open(cluster, path).await?;
+    let mut query = JobQuery::default();
+    query.batch = Some("june".to_owned());
+    let [job] = caller
+        .job_results("hub", &query)
+        .await?
+        .jobs
+        .try_into()
+        .unwrap();
+    assert_eq!(job.argument.unwrap().decode::<String>()?, "argument");
+    let record = job.record;
+    assert_eq!(
+        (record.stage, record.start_at, record.priority),
+        (JobStage::Delayed, Some(FAR * 1000), -3)
+    );
+    assert_eq!(record.concurrency_key.unwrap(), "tenant");
+    // The first tick's job is still queued, so no later tick has made one.
+    let queue = caller.queues("hub").await?.remove(0);
+    let schedule = &queue.schedules[0];
+    assert_eq!((queue.is_paused, queue.queued), (true, 1));
+    assert!(
+        schedule.last_at.is_some() && schedule.skipped >= 10,
+        "{schedule:?}"
+    );
+    Ok(())
+}
+
+async fn open(cluster: &mut Cluster, path: &Path) -> Result<NApp, nacp::OpenError> {
+    configure(cluster);
+    let entries = JobStore::open(path)?.load().await.unwrap();
+    fill(cluster.database.open(), entries).await;
+    Ok(cluster.start().await)
+}
+
 async fn record(cluster: &mut Cluster, path: &Path) -> Outcome {
     configure(cluster);
     let caller = cluster.start().await;
+    record_plans(cluster, &caller).await?;
     cluster.worker("a").await;
     let mut running = None;
     for (checkpoint, key) in (1..).zip(["succeeded", "failed", "aborted", "delayed", "running"]) {
@@ -88,13 +160,7 @@ async fn record(cluster: &mut Cluster, path: &Path) -> Outcome {
 }
 
 async fn check(cluster: &mut Cluster, path: &Path) -> Outcome {
-    configure(cluster);
-    fill(
-        cluster.database.open(),
-        JobStore::open(path)?.load().await.unwrap(),
-    )
-    .await;
-    let caller = cluster.start().await;
+    let caller = open(cluster, path).await?;
     // The stage of the delayed job depends on the age of the recording.
     for key in [
         "succeeded",

@@ -207,3 +207,45 @@ async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
     assert_eq!(cluster.run("result queued", 0).await?["result"], "finished");
     worker.drain().await
 }
+
+#[tokio::test]
+async fn an_old_hub_refuses_scheduling_and_a_store_that_uses_it() -> Result<()> {
+    let mut cluster = Cluster::new(Current)?;
+    let hub = cluster.hub(V0_2_1).await?;
+    for command in [
+        "call work --priority 1",
+        "call work --delay 1h --job-key k --detach",
+        "results --batch june",
+        "abort --batch june --yes",
+    ] {
+        let refusal = cluster.run(command, 1).await?;
+        assert_eq!(
+            refusal["error"]["payload"]["kind"], "unsupported",
+            "{command}"
+        );
+    }
+    assert_eq!(cluster.run("jobs --all", 0).await?["jobs"], json!([]));
+    hub.drain().await?;
+
+    let hub = cluster.hub(Current).await?;
+    cluster
+        .run("call work --delay 1h --job-key k --detach", 0)
+        .await?;
+    cluster.caller = V0_2_1;
+    assert_eq!(
+        cluster.run("jobs --all", 0).await?["jobs"][0]["stage"],
+        "delayed"
+    );
+    hub.drain().await?;
+    let mut old = cluster.cli(
+        V0_2_1,
+        "hub --store jobs.redb --job work --listen 127.0.0.1:0",
+    )?;
+    let output = timeout(REPLY_TIMEOUT, old.output()).await??;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    ensure!(
+        !output.status.success() && text.contains("hub format 3"),
+        "{text}"
+    );
+    Ok(())
+}
