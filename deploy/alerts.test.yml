@@ -58,11 +58,15 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations: {summary: "No hub of any nacp-hub job is active, so jobs are neither accepted nor started."}
 
-  - name: only a queue that is old and has no worker alerts
+  - name: only a queue that is old, has no worker and is not paused alerts
     interval: 1m
     input_series:
       - {series: 'nacp_hub_oldest_queued_seconds{app="hub", name="train"}', values: 0+60x20}
       - {series: 'nacp_hub_workers{app="hub", name="train"}', values: 0x16 1x3}
+      - {series: 'nacp_hub_queue_paused{app="hub", name="train"}', values: 0x20}
+      - {series: 'nacp_hub_oldest_queued_seconds{app="hub", name="paused"}', values: 0+60x20}
+      - {series: 'nacp_hub_workers{app="hub", name="paused"}', values: 0x20}
+      - {series: 'nacp_hub_queue_paused{app="hub", name="paused"}', values: 1x20}
       - {series: 'nacp_hub_oldest_queued_seconds{app="hub", name="busy"}', values: 0+60x20}
       - {series: 'nacp_hub_workers{app="hub", name="busy"}', values: 2x20}
       - {series: 'nacp_hub_oldest_queued_seconds{app="hub", name="idle"}', values: 0x20}

@@ -22,9 +22,9 @@ groups:
         annotations:
           summary: 'No hub of {{ or $labels.job "any nacp-hub job" }} is active, so jobs are neither accepted nor started.'
 
-      # The delay leaves an autoscaler time to start a worker.
+      # The delay leaves an autoscaler time to start a worker. A paused queue is meant to wait.
       - alert: NacpQueueWithoutWorker
-        expr: nacp_hub_oldest_queued_seconds > 600 and nacp_hub_workers == 0
+        expr: nacp_hub_oldest_queued_seconds > 600 and nacp_hub_workers == 0 unless nacp_hub_queue_paused == 1
         for: 5m
         labels:
           severity: warning

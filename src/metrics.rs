@@ -22,6 +22,8 @@ impl NApp {
     /// | `nacp_store_failing` | | 1 while the job store cannot be written |
     /// | `nacp_hub_jobs` | `name`, `stage` | a hub's jobs in each [stage](crate::JobStage) |
     /// | `nacp_hub_oldest_queued_seconds` | `name` | age of the oldest queued job |
+    /// | `nacp_hub_queue_paused` | `name` | 1 while the queue is paused |
+    /// | `nacp_hub_skipped_ticks_total` | `name`, `schedule` | ticks of a schedule that made no job |
     /// | `nacp_hub_workers`, `nacp_hub_slots` | `name` | workers that accept the job, and their slots |
     /// | `nacp_memory_bytes` | | memory held for peers |
     /// | `nacp_queue_messages`, `nacp_queue_bytes` | `stage` | outbound messages that are queued or unacknowledged |

@@ -9,16 +9,18 @@ pub(crate) mod http;
 mod hub;
 mod monitor;
 mod nats;
+mod schedule;
 mod store;
 pub(crate) mod store_file;
 mod system;
 mod values;
 
 use std::io;
-use std::pin::pin;
-use std::time::Duration;
+use std::ops::ControlFlow;
+use std::pin::{Pin, pin};
+use std::time::{Duration, SystemTime};
 
-use nacp::{AppId, Builder, NApp, Sockets};
+use nacp::{AppId, Builder, HubConfig, NApp, Sockets};
 use nacp_fabric_nats::Status;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -28,6 +30,7 @@ use self::access::{Access, Rules};
 pub(crate) use self::config::{Config, Role};
 pub(crate) use self::hub::{HubSection, JobSection};
 use self::monitor::Monitor;
+use self::schedule::Preview;
 pub(crate) use self::store::Location;
 use self::system::{Hangup, State};
 use crate::error::failure::{Failure, Stop};
@@ -62,6 +65,8 @@ struct Reloaded {
 #[derive(Serialize)]
 struct Checked {
     listen: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    schedules: Vec<Preview>,
 }
 
 pub(crate) struct Service {
@@ -117,8 +122,14 @@ impl Service {
     /// Prints the result of `--check`.
     pub(crate) fn report_valid(&self, output: &mut Output) -> Result<(), Stop> {
         let listen = self.config.listen.iter().map(ToString::to_string).collect();
+        let (now, sections) = (SystemTime::now(), self.config.hub.schedules.iter());
+        let schedules: Vec<_> = sections.map(|(id, it)| it.preview(id, now)).collect();
+        for line in schedules.iter().flat_map(Preview::lines) {
+            output.word(line)?;
+        }
         output.word("the configuration is valid")?;
-        Ok(output.document(self.config.role.name(), Checked { listen }, None)?)
+        let checked = Checked { listen, schedules };
+        Ok(output.document(self.config.role.name(), checked, None)?)
     }
 
     /// Starts the HTTP endpoint, if there is one. Call it before the node starts recording.
@@ -150,10 +161,12 @@ impl Service {
         builder
     }
 
-    /// Announces a standby, and handles reloads until `activation` completes, or until an interrupt, which returns `None`.
+    /// Announces a standby, and handles reloads until `activate` completes, or until an interrupt, which returns `None`.
+    ///
+    /// A hub acts on its schedules as it starts, so a reload that changes them cancels `activate` and calls it again.
     pub(crate) async fn stand_by<T>(
         &mut self,
-        activation: impl Future<Output = T>,
+        activate: impl AsyncFn(Builder, HubConfig) -> T,
         output: &mut Output,
         interrupt: &Interrupt,
     ) -> io::Result<Option<T>> {
@@ -162,7 +175,17 @@ impl Service {
             .notes()
             .note("on standby until no other hub is active");
         self.report(Event::Standby { metrics }, output)?;
-        self.reload_until(None, activation, output, interrupt).await
+        loop {
+            let config = self.config.hub.to_config();
+            let schedules = config.schedules.clone();
+            let mut activation = pin!(activate(self.builder(), config));
+            while self.config.hub.to_schedules() == schedules {
+                let next = self.reload_before(None, activation.as_mut(), output, interrupt);
+                if let ControlFlow::Break(ended) = next.await? {
+                    return Ok(ended);
+                }
+            }
+        }
     }
 
     /// Announces the node and runs it until `end` completes, or until an interrupt, which returns `None`.
@@ -190,7 +213,7 @@ impl Service {
             output,
         )?;
         interrupt.allow_slow_shutdown();
-        let ended = self.reload_until(Some(node), end, output, interrupt).await;
+        let ended = self.reload_until(node, end, output, interrupt).await;
         system::notify(&State::Stopping);
         if self.config.role == Role::Hub {
             // Without an unregister, callers' requests wait for the next hub. All that it confirmed is committed.
@@ -204,34 +227,50 @@ impl Service {
         ended
     }
 
-    async fn reload_until<T>(
+    async fn reload_until(
         &mut self,
-        node: Option<&NApp>,
-        end: impl Future<Output = T>,
+        node: &NApp,
+        end: impl Future<Output = ()>,
         output: &mut Output,
         interrupt: &Interrupt,
-    ) -> io::Result<Option<T>> {
+    ) -> io::Result<Option<()>> {
         let mut end = pin!(end);
         loop {
-            system::notify(&State::Ready);
-            tokio::select! {
-                biased;
-                () = interrupt.times(1) => return Ok(None),
-                ended = &mut end => return Ok(Some(ended)),
-                () = self.hangup.recv() => {}
+            let next = self.reload_before(Some(node), end.as_mut(), output, interrupt);
+            if let ControlFlow::Break(ended) = next.await? {
+                return Ok(ended);
             }
-            system::notify(&State::Reloading);
-            let reloaded = self.reload(node, output.notes()).await;
-            if let Some(monitor) = &self.monitor {
-                monitor.record_reload(reloaded.failure.is_none());
-            }
-            self.report(Event::Reloaded(reloaded), output)?;
         }
+    }
+
+    /// Handles one reload, unless `end` or an interrupt comes first.
+    async fn reload_before<T>(
+        &mut self,
+        node: Option<&NApp>,
+        end: Pin<&mut impl Future<Output = T>>,
+        output: &mut Output,
+        interrupt: &Interrupt,
+    ) -> io::Result<ControlFlow<Option<T>>> {
+        system::notify(&State::Ready);
+        tokio::select! {
+            biased;
+            () = interrupt.times(1) => return Ok(ControlFlow::Break(None)),
+            // Before `end`, so that a standby does not take over with schedules that it was told to replace.
+            () = self.hangup.recv() => {}
+            ended = end => return Ok(ControlFlow::Break(Some(ended))),
+        }
+        system::notify(&State::Reloading);
+        let reloaded = self.reload(node, output.notes()).await;
+        if let Some(monitor) = &self.monitor {
+            monitor.record_reload(reloaded.failure.is_none());
+        }
+        self.report(Event::Reloaded(reloaded), output)?;
+        Ok(ControlFlow::Continue(()))
     }
 
     async fn reload(&mut self, node: Option<&NApp>, notes: Notes) -> Reloaded {
         let mut reloaded = Reloaded::default();
-        match self.apply(notes) {
+        match self.apply(node, notes) {
             Ok(keys) => reloaded.needs_restart = keys,
             Err(failure) => {
                 notes.warning(format_args!(
@@ -259,7 +298,7 @@ impl Service {
     }
 
     /// Applies all reloadable settings or none. Returns the changed keys that need a restart.
-    fn apply(&mut self, notes: Notes) -> Result<Vec<&'static str>, Failure> {
+    fn apply(&mut self, node: Option<&NApp>, notes: Notes) -> Result<Vec<&'static str>, Failure> {
         let mut config = (self.load)()?;
         config.validate()?;
         let needs_restart = config.keep_fixed_keys(&self.config)?;
@@ -267,6 +306,11 @@ impl Service {
         if config.uses_tls() {
             let reloaded = self.sockets.reload_tls(config.tls());
             reloaded.map_err(|error| Failure::local("tls", error.to_string()))?;
+        }
+        if let Some(hub) = node.filter(|_| config.role == Role::Hub) {
+            // It repeats a check that `keep_fixed_keys` has made.
+            let replaced = hub.set_schedules(config.hub.to_schedules());
+            replaced.map_err(|error| Failure::usage(error.to_string()))?;
         }
         self.access.replace(rules);
         config.warn(notes);

@@ -29,7 +29,7 @@ fn table(heading: &str) -> BTreeMap<String, String> {
 fn debug_form(cell: &str) -> String {
     let cell = cell.trim().replace(['`', ','], "");
     let Some((number, unit)) = cell.split_once(' ') else {
-        return cell.replace("unset", "None");
+        return cell.replace("unset", "None").replace("none", "[]");
     };
     let number: u64 = number.parse().unwrap();
     let seconds = |factor: u64| format!("{:?}", Duration::from_secs(number * factor));
@@ -83,7 +83,7 @@ fn job_options_match() {
 fn hub_options_match() {
     assert_eq!(table("Hub"), fields(&HubConfig::default(), &["jobs"]));
     assert_eq!(
-        table("Retries"),
+        table("Retries and limits"),
         fields(&HubJob::new("job"), &["name", "description"])
     );
 }

@@ -6,11 +6,12 @@ mod reminder;
 
 use std::time::Instant;
 
-use nacp::Payload;
 use nacp::proto::{AppId, Form};
+use nacp::{JobOptions, Payload};
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};
+use crate::client::jobs::options::SchedulingArgs;
 use crate::client::{job_key, offers};
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
@@ -52,6 +53,8 @@ pub(crate) struct Call<'a> {
     /// Whether to join the job with this key regardless of its argument, without starting one.
     only_joins: bool,
     mode: Mode,
+    scheduling: SchedulingArgs,
+    batch: Option<&'a str>,
 }
 
 /// The job's idempotency key.
@@ -85,6 +88,8 @@ impl<'a> Call<'a> {
             key: Key::Given(key),
             only_joins: true,
             mode: Mode::Result,
+            scheduling: SchedulingArgs::default(),
+            batch: None,
         }
     }
 
@@ -105,6 +110,7 @@ impl<'a> Call<'a> {
         let request = Self {
             key: alias.map_or_else(|| self.key.clone(), Key::Given),
             payload: Payload::empty(),
+            scheduling: self.scheduling.clone(),
             ..*self
         };
         let response = job::run(
@@ -123,6 +129,11 @@ impl<'a> Call<'a> {
         called
             .print("result", response, began, output)
             .map(|()| true)
+    }
+
+    fn options(&self) -> JobOptions {
+        let options = self.scheduling.to_options();
+        self.batch.into_iter().fold(options, JobOptions::batch)
     }
 
     fn document(&self, notes: Notes) -> Called<'a> {
@@ -152,6 +163,8 @@ pub(crate) struct Request<'a> {
     pub(crate) is_job: bool,
     pub(crate) job_key: Option<&'a str>,
     pub(crate) detach: bool,
+    pub(crate) scheduling: &'a SchedulingArgs,
+    pub(crate) batch: Option<&'a str>,
 }
 
 /// Connects, makes the call, and prints its outcome.
@@ -181,6 +194,8 @@ pub(crate) async fn run(
             Mode::Follow
         },
         only_joins: request.job_key.is_some() && !has_argument,
+        scheduling: request.scheduling.clone(),
+        batch: request.batch,
     };
     let notes = output.notes();
     let mut called = call.document(notes);
@@ -195,6 +210,9 @@ pub(crate) async fn run(
     {
         let name = escaped(name);
         failure.message = format!("{name} takes an argument, and none was given");
+    }
+    if called.created == Some(false) && call.scheduling.to_options() != JobOptions::default() {
+        notes.warning("the job already existed, and has kept its own scheduling options");
     }
     let printed = called.print("call", answered, began, output);
     session.close(interrupt).await;
@@ -214,6 +232,10 @@ async fn carry_out(
         .guard("connect", session.connect(deadline))
         .await?;
     called.app = Some(peer.as_str().to_owned());
+    if call.options() != JobOptions::default() {
+        check_schedulable(call, session, &peer)?;
+        call.is_job = true;
+    }
     call.is_job |= is_declared_job(session, &peer, call.name);
     let link = session.node.link(&peer);
     if link.is_some_and(|link| link.is_native) {
@@ -283,6 +305,27 @@ async fn carry_out(
         .guard("call", session.answer("call", deadline, request))
         .await
         .map(Some)?)
+}
+
+/// Refuses options that the peer's declaration already rules out. Otherwise the peer itself decides.
+fn check_schedulable(call: &Call<'_>, session: &Session, peer: &AppId) -> Result<(), Failure> {
+    let Some(link) = session.node.link(peer) else {
+        return Ok(());
+    };
+    let has = |entries: &[nacp::Entry]| entries.iter().any(|entry| entry.name == call.name);
+    let failure = if has(&link.decl.abilities) && !has(&link.decl.events) {
+        let name = escaped(call.name);
+        Failure::usage(format!(
+            "{name} is an ability, and only a hub's jobs take scheduling options or a batch"
+        ))
+    } else if !link.is_native {
+        let message =
+            format!("{peer} is not a hub, and would ignore scheduling options or a batch");
+        Failure::new(Exit::SaidNo, "call", "foreign", message)
+    } else {
+        return Ok(());
+    };
+    Err(failure.hint("omit these options, or name a hub's job; nothing was run"))
 }
 
 fn is_unknown(stop: &Stop) -> bool {

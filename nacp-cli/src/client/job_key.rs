@@ -40,7 +40,10 @@ pub(crate) fn rules_out_job(error: &RequestError) -> bool {
             rejection.why.as_deref(),
             Some("forbidden" | "limit-reached")
         )
-        || crate::value::shown(&rejection.payload)["kind"] == "bad-argument"
+        || matches!(
+            crate::value::shown(&rejection.payload)["kind"].as_str(),
+            Some("bad-argument" | "unsupported")
+        )
 }
 
 /// Returns whether permissions refused a submission. They may restrict keys, and still allow a job without one.

@@ -5,6 +5,7 @@ pub(crate) mod history;
 pub(crate) mod lookup;
 pub(crate) mod options;
 pub(crate) mod record;
+pub(crate) mod scheduling;
 
 use std::time::Duration;
 

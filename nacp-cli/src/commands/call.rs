@@ -5,12 +5,14 @@ use clap::builder::NonEmptyStringValueParser;
 
 use crate::client::call::{self, Request};
 use crate::client::dial::Plan;
+use crate::client::jobs::options::SchedulingArgs;
 use crate::client::options::DialArgs;
 use crate::client::words::Words;
 use crate::error::failure::Stop;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::argument::argument;
+use crate::value::label;
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli call add '{"a":1,"b":2}'         the app that `nacp-cli serve` runs
@@ -37,6 +39,10 @@ leaves such a job running, and `nacp-cli abort KEY` ends it.
 
 At a hub, a job without --job-key gets a generated key, so the call survives a
 restart of the hub. If the call fails and the job may exist, it prints that key.
+
+Only a hub takes --priority, --delay, --start-at, --concurrency-key and --batch.
+Any other app fails the call and runs nothing. A job that exists keeps its
+options, and only joins the batch. --timeout counts from the job's start time.
 
 Values that JSON lacks are read and printed as {"$bytes":"00ff"},
 {"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}."#;
@@ -85,6 +91,13 @@ pub(crate) struct CallArgs {
     pub(crate) detach: bool,
 
     #[command(flatten)]
+    pub(crate) scheduling: SchedulingArgs,
+
+    /// At a hub, add the job to this batch
+    #[arg(long, value_name = "NAME", value_parser = label::batch, hide_short_help = true)]
+    pub(crate) batch: Option<String>,
+
+    #[command(flatten)]
     pub(crate) dial: DialArgs,
 }
 
@@ -103,6 +116,8 @@ pub(crate) async fn run(
         is_job: args.job,
         job_key: args.job_key.as_deref(),
         detach: args.detach,
+        scheduling: &args.scheduling,
+        batch: args.batch.as_deref(),
     };
     call::run(request, &plan, output, interrupt).await
 }

@@ -1,5 +1,6 @@
 //! The `hub` command.
 
+use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,12 +31,16 @@ Beyond loopback, a file must say which apps may work on which jobs:
   store = "postgres://nacp@db/jobs"   # password from PGPASSWORD
   [hub.jobs.train]
   retries = 3
+  [hub.schedules.nightly]
+  job = "train"
+  cron = "0 2 * * *"
   [apps."worker/*"]
   offer = ["train"]
 
 Options override the keys of the same name. With PostgreSQL, further hubs wait
 as standbys, and a hub that has been replaced exits with code 6. SIGHUP reloads
-credentials and permissions. docs/guide/service.md describes each key."#;
+credentials, permissions and schedules, and --check prints each schedule's next
+times. docs/guide/service.md describes each key."#;
 
 /// Run a hub, which stores jobs durably and assigns them to workers
 #[derive(Debug, Clone, Args)]
@@ -148,14 +153,15 @@ pub(crate) async fn run(
     }
     service.serve_metrics(None).await?;
     let standby_error = service.standby_error();
-    let start = store.start_hub(service.builder(), hub.to_config(), &standby_error);
+    let start = async |builder, config| store.start_hub(builder, config, &standby_error).await;
     let (node, file) = if store.supports_standby() {
         match service.stand_by(start, output, interrupt).await? {
             Some(started) => started?,
             None => return Ok(()),
         }
     } else {
-        interrupt.guard("start", start).await?
+        let starting = start(service.builder(), hub.to_config());
+        interrupt.guard("start", starting).await?
     };
     // Only now, so that a store which the hub refuses does not replace the backup.
     let mut tasks = JoinSet::new();
@@ -194,6 +200,7 @@ fn section(args: &HubArgs) -> Result<HubSection, Failure> {
     Ok(HubSection {
         store: store.map_err(Failure::usage)?,
         jobs: args.jobs.iter().map(job).collect(),
+        schedules: BTreeMap::new(),
         backup: args.backup.clone(),
         renamed_from: args.renamed_from.clone(),
         backup_every: args.backup_every,

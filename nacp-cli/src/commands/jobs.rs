@@ -2,17 +2,19 @@
 
 mod listing;
 
+use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use nacp::{AppId, JobInfo, JobStage};
+use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage};
 use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::client::dial::{Plan, Session};
-use crate::client::jobs::history::{History, PAGE};
+use crate::client::jobs::history::{History, PAGE, UNFINISHED};
+use crate::client::jobs::scheduling::Scheduling;
 use crate::client::jobs::{HEAD, Job, connect_native};
 use crate::client::options::DialArgs;
 use crate::client::target::Target;
@@ -102,9 +104,44 @@ fn stage() -> impl TypedValueParser<Value = JobStage> {
 #[derive(Serialize)]
 struct Listed<'a> {
     app: &'a str,
-    jobs: Vec<Job>,
+    jobs: Vec<Entry>,
     /// Whether a hub may have more jobs than it lists at once.
     truncated: bool,
+}
+
+/// An unfinished job, with what a hub's record adds to it.
+#[derive(Serialize)]
+struct Entry {
+    #[serde(flatten)]
+    job: Job,
+    #[serde(flatten)]
+    scheduling: Option<Scheduling>,
+    #[serde(skip)]
+    is_delayed: bool,
+}
+
+impl Entry {
+    fn new(job: &JobInfo, record: Option<&JobRecord>) -> Self {
+        Self {
+            job: Job::new(job),
+            scheduling: record.map(Scheduling::from),
+            is_delayed: record.is_some_and(|record| record.stage == JobStage::Delayed),
+        }
+    }
+
+    fn cells(&self) -> [String; 8] {
+        let mut cells = self.job.cells();
+        if self.is_delayed {
+            let [.., state, _] = &mut cells;
+            *state = JobStage::Delayed.to_string();
+        }
+        let phrases = self.scheduling.iter().flat_map(|it| it.phrases(false));
+        appended(cells, escaped(phrases.collect::<Vec<_>>().join("; ")))
+    }
+}
+
+fn appended<T>([a, b, c, d, e, f, g]: [T; 7], last: T) -> [T; 8] {
+    [a, b, c, d, e, f, g, last]
 }
 
 pub(crate) async fn run(
@@ -124,7 +161,6 @@ pub(crate) async fn run(
         list(session, &plan, notes).await
     });
     let (app, jobs, truncated) = listing.await?;
-    let jobs: Vec<_> = jobs.iter().map(Job::new).collect();
     output.row(&[
         &"id",
         &"name",
@@ -134,16 +170,17 @@ pub(crate) async fn run(
         &"state",
         &"progress",
     ])?;
-    for job in &jobs {
+    for Entry { job, .. } in &jobs {
         job.row(output)?;
     }
     if jobs.is_empty() {
         notes.note(format_args!("no unfinished job is visible at {app}"));
     }
-    for line in table(HEAD, jobs.iter().map(Job::cells), output.width()) {
+    let head = appended(HEAD, "SCHEDULING");
+    for line in table(head, jobs.iter().map(Entry::cells), output.width()) {
         output.human(line)?;
     }
-    for job in &jobs {
+    for Entry { job, .. } in &jobs {
         if let Some(why) = &job.quarantined {
             let (title, why) = (job.title(), escaped(why));
             output.notes().note(format_args!(
@@ -167,7 +204,7 @@ async fn list(
     session: &Session,
     plan: &Plan,
     notes: Notes,
-) -> Result<(AppId, Vec<JobInfo>, bool), Failure> {
+) -> Result<(AppId, Vec<Entry>, bool), Failure> {
     let deadline = plan.deadline();
     let app = connect_native("jobs", session, deadline).await?;
     let jobs = session
@@ -179,7 +216,28 @@ async fn list(
             "only the oldest {PAGE} jobs are listed; --limit lists more"
         ));
     }
-    Ok((app, jobs, truncated))
+    // The history begins with the newest jobs, so it would not cover a truncated list.
+    let records = match jobs.len() {
+        1..PAGE => records(session, plan, &app).await,
+        _ => Vec::new(),
+    };
+    let records: HashMap<_, _> = records.iter().map(|job| (&job.id, job)).collect();
+    let entry = |job: &JobInfo| Entry::new(job, records.get(&job.id).copied());
+    Ok((app, jobs.iter().map(entry).collect(), truncated))
+}
+
+/// Returns the records of the unfinished jobs, which only a hub has.
+async fn records(session: &Session, plan: &Plan, app: &AppId) -> Vec<JobRecord> {
+    let history = History {
+        command: "jobs",
+        session,
+        plan,
+        app: app.clone(),
+        follows: false,
+    };
+    let mut query = JobQuery::default();
+    query.stages = UNFINISHED.to_vec();
+    history.list(query, PAGE).await.unwrap_or_default()
 }
 
 async fn is_hub(session: &Session, app: &AppId, deadline: Instant) -> bool {

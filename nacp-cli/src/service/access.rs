@@ -115,6 +115,11 @@ impl Rights for Access {
         (apps.setting(app, |entry| &entry.private_keys) == Some(&true)).then(|| app.as_str().into())
     }
 
+    fn max_priority(&self, app: &AppId, _: &str) -> Option<i32> {
+        let apps = &self.rules().apps;
+        apps.setting(app, |entry| &entry.max_priority).copied()
+    }
+
     fn principal(&self, app: &AppId) -> Option<AppId> {
         let rules = self.rules();
         if rules.everybody && !rules.apps.requires_credential(app) {

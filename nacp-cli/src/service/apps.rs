@@ -23,6 +23,7 @@ pub(super) struct Entry {
     #[serde(deserialize_with = "values::names")]
     pub(super) control: Option<Vec<String>>,
     pub(super) private_keys: Option<bool>,
+    pub(super) max_priority: Option<i32>,
 }
 
 impl Entry {
@@ -49,6 +50,8 @@ pub(super) struct Apps {
     pub(super) restricts_jobs: bool,
     /// Whether any entry sets `private-keys`.
     pub(super) scopes_keys: bool,
+    /// Whether any entry sets `max-priority`.
+    pub(super) caps_priority: bool,
 }
 
 impl Apps {
@@ -98,6 +101,7 @@ impl TryFrom<BTreeMap<String, Entry>> for Apps {
             apps.restricts_jobs |=
                 entry.run.is_some() || entry.watch.is_some() || entry.control.is_some();
             apps.scopes_keys |= entry.private_keys == Some(true);
+            apps.caps_priority |= entry.max_priority.is_some();
             if entry.secret_file == Some(PathBuf::new()) {
                 return Err(format!("`secret-file` of `{name}` must name a file"));
             }

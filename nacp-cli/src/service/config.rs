@@ -87,8 +87,11 @@ impl Config {
         let shown = path.display();
         let text = text::read(path)
             .map_err(|error| Failure::local("config", format!("{shown}: {error}")))?;
-        let config: Self =
+        let mut config: Self =
             from_toml(&text).map_err(|error| Failure::usage(format!("{shown}: {error}")))?;
+        for schedule in config.hub.schedules.values_mut() {
+            schedule.locate(&shown, &text);
+        }
         let folder = path.parent().map(Path::to_owned).unwrap_or_default();
         Ok(Self {
             role,
@@ -181,6 +184,10 @@ impl Config {
                 "a gateway cannot enforce `run`, `watch`, `control` or `private-keys`: set them at the hub or worker that owns the jobs",
             ),
             (
+                is_gateway && self.apps.caps_priority,
+                "a gateway cannot enforce `max-priority`: set it at the hub",
+            ),
+            (
                 self.apps.scopes_keys && !self.apps.restricts_jobs,
                 "`private-keys` needs `run`: without job permissions, every app may list and control all jobs",
             ),
@@ -245,6 +252,10 @@ impl Config {
             mem::replace(new, running.clone()) != *running
         }
         self.name = Some(self.name());
+        let hub = HubSection {
+            schedules: self.hub.schedules.clone(),
+            ..running.hub.clone()
+        };
         let keys = [
             ("name", keep(&mut self.name, &Some(running.name()))),
             ("listen", keep(&mut self.listen, &running.listen)),
@@ -259,7 +270,7 @@ impl Config {
                 "trusted-proxies",
                 keep(&mut self.trusted_proxies, &running.trusted_proxies),
             ),
-            ("hub", keep(&mut self.hub, &running.hub)),
+            ("hub", keep(&mut self.hub, &hub)),
             ("nats", keep(&mut self.nats, &running.nats)),
         ];
         let keys: Vec<_> = keys
@@ -272,6 +283,7 @@ impl Config {
             && keys.iter().any(|key| matches!(*key, "listen" | "origins"));
         if exposes
             || self.conflict().is_some()
+            || self.hub.check_schedules().is_err()
             || (self.uses_tls() && self.tls().check(&self.name()).is_err())
         {
             return Err(Failure::usage(format!(

@@ -5,10 +5,11 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nacp::{HubConfig, HubJob};
+use nacp::{HubConfig, HubJob, HubSchedule};
 use serde::Deserialize;
 
 use super::backup::{Backups, DEFAULT_INTERVAL};
+use super::schedule::ScheduleSection;
 use super::store::Location;
 use super::values;
 use crate::error::failure::Failure;
@@ -29,6 +30,7 @@ pub(crate) struct HubSection {
     pub(crate) backup_every: Option<Duration>,
     pub(crate) renamed_from: Option<String>,
     pub(crate) jobs: BTreeMap<String, JobSection>,
+    pub(crate) schedules: BTreeMap<String, ScheduleSection>,
     #[serde(deserialize_with = "values::duration")]
     pub(crate) lease: Option<Duration>,
     pub(crate) retries: Option<u32>,
@@ -61,6 +63,8 @@ pub(crate) struct JobSection {
     retry_delay: Option<Duration>,
     #[serde(deserialize_with = "values::duration")]
     attempt_timeout: Option<Duration>,
+    concurrency: Option<NonZeroU32>,
+    concurrency_per_key: Option<NonZeroU32>,
 }
 
 impl HubSection {
@@ -81,6 +85,7 @@ impl HubSection {
             backup_every: args.backup_every.or(self.backup_every),
             renamed_from: args.renamed_from.or(self.renamed_from),
             jobs: self.jobs,
+            schedules: self.schedules,
             lease: args.lease.or(self.lease),
             retries: args.retries.or(self.retries),
             retry_delay: args.retry_delay.or(self.retry_delay),
@@ -120,7 +125,25 @@ impl HubSection {
                 "the lease must be at least {MIN_LEASE:?}"
             )));
         }
-        Ok(())
+        self.check_schedules()
+    }
+
+    pub(super) fn check_schedules(&self) -> Result<(), Failure> {
+        for ScheduleSection { job, origin, .. } in self.schedules.values() {
+            let job = job.get_ref();
+            if !self.jobs.contains_key(job) {
+                let message = format!("{origin}: `job`: the hub has no job named {job:?}");
+                return Err(Failure::usage(message).hint("add a table [hub.jobs.NAME] for it"));
+            }
+        }
+        let config = self.to_config();
+        let checked = config.check_schedules(&config.schedules);
+        checked.map_err(|error| Failure::usage(error.to_string()))
+    }
+
+    pub(super) fn to_schedules(&self) -> Vec<HubSchedule> {
+        let sections = self.schedules.iter();
+        sections.map(|(id, it)| it.to_schedule(id)).collect()
     }
 
     pub(crate) fn store(&self) -> Result<&Location, Failure> {
@@ -160,8 +183,11 @@ impl HubSection {
                 section.retry_delay.or(self.retry_delay),
             );
             job.attempt_timeout = section.attempt_timeout.or(self.attempt_timeout);
+            job.concurrency = section.concurrency.map(u32::from);
+            job.concurrency_per_key = section.concurrency_per_key.map(u32::from);
             config.jobs.push(job);
         }
+        config.schedules = self.to_schedules();
         config.renamed_from.clone_from(&self.renamed_from);
         set(&mut config.lease, self.lease);
         set(&mut config.stop_timeout, self.stop_timeout);

@@ -27,7 +27,7 @@ enum List {
     Many(Vec<String>),
 }
 
-fn scalar<'de, D: Deserializer<'de>, T, E: Display>(
+pub(super) fn scalar<'de, D: Deserializer<'de>, T, E: Display>(
     source: D,
     parse: fn(&str) -> Result<T, E>,
 ) -> Result<Option<T>, D::Error> {

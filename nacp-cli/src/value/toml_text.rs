@@ -1,7 +1,10 @@
 //! Reads the text of a configuration file.
 
+use nacp::Payload;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
+use super::{ValueError, payload};
 use crate::error::password::mask;
 
 /// Parses TOML. An error gives the line and the key but not the line's text, which may hold a password.
@@ -38,4 +41,25 @@ pub(crate) fn from_toml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
             None => format!("line {number}: {message}"),
         }
     })
+}
+
+/// Converts a value as `call` would its JSON equivalent. Dates and times become RFC 3339 strings.
+pub(crate) fn to_payload(value: toml::Value) -> Result<Payload, ValueError> {
+    payload(&to_json(value).to_string())
+}
+
+fn to_json(value: toml::Value) -> serde_json::Value {
+    match value {
+        toml::Value::String(text) => text.into(),
+        toml::Value::Integer(number) => number.into(),
+        toml::Value::Float(number) if number.is_finite() => number.into(),
+        toml::Value::Float(number) => json!({"$float": number.to_string()}),
+        toml::Value::Boolean(flag) => flag.into(),
+        toml::Value::Datetime(time) => time.to_string().into(),
+        toml::Value::Array(items) => items.into_iter().map(to_json).collect(),
+        toml::Value::Table(table) => {
+            let entries = table.into_iter();
+            entries.map(|(key, value)| (key, to_json(value))).collect()
+        }
+    }
 }

@@ -74,6 +74,11 @@ fn the_commands_for_a_worker_without_a_hub_work() {
     play("commands.md", "squares.sh");
 }
 
+#[test]
+fn the_commands_of_the_scheduling_page_work() {
+    play("scheduling.md", "squares.sh");
+}
+
 /// Fails a job after a checkpoint, retries it with an example, and returns the log and the result.
 fn resume(checkpoint: &str, argument: &str, example: &str, command: &str) -> String {
     let farm = Farm::new();

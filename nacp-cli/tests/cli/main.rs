@@ -27,6 +27,7 @@ mod others;
 mod passwords;
 mod pipes;
 mod proxy;
+mod scheduling;
 mod screens;
 mod serve;
 mod service_output;

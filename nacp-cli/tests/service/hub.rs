@@ -80,7 +80,10 @@ async fn history(caller: &NApp) -> Vec<JobRecord> {
         .jobs
 }
 
-async fn history_until(caller: &NApp, holds: impl Fn(&[JobRecord]) -> bool) -> Vec<JobRecord> {
+pub(crate) async fn history_until(
+    caller: &NApp,
+    holds: impl Fn(&[JobRecord]) -> bool,
+) -> Vec<JobRecord> {
     let mut clock = interval(Duration::from_millis(20));
     let polling = async {
         loop {

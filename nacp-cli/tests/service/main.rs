@@ -9,6 +9,7 @@ mod check;
 mod hub;
 mod nats;
 mod prometheus;
+mod scheduling;
 mod settings;
 mod standby;
 mod support;

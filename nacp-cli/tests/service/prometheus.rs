@@ -140,11 +140,13 @@ async fn a_hub_exports_every_metric_of_the_alert_rules() {
     let hub = folder.spawn(&mut folder.command(&format!("{HUB} --backup copy")));
     let words = ALERTS.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
     let names: BTreeSet<_> = words.filter(|word| word.starts_with("nacp_")).collect();
-    assert_eq!(names.len(), 6);
+    assert_eq!(names.len(), 7);
     for name in names {
         // A rule combines two metrics only if their labels are the same.
         let labels = match name {
-            "nacp_hub_oldest_queued_seconds" | "nacp_hub_workers" => r#"app="hub",name="j""#,
+            "nacp_hub_oldest_queued_seconds" | "nacp_hub_workers" | "nacp_hub_queue_paused" => {
+                r#"app="hub",name="j""#
+            }
             _ => r#"app="hub""#,
         };
         let series = format!("\n{name}{{{labels}}} ");

@@ -1,17 +1,18 @@
 //! Follows a job until its response.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
 use nacp::proto::AppId;
 use nacp::proto::Form;
-use nacp::{Job, JobState, JobWatch, Payload, SendError};
+use nacp::{Job, JobQuery, JobState, JobWatch, Payload, SendError};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::items::{Items, View};
 use super::{Call, Called, Key, Mode};
 use crate::client::dial::{Plan, Session, part, wait_until};
 use crate::client::job_key;
+use crate::client::jobs::scheduling::{Scheduling, starts_in};
 use crate::client::jobs::state_text;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
@@ -33,6 +34,7 @@ pub(super) async fn run(
     interrupt: &Interrupt,
 ) -> Result<Option<Payload>, Stop> {
     called.items = Some(Items::default());
+    let start = call.scheduling.start();
     let job = interrupt
         .guard("call", submit(call, peer, session, plan, called))
         .await?;
@@ -45,6 +47,8 @@ pub(super) async fn run(
     let mut running = Running {
         session,
         plan,
+        peer,
+        name: call.name,
         view: View::new(call.mode, output),
         watch: job.watch(),
         job,
@@ -54,8 +58,12 @@ pub(super) async fn run(
         is_shared: is_key_given,
         is_aborted: false,
         abort_deadline: None,
-        silence_ends: plan.silence_ends(),
+        silence_ends: None,
+        start,
+        awaits_delay: start.is_some(),
+        is_start_checked: !is_key_given,
     };
+    running.restart_timeout();
     let items = called.items.get_or_insert_default();
     let can_detach = if call.mode == Mode::Detach {
         running.is_accepted().await.map_err(Stop::from)
@@ -123,7 +131,9 @@ async fn submit(
         Key::None | Key::Derived => run(),
     };
     let late = |_| Failure::timed_out("call", "the request could not be sent in time");
-    let sent = timeout_at(plan.deadline(), request).await.map_err(late)?;
+    let sent = timeout_at(plan.deadline(), request.options(call.options()))
+        .await
+        .map_err(late)?;
     if matches!(call.key, Key::Generated(_) | Key::Derived) {
         called.set_new_key(sent.as_ref().ok().and_then(Job::key).map(Into::into));
     }
@@ -149,6 +159,8 @@ fn aborted(answered: Result<Payload, Stop>) -> Stop {
 struct Running<'a> {
     session: &'a Session,
     plan: &'a Plan,
+    peer: &'a AppId,
+    name: &'a str,
     view: View,
     job: Job,
     watch: JobWatch,
@@ -164,6 +176,12 @@ struct Running<'a> {
     /// When to stop waiting for an abort that SIGTERM has caused.
     abort_deadline: Option<Instant>,
     silence_ends: Option<Instant>,
+    /// The earliest start of its first attempt, until that has been seen.
+    start: Option<SystemTime>,
+    /// Whether this call has asked for a later start.
+    awaits_delay: bool,
+    /// Whether `start` is known to be the job's own. An existing job ignores this call's options.
+    is_start_checked: bool,
 }
 
 impl Running<'_> {
@@ -183,11 +201,17 @@ impl Running<'_> {
                     self.interrupted(output).await?;
                 }
                 () = wait_until(self.abort_deadline) => return Err(Failure::interrupted("call").into()),
-                Some(state) = self.watch.next() => self.show_status(state, output),
+                Some(state) = self.watch.next() => {
+                    if matches!(state, JobState::Waits { .. }) {
+                        self.check_start().await;
+                    }
+                    self.show_status(state, output);
+                }
                 item = self.job.next() => match item {
                     None => return Ok(()),
                     Some(item) => {
-                        self.silence_ends = self.plan.silence_ends();
+                        self.start = None;
+                        self.restart_timeout();
                         self.view.show(&item, items, output)?;
                     }
                 },
@@ -208,6 +232,43 @@ impl Running<'_> {
         }
     }
 
+    /// Reads the start time of a job that this call has joined, if the app is a hub and shows its record.
+    async fn check_start(&mut self) {
+        let is_checked = std::mem::replace(&mut self.is_start_checked, true);
+        if is_checked || self.job.is_created() == Some(true) {
+            return;
+        }
+        let mut query = JobQuery::default();
+        query.name = Some(self.name.to_owned());
+        query.key = self.job.key().map(Into::into);
+        let page = self.session.node.job_history(self.peer, &query);
+        let page = tokio::select! {
+            page = self.session.answer("call", self.plan.deadline(), page) => page.unwrap_or_default(),
+            () = self.interrupt.times(1) => return,
+        };
+        // With private keys, several jobs can match.
+        if let [job] = &page.jobs[..] {
+            self.start = Scheduling::from(job).start();
+        }
+    }
+
+    /// Returns the time until the job may start, unless that has come.
+    fn delay(&self) -> Option<Duration> {
+        self.start?.duration_since(SystemTime::now()).ok()
+    }
+
+    /// A delayed job is expected to be silent, so the timeout counts from its start.
+    fn restart_timeout(&mut self) {
+        let delay = self
+            .delay()
+            .filter(|_| self.awaits_delay)
+            .unwrap_or_default();
+        self.silence_ends = self
+            .plan
+            .silence_ends()
+            .and_then(|at| at.checked_add(delay));
+    }
+
     /// Prints a status change. The session reports disconnects.
     fn show_status(&mut self, state: JobState, output: &Output) {
         self.view.reset_eta();
@@ -217,9 +278,16 @@ impl Running<'_> {
             JobState::Runs => self.is_held = false,
             JobState::Away | JobState::Ended | _ => return,
         }
-        self.silence_ends = self.plan.silence_ends();
+        if was_held && !self.is_held {
+            self.start = None;
+        }
+        self.restart_timeout();
+        let text = match (state, self.delay()) {
+            (JobState::Waits { .. }, Some(delay)) => format!("delayed, {}", starts_in(delay)),
+            _ => state_text(state),
+        };
         if was_held || self.is_held {
-            self.view.above(|| output.notes().note(state_text(state)));
+            self.view.above(|| output.notes().note(text));
         }
     }
 
@@ -228,6 +296,7 @@ impl Running<'_> {
         if self.is_shared {
             let status = match self.job.watch().next().await {
                 Some(JobState::Paused) => "stays paused",
+                Some(JobState::Waits { .. }) if self.delay().is_some() => "is still delayed",
                 Some(JobState::Waits { .. }) => "is still queued",
                 Some(JobState::Away) => "may still be running",
                 _ => "keeps running",
@@ -264,7 +333,7 @@ impl Running<'_> {
         if is_sent {
             self.view.above(|| output.notes().note(what));
         }
-        self.silence_ends = self.plan.silence_ends();
+        self.restart_timeout();
     }
 
     /// Returns whether the signal was delivered.

@@ -361,6 +361,7 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
                 Some("bad-argument") => {
                     "`nacp-cli ls` shows the argument's schema, if the app declares one"
                 }
+                Some("unsupported") => "name a hub with -t, or upgrade it; nothing was done",
                 Some("answer-lost") => "the handler ran, but its response could not be delivered",
                 _ => "the refusal is temporary: try again later",
             };

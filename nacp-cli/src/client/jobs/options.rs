@@ -51,6 +51,12 @@ impl SchedulingArgs {
         }
         options
     }
+
+    /// Returns the earliest start of a job that is submitted now, by the local clock.
+    pub(crate) fn start(&self) -> Option<SystemTime> {
+        let delayed = self.delay.map(|delay| SystemTime::now() + delay);
+        delayed.or(self.start_at)
+    }
 }
 
 /// Reads a time with an offset. Without one, the caller and the hub could mean different instants.

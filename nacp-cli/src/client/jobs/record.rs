@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use nacp::{AttemptEnd, AttemptInfo, JobInfo, JobRecord, JobStage, JobState};
 use serde::Serialize;
 
+use super::scheduling::Scheduling;
 use super::short_id;
 use crate::escape::escaped;
 use crate::ui::meter::{Meter, rough};
@@ -33,6 +34,8 @@ pub(crate) struct Record {
     error: Option<String>,
     aborted_by: Option<String>,
     retried_by: Option<String>,
+    #[serde(flatten)]
+    scheduling: Scheduling,
     attempts: Vec<Attempt>,
 }
 
@@ -57,6 +60,7 @@ impl From<JobRecord> for Record {
             error: attempt.error,
         };
         Self {
+            scheduling: Scheduling::from(&job),
             id: job.id.to_text().into(),
             name: job.name,
             key: job.key,
@@ -65,7 +69,8 @@ impl From<JobRecord> for Record {
             place: job.place,
             submitted_at_ms: job.submitted_at,
             finished_at_ms: job.finished_at,
-            retry_at_ms: job.retry_at,
+            // Before the first attempt, the hub repeats the start time here.
+            retry_at_ms: job.retry_at.filter(|_| !job.attempts.is_empty()),
             progress: job.progress.as_ref().map(value::shown),
             error: job.error,
             aborted_by: job.aborted_by.map(|app| app.as_str().to_owned()),
@@ -96,6 +101,7 @@ impl From<JobInfo> for Record {
             error: job.quarantined,
             aborted_by: None,
             retried_by: None,
+            scheduling: Scheduling::default(),
             attempts: Vec::new(),
         }
     }
@@ -122,7 +128,8 @@ impl Record {
             .retried_by
             .as_ref()
             .map(|app| format!("retried by {app}"));
-        let parts: Vec<_> = self.status(meter).into_iter().chain(retried).collect();
+        let mut parts: Vec<_> = self.status(meter).into_iter().chain(retried).collect();
+        parts.extend(self.scheduling.phrases(self.stage.is_finished()));
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 
