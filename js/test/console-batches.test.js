@@ -121,6 +121,12 @@ test("it changes a queued job's priority, and pauses and resumes a queue", async
   await eventually(async () => !(await link.queues())[0].isPaused);
 });
 
+test("a schedule shows its next and last tick, and the skipped ones", async (t) => {
+  const { target } = await configuredHub(t, '[hub.jobs.train]\n[hub.schedules.often]\njob = "train"\nevery = "1s"');
+  const page = await visitConsole(t, target);
+  await shows(page.locator("#schedules li"), /^often.*next \d.* UTC, in [01] s.*train · last \d.* UTC · [1-9]\d* skipped$/);
+});
+
 test("filters are in the URL's fragment, so that reloading, going back and a link to another console work", async (t) => {
   const { target, link } = await setUp(t);
   await link.add("train", numbered(2), { batch: MARKUP });

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { Progress } from "../../nacp-cli/console/progress.mjs";
 import { lists, press, row, shows, visitConsole } from "./browser.js";
-import { crash, eventually, gateway, hub, member } from "./network.js";
+import { configuredHub, crash, eventually, gateway, hub, member } from "./network.js";
 import { range } from "./scenario.js";
 
 async function train({ error, isQuick }, { attempt, log, progress, inputs, signal }) {
@@ -94,39 +94,45 @@ test("a long queue is fetched and rendered one page at a time", async (t) => {
 });
 
 test("screenshots for the documentation", { skip: !process.env.NACP_SCREENSHOTS }, async (t) => {
-  const { target } = await hub(t, "--job", "train", "--job", "export", "--lease", "3s");
+  const { target } = await configuredHub(t, `
+    [hub.jobs.summarize]
+    concurrency-per-key = 8
+    [hub.jobs.export]
+    [hub.schedules.nightly]
+    job = "export"
+    cron = "30 2 * * *"
+    timezone = "Europe/Berlin"`);
   const link = await (await member(t, undefined, "backend")).connect(target);
-  async function* epochs({ total, error }, { lastCheckpoint = 0, checkpoint, log }) {
-    if (error) throw new Error(error);
-    log(lastCheckpoint ? `resuming after epoch ${lastCheckpoint}\n` : "starting\n");
-    for (let done = lastCheckpoint + 1; done <= total; done++) {
-      await sleep(300);
-      if (done % 15 === 0) log(`epoch ${done}: loss ${(9 / done).toFixed(3)}\n`);
-      await checkpoint(done);
-      yield { done, total };
-    }
+  const files = (month, count) => range(count).map((n) => ({ key: `${month}/${n}.csv`, argument: { path: `data/${month}/${n}.csv`, words: 200 } }));
+  async function* summarize({ path }, { log }) {
+    const n = Number(/\d+/.exec(path));
+    if (path.includes("june") && n % 37 === 36) throw new Error(`${path}: invalid UTF-8 in line ${n % 90}`);
+    log(`reading ${path}\n`);
+    for (let done = 1; n >= 1400 && done <= 100; done++) yield await sleep(100 * (n - 1398), { done, total: 100 });
+    return { rows: 3 * n, summary: "Sales rose in all regions." };
   }
-  const worker = async (name) => {
-    const app = await member(t, target, name);
-    app.job("train", epochs, { atMost: 1 });
-    return app;
-  };
-  const passes = (done) => eventually(async () => (await link.status("train", "run-7")).progress?.done >= done);
+  await link.add("summarize", files("may", 150), { batch: "may" });
+  await link.add("summarize", files("june", 2000), { batch: "june", concurrencyKey: "acme" });
+  await link.enqueue("summarize", { path: "data/board.csv" }, { key: "board.csv", priority: 10, delay: 7_200_000 });
+  await link.pauseQueue("export");
+  for (const name of ["gpu-1", "gpu-2"]) (await member(t, target, name)).job("summarize", summarize, { atMost: 1 });
+  await eventually(async () => (await link.status("summarize", "june/1401.csv")).progress);
   const page = await visitConsole(t, target);
-  const runs = [{ total: 2 }, { error: "dataset not found: images/2024" }, { total: 90 }, { total: 300 }, { total: 90 }];
-  for (const [n, argument] of runs.entries()) await link.enqueue("train", argument, { key: `run-${n + 5}` });
-  const spot = await worker("gpu-1");
-  await passes(17);
-  await worker("gpu-2");
-  await crash(spot);
-  await eventually(async () => (await link.status("train", "run-7")).stage === "queued");
-  await worker("gpu-3");
-  await row(page, "run-7").getByText("Attempts and log").click();
-  await passes(50);
-  const capture = (name) => page.screenshot({ path: `${process.env.NACP_SCREENSHOTS}/${name}.png`, fullPage: true });
+  await row(page, "june/1400.csv").getByText("Argument and result").click();
+  await row(page, "june/1400.csv").getByText("Attempts and log").click();
+  await eventually(async () => (await link.status("summarize", "june/1400.csv")).progress.done >= 45);
+  const capture = (name) => page.screenshot({ path: `${process.env.NACP_SCREENSHOTS}/${name}.png` });
+  await page.setViewportSize({ width: 1280, height: 960 });
   await capture("console");
   await page.emulateMedia({ colorScheme: "dark" });
+  await page.locator("#batches").getByRole("link", { name: "37 failed" }).click();
+  await row(page, "june/1368.csv").getByText("Argument and result").click();
+  await press(page, "Retry all…");
+  await shows(page.getByRole("dialog"), "Retry 37 jobs?");
   await capture("console-dark");
-  await page.setViewportSize({ width: 390, height: 844 });
+  await press(page, "Cancel");
+  await page.goBack();
+  await row(page, "board.csv").waitFor();
+  await page.setViewportSize({ width: 390, height: 1200 });
   await capture("console-phone");
 });
