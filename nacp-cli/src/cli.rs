@@ -10,9 +10,9 @@ use nacp::Signal;
 
 use crate::client::options::{CONNECTION, DialArgs};
 use crate::commands::{
-    bench, call, check, completions, console, decode, demo, emit, explain, gateway, hub, jobs,
-    keys, logs, ls, man, mcp, ping, probe, proxy, result, retry, serve, signal, steer, sub, top,
-    watch, work,
+    bench, call, check, completions, console, decode, delete, demo, emit, explain, gateway, hub,
+    jobs, keys, logs, ls, man, mcp, ping, priority, probe, proxy, queues, result, results, retry,
+    serve, signal, steer, sub, submit, top, watch, work,
 };
 use crate::error::failure::Stop;
 use crate::ui::output::Output;
@@ -36,6 +36,7 @@ const PAGE: &str = "\
 \x1b[1mCommands\x1b[0m, each with examples in nacp-cli COMMAND --help
   look   probe ls jobs logs result console
   talk   call sub emit pause resume abort retry signal
+  batch  submit queues results priority delete
   run    serve gateway hub work mcp keys
   test   demo bench proxy
   read   explain completions man
@@ -95,16 +96,19 @@ pub(crate) enum Command {
     Result(result::ResultArgs),
     Logs(logs::LogsArgs),
     Retry(retry::RetryArgs),
+    Submit(submit::SubmitArgs),
+    Queues(queues::QueuesArgs),
+    Results(results::ResultsArgs),
+    Delete(delete::DeleteArgs),
+    Priority(priority::PriorityArgs),
     Work(work::WorkArgs),
-    /// Pause a running job
-    #[command(override_usage = "nacp-cli pause [OPTIONS] [TARGET] <JOB>")]
+    /// Pause a running job, or a queue
+    #[command(override_usage = "nacp-cli pause [OPTIONS] [TARGET] [JOB]")]
     Pause(steer::SteerArgs),
-    /// Resume a paused job
-    #[command(override_usage = "nacp-cli resume [OPTIONS] [TARGET] <JOB>")]
+    /// Resume a paused job or queue
+    #[command(override_usage = "nacp-cli resume [OPTIONS] [TARGET] [JOB]")]
     Resume(steer::SteerArgs),
-    /// Abort a job
-    #[command(override_usage = "nacp-cli abort [OPTIONS] [TARGET] <JOB>")]
-    Abort(steer::SteerArgs),
+    Abort(steer::AbortArgs),
     Signal(signal::SignalArgs),
     Sub(sub::SubArgs),
     Emit(emit::EmitArgs),
@@ -138,6 +142,11 @@ impl Command {
             Self::Result(_) => "result",
             Self::Logs(_) => "logs",
             Self::Retry(_) => "retry",
+            Self::Submit(_) => "submit",
+            Self::Queues(_) => "queues",
+            Self::Results(_) => "results",
+            Self::Delete(_) => "delete",
+            Self::Priority(_) => "priority",
             Self::Work(_) => "work",
             Self::Pause(_) => "pause",
             Self::Resume(_) => "resume",
@@ -175,6 +184,7 @@ impl Command {
             | Self::Serve(_)
             | Self::Proxy(_)
             | Self::Work(_)
+            | Self::Results(_)
             | Self::Watch(_) => true,
             Self::Jobs(args) => args.watch,
             Self::Logs(args) => args.follow,
@@ -185,6 +195,10 @@ impl Command {
             Self::Call(_)
             | Self::Result(_)
             | Self::Retry(_)
+            | Self::Submit(_)
+            | Self::Queues(_)
+            | Self::Delete(_)
+            | Self::Priority(_)
             | Self::Ls(_)
             | Self::Pause(_)
             | Self::Resume(_)
@@ -218,6 +232,8 @@ impl Command {
             self,
             Self::Probe(_)
                 | Self::Jobs(_)
+                | Self::Queues(_)
+                | Self::Results(_)
                 | Self::Ls(_)
                 | Self::Sub(_)
                 | Self::Bench(_)
@@ -237,10 +253,15 @@ fn carry_out(command: Command, output: &mut Output) -> Result<(), Stop> {
         Command::Result(args) => online(output, async |o, i| result::run(args, o, i).await),
         Command::Logs(args) => online(output, async |o, i| logs::run(args, o, i).await),
         Command::Retry(args) => online(output, async |o, i| retry::run(args, o, i).await),
+        Command::Submit(args) => online(output, async |o, i| submit::run(args, o, i).await),
+        Command::Queues(args) => online(output, async |o, i| queues::run(args, o, i).await),
+        Command::Results(args) => online(output, async |o, i| results::run(args, o, i).await),
+        Command::Delete(args) => online(output, async |o, i| delete::run(args, o, i).await),
+        Command::Priority(args) => online(output, async |o, i| priority::run(args, o, i).await),
         Command::Work(args) => online(output, async |o, i| work::run(args, o, i).await),
         Command::Pause(args) => run_steer(("pause", "paused"), args, Signal::Pause, output),
         Command::Resume(args) => run_steer(("resume", "resumed"), args, Signal::Resume, output),
-        Command::Abort(args) => run_steer(("abort", "aborted"), args, Signal::Abort, output),
+        Command::Abort(args) => online(output, async |o, i| steer::abort(args, o, i).await),
         Command::Signal(args) => online(output, async |o, i| signal::run(args, o, i).await),
         Command::Sub(args) => online(output, async |o, i| sub::run(args, o, i).await),
         Command::Emit(args) => online(output, async |o, i| emit::run(args, o, i).await),

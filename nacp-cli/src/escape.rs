@@ -43,9 +43,18 @@ pub(crate) fn harmless(text: String) -> String {
     if !text.contains(is_harmful) {
         return text;
     }
+    replaced(&text, is_harmful)
+}
+
+/// As [`harmless`], for text that is not JSON, and so may have ASCII control characters too.
+pub(crate) fn inert(text: &str) -> String {
+    replaced(text, |it| is_harmful(it) || it.is_ascii_control())
+}
+
+fn replaced(text: &str, is_replaced: fn(char) -> bool) -> String {
     let mut safe = String::with_capacity(text.len() + 16);
     for character in text.chars() {
-        if is_harmful(character) {
+        if is_replaced(character) {
             // Writing into a string does not fail.
             let _ = write!(safe, "\\u{:04x}", u32::from(character));
         } else {

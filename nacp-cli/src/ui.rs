@@ -1,6 +1,7 @@
 //! The terminal: output, progress, keys and interrupts.
 
 pub(crate) mod cleanup;
+pub(crate) mod confirm;
 pub(crate) mod interrupt;
 pub(crate) mod keys;
 pub(crate) mod latency;

@@ -12,10 +12,12 @@ mod cursor;
 pub(crate) mod duration;
 mod from_json;
 pub(crate) mod input;
+pub(crate) mod items;
 pub(crate) mod label;
 pub(crate) mod share;
 pub(crate) mod size;
 mod syntax;
+pub(crate) mod template;
 mod to_json;
 pub(crate) mod toml_text;
 

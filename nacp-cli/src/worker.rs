@@ -19,7 +19,6 @@ mod streams;
 #[cfg(unix)]
 pub(crate) mod supervisor;
 mod sys;
-mod template;
 #[cfg(unix)]
 mod tree;
 mod update;

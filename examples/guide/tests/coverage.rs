@@ -73,6 +73,11 @@ fn every_shell_command_has_a_runner() {
             assert_eq!(blocks(&text, &["sh"]).len(), 1, "only one block is run");
             continue;
         }
+        if page.ends_with("batches.md") {
+            // Its test runs every block.
+            assert!(played.contains("docs/guide/batches.md"));
+            continue;
+        }
         if page.ends_with("operations.md") {
             // Its tests run the first block under a heading.
             let tests = read("nacp-cli/tests/service/backup.rs");

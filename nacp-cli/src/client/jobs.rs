@@ -1,11 +1,13 @@
 //! Finds, describes and controls the jobs of a hub or worker.
 
+pub(crate) mod batch;
 pub(crate) mod control;
 pub(crate) mod history;
 pub(crate) mod lookup;
 pub(crate) mod options;
 pub(crate) mod record;
 pub(crate) mod scheduling;
+pub(crate) mod selection;
 
 use std::time::Duration;
 

@@ -7,7 +7,6 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -15,6 +14,7 @@ use tokio::time::Instant;
 use crate::client::dial::{Plan, Session};
 use crate::client::jobs::history::{History, PAGE, UNFINISHED};
 use crate::client::jobs::scheduling::Scheduling;
+use crate::client::jobs::selection::stage;
 use crate::client::jobs::{HEAD, Job, connect_native};
 use crate::client::options::DialArgs;
 use crate::client::target::Target;
@@ -23,6 +23,7 @@ use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::{Notes, Output, table};
 use crate::value::duration::duration;
+use crate::value::label;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,6 +64,10 @@ pub(crate) struct JobsArgs {
     #[arg(long, hide_short_help = true)]
     pub(crate) name: Option<String>,
 
+    /// List only the jobs of this batch
+    #[arg(long, value_name = "NAME", value_parser = label::batch, hide_short_help = true)]
+    pub(crate) batch: Option<String>,
+
     /// List at most this many jobs [default: 1000; with --watch: 100]
     #[arg(short = 'n', long, value_name = "N", hide_short_help = true)]
     pub(crate) limit: Option<NonZeroUsize>,
@@ -84,21 +89,9 @@ impl JobsArgs {
             || !self.stage.is_empty()
             || self.since.is_some()
             || self.name.is_some()
+            || self.batch.is_some()
             || self.limit.is_some()
     }
-}
-
-fn stage() -> impl TypedValueParser<Value = JobStage> {
-    PossibleValuesParser::new([
-        "queued",
-        "delayed",
-        "paused",
-        "running",
-        "succeeded",
-        "failed",
-        "aborted",
-    ])
-    .try_map(|name| serde_json::from_value::<JobStage>(name.into()))
 }
 
 #[derive(Serialize)]

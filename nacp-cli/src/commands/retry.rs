@@ -1,11 +1,12 @@
-//! Queues a failed or aborted job again.
+//! Queues failed or aborted jobs again.
 
 use clap::Args;
-use nacp::JobStage;
+use nacp::{BulkAction, JobStage};
 use serde::Serialize;
 
-use crate::client::jobs::lookup::{JobArgs, with_job};
+use crate::client::jobs::lookup::with_job;
 use crate::client::jobs::record::Record;
+use crate::client::jobs::selection::{self, SelectionArgs};
 use crate::client::jobs::title;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
@@ -15,21 +16,25 @@ use crate::ui::output::Output;
 const EXAMPLES: &str = "\
 Examples:
   nacp-cli retry run-8                           from its last checkpoint
+  nacp-cli retry --batch june --failed --yes     the failures of a batch
   nacp-cli retry host:7420 run-9 --from-start
 
 This needs a hub, and returns once the job is queued. Without a hub, call the
-job again with the same key and argument.";
+job again with the same key and argument.
 
-/// Queue a failed or aborted job again
+Without a job, --batch, --name, --failed and --stage select jobs. A selection
+needs --yes or a confirmation. The exit code is 1 if a job was denied.";
+
+/// Queue failed or aborted jobs again
 #[derive(Debug, Clone, Args)]
-#[command(after_long_help = EXAMPLES, override_usage = "nacp-cli retry [OPTIONS] [TARGET] <JOB>")]
+#[command(after_long_help = EXAMPLES, override_usage = "nacp-cli retry [OPTIONS] [TARGET] [JOB]")]
 pub(crate) struct RetryArgs {
     /// Discard the job's checkpoint
     #[arg(long)]
     pub(crate) from_start: bool,
 
     #[command(flatten)]
-    pub(crate) job: JobArgs,
+    pub(crate) jobs: SelectionArgs,
 }
 
 #[derive(Serialize)]
@@ -43,9 +48,16 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
+    let Some(job) = args.jobs.single() else {
+        let action = match args.from_start {
+            true => BulkAction::RetryFromStart,
+            false => BulkAction::Retry,
+        };
+        return selection::run(action, &args.jobs, output, interrupt).await;
+    };
     with_job(
         "retry",
-        &args.job,
+        &job,
         output,
         interrupt,
         async |history, job, output| {

@@ -1,13 +1,18 @@
 //! `pause`, `resume` and `abort`.
 
 use clap::Args;
-use nacp::Signal;
+use nacp::{BulkAction, Signal};
+use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};
 use crate::client::jobs::control::{Steered, carry_out};
+use crate::client::jobs::history::History;
+use crate::client::jobs::lookup::JobArgs;
+use crate::client::jobs::selection::{self, SelectionArgs};
 use crate::client::options::DialArgs;
 use crate::client::words::Words;
-use crate::error::failure::Stop;
+use crate::error::failure::{Failure, Stop};
+use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 
@@ -15,19 +20,50 @@ const EXAMPLES: &str = "\
 Examples:
   nacp-cli pause cat-1                     by its key
   nacp-cli resume host:7420 cat-1          at a specific app
+  nacp-cli pause --queue transcode         start no more jobs of this name
+  nacp-cli resume --queue transcode
+
+The command succeeds once the job has paused or resumed, regardless of which
+caller started it. If the job has finished first, the exit code is 1. At a hub,
+a job's key and the permission to run it suffice. Other implementations need the
+full request id, and do not report the effect.
+
+A hub's paused queue accepts jobs and lets running ones continue. It stays
+paused across restarts.";
+
+const ABORT_EXAMPLES: &str = "\
+Examples:
+  nacp-cli abort cat-1                     by its key
+  nacp-cli abort --batch june --yes        the unfinished jobs of a batch
   nacp-cli abort host:7420 transcode       by its name, if that is unique
 
-The command succeeds once the job has paused, resumed or ended as aborted,
-regardless of which caller started it. If the job has finished first, the exit
-code is 1. At a hub, a job's key and the permission to run it suffice. Other
-implementations need the full request id, and do not report the effect.";
+The command succeeds once the job has ended as aborted, regardless of which
+caller started it. If the job has finished first, the exit code is 1. At a hub,
+a job's key and the permission to run it suffice. Other implementations need the
+full request id, and do not report the effect.
 
-/// The arguments of `pause`, `resume` and `abort`.
+Without a job, --batch, --name and --stage select jobs of a hub. A selection
+needs --yes or a confirmation, and does not wait for running jobs to stop. The
+exit code is 1 if a job was denied.";
+
+/// Abort a job, or a selection of jobs
+#[derive(Debug, Clone, Args)]
+#[command(
+    after_long_help = ABORT_EXAMPLES,
+    override_usage = "nacp-cli abort [OPTIONS] [TARGET] [JOB]"
+)]
+pub(crate) struct AbortArgs {
+    #[command(flatten)]
+    jobs: SelectionArgs,
+}
+
+/// The arguments of `pause` and `resume`.
 #[derive(Debug, Clone, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct SteerArgs {
     /// The job's key, id or unique name, as in `nacp-cli jobs`
-    pub(crate) job: String,
+    #[arg(required_unless_present = "queue")]
+    pub(crate) job: Option<String>,
 
     /// The last of two words, of which the first is a target.
     #[arg(hide = true)]
@@ -37,14 +73,70 @@ pub(crate) struct SteerArgs {
     #[arg(long)]
     pub(crate) name: Option<String>,
 
+    /// The hub's queue of this job name, instead of a job
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["name", "last"])]
+    pub(crate) queue: Option<String>,
+
     #[command(flatten)]
     pub(crate) dial: DialArgs,
 }
 
-/// Pauses, resumes or aborts a job. `name` is the command and `done` its past participle.
+#[derive(Serialize)]
+struct Switched<'a> {
+    app: &'a str,
+    queue: &'a str,
+    is_paused: bool,
+}
+
+pub(crate) async fn abort(
+    AbortArgs { jobs }: AbortArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    match jobs.single() {
+        Some(job) => control(("abort", "aborted"), job, Signal::Abort, output, interrupt).await,
+        None => selection::run(BulkAction::Abort, &jobs, output, interrupt).await,
+    }
+}
+
+/// Pauses or resumes a job or a queue. `name` is the command and `done` its past participle.
 pub(crate) async fn run(
     (name, done): (&'static str, &'static str),
     args: SteerArgs,
+    signal: Signal,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let Some(queue) = &args.queue else {
+        let job = JobArgs {
+            job: args.job.unwrap_or_default(),
+            last: args.last,
+            name: args.name,
+            dial: args.dial,
+        };
+        return control((name, done), job, signal, output, interrupt).await;
+    };
+    let target = args.job.map(|word| word.parse()).transpose();
+    let target = target.map_err(|_| Failure::usage("--queue cannot be combined with a job"))?;
+    let plan = Plan::new(&args.dial, target.as_ref())?;
+    History::with(name, &plan, output.notes(), interrupt, async |history| {
+        let (app, is_paused) = (&history.app, signal == Signal::Pause);
+        let switch = || history.session.node.set_queue_paused(app, queue, is_paused);
+        history.request(switch).await?;
+        output.word(format_args!("{done} the queue {}", escaped(queue)))?;
+        let switched = Switched {
+            app: app.as_str(),
+            queue,
+            is_paused,
+        };
+        Ok(output.document(name, switched, None)?)
+    })
+    .await
+}
+
+async fn control(
+    (name, done): (&'static str, &'static str),
+    args: JobArgs,
     signal: Signal,
     output: &mut Output,
     interrupt: &Interrupt,

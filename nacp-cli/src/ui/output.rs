@@ -1,6 +1,7 @@
 //! Results go to standard output, in the format that was asked for, and everything else to standard
 //! error.
 
+pub(crate) mod csv;
 mod format;
 mod spool;
 mod style;
@@ -23,7 +24,7 @@ use wrap::wrapped;
 
 use crate::error::exit::Exit;
 use crate::error::failure::Failure;
-use crate::escape::harmless;
+use crate::escape::{harmless, inert};
 use crate::ui::cleanup::Cleanup;
 
 /// Where results go.
@@ -157,6 +158,19 @@ impl Output {
         self.stdout.flush()
     }
 
+    /// Writes lines of untrusted data, whatever the format. Control characters are escaped only for a terminal.
+    pub(crate) fn data(&mut self, lines: String) -> io::Result<()> {
+        let mut stdout = io::stdout().lock();
+        let lines = if stdout.is_terminal() {
+            let lines = lines.split_terminator('\n');
+            lines.map(|line| inert(line) + "\n").collect()
+        } else {
+            lines
+        };
+        stdout.write_all(lines.as_bytes())?;
+        stdout.flush()
+    }
+
     /// Writes untrusted text without its escape sequences, and adds no newline. Only for the human format.
     pub(crate) fn fragment(&mut self, text: &str) -> io::Result<()> {
         if self.is_human() {
@@ -171,7 +185,7 @@ impl Output {
         if self.format != Format::Csv {
             return Ok(());
         }
-        let cells = cells.iter().map(|cell| quoted(cell.to_string()));
+        let cells = cells.iter().map(|cell| csv::cell(cell.to_string()));
         self.plain(cells.collect::<Vec<_>>().join(","))
     }
 
@@ -313,14 +327,6 @@ impl Write for LogWriter {
 /// The columns of a terminal. A pipe has as many as it takes, so that no line is broken.
 fn columns(size: Option<(Width, Height)>) -> usize {
     size.map_or(usize::MAX, |(Width(columns), _)| usize::from(columns))
-}
-
-fn quoted(cell: String) -> String {
-    if cell.contains(['"', ',', '\n', '\r']) {
-        format!("\"{}\"", cell.replace('"', "\"\""))
-    } else {
-        cell
-    }
 }
 
 fn schema(name: &str) -> String {

@@ -16,13 +16,18 @@ pub(crate) fn read_text(source: impl Read, limit: u64) -> io::Result<String> {
     text::decode(within(bytes, limit)?)
 }
 
-/// Returns the size of standard input in bytes if it is a regular file, and otherwise 0.
-pub(crate) fn stdin_file_len() -> u64 {
+/// Returns an unbuffered handle of standard input.
+pub(crate) fn stdin_file() -> io::Result<File> {
     #[cfg(unix)]
     let handle = std::os::fd::AsFd::as_fd(&io::stdin()).try_clone_to_owned();
     #[cfg(windows)]
     let handle = std::os::windows::io::AsHandle::as_handle(&io::stdin()).try_clone_to_owned();
-    let metadata = handle.and_then(|handle| File::from(handle).metadata());
+    handle.map(File::from)
+}
+
+/// Returns the size of standard input in bytes if it is a regular file, and otherwise 0.
+pub(crate) fn stdin_file_len() -> u64 {
+    let metadata = stdin_file().and_then(|file| file.metadata());
     metadata
         .ok()
         .filter(Metadata::is_file)

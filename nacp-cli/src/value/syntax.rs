@@ -44,11 +44,14 @@ impl SyntaxError {
         }
     }
 
-    /// Refers the position to a line in which the text begins after `offset` bytes. The caller names that line.
-    pub(crate) const fn place_in_line(&mut self, offset: usize) {
-        if let Position::LineAndColumn(_, column) = self.position {
-            self.position = Position::Column(offset + column);
-        }
+    /// Refers the position to a line in which the text begins after `offset` bytes. The caller names the line of the
+    /// error, and this returns how many lines later that is.
+    pub(crate) const fn place_in_line(&mut self, offset: usize) -> usize {
+        let Position::LineAndColumn(line, column) = self.position else {
+            return 0;
+        };
+        self.position = Position::Column(if line > 1 { column } else { offset + column });
+        line.saturating_sub(1)
     }
 }
 

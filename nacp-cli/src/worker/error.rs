@@ -7,8 +7,8 @@ use nacp::{HandlerError, Interrupted, Payload};
 use serde_json::json;
 use thiserror::Error;
 
-use super::template::ExpandError;
 use crate::value::ValueError;
+use crate::value::template::ExpandError;
 
 /// Why a run has no result.
 #[derive(Debug, Error)]

@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use super::template::{ExpandError, Template};
 use super::{Options, StdoutMode};
 use crate::client::config::Secret;
 use crate::error::failure::Failure;
 use crate::value::Json;
+use crate::value::template::{ExpandError, Template};
 
 /// A validated command line, with the settings that apply to each run of it.
 #[derive(Debug)]

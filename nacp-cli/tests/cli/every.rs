@@ -143,6 +143,33 @@ const CASES: &[Case] = &[
     Case::new("retry", &["retry", "FARM", "FAILED"]),
     Case::new("retry, failed", &["retry", "FARM", "run-7"]).fails(1),
     Case::new(
+        "submit",
+        &["submit", "HUB", "train", "-", "--lines", "--batch", "june"],
+    )
+    .input(b"a\nb\n"),
+    Case::new(
+        "submit, failed",
+        &["submit", "HUB", "nothing", "-", "--batch", "june"],
+    )
+    .input(b"1\n")
+    .fails(1),
+    Case::new("queues", &["queues", "HUB"]).table(),
+    Case::new("queues, failed", &["queues", "SERVED"])
+        .fails(1)
+        .table(),
+    Case::new("results", &["results", "HUB", "--batch", "june"]).table(),
+    Case::new("results, failed", &["results", "HUB", "--batch", "may"])
+        .fails(1)
+        .table(),
+    Case::new(
+        "priority",
+        &["priority", "HUB", "-1", "--batch", "june", "--yes"],
+    ),
+    Case::new("priority, failed", &["priority", "FARM", "1", "run-7"]).fails(1),
+    Case::new("delete", &["delete", "FARM", "run-7", "--dry-run"]),
+    Case::new("delete, failed", &["delete", "HUB", "--batch", "june"]).fails(2),
+    Case::new("pause, a queue", &["pause", "HUB", "--queue", "train"]),
+    Case::new(
         "work",
         &[
             "work",
@@ -240,6 +267,8 @@ struct World {
     served: Served,
     gateway: Served,
     farm: Farm,
+    /// It has no worker.
+    hub: Farm,
     /// One at each of them.
     apps: [Child; 2],
     listener: String,
@@ -257,6 +286,9 @@ impl World {
             }
             peer.serve(|_| None);
         });
+        let hub = Farm::new();
+        std::fs::write(hub.path("in"), "a").unwrap();
+        hub.ok("submit train in --lines --batch june");
         let served = Served::start();
         let gateway = Served::gateway("gateway");
         let apps = [
@@ -267,6 +299,7 @@ impl World {
             served,
             gateway,
             farm: Farm::with_history(),
+            hub,
             apps,
             listener: format!("listener@{listener}"),
             closed: closed_port().to_string(),
@@ -283,6 +316,7 @@ impl World {
             "CLOSED" => self.closed.clone(),
             "GATEWAY" => self.gateway.target.clone(),
             "FARM" => self.farm.target.clone(),
+            "HUB" => self.hub.target.clone(),
             "FAILED" => {
                 // Waits for the end of an earlier retry.
                 self.farm.ok("logs -f run-8");
@@ -510,7 +544,7 @@ fn documents_of(case: &Case, form: &[&str], run: &Run) -> Vec<Value> {
 /// Whether it prints a document for each thing that happens.
 fn is_stream(case: &Case) -> bool {
     let streams = [
-        "work", "console", "sub", "serve", "proxy", "gateway", "hub", "watch",
+        "work", "console", "sub", "serve", "proxy", "gateway", "hub", "watch", "results",
     ];
     streams.contains(&case.command()) && !case.args.contains(&"--check")
 }

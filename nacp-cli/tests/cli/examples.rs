@@ -17,6 +17,7 @@ struct World {
     weather: NativePeer,
     store: NativePeer,
     farm: Farm,
+    batches: Farm,
     folder: PathBuf,
 }
 
@@ -33,12 +34,20 @@ impl World {
             "hub.toml",
             b"everybody = true\n[hub]\nstore = 'hub.redb'\n[hub.jobs.train]\n",
         );
+        write("files.jsonl", br#"{"path":"a.csv"}"#);
+        std::fs::create_dir_all(folder.join("data/a.csv")).unwrap();
+        let (batches, files) = (Farm::standalone("cat"), folder.join("files.jsonl"));
+        batches.ok(&format!(
+            "submit train {} --batch june --wait",
+            files.display()
+        ));
         let weather = busy("weather");
         weather.runtime.spawn(want_a_job(weather.address()));
         Self {
             weather,
             store: busy("store"),
             farm: Farm::with_history(),
+            batches,
             folder,
         }
     }
@@ -46,7 +55,18 @@ impl World {
     /// The example with the addresses and names that there are here.
     fn here(&self, example: &str) -> String {
         let (weather, store) = (self.weather.address(), self.store.address());
-        if [" run-", "jobs --"]
+        if example.contains("--batch") || example.contains("queue") {
+            let here = format!("nacp-cli -t {} ", self.batches.target);
+            let example = example.replace("summarize", "train");
+            return example
+                .replace("transcode", "train")
+                .replace("nacp-cli ", &here);
+        }
+        if example.contains("run-10") {
+            self.farm.ok("pause --queue train");
+            self.farm.submit("run-10");
+        }
+        if [" run-", "jobs --", "--dry-run"]
             .iter()
             .any(|word| example.contains(word))
             && !example.contains("--watch")

@@ -13,32 +13,35 @@ fn file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
 }
 
-/// Runs each line of a page's `sh` block. The last one's output must end with the page's `text` block.
-fn play(page: &str, example: &str) {
-    let page = fs::read_to_string(file("docs/guide").join(page)).unwrap();
-    let block = |language| {
-        page.split("```")
-            .find_map(|block| block.strip_prefix(language))
-            .unwrap()
-    };
-    let folder = TempDir::new().unwrap();
-    fs::copy(
-        file("examples/work").join(example),
-        folder.path().join(example),
-    )
-    .unwrap();
-    let cli = PathBuf::from(command().get_program());
-    let path = format!(
-        "{}:{}",
-        cli.parent().unwrap().display(),
-        env::var("PATH").unwrap()
-    );
-    let (mut daemons, mut target, mut printed) = (Vec::new(), None, String::new());
-    for line in block("sh\n").replace(":7420", ":0").lines() {
+/// Runs the lines of a page in one directory, and keeps its servers running.
+struct Shell {
+    daemons: Vec<Daemon>,
+    target: Option<String>,
+    folder: TempDir,
+}
+
+impl Shell {
+    fn new() -> Self {
+        Self {
+            daemons: Vec::new(),
+            target: None,
+            folder: TempDir::new().unwrap(),
+        }
+    }
+
+    /// Returns the output of a line, unless it starts a server.
+    fn run(&mut self, line: &str) -> Option<String> {
+        let line = line.replace(":7420", ":0");
+        let cli = PathBuf::from(command().get_program());
+        let path = format!(
+            "{}:{}",
+            cli.parent().unwrap().display(),
+            env::var("PATH").unwrap()
+        );
         let mut shell = Command::new("sh");
         shell
             .arg("-ec")
-            .current_dir(&folder)
+            .current_dir(&self.folder)
             .env_clear()
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -48,19 +51,60 @@ fn play(page: &str, example: &str) {
             ("NACP_CONFIG", "none"),
             ("NACP_LISTEN", "127.0.0.1:0"),
         ]);
-        shell.envs(target.iter().map(|target| ("NACP_TARGET", target)));
+        shell.envs(self.target.iter().map(|target| ("NACP_TARGET", target)));
         if line.starts_with("nacp-cli hub") || line.starts_with("nacp-cli work") {
             let daemon = Daemon::start(shell.arg(format!("exec {line}")));
             // Like the default target, this names no app.
-            target.get_or_insert_with(|| daemon.line().split_once('@').unwrap().1.to_owned());
-            daemons.push(daemon);
-        } else {
-            let run = finish(shell.arg(line).spawn().unwrap());
-            assert_eq!(run.code, 0, "{line}: {run:?}");
-            printed = run.stdout;
+            self.target
+                .get_or_insert_with(|| daemon.line().split_once('@').unwrap().1.to_owned());
+            self.daemons.push(daemon);
+            return None;
+        }
+        let run = finish(shell.arg(&line).spawn().unwrap());
+        assert_eq!(
+            run.code,
+            i32::from(line.ends_with("# exits with 1")),
+            "{line}: {run:?}"
+        );
+        Some(run.stdout)
+    }
+}
+
+/// Runs each line of a page's `sh` block. The last one's output must end with the page's `text` block.
+fn play(page: &str, example: &str) {
+    let page = fs::read_to_string(file("docs/guide").join(page)).unwrap();
+    let block = |language| {
+        page.split("```")
+            .find_map(|block| block.strip_prefix(language))
+            .unwrap()
+    };
+    let mut shell = Shell::new();
+    fs::copy(
+        file("examples/work").join(example),
+        shell.folder.path().join(example),
+    )
+    .unwrap();
+    let mut outputs: Vec<_> = block("sh\n")
+        .lines()
+        .filter_map(|line| shell.run(line))
+        .collect();
+    let printed = outputs.pop().unwrap();
+    assert!(printed.ends_with(block("text\n")), "{printed}");
+}
+
+#[test]
+fn every_block_of_the_batches_page_prints_what_follows_it() {
+    let page = fs::read_to_string(file("docs/guide/batches.md")).unwrap();
+    let (mut shell, mut printed) = (Shell::new(), String::new());
+    for block in page.split("```").skip(1).step_by(2) {
+        match block.strip_prefix("sh\n") {
+            Some(lines) => printed = lines.lines().filter_map(|line| shell.run(line)).collect(),
+            None => assert_eq!(block, format!("text\n{printed}")),
         }
     }
-    assert!(printed.ends_with(block("text\n")), "{printed}");
+    let wait = "ls data/* | nacp-cli submit count - --lines --batch july --job-key {line} --wait";
+    let expected = "batch july: 0 created, 3 existing\nbatch july: 3 succeeded\n";
+    assert_eq!(shell.run(wait).unwrap(), expected);
 }
 
 #[test]

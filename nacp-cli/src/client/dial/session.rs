@@ -85,6 +85,10 @@ impl Session {
         }
     }
 
+    pub(crate) fn is_reconnecting(&self) -> bool {
+        self.reconnect != Reconnect::OFF
+    }
+
     /// Returns a session with another target that shares this node.
     ///
     /// # Errors

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use nacp::{AppId, JobInfo, JobQuery, JobRecord, JobStage, RequestError};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{SHORT_ID, ambiguous, connect_native, no_such_job};
 use crate::client::dial::{Plan, Session};
+use crate::client::job_key::MAX_AWAY;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
@@ -22,7 +23,8 @@ pub(crate) const UNFINISHED: [JobStage; 4] = [
     JobStage::Queued,
 ];
 
-const FINISHED: [JobStage; 3] = [JobStage::Succeeded, JobStage::Failed, JobStage::Aborted];
+pub(crate) const FINISHED: [JobStage; 3] =
+    [JobStage::Succeeded, JobStage::Failed, JobStage::Aborted];
 
 pub(crate) const NO_SUCH_JOB: &str = "no-such-job";
 
@@ -86,6 +88,24 @@ impl History<'_> {
                 Err(failure) if retries && is_transient(&failure) => sleep(RETRY_DELAY).await,
                 result => return result,
             }
+        }
+    }
+
+    /// Repeats an idempotent request while the hub is unreachable or unavailable, for `--timeout` or else [`MAX_AWAY`].
+    pub(crate) async fn persist<T>(
+        &self,
+        mut send: impl AsyncFnMut() -> Result<T, RequestError>,
+    ) -> Result<T, Failure> {
+        let end = (self.plan.silence_ends()).unwrap_or_else(|| Instant::now() + MAX_AWAY);
+        loop {
+            let failure = match self.session.answer(self.command, end, send()).await {
+                Err(failure) if is_transient(&failure) => failure,
+                result => return result,
+            };
+            if !self.session.is_reconnecting() || Instant::now() + RETRY_DELAY >= end {
+                return Err(failure);
+            }
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -200,7 +220,7 @@ impl History<'_> {
     }
 
     /// Rewords the response of an app that has no history.
-    fn explain(&self, failure: Failure) -> Failure {
+    pub(crate) fn explain(&self, failure: Failure) -> Failure {
         if failure.kind() != Some("not-found") && failure.reason != "no-processor" {
             return failure;
         }

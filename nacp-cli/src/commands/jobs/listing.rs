@@ -73,6 +73,7 @@ async fn query(
     let mut query = JobQuery::default();
     query.stages = stages.to_vec();
     query.name.clone_from(&args.name);
+    query.batch.clone_from(&args.batch);
     query.max_age_ms = args
         .since
         .and_then(|since| since.as_millis().try_into().ok());
@@ -96,7 +97,7 @@ async fn unfinished(
             jobs.extend(query(history, args, &waiting, limit - jobs.len()).await?);
             Ok(jobs)
         }
-        Err(failure) if lacks_history(&failure) => {
+        Err(failure) if lacks_history(&failure) && args.batch.is_none() => {
             let jobs = history.unfinished().await?.into_iter();
             Ok(jobs
                 .filter(|job| args.name.as_ref().is_none_or(|name| *name == job.name))

@@ -97,6 +97,20 @@ pub(super) const HERE: &[Known] = &[
         advice: "`nacp-cli jobs --all` lists jobs and `nacp-cli ls` job names; `bench` needs `nacp-cli serve`",
     },
     Known {
+        word: "no-such-batch",
+        met: Met::Here,
+        meaning: "The hub retains no job of this batch, or you may not see it.",
+        heals: "When a job is submitted to it.",
+        advice: "`nacp-cli queues` lists the batches",
+    },
+    Known {
+        word: "outcome-lost",
+        met: Met::Here,
+        meaning: "The outcomes of some jobs have expired, were deleted or are missing from the store.",
+        heals: "Not by itself.",
+        advice: "submit those jobs again; check the hub's keep-results and its limits on results",
+    },
+    Known {
         word: "already-finished",
         met: Met::Here,
         meaning: "The job ended before the pause, resume, abort or input took effect.",

@@ -23,7 +23,7 @@ pub(super) const TRAFFIC: &[Known] = &[
          encoded or delivered.",
         heals: "The refusal is temporary if the response payload has no `kind`.",
         advice: "check `kind` in the response payload: for `bad-argument`, fix the argument; for \
-         `answer-lost`, the handler has run; if absent, retry later",
+         `answer-lost`, the handler has run; for `unsupported`, use a current hub; if absent, retry later",
     },
     Known {
         word: "no-event-processor",

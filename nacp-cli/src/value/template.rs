@@ -1,4 +1,4 @@
-//! Command-line arguments with `{field}` placeholders.
+//! Command-line arguments and job keys with `{field}` placeholders.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -6,9 +6,9 @@ use std::ffi::{OsStr, OsString};
 use serde_json::value::RawValue;
 use thiserror::Error;
 
-/// One argument of the command. It always expands to exactly one argument.
-#[derive(Debug)]
-pub(super) struct Template {
+/// A key, or one argument of a command. It always expands to exactly one argument.
+#[derive(Debug, Default)]
+pub(crate) struct Template {
     /// The text before the first placeholder.
     prefix: OsString,
     /// Each placeholder's field, and the text after it.
@@ -18,11 +18,11 @@ pub(super) struct Template {
 /// A placeholder stands in the name of an option.
 #[derive(Debug, PartialEq, Eq, Error)]
 #[error("`{0}` would let callers choose an option; write --option={{field}} or -o {{field}}")]
-pub(super) struct OptionName(String);
+pub(crate) struct OptionName(String);
 
 /// Why a job's argument cannot fill a placeholder.
 #[derive(Debug, PartialEq, Eq, Error)]
-pub(super) enum ExpandError {
+pub(crate) enum ExpandError {
     #[error("the argument has no field `{0}`, which the worker's command needs")]
     Missing(String),
     #[error("`{0}` must not contain a NUL character")]
@@ -32,16 +32,9 @@ pub(super) enum ExpandError {
 }
 
 impl Template {
-    /// Parses an argument. Braces that do not enclose a field name are literal, as is `${NAME}`.
-    pub(super) fn parse(word: &OsStr) -> Result<Self, OptionName> {
-        let mut template = Self {
-            prefix: OsString::new(),
-            fields: Vec::new(),
-        };
-        let Some(text) = word.to_str() else {
-            template.prefix.push(word);
-            return Ok(template);
-        };
+    /// Parses a text. Braces that do not enclose a field name are literal, as is `${NAME}`.
+    pub(crate) fn new(text: &str) -> Self {
+        let mut template = Self::default();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
             template.push(before);
@@ -60,6 +53,18 @@ impl Template {
             }
         }
         template.push(rest);
+        template
+    }
+
+    /// Parses an argument of a command.
+    pub(crate) fn parse(word: &OsStr) -> Result<Self, OptionName> {
+        let Some(text) = word.to_str() else {
+            return Ok(Self {
+                prefix: word.to_owned(),
+                fields: Vec::new(),
+            });
+        };
+        let template = Self::new(text);
         // `-v{x}` can be a cluster of flags, and `-o{x}` with an empty value consumes the next argument.
         let prefix = template.prefix.as_encoded_bytes();
         if template.literal().is_none() && prefix.starts_with(b"-") && !prefix.contains(&b'=') {
@@ -76,22 +81,30 @@ impl Template {
     }
 
     /// Returns the argument if it has no placeholder.
-    pub(super) fn literal(&self) -> Option<&OsStr> {
+    pub(crate) fn literal(&self) -> Option<&OsStr> {
         self.fields.is_empty().then_some(&self.prefix)
     }
 
     /// Inserts fields of a JSON text: strings unquoted, and other values as they are written. Inserted text is not expanded again.
-    pub(super) fn expand(&self, argument: &str) -> Result<OsString, ExpandError> {
+    /// The error is the name of a missing field.
+    pub(crate) fn fill(&self, argument: &str) -> Result<String, &str> {
+        let mut text = self.prefix.to_string_lossy().into_owned();
+        for (name, after) in &self.fields {
+            text += &lookup(argument, name).ok_or(name.as_str())?;
+            text += &after.to_string_lossy();
+        }
+        Ok(text)
+    }
+
+    /// As [`fill`](Self::fill), for an argument of a command.
+    pub(crate) fn expand(&self, argument: &str) -> Result<OsString, ExpandError> {
         let mut word = self.prefix.clone();
         for (name, after) in &self.fields {
-            let json = name.split('.').try_fold(argument, member);
-            let json = json.filter(|json| *json != "null");
-            let json = json.ok_or_else(|| ExpandError::Missing(name.clone()))?;
-            match serde_json::from_str::<String>(json) {
-                Ok(text) if text.contains('\0') => return Err(ExpandError::Nul(name.clone())),
-                Ok(text) => word.push(text),
-                Err(_) => word.push(json),
+            let text = lookup(argument, name).ok_or_else(|| ExpandError::Missing(name.clone()))?;
+            if text.contains('\0') {
+                return Err(ExpandError::Nul(name.clone()));
             }
+            word.push(text);
             word.push(after);
             if self.prefix.is_empty() && word.as_encoded_bytes().starts_with(b"-") {
                 return Err(ExpandError::Option(name.clone()));
@@ -99,6 +112,16 @@ impl Template {
         }
         Ok(word)
     }
+}
+
+/// Returns the text of a field. A string, as `submit --lines` makes it, is its own field `line`.
+fn lookup(argument: &str, path: &str) -> Option<String> {
+    let json = match path {
+        "line" if argument.starts_with('"') => Some(argument),
+        _ => path.split('.').try_fold(argument, member),
+    };
+    let json = json.filter(|json| *json != "null")?;
+    Some(serde_json::from_str(json).unwrap_or_else(|_| json.to_owned()))
 }
 
 /// Returns the text of one member of a JSON object.

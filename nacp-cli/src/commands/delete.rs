@@ -1,0 +1,35 @@
+//! Deletes finished jobs.
+
+use clap::Args;
+use nacp::BulkAction;
+
+use crate::client::jobs::selection::{self, SelectionArgs};
+use crate::error::failure::Stop;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+
+const EXAMPLES: &str = "\
+Examples:
+  nacp-cli delete run-7                          one job
+  nacp-cli delete --batch june --yes             the finished jobs of a batch
+  nacp-cli delete --name train --failed --dry-run
+
+This needs a hub. It removes the jobs with their outcomes and logs, so that
+their keys can run again. Unfinished jobs remain: abort them first. A selection
+needs --yes or a confirmation. The exit code is 1 if a job was denied.";
+
+/// Delete finished jobs
+#[derive(Debug, Clone, Args)]
+#[command(after_long_help = EXAMPLES, override_usage = "nacp-cli delete [OPTIONS] [TARGET] [JOB]")]
+pub(crate) struct DeleteArgs {
+    #[command(flatten)]
+    jobs: SelectionArgs,
+}
+
+pub(crate) async fn run(
+    args: DeleteArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    selection::run(BulkAction::Delete, &args.jobs, output, interrupt).await
+}

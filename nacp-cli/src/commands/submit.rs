@@ -1,0 +1,188 @@
+//! Submits a batch of jobs to a hub.
+
+mod source;
+mod upload;
+mod wait;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::Serialize;
+
+use crate::client::dial::Plan;
+use crate::client::jobs::batch::{Counts, jobs};
+use crate::client::jobs::history::History;
+use crate::client::jobs::options::SchedulingArgs;
+use crate::client::options::DialArgs;
+use crate::client::words::Words;
+use crate::error::exit::Exit;
+use crate::error::failure::{Failure, Stop};
+use crate::escape::escaped;
+use crate::ui::interrupt::Interrupt;
+use crate::ui::output::Output;
+use crate::value::items::Layout;
+use crate::value::label;
+use source::{Reading, Source};
+use upload::Tally;
+
+const EXAMPLES: &str = "\
+Examples:
+  nacp-cli submit summarize files.jsonl --batch june --job-key '{path}' --wait
+  find data -name '*.csv' | nacp-cli submit summarize - --lines --batch june
+
+Each line of JSON Lines, or each element of a JSON array, is the argument of one
+job, and has at most 16 MiB. A file is checked first: if a line is invalid,
+nothing is submitted. A pipe is submitted as it arrives.
+
+Repeating the command is safe while the hub retains the jobs. It creates only
+the missing ones and replaces no failure, in any order of the lines. Without
+--job-key, keys are derived from the arguments and the name given with --batch.
+
+The exit code is 1 if a key is in use with another argument or, with --wait, if
+a job of this name in the batch has failed, was aborted or has disappeared.
+Ctrl-C leaves the jobs running. The command waits two minutes for a hub that
+restarts. --timeout replaces that, and limits the time between two outcomes.";
+
+/// Submit a job for each line of a file
+#[derive(Debug, Clone, Args)]
+#[command(
+    after_long_help = EXAMPLES,
+    override_usage = "nacp-cli submit [OPTIONS] [TARGET] <NAME> <FILE>"
+)]
+pub(crate) struct SubmitArgs {
+    /// The job name
+    name: String,
+
+    /// JSON Lines or a JSON array; - for standard input
+    file: PathBuf,
+
+    /// The last of three words, of which the first is a target.
+    #[arg(hide = true)]
+    last: Option<PathBuf>,
+
+    /// The name of the batch [default: generated]
+    #[arg(long, value_name = "NAME", value_parser = label::batch)]
+    batch: Option<String>,
+
+    /// Each job's idempotency key, such as '{path}'
+    ///
+    /// {field} and {field.inner} insert fields of the argument. With --lines, {line} inserts the line.
+    #[arg(long, value_name = "TEMPLATE")]
+    job_key: Option<String>,
+
+    /// Submit each line as a string
+    #[arg(long, conflicts_with = "input", hide_short_help = true)]
+    lines: bool,
+
+    /// The format of the file [default: detected]
+    ///
+    /// A file whose only line is an array is read as an array, unless this is jsonl.
+    #[arg(long, value_name = "FORMAT", hide_short_help = true)]
+    input: Option<Layout>,
+
+    /// Show the progress until the jobs have finished
+    #[arg(long)]
+    wait: bool,
+
+    #[command(flatten)]
+    scheduling: SchedulingArgs,
+
+    #[command(flatten)]
+    dial: DialArgs,
+}
+
+#[derive(Serialize)]
+struct Submitted<'a> {
+    app: Option<String>,
+    name: &'a str,
+    batch: &'a str,
+    #[serde(flatten)]
+    tally: Tally,
+    /// With `--wait`, the last counts of the batch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    jobs: Option<Counts>,
+}
+
+pub(crate) async fn run(
+    args: SubmitArgs,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
+    let second = args.last.as_ref().map(|_| args.file.to_string_lossy());
+    let words = Words::new(&args.name, second.as_deref())?;
+    let plan = Plan::new(&args.dial, words.target.as_ref())?;
+    let layout = args.lines.then_some(Layout::Lines).or(args.input);
+    let path = args.last.as_ref().unwrap_or(&args.file);
+    let reading = Reading::new(path, layout, args.job_key.as_deref())?;
+    let notes = output.notes();
+    let source = interrupt.guard("input", Source::open(reading)).await?;
+    let batch = (args.batch.clone()).unwrap_or_else(|| source.batch_name(words.name));
+    let mut submitted = Submitted {
+        app: None,
+        name: words.name,
+        batch: &batch,
+        tally: Tally::default(),
+        jobs: None,
+    };
+    let mut is_uploaded = false;
+    let ended = History::with("submit", &plan, notes, interrupt, async |history| {
+        submitted.app = Some(history.app.as_str().to_owned());
+        let options = args.scheduling.to_options().batch(&batch);
+        let mut submitter = (history.session.node).submitter(&history.app, words.name, options);
+        if args.batch.is_none() {
+            // The generated name changes with the file, and the keys must not.
+            submitter = submitter.key_prefix("");
+        }
+        let (distinct, tally) = (source.distinct_keys(), &mut submitted.tally);
+        upload::run(&history, submitter, source, tally, notes).await?;
+        is_uploaded = true;
+        output.word(format_args!("batch {}: {tally}", escaped(&batch)))?;
+        tally.check_conflicts(notes)?;
+        if args.wait {
+            let expected = distinct.clamp(tally.created, tally.stored());
+            let mut awaited = wait::Awaited {
+                batch: &batch,
+                name: words.name,
+                expected,
+            };
+            let counts = submitted.jobs.insert(Counts::default());
+            awaited.wait(&history, counts, notes).await?;
+            output.word(format_args!("batch {}: {counts}", escaped(&batch)))?;
+            awaited.check(counts)?;
+        }
+        Ok(())
+    })
+    .await;
+    let failure = match ended {
+        Ok(()) => None,
+        Err(Stop::Failed(failure)) => Some(submitted.explain(failure, is_uploaded)),
+        Err(stop) => return Err(stop),
+    };
+    output.document("submit", submitted, failure.as_ref())?;
+    failure.map_or(Ok(()), |failure| Err(Stop::Told(failure)))
+}
+
+impl Submitted<'_> {
+    /// Adds how far the command has come, and how to continue.
+    fn explain(&self, mut failure: Failure, is_uploaded: bool) -> Failure {
+        let is_cut = matches!(
+            failure.exit,
+            Exit::Interrupted | Exit::TimedOut | Exit::LinkLost
+        );
+        if self.app.is_none() || (is_uploaded && !is_cut) {
+            return failure;
+        }
+        let (batch, stored) = (escaped(self.batch), jobs(self.tally.stored()));
+        let state = match (is_uploaded, is_cut) {
+            (true, _) => format!("the jobs of batch {batch} continue"),
+            (false, true) => format!("at least {stored} submitted to batch {batch}"),
+            (false, false) if self.tally.stored() == 0 => {
+                failure.message += "; nothing was submitted";
+                return failure;
+            }
+            (false, false) => format!("{stored} submitted to batch {batch}"),
+        };
+        failure.message += &format!("\n{state}; repeat the command to resume, which is safe");
+        failure
+    }
+}

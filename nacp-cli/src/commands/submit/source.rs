@@ -1,0 +1,256 @@
+//! The jobs of a file or a pipe, with their keys.
+
+use std::fs::File;
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, Seek as _, SeekFrom};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use nacp::Payload;
+use sha2::{Digest as _, Sha256};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::spawn_blocking;
+
+use crate::client::job_key;
+use crate::error::failure::Failure;
+use crate::escape::escaped;
+use crate::ui::output::Notes;
+use crate::value::input::stdin_file;
+use crate::value::items::{BadItem, Items, Layout, Place};
+use crate::value::template::Template;
+use crate::value::{Json, shown};
+
+/// The protocol's limit.
+const MAX_KEY_BYTES: usize = 256;
+
+/// The keys of a file that are compared before it is submitted, at 24 bytes each. The hub finds later conflicts.
+const MAX_COMPARED: usize = 1 << 22;
+
+/// The KiB of arguments that are read ahead. Each job counts as at least one.
+const READ_AHEAD: usize = 2048;
+
+/// One job to submit.
+pub(super) struct Entry {
+    pub(super) place: Place,
+    pub(super) key: Option<String>,
+    pub(super) argument: Payload,
+}
+
+/// What to read, and how.
+pub(super) struct Reading {
+    /// `None` for standard input.
+    path: Option<PathBuf>,
+    layout: Option<Layout>,
+    key: Option<Template>,
+}
+
+/// An open input. A regular file has been checked.
+pub(super) struct Source {
+    reading: Reading,
+    file: File,
+    checked: Option<Checked>,
+}
+
+struct Checked {
+    digest: Sha256,
+    distinct_keys: u64,
+}
+
+/// The entries of a source, which a thread reads ahead.
+pub(super) struct Feed {
+    entries: mpsc::UnboundedReceiver<Result<Entry, Failure>>,
+    room: Arc<Semaphore>,
+}
+
+impl Reading {
+    pub(super) fn new(
+        path: &Path,
+        layout: Option<Layout>,
+        key: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let key = key.map(Template::new);
+        if key.as_ref().is_some_and(|key| key.literal().is_some()) {
+            let failure = Failure::usage("--job-key would give every job the same key");
+            return Err(failure.hint("insert a field, as in '{path}', or with --lines '{line}'"));
+        }
+        let path = (path != Path::new("-")).then(|| path.to_owned());
+        Ok(Self { path, layout, key })
+    }
+
+    fn name(&self) -> String {
+        let path = self.path.as_ref();
+        path.map_or_else(
+            || "standard input".into(),
+            |it| escaped(it.to_string_lossy()),
+        )
+    }
+
+    fn unreadable(&self, error: &io::Error) -> Failure {
+        Failure::usage(format!("cannot read {}: {error}", self.name()))
+    }
+
+    fn next(&self, items: &mut Items<&File>) -> Result<Option<Entry>, Failure> {
+        let Some((place, argument)) = items.read().map_err(|bad| self.invalid(&bad))? else {
+            return Ok(None);
+        };
+        let key = self.key.as_ref().map(|key| self.fill(key, &argument));
+        let key = key.transpose();
+        let key = key.map_err(|problem| self.invalid(&BadItem { place, problem }))?;
+        Ok(Some(Entry {
+            place,
+            key,
+            argument,
+        }))
+    }
+
+    fn fill(&self, template: &Template, argument: &Payload) -> Result<String, String> {
+        let json = Json::new(argument).to_string();
+        let key = template.fill(&json).map_err(|field| match self.layout {
+            Some(Layout::Lines) => format!("a line has no field `{field}`: write {{line}}"),
+            Some(Layout::Jsonl | Layout::Array) | None => {
+                format!("no field `{field}`, which --job-key needs")
+            }
+        })?;
+        match key.len() {
+            1..=MAX_KEY_BYTES => Ok(key),
+            bytes => Err(format!(
+                "the key has {bytes} bytes, and must have 1 to {MAX_KEY_BYTES}"
+            )),
+        }
+    }
+
+    fn invalid(&self, BadItem { place, problem }: &BadItem) -> Failure {
+        let failure = Failure::usage(format!("{}, {place}: {problem}", self.name()));
+        if place.element.is_none() && problem.starts_with("not JSON") {
+            return failure.hint("each line must be one JSON value; --lines reads lines of text");
+        }
+        failure
+    }
+
+    /// Reads a whole file, and returns to where it began.
+    fn check(&self, mut file: &File) -> Result<Checked, Failure> {
+        let unreadable = |error| self.unreadable(&error);
+        let start = file.stream_position().map_err(unreadable)?;
+        let mut items = Items::new(file, self.layout).map_err(unreadable)?;
+        let (mut digest, hasher, mut keys) = (Sha256::new(), RandomState::new(), Vec::new());
+        while let Some(entry) = self.next(&mut items)? {
+            digest.update(entry.argument.as_cbor());
+            let Some(key) = entry.key else {
+                continue;
+            };
+            digest.update(&key);
+            if keys.len() < MAX_COMPARED {
+                // As at the hub, the order of an object's members does not matter.
+                let argument = hasher.hash_one(shown(&entry.argument));
+                let number = entry.place.element.unwrap_or(entry.place.line);
+                keys.push((hasher.hash_one(key), number, argument));
+            }
+        }
+        file.seek(SeekFrom::Start(start)).map_err(unreadable)?;
+        keys.sort_unstable();
+        let groups = keys.chunk_by(|a, b| a.0 == b.0);
+        let conflicts = groups.clone().filter_map(|same| {
+            let other = same.iter().find(|it| it.2 != same[0].2)?;
+            Some((same[0].1, other.1))
+        });
+        if let Some((first, second)) = conflicts.min() {
+            let unit = match items.layout() {
+                Layout::Array => "elements",
+                Layout::Jsonl | Layout::Lines => "lines",
+            };
+            let name = self.name();
+            let failure = Failure::usage(format!(
+                "{name}, {unit} {first} and {second}: the same key with different arguments"
+            ));
+            return Err(failure.hint("add a field to --job-key that tells them apart"));
+        }
+        let distinct_keys = groups.count() as u64;
+        Ok(Checked {
+            digest,
+            distinct_keys,
+        })
+    }
+}
+
+impl Source {
+    /// Opens the input, and checks all of it if it is a regular file.
+    pub(super) async fn open(reading: Reading) -> Result<Self, Failure> {
+        let opening = spawn_blocking(move || {
+            let file = reading.path.as_ref().map_or_else(stdin_file, File::open);
+            let file = file.map_err(|error| reading.unreadable(&error))?;
+            let is_regular = file.metadata().is_ok_and(|it| it.is_file());
+            let checked = is_regular.then(|| reading.check(&file)).transpose();
+            let checked = checked.map_err(|mut failure| {
+                failure.message += "; nothing was submitted";
+                failure
+            })?;
+            Ok(Self {
+                reading,
+                file,
+                checked,
+            })
+        });
+        let opened = opening.await;
+        opened.map_err(|error| Failure::local("input", error.to_string()))?
+    }
+
+    /// Returns a name that is the same for the same jobs in a file, and random for a pipe.
+    pub(super) fn batch_name(&self, job: &str) -> String {
+        let digits = self.checked.as_ref().map_or_else(job_key::generate, |it| {
+            hex::encode(&it.digest.clone().chain_update(job).finalize()[..8])
+        });
+        format!("batch-{digits}")
+    }
+
+    /// Returns a lower bound of the number of different keys. Derived keys all differ.
+    pub(super) fn distinct_keys(&self) -> u64 {
+        match self.reading.key {
+            Some(_) => self.checked.as_ref().map_or(0, |it| it.distinct_keys),
+            None => u64::MAX,
+        }
+    }
+
+    pub(super) fn feed(self, notes: Notes) -> Feed {
+        let (sender, entries) = mpsc::unbounded_channel();
+        let room = Arc::new(Semaphore::new(READ_AHEAD));
+        let (shared, runtime) = (Arc::clone(&room), Handle::current());
+        // A read from a pipe cannot be cancelled, so it gets a detached thread.
+        std::thread::spawn(move || {
+            let read = self.read(notes, |entry| {
+                let permit = runtime.block_on(shared.acquire_many(weight(&entry)));
+                permit.map(|permit| permit.forget()).is_ok() && sender.send(Ok(entry)).is_ok()
+            });
+            if let Err(failure) = read {
+                drop(sender.send(Err(failure)));
+            }
+        });
+        Feed { entries, room }
+    }
+
+    /// Passes each entry to `accept`, until that returns `false`.
+    fn read(&self, notes: Notes, mut accept: impl FnMut(Entry) -> bool) -> Result<(), Failure> {
+        let items = Items::new(&self.file, self.reading.layout);
+        let mut items = items.map_err(|error| self.reading.unreadable(&error))?;
+        if items.is_ambiguous() {
+            notes.note("each element of the array is a job; --input jsonl makes the line one job");
+        }
+        while self.reading.next(&mut items)?.is_some_and(&mut accept) {}
+        Ok(())
+    }
+}
+
+impl Feed {
+    /// Waits for entries, and returns all that have been read. None means the end. Cancel safe.
+    pub(super) async fn next(&mut self) -> Vec<Result<Entry, Failure>> {
+        let mut entries = Vec::new();
+        self.entries.recv_many(&mut entries, READ_AHEAD).await;
+        let freed: u32 = entries.iter().flatten().map(weight).sum();
+        self.room.add_permits(freed as usize);
+        entries
+    }
+}
+
+fn weight(entry: &Entry) -> u32 {
+    (entry.argument.len() / 1024 + 1).min(READ_AHEAD) as u32
+}

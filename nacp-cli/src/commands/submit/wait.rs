@@ -1,0 +1,140 @@
+//! Shows the progress of a batch until its jobs have finished.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressDrawTarget};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use crate::client::jobs::batch::{Counts, OUTCOME_LOST, jobs};
+use crate::client::jobs::history::History;
+use crate::error::exit::Exit;
+use crate::error::failure::Failure;
+use crate::escape::escaped;
+use crate::ui::meter::{Meter, live_text};
+use crate::ui::output::Notes;
+
+/// The pause between polls doubles from the first value to the second, so that a short batch ends promptly.
+const POLL: [Duration; 2] = [Duration::from_millis(20), Duration::from_millis(250)];
+
+/// How long a batch may stand still before the hub is asked why.
+const STALL: Duration = Duration::from_secs(1);
+
+/// The interval between progress lines where there is no bar.
+const LINE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The jobs of one name in a batch.
+pub(super) struct Awaited<'a> {
+    pub(super) batch: &'a str,
+    pub(super) name: &'a str,
+    /// How many the batch has had at least.
+    pub(super) expected: u64,
+}
+
+impl Awaited<'_> {
+    /// Keeps `counts` current until no job is unfinished.
+    pub(super) async fn wait(
+        &mut self,
+        history: &History<'_>,
+        counts: &mut Counts,
+        notes: Notes,
+    ) -> Result<(), Failure> {
+        let (mut view, mut pause) = (View::new(notes), POLL[0]);
+        let (mut changed, mut asked, mut obstacle) = (Instant::now(), Instant::now(), None);
+        loop {
+            let batches = history.batches(Some(self.batch)).await?;
+            let own = batches.iter().find(|batch| batch.job == self.name);
+            let before = std::mem::replace(counts, own.map(Counts::from).unwrap_or_default());
+            self.expected = self.expected.max(counts.total());
+            if counts.unfinished() == 0 {
+                return Ok(());
+            }
+            let now = Instant::now();
+            if counts.finished() != before.finished() {
+                (changed, obstacle) = (now, None);
+            } else if history.plan.is_limited && now - changed > history.plan.timeout {
+                let message = format!("no job has finished within {:?}", history.plan.timeout);
+                return Err(Failure::timed_out("submit", message).hint("increase --timeout"));
+            } else if now - changed.max(asked) > STALL {
+                (asked, obstacle) = (now, self.obstacle(history).await);
+            }
+            view.show(counts, obstacle, now);
+            sleep(pause).await;
+            pause = POLL[1].min(pause * 2);
+        }
+    }
+
+    /// Returns why no job starts, if this app may know.
+    async fn obstacle(&self, history: &History<'_>) -> Option<&'static str> {
+        let queues = history.request(|| history.session.node.queues(&history.app));
+        let queues = queues.await.ok()?;
+        let queue = queues.iter().find(|queue| queue.name == self.name)?;
+        if queue.is_paused {
+            return Some("the queue is paused");
+        }
+        let has_slots = queue.workers.iter().any(|worker| worker.slots > 0);
+        (!has_slots).then_some("no worker is available")
+    }
+
+    /// Fails unless every job is known to have succeeded.
+    pub(super) fn check(&self, counts: &Counts) -> Result<(), Failure> {
+        let batch = escaped(self.batch);
+        let (lost, errors) = (self.expected - counts.total(), counts.errors());
+        if lost > 0 {
+            let message = format!("the outcome of {} has expired or was deleted", jobs(lost));
+            return Err(Failure::new(Exit::SaidNo, "submit", OUTCOME_LOST, message)
+                .hint("repeating the command runs those jobs again"));
+        }
+        if errors == 0 {
+            return Ok(());
+        }
+        let message = format!("{errors} of {} did not succeed", jobs(counts.total()));
+        let failure = Failure::new(Exit::SaidNo, "submit", "processor-failed", message);
+        Err(failure.hint(format!(
+            "`nacp-cli results --batch {batch} --stage failed,aborted` shows the errors, and \
+             `nacp-cli retry --batch {batch}` runs those jobs again"
+        )))
+    }
+}
+
+/// A bar on a terminal, and otherwise a line now and then.
+struct View {
+    notes: Notes,
+    bar: Option<ProgressBar>,
+    meter: Meter,
+    printed: (Instant, Option<&'static str>),
+}
+
+impl View {
+    fn new(notes: Notes) -> Self {
+        let bar = || live_text(ProgressDrawTarget::stderr(), "{wide_msg}");
+        Self {
+            notes,
+            bar: notes.has_progress().then(bar),
+            meter: Meter::default(),
+            printed: (Instant::now(), None),
+        }
+    }
+
+    fn show(&mut self, counts: &Counts, obstacle: Option<&'static str>, now: Instant) {
+        let progress = json!({"done": counts.finished(), "total": counts.total()});
+        let bar = self.meter.render(&progress, now.into_std(), 20);
+        let numbers = [
+            (counts.failed, "failed"),
+            (counts.aborted, "aborted"),
+            (counts.delayed, "delayed"),
+            (counts.paused, "paused"),
+        ];
+        let numbers = numbers.into_iter().filter(|(count, _)| *count > 0);
+        let parts = numbers.map(|(count, stage)| format!("{count} {stage}"));
+        let parts = (bar.into_iter().chain(parts)).chain(obstacle.map(str::to_owned));
+        let text = parts.collect::<Vec<_>>().join(", ");
+        let is_news = obstacle.is_some() && obstacle != self.printed.1;
+        if let Some(bar) = &self.bar {
+            bar.set_message(text);
+        } else if is_news || now - self.printed.0 >= LINE_INTERVAL {
+            self.notes.note(text);
+            self.printed = (now, obstacle);
+        }
+    }
+}

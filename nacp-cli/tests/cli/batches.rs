@@ -1,0 +1,234 @@
+//! `submit`, `results`, `queues` and selections, against a real hub.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::support::farm::{Farm, eventually};
+use crate::support::terminal::Terminal;
+use crate::support::{Run, Served, finish, run};
+
+fn submit(farm: &Farm, text: &str, options: &str) -> Run {
+    fs::write(farm.path("in"), text).unwrap();
+    farm.run(&format!("submit train in {options}"))
+}
+
+/// Starts a `submit` whose pipe stays open.
+fn piped(farm: &Farm, text: &str, options: &str) -> Child {
+    let mut command = farm.command(&format!("submit train - {options}"));
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    write(&mut child, text);
+    child
+}
+
+fn write(child: &mut Child, text: &str) {
+    let stdin = child.stdin.as_mut().unwrap();
+    stdin.write_all(text.as_bytes()).unwrap();
+}
+
+fn close(mut child: Child) -> Run {
+    drop(child.stdin.take());
+    finish(child)
+}
+
+fn queue(farm: &Farm) -> Value {
+    farm.run("queues --json").json()["queues"][0].clone()
+}
+
+fn tally(run: &Run) -> Value {
+    let document = run.json();
+    json!([run.code, document["created"], document["existing"]])
+}
+
+fn error(run: &Run) -> (i32, &str) {
+    let line = run.stderr.lines().find_map(|it| it.strip_prefix("error: "));
+    (run.code, line.unwrap_or(&run.stderr))
+}
+
+#[test]
+fn repeating_creates_only_the_missing_jobs_in_any_order() {
+    let farm = Farm::new();
+    let first = submit(&farm, "1\n1\n2\n", "--json");
+    assert_eq!(tally(&first), json!([0, 3, 0]));
+    let again = submit(&farm, "[1,\r\n1, 2]", "--json");
+    assert_eq!(tally(&again), json!([0, 0, 3]));
+    assert_eq!(again.json()["batch"], first.json()["batch"]);
+    let longer = submit(&farm, "2\n1\n3\n1\n1", "--json");
+    assert_eq!(tally(&longer), json!([0, 2, 3]));
+    let named = submit(&farm, "1", "--batch b --json");
+    assert_eq!(tally(&named), json!([0, 1, 0]));
+}
+
+#[test]
+fn a_pipe_is_submitted_as_it_arrives_across_a_restart_and_a_kill() {
+    let mut farm = Farm::new();
+    let mut child = piped(&farm, "1\n2\n", "--batch b");
+    eventually(|| queue(&farm)["queued"] == 2);
+    farm.restart();
+    write(&mut child, "3\n");
+    eventually(|| queue(&farm)["queued"] == 3);
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let again = close(piped(&farm, "1\n2\n3\n4\n", "--batch b --json"));
+    assert_eq!(tally(&again), json!([0, 1, 3]));
+}
+
+#[test]
+fn an_invalid_file_submits_nothing_and_a_pipe_says_how_much() {
+    let farm = Farm::new();
+    let long = format!("{{\"k\":1}}\n{{\"k\":\"{}\"}}", "x".repeat(257));
+    for (text, problem) in [
+        (
+            "{\"k\":1}\n\n{\"k\" 2}",
+            "line 3: not JSON: expected `:` at column 6",
+        ),
+        (
+            "{\"k\":1}\n{}",
+            "line 2: no field `k`, which --job-key needs",
+        ),
+        (
+            &long,
+            "line 2: the key has 257 bytes, and must have 1 to 256",
+        ),
+        (
+            "{\"k\":1,\"a\":1}\n{\"a\":1,\"k\":1}\n{\"k\":1}",
+            "lines 1 and 3: the same key with different arguments",
+        ),
+    ] {
+        let message = format!("in, {problem}; nothing was submitted");
+        let run = submit(&farm, text, "--job-key {k}");
+        assert_eq!(error(&run), (2, &*message));
+    }
+    assert_eq!(queue(&farm)["queued"], 0);
+    let run = close(piped(&farm, "1\n2\n[3 4]\n5\n", "--batch b"));
+    let message = "standard input, line 3: not JSON: expected `,` or `]` at column 4\n\
+        2 jobs submitted to batch b";
+    assert!(
+        run.stderr.replace("       ", "").contains(message),
+        "{run:?}"
+    );
+    assert_eq!((run.code, &queue(&farm)["queued"]), (2, &json!(2)));
+}
+
+#[test]
+fn a_key_in_use_is_named_by_its_line_beyond_the_first_request() {
+    let farm = Farm::new();
+    farm.submit("1001");
+    let lines: String = (0..1003).map(|n| format!("{n}\n\n")).collect();
+    let run = submit(&farm, &lines, "--lines --job-key {line} --json");
+    assert_eq!(tally(&run), json!([1, 1002, 0]));
+    let expected = json!([{"line": 2003, "key": "1001"}]);
+    assert_eq!(run.json()["first_conflicts"], expected);
+    assert_eq!(farm.ok("results").lines().count(), 1003);
+    assert_eq!(farm.ok("abort --name train -y"), "aborted 1003 jobs\n");
+}
+
+#[test]
+fn waiting_shows_the_obstacle_and_ctrl_c_leaves_the_jobs() {
+    let farm = Farm::new();
+    let file = farm.path("in");
+    fs::write(&file, "1\n2\n").unwrap();
+    let file = file.to_str().unwrap();
+    let mut terminal = Terminal::start(&["submit", &farm.target, "train", file, "--wait"]);
+    terminal.wait_for("[--------------------] 0/2, no worker is available");
+    assert_eq!(farm.ok("pause --queue train"), "paused the queue train\n");
+    terminal.wait_for("0/2, the queue is paused");
+    terminal.interrupt();
+    let (code, screen) = terminal.finish();
+    assert!(screen.contains("repeat the command"), "{screen}");
+    assert_eq!((code, &queue(&farm)["queued"]), (130, &json!(2)));
+    farm.ok("resume --queue train");
+    assert_eq!(queue(&farm)["is_paused"], false);
+}
+
+#[test]
+fn waiting_survives_a_restart_and_notices_a_deleted_outcome() {
+    let mut farm = Farm::new();
+    let _worker = farm.worker("", "read n; [ $n = 1 ] || gate go");
+    let mut child = piped(&farm, "1\n2\n", "--batch b --wait");
+    drop(child.stdin.take());
+    let mut line = String::new();
+    let mut stdout = BufReader::new(child.stdout.as_mut().unwrap());
+    stdout.read_line(&mut line).unwrap();
+    assert_eq!(line, "batch b: 2 created, 0 existing\n");
+    eventually(|| queue(&farm)["succeeded"] == 1);
+    assert_eq!(farm.ok("delete --batch b -y"), "deleted 1 job\n");
+    farm.restart();
+    farm.open_gate("go");
+    let message = "the outcome of 1 job has expired or was deleted";
+    assert_eq!(error(&finish(child)), (1, message));
+}
+
+#[test]
+fn a_selection_needs_consent_and_changes_only_its_jobs() {
+    let farm = Farm::new();
+    submit(&farm, "a\nb\n", "--lines --job-key {line} --batch b");
+    farm.submit("other");
+    assert_eq!(farm.ok("jobs --batch b -o csv").lines().count(), 1 + 2);
+    for refused in ["abort --batch b", "delete --yes", "abort --failed --yes"] {
+        assert_eq!(farm.run(refused).code, 2, "{refused}");
+    }
+    let unknown = farm.run("abort --batch c --yes");
+    assert_eq!(error(&unknown), (1, "no batch c is visible at hub"));
+    assert_eq!(farm.ok("abort --batch b --dry-run"), "would abort 2 jobs\n");
+    assert_eq!(farm.ok("abort a --dry-run"), "would abort train a\n");
+    assert_eq!(farm.run("delete a").code, 1);
+    for (answer, code, queued) in [("\n", 130, 3), ("y\n", 0, 1)] {
+        let mut terminal = Terminal::start(&["abort", &farm.target, "--batch", "b"]);
+        terminal.wait_for("abort 2 jobs? [y/N]");
+        terminal.press(answer);
+        assert_eq!(terminal.finish().0, code);
+        assert_eq!(queue(&farm)["queued"], queued);
+    }
+    assert_eq!(farm.ok("delete a"), "deleted train a\n");
+    assert_eq!(farm.ok("retry --stage aborted -y"), "queued 1 job\n");
+}
+
+#[test]
+fn priorities_order_a_batch() {
+    let farm = Farm::new();
+    submit(&farm, "a\nb\nc\n", "--lines --job-key {line} --batch b");
+    farm.submit("d");
+    farm.ok(&format!("priority {} -5 --batch b -y", farm.target));
+    farm.ok("priority -1 c");
+    submit(&farm, "e", "--lines --job-key {line} --priority 1");
+    let _worker = farm.worker("", "printf $NACP_JOB_KEY >>order");
+    eventually(|| queue(&farm)["succeeded"] == 5);
+    assert_eq!(fs::read_to_string(farm.path("order")).unwrap(), "edcab");
+}
+
+#[test]
+fn results_keep_values_exact_and_formulas_inert() {
+    let farm = Farm::new();
+    let worker = farm.worker("", "read -r x; [ $x != 0 ] && printf %s $x");
+    let lines = "\"=1,\\u001b\"\n-2.0\n\"-2\"\n0\n";
+    assert_eq!(submit(&farm, lines, "--batch b --wait").code, 1);
+    farm.ok("pause --queue train");
+    drop(worker);
+    submit(&farm, "9007199254740993", "--batch b");
+    let run = farm.run("results --batch b -o csv");
+    let rows = run.stdout.lines().map(|it| it.split_once(',').unwrap().1);
+    let expected = [
+        "name,stage,argument,result,error",
+        "train,succeeded,\"'=1,\u{1b}\",\"'=1,\u{1b}\",",
+        "train,succeeded,-2.0,-2.0,",
+        "train,succeeded,'-2,'-2,",
+        "train,failed,0,,the command ended (exit status: 1)",
+        "train,queued,9007199254740993,,",
+    ];
+    assert_eq!(rows.collect::<Vec<_>>(), expected);
+    let warning = "warning: 1 of 5 jobs not finished yet\n";
+    assert_eq!((run.code, &*run.stderr), (0, warning));
+    let failed = farm.run("results --failed").json();
+    assert_eq!(failed["error"], "the command ended (exit status: 1)");
+    assert_eq!(failed.get("result"), None);
+}
+
+#[test]
+fn an_app_that_is_not_a_hub_refuses_a_batch() {
+    let served = Served::start();
+    let run = run(&["results", &served.target]);
+    assert_eq!(error(&run), (1, "not found: this app is not a hub"));
+}
