@@ -131,7 +131,7 @@ impl NApp {
     }
 
     /// Applies a selection step by step, and returns when all its changes are stored. Each job needs the permissions that the
-    /// action needs for a single job.
+    /// action needs for a single job, and only its caller or an app that may control it can delete it.
     ///
     /// After an error or a cancellation, the selection counts the steps that were confirmed, and one more may have been applied.
     /// Call this again to continue.

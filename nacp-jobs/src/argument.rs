@@ -1,10 +1,13 @@
 //! Decodes the arguments of reserved requests.
 
+use std::collections::BTreeMap;
+
 use nacp_link::Answer;
 use nacp_proto::{Payload, PayloadError};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::failure::bad_argument;
+use crate::history::JobQuery;
 
 /// Bounds the decoding that any peer can cause. Only the input in an `NApp.steer` may be larger.
 const MAX_ARGUMENT: usize = 1 << 20;
@@ -14,6 +17,25 @@ pub(crate) fn decode<T: DeserializeOwned>(payload: &Payload) -> Result<T, Answer
         return Err(bad_argument(&"it exceeds 1 MiB"));
     }
     payload.decode().map_err(|error| bad_argument(&error))
+}
+
+/// Decodes a query. It refuses a field that it would ignore, since the query would then match more jobs than its sender meant.
+pub(crate) fn query(payload: &Payload, has_pages: bool) -> Result<JobQuery, Answer> {
+    let fields: BTreeMap<String, Option<IgnoredAny>> = decode(payload)?;
+    for (field, value) in fields {
+        let problem = match field.as_str() {
+            "limit" | "cursor" if has_pages => continue,
+            "stages" | "name" | "key" | "maxAgeMs" | "batch" | "id"
+                if has_pages || value.is_some() =>
+            {
+                continue;
+            }
+            "stages" | "name" | "key" | "maxAgeMs" | "batch" | "id" => "must not be null",
+            _ => "is not a field of this query",
+        };
+        return Err(bad_argument(&format!("`{field:.64}` {problem}")));
+    }
+    decode(payload)
 }
 
 /// Checks a job's argument. `NApp.attempt` adds one level of nesting, and a worker disconnects over a message with too many.

@@ -1,16 +1,13 @@
 //! What operators see of a hub (specification, 16.4).
 
-use std::collections::BTreeMap;
 use std::fmt;
 
-use nacp_link::Answer;
 use nacp_proto::{AppId, MessageId, Payload};
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
-use crate::argument::decode;
-use crate::failure::bad_argument;
-use crate::record::is_default;
+const fn is_zero(number: &i32) -> bool {
+    *number == 0
+}
 
 macro_rules! named {
     ($(#[$doc:meta])+ $name:ident { $($(#[$variant_doc:meta])+ $variant:ident = $text:literal,)+ }) => {
@@ -119,23 +116,6 @@ pub struct JobQuery {
     pub id: Option<MessageId>,
 }
 
-impl JobQuery {
-    /// Decodes a query, and refuses an unknown field, without which it would match more jobs than its sender meant.
-    pub(crate) fn read(payload: &Payload) -> Result<Self, Answer> {
-        const FIELDS: [&str; 8] = [
-            "stages", "name", "key", "maxAgeMs", "limit", "cursor", "batch", "id",
-        ];
-        let fields: BTreeMap<String, IgnoredAny> = decode(payload)?;
-        match fields
-            .keys()
-            .find(|field| !FIELDS.contains(&field.as_str()))
-        {
-            Some(field) => Err(bad_argument(&format!("a query has no field `{field:.64}`"))),
-            None => decode(payload),
-        }
-    }
-}
-
 /// One page of the jobs that match a [`JobQuery`].
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -195,7 +175,7 @@ pub struct JobRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_created: Option<bool>,
     /// Its [priority](crate::JobOptions::priority).
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "is_zero")]
     pub priority: i32,
     /// The earliest time of its first attempt, if it was given a delay or a start time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -274,7 +254,7 @@ pub struct QueueInfo {
     /// The workers that accept this job or hold an attempt of it.
     pub workers: Vec<WorkerInfo>,
     /// Whether the queue is paused, so that no attempt starts.
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_paused: bool,
     /// The [limit](crate::HubJob::concurrency) on its attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]

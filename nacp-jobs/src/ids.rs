@@ -33,3 +33,8 @@ pub(crate) struct JobKey {
     /// The namespace that the worker has assigned to the caller; `None` for the shared one.
     pub(crate) scope: Option<Text>,
 }
+
+/// Returns whether a string is a valid idempotency key: 1 to 256 bytes.
+pub fn is_key(text: &str) -> bool {
+    (1..=256).contains(&text.len())
+}

@@ -42,9 +42,9 @@ pub use history::{
     ScheduleInfo, WorkerInfo,
 };
 pub use hub::{HubConfig, HubIndex, HubJob, HubStoreError};
-pub use ids::{CallId, HandlerId, RunId};
+pub use ids::{CallId, HandlerId, RunId, is_key};
 pub use mailbox::{Interrupted, Mailbox};
 pub use options::JobOptions;
 pub use schedule::{HubSchedule, Recurrence, ScheduleError};
 pub use status::{Health, JobInfo, JobState};
-pub use submission::{Placement, Submission, is_key};
+pub use submission::{Placement, Submission};

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 
-use crate::submission::is_key;
+use crate::ids::is_key;
 
 /// The end of the year 9999, in milliseconds since 1970.
 pub(crate) const LAST_DATE: u64 = 253_402_300_799_999;

@@ -7,11 +7,6 @@ use nacp_proto::AppId;
 
 use crate::options::JobOptions;
 
-/// Returns whether a string is a valid idempotency key: 1 to 256 bytes.
-pub fn is_key(text: &str) -> bool {
-    (1..=256).contains(&text.len())
-}
-
 /// A request with its retry policy.
 #[derive(Debug, Clone)]
 #[non_exhaustive]

@@ -8,7 +8,7 @@ use nacp::{
 };
 use serde_json::json;
 
-use crate::cluster::{Cluster, Outcome, join, kind, pass, within};
+use crate::cluster::{Cluster, Outcome, join, kind, pass, result, within};
 use crate::database::Mode;
 
 in_each_topology! {
@@ -20,6 +20,9 @@ in_each_topology! {
     a_misspelt_query_selects_nothing,
     values_keep_their_bytes_and_pages_their_size,
     deleting_makes_room_in_a_full_store,
+    joining_a_batch_evicts_no_result,
+    a_job_that_replaces_a_failure_is_in_its_newest_batches,
+    deep_progress_spoils_no_page,
 }
 
 fn in_batch(batch: &str) -> JobQuery {
@@ -245,6 +248,11 @@ async fn each_job_needs_its_own_permission(cluster: &mut Cluster) -> Outcome {
     assert_eq!(refusal.why(), Some("forbidden"));
     assert_eq!(results(&caller, "june").await, ["secret: queued "]);
     assert_eq!(apply(&caller, abort()).await, [1, 0, 0]);
+    let mut by_key = JobQuery::default();
+    by_key.key = pages(&caller, "june").await.0[0][0].record.key.clone();
+    let delete = || JobSelection::new(&by_key, BulkAction::Delete);
+    assert_eq!(apply(&cluster.app("colleague"), delete()).await, [0, 0, 1]);
+    assert_eq!(apply(&caller, delete()).await, [1, 0, 0]);
     Ok(())
 }
 
@@ -255,6 +263,8 @@ async fn a_misspelt_query_selects_nothing(cluster: &mut Cluster) -> Outcome {
         json!({"query": {"bacth": "july"}, "action": "abort"}),
         json!({"query": {}, "action": "abort", "dryRun": true}),
         json!({"action": "abort"}),
+        json!({"query": {"limit": 1}, "action": "abort"}),
+        json!({"query": {"batch": null}, "action": "abort"}),
         json!({"query": {}, "action": "prioritize"}),
     ] {
         let refusal = caller
@@ -299,11 +309,61 @@ async fn deleting_makes_room_in_a_full_store(cluster: &mut Cluster) -> Outcome {
     pass(10).await;
     assert!(caller.health("hub").await?.store_error.is_some());
     let delete = JobSelection::new(&in_batch("old"), BulkAction::Delete);
+    assert_eq!(apply(&caller, delete.clone().dry_run()).await, [1, 0, 0]);
     assert_eq!(apply(&caller, delete).await, [1, 0, 0]);
     let page = caller.job_history("hub", &in_batch("new")).await?;
     assert_eq!(
         Vec::from_iter(page.jobs.iter().map(|it| it.stage)),
         [JobStage::Succeeded]
     );
+    Ok(())
+}
+
+async fn joining_a_batch_evicts_no_result(cluster: &mut Cluster) -> Outcome {
+    cluster.config.max_result_bytes = 3000;
+    let (caller, large) = (cluster.start().await, "x".repeat(2000));
+    cluster.worker("a").await;
+    let mut jobs = caller.submitter("hub", "work", JobOptions::default().batch("june"));
+    for key in ["a", "b"] {
+        caller.enqueue("hub", "work", key, &large).await?;
+        cluster.attempt(10).await.succeed("done");
+        jobs.push(Some(key), &large).await?;
+    }
+    pass(1).await;
+    assert_eq!(jobs.flush().await?.existing, 2);
+    let expected = [
+        format!("{large}: succeeded done"),
+        ": succeeded done".to_owned(),
+    ];
+    assert_eq!(results(&caller, "june").await, expected);
+    Ok(())
+}
+
+async fn a_job_that_replaces_a_failure_is_in_its_newest_batches(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    cluster.worker("a").await;
+    for batch in 0..=16 {
+        let options = JobOptions::default().batch(batch.to_string());
+        let job = caller
+            .run("hub", "work", "")
+            .key("k")
+            .options(options)
+            .await?;
+        cluster.attempt(10).await.fail("again");
+        assert_fails!(result(job).await, Failed);
+    }
+    let expected: Vec<_> = (1..=16).map(|batch| batch.to_string()).collect();
+    assert_eq!(cluster.record("k").await.batches, expected);
+    Ok(())
+}
+
+async fn deep_progress_spoils_no_page(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    cluster.worker("a").await;
+    submit(&caller, "june", &["a"]).await?;
+    let attempt = cluster.attempt(10).await;
+    attempt.progress(&Payload::from_cbor([vec![0x81; 123], vec![0]].concat())?)?;
+    pass(1).await;
+    assert_eq!(results(&caller, "june").await, ["a: running "]);
     Ok(())
 }

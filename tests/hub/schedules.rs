@@ -1,5 +1,7 @@
 //! Recurring jobs (specification, 16.7.9).
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use nacp::{HubSchedule, JobQuery, NApp, Payload, Recurrence, ScheduleInfo, StartError};
 
 use crate::cluster::{Attempt, Cluster, Outcome, pass, secs};
@@ -8,6 +10,8 @@ use crate::database::Mode;
 in_each_topology! {
     a_tick_is_skipped_and_counted_while_the_previous_job_is_unfinished,
     missed_ticks_are_made_up_once,
+    a_job_that_has_finished_without_its_hub_costs_no_tick,
+    a_caller_cannot_cancel_a_tick_by_taking_its_key,
     a_tick_is_not_repeated_after_its_job_has_expired,
     a_tick_waits_for_room_in_the_queue,
     reloading_keeps_unchanged_schedules_and_refuses_invalid_ones,
@@ -160,5 +164,31 @@ async fn reloading_keeps_unchanged_schedules_and_refuses_invalid_ones(
         builder.start().await,
         Err(StartError::Schedule(_))
     ));
+    Ok(())
+}
+
+async fn a_job_that_has_finished_without_its_hub_costs_no_tick(cluster: &mut Cluster) -> Outcome {
+    let (attempt, first) = first_tick(cluster).await;
+    cluster.crash("hub").await;
+    attempt.succeed("done");
+    pass(65).await;
+    cluster.hub().await;
+    let _next = cluster.attempt(20).await;
+    let info = info(cluster).await;
+    assert_eq!((info.last_at, info.skipped), (Some(first + MINUTE), 0));
+    Ok(())
+}
+
+async fn a_caller_cannot_cancel_a_tick_by_taking_its_key(cluster: &mut Cluster) -> Outcome {
+    let (attempt, first) = first_tick(cluster).await;
+    attempt.succeed("done");
+    let next = UNIX_EPOCH + Duration::from_millis(first + MINUTE);
+    let key = format!("s@{}", humantime::format_rfc3339(next));
+    let caller = cluster.caller("caller").await;
+    caller.enqueue("hub", "work", &key, "taken").await?;
+    cluster.attempt(10).await.succeed("done");
+    let tick = cluster.attempt(60).await;
+    assert_eq!(tick.key().unwrap().split_once('+').unwrap().0, key);
+    assert_eq!(tick.argument, "s");
     Ok(())
 }

@@ -18,6 +18,7 @@ in_each_topology! {
     invalid_options_are_refused,
     an_app_cannot_exceed_its_highest_priority,
     a_job_keeps_its_first_options,
+    a_revoked_permission_is_not_mistaken_for_an_old_hub,
 }
 
 fn priority(priority: i32) -> JobOptions {
@@ -308,5 +309,21 @@ async fn a_job_keeps_its_first_options(cluster: &mut Cluster) -> Outcome {
     assert_eq!((record.priority, record.start_at), (1, None));
     assert_eq!(record.concurrency_key.unwrap(), "a");
     assert_eq!(record.batches, ["june", "july"]);
+    Ok(())
+}
+
+async fn a_revoked_permission_is_not_mistaken_for_an_old_hub(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    let job = caller
+        .run("hub", "work", "")
+        .key("k")
+        .options(priority(1))
+        .await?;
+    job.accepted().await?;
+    cluster
+        .grants
+        .set(AppId::new("caller")?, Allowed::default());
+    cluster.app("hub").revise_rights();
+    assert_eq!(result(job).await.unwrap_err().why(), Some("forbidden"));
     Ok(())
 }

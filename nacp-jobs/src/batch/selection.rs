@@ -44,7 +44,11 @@ impl JobSelection {
         };
         Self {
             request: Select {
-                query: encode(query),
+                query: encode(&JobQuery {
+                    limit: None,
+                    cursor: None,
+                    ..query.clone()
+                }),
                 action: kind,
                 priority,
                 from_start: action == BulkAction::RetryFromStart,

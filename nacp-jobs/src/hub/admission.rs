@@ -187,11 +187,16 @@ impl Hub {
                 && access::may_start_unkeyed(io, origin.from, &keyed.key.name)
                 && owner.is_none_or(|owner| owner == origin.from)
         };
-        let batch = keyed
-            .options
-            .batch
-            .as_deref()
-            .filter(|_| allows(JobAction::Start));
+        let batch = keyed.options.batch.as_deref();
+        let is_outside = |(_, job): (_, &Job)| {
+            job.record
+                .batches()
+                .iter()
+                .all(|it| Some(it.as_str()) != batch)
+        };
+        if batch.is_some() && found.is_some_and(is_outside) && !allows(JobAction::Start) {
+            return Err(failure::forbidden());
+        }
         let found = found.map_or(Found::Nothing { has_run: false }, |(id, job)| {
             held(id, job, keyed)
         });
@@ -217,25 +222,27 @@ impl Hub {
                 self.add_to_batch(io, id, batch);
                 id
             }
-            Some((id, _)) => {
+            replaced => {
                 // The key stays in its batches, whose results would otherwise lack it.
-                let batches = self
-                    .catalog
-                    .get(id)
-                    .map(|job| job.record.batches().to_vec());
-                self.delete(io, id);
-                let id = self.create(io, origin, keyed);
-                for batch in batches.into_iter().flatten() {
-                    self.add_to_batch(io, id, Some(&batch));
+                let replaced = replaced
+                    .and_then(|(id, _)| Some((id, self.catalog.get(id)?.record.batches().into())));
+                let (id, batches) = replaced.unzip();
+                if let Some(id) = id {
+                    self.delete(io, id);
                 }
-                id
+                self.create(io, origin, keyed, batches.unwrap_or_default())
             }
-            None => self.create(io, origin, keyed),
         };
         Ok((id, false))
     }
 
-    fn create(&mut self, io: &mut Io, origin: &Origin<'_>, keyed: &Keyed) -> JobId {
+    fn create(
+        &mut self,
+        io: &mut Io,
+        origin: &Origin<'_>,
+        keyed: &Keyed,
+        batches: Box<[Text]>,
+    ) -> JobId {
         // Callers choose their request ids, so two may use the same.
         let public_id = match self.catalog.find_id(origin.id) {
             Some(_) => fresh_id(io),
@@ -249,7 +256,7 @@ impl Hub {
             self.clock.date(io.now),
         );
         record.set_submission(keyed.submission.clone());
-        record.plan = self.plan(io, &record, &keyed.options);
+        record.plan = self.plan(io, &record, &keyed.options, batches);
         let early = record.plan.as_ref().filter(|plan| plan.is_early);
         let due = early.and_then(|plan| plan.due);
         if early.is_some() {

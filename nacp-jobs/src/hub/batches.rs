@@ -6,13 +6,14 @@ use nacp_link::{Answer, JobAccess, JobAction};
 use nacp_proto::{AppId, Headers, Payload, Text};
 
 use super::catalog::{Job, MAX_PAGE, MAX_SCANNED, Order};
+use super::control::may_manage;
 use super::queries::describe;
 use super::record::Field;
 use super::{Hub, Read};
 use crate::argument::decode;
 use crate::batch::{BatchInfo, JobResult, ResultPage};
 use crate::failure::{self, Failure};
-use crate::history::JobQuery;
+use crate::history::{JobQuery, JobRecord};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
@@ -43,6 +44,15 @@ fn may_count(io: &Io, app: &AppId, name: &Text, scope: Option<&Text>) -> bool {
 /// Returns whether a job that is withheld from an app counts as denied, so that a partial answer does not pass for a whole one.
 pub(super) fn is_countable(io: &Io, app: &AppId, query: &JobQuery, job: &Job) -> bool {
     query.batch.is_some() && may_count(io, app, &job.record.name, job.record.scope.as_ref())
+}
+
+/// A page of results nests a record one level deeper than the lists for which its progress was checked.
+fn describe_deeper(job: &Job) -> JobRecord {
+    let mut record = describe(job);
+    record
+        .progress
+        .take_if(|update| Payload::new(&[[[[&*update]]]]).is_err());
+    record
 }
 
 impl Hub {
@@ -85,16 +95,24 @@ impl Hub {
     /// Responds to `NApp.batches`.
     pub(super) fn batches(&self, io: &Io, app: &AppId, batch: Option<&str>) -> Vec<BatchInfo> {
         let index = self.catalog.batches();
+        let may_list = |name: &str| {
+            access::allows(
+                io,
+                app,
+                JobAccess::new(JobAction::Watch, name, None, None),
+                false,
+            )
+        };
         let named = batch.into_iter().flat_map(|batch| index.named(batch));
-        let groups = named.chain(index.newest().take_while(|_| batch.is_none()));
+        let named = named.filter(|(it, _)| {
+            may_list(&it.name) || may_count(io, app, &it.name, it.scope.as_ref())
+        });
+        let names = self
+            .catalog
+            .names()
+            .filter(|name| batch.is_none() && may_list(name));
         let (mut infos, mut positions) = (Vec::<BatchInfo>::new(), BTreeMap::new());
-        for (group, stages) in groups.take(MAX_SCANNED) {
-            let watching = JobAccess::new(JobAction::Watch, &group.name, None, None);
-            let is_visible = access::allows(io, app, watching, false)
-                || (batch.is_some() && may_count(io, app, &group.name, group.scope.as_ref()));
-            if !is_visible {
-                continue;
-            }
+        for (group, stages) in named.chain(index.newest(names).take(MAX_SCANNED)) {
             let position = *positions
                 .entry((&group.batch, &group.name))
                 .or_insert(infos.len());
@@ -147,9 +165,7 @@ impl Hub {
                 continue;
             }
             let (record, is_finished) = (&job.record, job.stage().is_finished());
-            // Knowing a key gives access to the outcome, but has never revealed the argument.
-            let access = record.access(JobAction::Control);
-            let has_argument = access::allows(io, app, access, record.from == *app);
+            let has_argument = may_manage(io, app, record);
             let fields = [
                 (Field::Argument, has_argument),
                 (Field::Result, is_finished),
@@ -167,7 +183,7 @@ impl Hub {
             values.extend(fields.map(|field| (id, record, field)));
             let error = record.error.as_ref().filter(|_| is_finished);
             page.jobs.push(JobResult {
-                record: describe(job),
+                record: describe_deeper(job),
                 argument: None,
                 result: None,
                 why: error.map(|error| error.why.to_string()),

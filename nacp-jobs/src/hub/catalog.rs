@@ -1,6 +1,7 @@
 //! A hub's jobs in memory, and the indexes over them.
 
 mod batches;
+mod merge;
 mod select;
 
 use std::cmp::Reverse;
@@ -216,6 +217,10 @@ impl Catalog {
             .outcomes
             .excess(config.max_results, config.max_result_bytes);
         excess.map(|((_, id), limit)| (id, limit))
+    }
+
+    pub(super) const fn outcome_bytes(&self) -> u64 {
+        self.outcomes.bytes()
     }
 
     pub(super) fn next_deadline(&self) -> Option<u64> {

@@ -24,6 +24,16 @@ pub(super) fn may_wait(io: &Io, app: &AppId, record: &Record) -> bool {
         || access::allows(io, app, record.access(action), false)
 }
 
+/// Returns whether an app has started a job or may steer it. Knowing its key is not enough.
+pub(super) fn may_manage(io: &Io, app: &AppId, record: &Record) -> bool {
+    access::allows(
+        io,
+        app,
+        record.access(JobAction::Control),
+        record.from == *app,
+    )
+}
+
 impl Hub {
     pub(super) fn allows(&self, io: &Io, app: &AppId, action: JobAction, id: JobId) -> bool {
         self.catalog

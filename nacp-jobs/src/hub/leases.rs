@@ -16,9 +16,8 @@ use super::workers::Kind;
 use super::{Commit, Hub};
 use crate::directory::Directory;
 use crate::failure::Failure;
-use crate::ids::JobId;
+use crate::ids::{JobId, is_key};
 use crate::io::{HubPurpose, HubTimer, Io, Purpose, Timer, result_of};
-use crate::submission::is_key;
 use crate::wire::{self, Held, Lease, Leased};
 
 /// The slots of a worker that declares no limit, and the most of any worker.

@@ -9,14 +9,17 @@ use super::Hub;
 use super::record::{Field, Plan, Record};
 use super::state::State;
 use crate::failure::{self, Failure};
-use crate::history::JobStage;
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::options::JobOptions;
 use crate::owner::access;
+use crate::record::Verdict;
 
 /// The most batches that one job is in.
 const MAX_BATCHES: usize = 16;
+
+/// A longer delay, in milliseconds, waits for its date. A timer would shorten it.
+const MAX_TIMED_DELAY: u64 = 1 << 40;
 
 pub(super) fn check_priority(
     io: &Io,
@@ -31,6 +34,16 @@ pub(super) fn check_priority(
         }
         Some(_) | None => Ok(()),
     }
+}
+
+fn with_batch(batches: &[Text], batch: &str) -> Box<[Text]> {
+    let others: Vec<_> = batches.iter().filter(|it| *it != batch).cloned().collect();
+    let dropped = others.len().saturating_sub(MAX_BATCHES - 1);
+    others
+        .into_iter()
+        .skip(dropped)
+        .chain([Text::new(batch)])
+        .collect()
 }
 
 impl Hub {
@@ -48,19 +61,30 @@ impl Hub {
             .map_or(Ok(()), |priority| check_priority(io, app, name, priority))
     }
 
-    /// Returns what a new job's record holds of its options.
-    pub(super) fn plan(&self, io: &Io, record: &Record, options: &JobOptions) -> Option<Box<Plan>> {
+    /// Returns what a new job's record holds of its options, and of the batches of the job that it replaces.
+    pub(super) fn plan(
+        &self,
+        io: &Io,
+        record: &Record,
+        options: &JobOptions,
+        batches: Box<[Text]>,
+    ) -> Option<Box<Plan>> {
         let cap = || access::max_priority(io, &record.from, &record.name);
         let delay = options.delay_ms.filter(|delay| *delay > 0);
-        let due = delay.map(|delay| self.clock.after(io, Duration::from_millis(delay)));
+        let now = self.clock.date(io.now);
+        let due = delay.filter(|delay| *delay < MAX_TIMED_DELAY);
+        let due = due.map(|delay| self.clock.after(io, Duration::from_millis(delay)));
         let plan = Plan {
             priority: (options.priority).unwrap_or_else(|| cap().unwrap_or(0).min(0)),
             // A date is rounded down.
-            start_at: (due.map(|due| self.clock.date_of(due) + 1)).or(options.start_at),
-            is_early: due.is_some() || options.start_at > Some(self.clock.certain_date(io.now)),
+            start_at: delay.map(|delay| now + delay + 1).or(options.start_at),
+            is_early: delay.is_some() || options.start_at > Some(self.clock.certain_date(io.now)),
             due,
             concurrency_key: options.concurrency_key.as_deref().map(Text::new),
-            batches: options.batch.iter().map(Text::new).collect(),
+            batches: options
+                .batch
+                .iter()
+                .fold(batches, |earlier, batch| with_batch(&earlier, batch)),
         };
         (plan != Plan::default()).then(|| Box::new(plan))
     }
@@ -81,25 +105,26 @@ impl Hub {
             && job.record.batches().iter().all(|known| known != batch)
         {
             self.change_plan(io, id, |plan| {
-                let dropped = plan.batches.len().saturating_sub(MAX_BATCHES - 1);
-                let kept = plan.batches[dropped..].iter().cloned();
-                plan.batches = kept.chain([Text::new(batch)]).collect();
+                plan.batches = with_batch(&plan.batches, batch)
             });
         }
     }
 
-    /// Gives a success that has joined a batch its argument back, from a request with an equal one.
+    /// Gives a success that has joined a batch its argument back, from a request with an equal one, unless that would evict another.
     pub(super) fn restore_argument(&mut self, io: &Io, id: JobId, argument: &Payload) {
         let lacks_it = self.catalog.get(id).is_some_and(|job| {
-            job.stage() == JobStage::Succeeded && job.record.size(Field::Argument) == 0
+            job.state().verdict() == Some(Verdict::Succeeded)
+                && job.record.size(Field::Argument) == 0
         });
-        if lacks_it && self.config.check_size("argument", argument.len()).is_ok() {
+        let fits = self.catalog.outcome_bytes() + argument.len() as u64
+            <= self.config.max_result_bytes
+            && self.config.check_size("argument", argument.len()).is_ok();
+        if lacks_it && fits && self.check_store().is_ok() {
             self.catalog.reindex(io, id, |record| {
                 self.store
                     .set(id, record, Field::Argument, Some(argument.clone()));
                 self.store.save(id, record);
             });
-            self.evict(io);
         }
     }
 

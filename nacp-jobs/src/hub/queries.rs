@@ -8,7 +8,7 @@ use nacp_proto::{AppId, Headers, Payload};
 use super::catalog::Job;
 use super::record::Field;
 use super::{Commit, Hub};
-use crate::argument::decode;
+use crate::argument::{self, decode};
 use crate::failure;
 use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
 use crate::ids::JobId;
@@ -16,7 +16,7 @@ use crate::io::Io;
 use crate::owner::access;
 use crate::owner::controls::Operator;
 use crate::status::JobInfo;
-use crate::wire::{self, Batches, Pause, Selection, encode};
+use crate::wire::{self, Batches, Pause, Select, Selection, encode};
 
 enum Reply {
     Now(Payload),
@@ -75,12 +75,12 @@ impl Hub {
             wire::FIND => Ok(Reply::Now(encode(&self.history(
                 io,
                 app,
-                &JobQuery::read(argument)?,
+                &argument::query(argument, true)?,
             )))),
             wire::RESULTS => {
                 self.check_store()?;
                 self.check_open_pages(app)?;
-                Ok(Reply::Results(JobQuery::read(argument)?))
+                Ok(Reply::Results(argument::query(argument, true)?))
             }
             wire::BATCHES => {
                 let Batches { batch } = decode::<Option<_>>(argument)?.unwrap_or_default();
@@ -94,11 +94,16 @@ impl Hub {
                     (argument, headers),
                 )?)))
             }
-            wire::SELECT => Ok(Reply::Committed(encode(&self.select_step(
-                io,
-                app,
-                &decode(argument)?,
-            )?))),
+            wire::SELECT => {
+                let select: Select = decode(argument)?;
+                let step = self.select_step(io, app, &select)?;
+                // Without a change, there is no reason to wait for a store that may be full.
+                let is_unchanged = step.applied == 0 && self.store.is_write_failing();
+                Ok(match select.is_dry_run || is_unchanged {
+                    true => Reply::Now(encode(&step)),
+                    false => Reply::Committed(encode(&step)),
+                })
+            }
             wire::PAUSE => {
                 self.pause_queue(io, app, decode(argument)?)?;
                 Ok(Reply::Committed(Payload::empty()))

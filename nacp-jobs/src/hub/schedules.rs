@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use nacp_proto::Text;
 
 use super::Hub;
+use super::attempts::Channel;
 use super::record::Cursor;
 use crate::history::ScheduleInfo;
 use crate::ids::{JobId, JobKey};
@@ -147,28 +148,41 @@ impl Hub {
     /// Makes or skips the latest tick that is due, and moves the cursor to it.
     fn tick(&mut self, io: &mut Io, entry: &mut Entry, now: u64) -> Result<(), String> {
         let (schedule, cursor) = (&entry.schedule, &mut entry.cursor);
+        let attempt = cursor
+            .last
+            .and_then(|(_, job)| self.attempts.get(&JobId(job)));
+        if attempt
+            .is_some_and(|it| !it.is_witnessed && !matches!(it.channel, Channel::Preparing { .. }))
+        {
+            return Err("the previous job may have finished while no hub was running".to_owned());
+        }
         let tick = schedule.recurrence.latest(entry.next.unwrap_or(now), now);
-        let key = JobKey {
+        let mut key = JobKey {
             name: Text::new(&schedule.job),
             key: tick_key(&schedule.id, tick).into(),
             scope: None,
         };
+        // Keys are predictable, and a caller must not be able to cancel a tick by taking one.
+        if self
+            .catalog
+            .find(&key)
+            .is_some_and(|(_, job)| job.record.from != *io.node.app_id())
+        {
+            key.key = format!("{}+{:012x}", key.key, self.run).into();
+        }
         let previous = cursor
             .last
             .and_then(|(_, job)| self.catalog.get(JobId(job)));
         // An outcome that is being committed precedes this write.
         let is_busy = previous.is_some_and(|job| job.state().verdict().is_none());
+        // The hub's own key is in use only if the clock has been set back.
         if is_busy || self.catalog.find(&key).is_some() {
             cursor.skipped += 1;
-            let reason = match is_busy {
-                true => "the previous job is unfinished",
-                false => "its key is in use",
-            };
             if cursor.skipped.is_power_of_two() {
                 tracing::warn!(
                     schedule = schedule.id,
-                    reason,
                     total = cursor.skipped,
+                    is_busy,
                     "skipping a tick"
                 );
             }

@@ -6,14 +6,15 @@ use nacp_proto::AppId;
 use super::Hub;
 use super::batches::is_countable;
 use super::catalog::{Job, MAX_SCANNED, Order};
+use super::control::may_manage;
 use super::plan::check_priority;
 use super::record::Field;
-use crate::failure;
 use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::record::Verdict;
 use crate::wire::{Action, Select, Selected};
+use crate::{argument, failure};
 
 /// The most jobs changed in one step.
 const MAX_APPLIED: u64 = 1000;
@@ -55,7 +56,7 @@ impl Hub {
         if action != Action::Delete || self.is_closed {
             self.check_store()?;
         }
-        let mut query = JobQuery::read(&select.query)?;
+        let mut query = argument::query(&select.query, false)?;
         let stages = JobStage::ALL.into_iter().filter(|stage| {
             selects(action, *stage) && (query.stages.is_empty() || query.stages.contains(stage))
         });
@@ -76,9 +77,11 @@ impl Hub {
             .catalog
             .scan(&query, self.clock.date(io.now), range, order);
         let jobs = jobs.map(|(id, job)| (id, job.is_some()));
+        // The response waits for a write, so a step in a full store must free as much as it can.
+        let is_limited = !select.is_dry_run && !self.store.is_write_failing();
         let jobs: Vec<_> = jobs.take(MAX_SCANNED + 1).collect();
         for (scanned, (id, is_match)) in jobs.into_iter().enumerate() {
-            let is_full = step.applied == MAX_APPLIED && !select.is_dry_run;
+            let is_full = step.applied == MAX_APPLIED && is_limited;
             let is_done = match is_full || scanned == MAX_SCANNED {
                 false if is_match => self.select_job(io, app, id, (select, &query), &mut step),
                 false => Ok(()),
@@ -117,9 +120,11 @@ impl Hub {
         }
         let is_allowed = match select.action {
             Action::Retry => self.may_retry(io, app, id, key),
-            Action::Abort | Action::Delete | Action::Prioritize => {
+            Action::Abort | Action::Prioritize => {
                 self.allows_with_key(io, app, JobAction::Control, id, key)
             }
+            // The outcome is what keeps another app's job from running twice.
+            Action::Delete => may_manage(io, app, record),
         };
         if !is_allowed {
             step.denied += 1;

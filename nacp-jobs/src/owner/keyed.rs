@@ -8,11 +8,10 @@ use super::access;
 use crate::argument;
 use crate::digest::Digest;
 use crate::failure;
-use crate::ids::JobKey;
+use crate::ids::{JobKey, is_key};
 use crate::io::Io;
 use crate::options::JobOptions;
 use crate::record::SubmissionId;
-use crate::submission::is_key;
 use crate::wire::{self, Mode, Resubmit, Submit};
 
 pub(crate) fn check_key(key: &str) -> Result<(), Answer> {

@@ -8,9 +8,10 @@ use hashbrown::HashMap;
 use nacp_link::{Answer, Refused, Requested, RunningId, Settlement, Tell, Token, Undelivered};
 use nacp_proto::{AppId, Charge, MessageId, Payload};
 
+use crate::failure;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{EVICTION_DELAY, Io, Purpose, Timer, consumed};
-use crate::wire::{Status, encode};
+use crate::wire::{self, Status, encode};
 
 /// What may wait for a reader that is offline or only watches.
 const MAX_ITEMS: usize = 64;
@@ -45,6 +46,7 @@ pub(crate) struct Reader {
     pub(crate) request: MessageId,
     /// `None` if the job has no key.
     is_joined: Option<bool>,
+    has_options: bool,
     status: Status,
     is_status_due: bool,
     is_status_in_flight: bool,
@@ -157,6 +159,7 @@ impl Readers {
             from: request.from.clone(),
             request: request.id.clone(),
             is_joined,
+            has_options: request.target.as_deref() == Some(wire::SUBMIT),
             status: Status {
                 is_created: is_joined.map(|is_joined| !is_joined),
                 ..Status::default()
@@ -196,6 +199,10 @@ impl Readers {
         token: Option<Token>,
     ) {
         if let Some(reader) = self.detach(id, Undelivered::Discarded) {
+            let answer = match reader.has_options {
+                true => failure::understood(answer),
+                false => answer,
+            };
             io.respond_awaited(&reader.running, answer, token);
         }
     }

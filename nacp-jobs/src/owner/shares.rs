@@ -47,6 +47,10 @@ impl<K: Ord + Copy> Shares<K> {
         });
     }
 
+    pub(crate) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Returns the outcome to evict next, and the limit that requires it.
     pub(crate) fn excess(&self, max_count: usize, max_bytes: u64) -> Option<(K, &'static str)> {
         if self.count > max_count {

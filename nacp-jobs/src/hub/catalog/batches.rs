@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_proto::Text;
 
+use super::merge::merge;
 use crate::history::JobStage;
 use crate::hub::record::Record;
 use crate::ids::JobId;
@@ -28,7 +29,8 @@ pub(in crate::hub) type Stages = [BTreeSet<JobId>; 7];
 #[derive(Debug, Default)]
 pub(in crate::hub) struct Batches {
     groups: BTreeMap<Group, Members>,
-    by_age: BTreeMap<u64, Group>,
+    /// By job name, so that the batches of one name hide none of another.
+    by_age: BTreeMap<(Text, u64), Group>,
     last_age: u64,
 }
 
@@ -49,7 +51,8 @@ impl Batches {
             };
             let members = self.groups.entry(group.clone()).or_insert_with(|| {
                 self.last_age += 1;
-                self.by_age.insert(self.last_age, group.clone());
+                self.by_age
+                    .insert((group.name.clone(), self.last_age), group.clone());
                 Members {
                     age: self.last_age,
                     stages: Stages::default(),
@@ -65,7 +68,7 @@ impl Batches {
             if let Some(stage) = to {
                 members.stages[stage as usize].insert(id);
             } else if members.stages.iter().all(BTreeSet::is_empty) {
-                self.by_age.remove(&members.age);
+                self.by_age.remove(&(group.name.clone(), members.age));
                 self.groups.remove(&group);
             }
         }
@@ -83,8 +86,17 @@ impl Batches {
             .map(|(group, members)| (group, &members.stages))
     }
 
-    pub(in crate::hub) fn newest(&self) -> impl Iterator<Item = (&Group, &Stages)> {
-        let groups = self.by_age.values().rev();
-        groups.filter_map(|group| Some((group, &self.groups.get(group)?.stages)))
+    pub(in crate::hub) fn newest<'a>(
+        &self,
+        names: impl Iterator<Item = &'a Text>,
+    ) -> impl Iterator<Item = (&Group, &Stages)> {
+        let of_name = |name: &Text| {
+            let groups = self
+                .by_age
+                .range((name.clone(), 0)..=(name.clone(), u64::MAX));
+            groups.rev().map(|((_, age), group)| (age, group))
+        };
+        merge(names.map(of_name))
+            .filter_map(|(_, group)| Some((group, &self.groups.get(group)?.stages)))
     }
 }

@@ -1,11 +1,12 @@
 //! Selections and pages of a hub's jobs. Each takes bounded time, however many jobs there are.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use nacp_proto::AppId;
 
+use super::merge::merge;
 use super::{Catalog, Job};
 use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
@@ -50,6 +51,7 @@ impl Catalog {
         } else {
             sets = self.sets(is_wanted);
         }
+        sets.retain(|set| !set.is_empty());
         few.retain(|id| range.contains(id));
         let sets = sets
             .into_iter()
@@ -153,21 +155,4 @@ impl Catalog {
             .map(|(_, queue, stage)| queue.jobs(stage))
             .collect()
     }
-}
-
-/// Merges descending sequences.
-fn merge<T: Ord>(
-    sources: impl Iterator<Item = impl Iterator<Item = T>>,
-) -> impl Iterator<Item = T> {
-    let mut sources: Vec<_> = sources.collect();
-    let mut heads: BinaryHeap<_> = sources
-        .iter_mut()
-        .enumerate()
-        .filter_map(|(index, source)| Some((source.next()?, index)))
-        .collect();
-    std::iter::from_fn(move || {
-        let (item, index) = heads.pop()?;
-        heads.extend(sources[index].next().map(|next| (next, index)));
-        Some(item)
-    })
 }

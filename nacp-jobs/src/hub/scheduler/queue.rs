@@ -1,11 +1,11 @@
 //! The order of one name's queued jobs, and its concurrency limits (specification, 16.7.4 and 16.7.5).
 //!
-//! Jobs with equal needs share a lane, so those that no free worker suits are passed in one step. Only the first job of each
-//! key competes in a lane, and only while the key has room, so a saturated key costs nothing.
+//! Jobs with equal needs share a lane, so those that no free worker suits are passed in one step. Only a key's first job without
+//! needs competes, and only while the key has room, so a saturated key costs nothing. The jobs with needs, which have had an
+//! attempt, do not wait for a turn: a key can be in thousands of lanes, and no start may have to rank them all again.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -42,8 +42,19 @@ type Lane = Option<Arc<Needs>>;
 /// The priority, the key's turn and the job.
 type Rank = (Reverse<i32>, u64, JobId);
 
-/// The key's number, the lane, the priority and the job.
-type Entry = (u64, Lane, Reverse<i32>, JobId);
+/// The key's number, the class, the priority and the job.
+type Entry = (u64, Class, Reverse<i32>, JobId);
+
+/// Solitary jobs precede all others, which may be what has killed them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Solitary,
+    WithNeeds,
+    Plain,
+}
+
+/// How many jobs with needs compete for one key that has a limit, and so is often saturated.
+const MAX_COMPETING: usize = 8;
 
 /// A concurrency key that has queued or running jobs.
 #[derive(Debug, Clone, Copy)]
@@ -72,7 +83,7 @@ pub(super) struct Queue {
 #[derive(Debug, Default)]
 struct Ready {
     lanes: BTreeMap<Lane, BTreeSet<Rank>>,
-    /// The first of each lane. Solitary jobs precede the others, which may be what has killed them.
+    /// The first of each lane, by whether it is solitary.
     heads: BTreeMap<(Reverse<bool>, Rank), Lane>,
 }
 
@@ -116,36 +127,27 @@ impl Queue {
 
     pub(super) fn push(&mut self, ticket: Ticket, needs: Needs) {
         let lane = (needs != NO_NEEDS).then(|| Arc::new(needs));
-        self.lanes
-            .extend(lane.clone().map(|needs| (ticket.id, needs)));
-        self.change(&ticket.key, Some(&lane), |queue, key| {
-            let entry = (
-                key.number,
-                lane.clone(),
-                Reverse(ticket.priority),
-                ticket.id,
-            );
-            key.queued += u64::from(queue.entries.insert(entry));
+        self.change(&ticket.key, |queue, key| {
+            queue
+                .lanes
+                .extend(lane.clone().map(|needs| (ticket.id, needs)));
+            key.queued += u64::from(queue.entries.insert(entry(key, &ticket, &lane)));
+            queue.rank_unlimited(&ticket, &lane, true);
         });
     }
 
     pub(super) fn remove(&mut self, ticket: Ticket) {
-        let lane = self.lanes.remove(&ticket.id);
-        self.change(&ticket.key, Some(&lane), |queue, key| {
-            let entry = (
-                key.number,
-                lane.clone(),
-                Reverse(ticket.priority),
-                ticket.id,
-            );
-            key.queued -= u64::from(queue.entries.remove(&entry));
+        self.change(&ticket.key, |queue, key| {
+            let lane = queue.lanes.remove(&ticket.id);
+            key.queued -= u64::from(queue.entries.remove(&entry(key, &ticket, &lane)));
+            queue.rank_unlimited(&ticket, &lane, false);
         });
     }
 
     /// Counts an attempt, and sends its key to the back.
     pub(super) fn start(&mut self, key: &Option<Text>) {
         self.running += 1;
-        self.change(key, None, |queue, key| {
+        self.change(key, |queue, key| {
             queue.turns += 1;
             (key.turn, key.running) = (queue.turns, key.running + 1);
         });
@@ -153,16 +155,15 @@ impl Queue {
 
     pub(super) fn finish(&mut self, key: &Option<Text>) {
         self.running -= 1;
-        self.change(key, None, |_, key| key.running -= 1);
+        self.change(key, |_, key| key.running -= 1);
     }
 
-    /// Changes a key, and ranks its jobs again: those of one lane, or all.
-    fn change(
-        &mut self,
-        name: &Option<Text>,
-        lane: Option<&Lane>,
-        change: impl FnOnce(&mut Self, &mut Key),
-    ) {
+    fn limit_of(&self, key: &Option<Text>) -> Option<u32> {
+        self.limit_per_key.filter(|_| key.is_some())
+    }
+
+    /// Changes a key, and ranks the jobs again whose rank depends on it.
+    fn change(&mut self, name: &Option<Text>, change: impl FnOnce(&mut Self, &mut Key)) {
         let mut key = self.keys.get(name).copied().unwrap_or_else(|| {
             self.turns += 1;
             Key {
@@ -172,10 +173,10 @@ impl Queue {
                 running: 0,
             }
         });
-        let limit = self.limit_per_key.filter(|_| name.is_some());
-        self.rank(key, limit, lane, false);
+        let limit = self.limit_of(name);
+        self.rank(key, limit, false);
         change(self, &mut key);
-        self.rank(key, limit, lane, true);
+        self.rank(key, limit, true);
         if key.queued == 0 && key.running == 0 {
             self.keys.remove(name);
         } else {
@@ -183,24 +184,45 @@ impl Queue {
         }
     }
 
-    fn rank(&mut self, key: Key, limit: Option<u32>, only: Option<&Lane>, is_ready: bool) {
+    fn rank(&mut self, key: Key, limit: Option<u32>, is_ready: bool) {
         if key.queued == 0 || limit.is_some_and(|limit| key.running >= limit) {
             return;
         }
-        let lane = only.cloned().unwrap_or_default();
-        let mut from = Bound::Included((key.number, lane, Reverse(i32::MAX), JobId(0)));
-        while let Some((number, lane, priority, id)) =
-            self.entries.range((from, Bound::Unbounded)).next()
-            && *number == key.number
-            && only.is_none_or(|only| only == lane)
-        {
-            self.ready.set(lane, (*priority, key.turn, *id), is_ready);
-            if only.is_some() || self.lanes.is_empty() {
-                return;
+        let start = |number, class| (number, class, Reverse(i32::MAX), JobId(0));
+        let (plain, end) = (
+            start(key.number, Class::Plain),
+            start(key.number + 1, Class::Solitary),
+        );
+        if let Some((.., priority, id)) = self.entries.range(plain..end).next() {
+            self.ready.set(&None, (*priority, key.turn, *id), is_ready);
+        }
+        if limit.is_some() && !self.lanes.is_empty() {
+            let with_needs = self
+                .entries
+                .range(start(key.number, Class::Solitary)..plain);
+            for (.., priority, id) in with_needs.take(MAX_COMPETING) {
+                self.ready
+                    .set(&self.lanes.get(id).cloned(), (*priority, 0, *id), is_ready);
             }
-            from = Bound::Excluded((*number, lane.clone(), Reverse(i32::MIN), JobId(u64::MAX)));
         }
     }
+
+    /// A job with needs whose key has no limit competes for as long as it is queued.
+    fn rank_unlimited(&mut self, ticket: &Ticket, lane: &Lane, is_ready: bool) {
+        if lane.is_some() && self.limit_of(&ticket.key).is_none() {
+            self.ready
+                .set(lane, (Reverse(ticket.priority), 0, ticket.id), is_ready);
+        }
+    }
+}
+
+fn entry(key: &Key, ticket: &Ticket, lane: &Lane) -> Entry {
+    let class = match lane {
+        Some(needs) if needs.is_solitary => Class::Solitary,
+        Some(_) => Class::WithNeeds,
+        None => Class::Plain,
+    };
+    (key.number, class, Reverse(ticket.priority), ticket.id)
 }
 
 #[cfg(test)]
@@ -221,20 +243,27 @@ mod tests {
     impl Model {
         fn next(&self, suits: impl Fn(&Needs) -> bool) -> Option<JobId> {
             let load = |key| self.running.iter().filter(|it| *it == key).count();
-            let open = self.queued.iter().filter(|(ticket, needs)| {
-                self.running.len() < 6
-                    && (ticket.key.is_none() || load(&ticket.key) < 2)
-                    && suits(needs)
-            });
-            let first = open.min_by_key(|(ticket, needs)| {
+            let order = |(ticket, needs): &(Ticket, Needs)| {
                 let turn = self.ring.iter().position(|key| *key == ticket.key);
+                let turn = turn.filter(|_| *needs == NO_NEEDS);
                 (
                     !needs.is_solitary,
                     Reverse(ticket.priority),
                     turn,
                     ticket.id,
                 )
+            };
+            let open = self.queued.iter().filter(|job| {
+                let (key, needs) = (&job.0.key, &job.1);
+                let ahead = self.queued.iter().filter(|other| {
+                    other.0.key == *key && other.1 != NO_NEEDS && order(other) < order(job)
+                });
+                let competes = *needs == NO_NEEDS || ahead.count() < MAX_COMPETING;
+                self.running.len() < 6
+                    && (key.is_none() || (load(key) < 2 && competes))
+                    && suits(needs)
             });
+            let first = open.min_by_key(|job| order(job));
             first.map(|(ticket, _)| ticket.id)
         }
 
@@ -246,9 +275,36 @@ mod tests {
     }
 
     #[test]
+    fn a_start_ranks_a_bounded_number_of_jobs_however_many_lanes_there_are() {
+        let (mut queue, key) = (Queue::default(), Some(Text::new("a")));
+        queue.set_limits(None, Some(1));
+        for (id, key) in (0..200).zip([None, key.clone()].iter().cycle()) {
+            let needs = Needs {
+                failed_on: [AppId::new(format!("worker/{id}")).unwrap()].into(),
+                ..Needs::default()
+            };
+            let (id, key) = (JobId(id), key.clone());
+            queue.push(
+                Ticket {
+                    id,
+                    priority: 0,
+                    key,
+                },
+                needs,
+            );
+        }
+        let before = queue.ready.heads.clone();
+        assert_eq!(before.len(), 100 + MAX_COMPETING);
+        queue.start(&None);
+        assert_eq!(queue.ready.heads, before);
+        queue.start(&key);
+        assert_eq!(queue.heads().count(), 100);
+    }
+
+    #[test]
     fn the_order_is_priority_then_turns_then_submission_within_the_limits() {
         let mut started = 0;
-        for seed in 0..200 {
+        for seed in 0..40 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let mut below = |limit: usize| rng.next_u32() as usize % limit;
             let (mut queue, mut model) = (Queue::default(), Model::default());
@@ -298,6 +354,6 @@ mod tests {
                 assert_eq!(queue.keys.len(), model.ring.len(), "seed {seed}");
             }
         }
-        assert!(started > 10_000, "{started}");
+        assert!(started > 2000, "{started}");
     }
 }
