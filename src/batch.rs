@@ -142,9 +142,20 @@ impl NApp {
         selection: &mut JobSelection,
     ) -> Result<(), RequestError> {
         let hub = hub.into_app_id()?;
-        while let Some(request) = selection.next_request() {
-            selection.handle_response(&self.call_hub_raw(&hub, wire::SELECT, request).await?)?;
-        }
+        while self.step_selection(&hub, selection).await? {}
         Ok(())
+    }
+
+    /// Takes one step of [`apply_selection`](Self::apply_selection), for example under a timeout. Returns `false` if none was left.
+    pub async fn step_selection(
+        &self,
+        hub: impl IntoAppId,
+        selection: &mut JobSelection,
+    ) -> Result<bool, RequestError> {
+        let Some(request) = selection.next_request() else {
+            return Ok(false);
+        };
+        selection.handle_response(&self.call_hub_raw(hub, wire::SELECT, request).await?)?;
+        Ok(true)
     }
 }

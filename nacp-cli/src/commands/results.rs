@@ -86,7 +86,7 @@ pub(crate) async fn run(
         if totals.unfinished > 0 {
             let (unfinished, all) = (totals.unfinished, jobs(totals.printed));
             notes.warning(format_args!("{unfinished} of {all} not finished yet"));
-        } else if totals.printed == 0 {
+        } else if totals.printed == 0 && totals.denied == 0 {
             notes.note(format_args!("no such job is visible at {}", history.app));
         }
         Ok(totals.check()?)

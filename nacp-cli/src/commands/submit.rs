@@ -138,6 +138,9 @@ pub(crate) async fn run(
         is_uploaded = true;
         output.word(format_args!("batch {}: {tally}", escaped(&batch)))?;
         tally.check_conflicts(notes)?;
+        if tally.stored() == 0 {
+            notes.warning("the input has no jobs");
+        }
         if args.wait {
             let expected = distinct.clamp(tally.created, tally.stored());
             let mut awaited = wait::Awaited {

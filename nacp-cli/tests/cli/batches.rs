@@ -4,11 +4,14 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Stdio};
 
+use nacp::{Allowed, Grants, HubConfig, JobStore};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::support::farm::{Farm, eventually};
+use crate::support::native::NativePeer;
 use crate::support::terminal::Terminal;
-use crate::support::{Run, Served, finish, run};
+use crate::support::{Run, Served, finish, run, run_with_input};
 
 fn submit(farm: &Farm, text: &str, options: &str) -> Run {
     fs::write(farm.path("in"), text).unwrap();
@@ -224,6 +227,32 @@ fn results_keep_values_exact_and_formulas_inert() {
     let failed = farm.run("results --failed").json();
     assert_eq!(failed["error"], "the command ended (exit status: 1)");
     assert_eq!(failed.get("result"), None);
+}
+
+#[test]
+fn jobs_that_are_withheld_fail_the_command() {
+    let folder = TempDir::new().unwrap();
+    let store = JobStore::open(folder.path().join("jobs")).unwrap();
+    let rights = Grants::new(Allowed::default().run("a"));
+    let hub = NativePeer::start("hub", |app| {
+        app.hub(store, HubConfig::new(["a"])).rights(rights)
+    });
+    let hub = &hub.target();
+    for (app, input) in [("one", "1\n"), ("two", "2\n3\n")] {
+        let args = ["submit", hub, "a", "-", "--batch", "b", "--as", app];
+        assert_eq!(run_with_input(&args, input.as_bytes()).code, 0);
+    }
+    let results = run(&["results", hub, "--batch", "b", "--as", "one"]);
+    assert_eq!(
+        error(&results),
+        (1, "no permission to read 2 jobs of the batch")
+    );
+    assert_eq!(results.json()["argument"], 1);
+    let abort = run(&["abort", hub, "--batch", "b", "--yes", "--as", "one"]);
+    assert_eq!(
+        (abort.code, &*abort.stdout),
+        (1, "aborted 1 job, 2 denied\n")
+    );
 }
 
 #[test]

@@ -96,7 +96,10 @@ impl History<'_> {
         &self,
         mut send: impl AsyncFnMut() -> Result<T, RequestError>,
     ) -> Result<T, Failure> {
-        let end = (self.plan.silence_ends()).unwrap_or_else(|| Instant::now() + MAX_AWAY);
+        let end = match self.session.is_reconnecting() && !self.plan.is_limited {
+            true => Instant::now() + MAX_AWAY,
+            false => self.plan.deadline(),
+        };
         loop {
             let failure = match self.session.answer(self.command, end, send()).await {
                 Err(failure) if is_transient(&failure) => failure,

@@ -1,12 +1,9 @@
 //! Selects jobs of a hub by batch, name and stage, and applies an action to them.
 
-use std::time::Duration;
-
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nacp::{BulkAction, JobQuery, JobSelection, JobStage};
 use serde::Serialize;
-use tokio::time::Instant;
 
 use super::batch::jobs;
 use super::history::{FINISHED, History, UNFINISHED};
@@ -22,9 +19,6 @@ use crate::ui::confirm::{can_confirm, confirm};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::label;
-
-/// A selection takes any number of steps, each of which has the response timeout.
-const UNLIMITED: Duration = Duration::from_secs(365 * 86_400);
 
 /// Which jobs are meant. A job must match every option.
 #[derive(Debug, Clone, Args)]
@@ -275,10 +269,18 @@ fn unchanged(verb: &Verb, message: String) -> Failure {
         .hint("`nacp-cli jobs --all` shows the stage of each job")
 }
 
+/// The timeout applies to each step, since a selection can have any size.
 async fn apply(history: &History<'_>, selection: &mut JobSelection) -> Result<(), Failure> {
-    let (session, deadline) = (history.session, Instant::now() + UNLIMITED);
-    let applying = session.node.apply_selection(&history.app, selection);
-    session.answer(history.command, deadline, applying).await
+    let (session, plan) = (history.session, history.plan);
+    loop {
+        let step = session.node.step_selection(&history.app, selection);
+        if !session
+            .answer(history.command, plan.deadline(), step)
+            .await?
+        {
+            return Ok(());
+        }
+    }
 }
 
 impl Progress {
