@@ -40,6 +40,12 @@ impl Submitter {
         self
     }
 
+    /// Gives the jobs that are pushed from now on this [concurrency key](JobOptions::concurrency_key) instead of that of the
+    /// options, so that one batch can cover many.
+    pub fn set_concurrency_key(&mut self, key: &str) {
+        self.upload.set_concurrency_key(key);
+    }
+
     /// Adds a job and returns its key, after a [`flush`](Self::flush) if a request is full.
     ///
     /// Without a key, it derives one from the argument and the number of equal arguments before it. So each push is a job,

@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::history::{JobQuery, JobStage};
 use crate::status::JobState;
-pub(crate) use batch::{Action, Add, Added, Batches, MAX_ADDED, Pause, Select, Selected, Submit};
+pub(crate) use batch::{
+    Action, Add, Added, AddedKey, Batches, MAX_ADDED, Pause, Select, Selected, Submit,
+};
 pub use batch::{batches, pause};
 pub(crate) use hub::{
     Assignment, Enqueue, Held, Lease, Leased, RESEND_DELAY, Report, SUPERSEDED, derive_id,

@@ -23,6 +23,7 @@ in_each_topology! {
     joining_a_batch_evicts_no_result,
     a_job_that_replaces_a_failure_is_in_its_newest_batches,
     deep_progress_spoils_no_page,
+    each_job_can_have_its_own_concurrency_key,
 }
 
 fn in_batch(batch: &str) -> JobQuery {
@@ -365,5 +366,21 @@ async fn deep_progress_spoils_no_page(cluster: &mut Cluster) -> Outcome {
     attempt.progress(&Payload::from_cbor([vec![0x81; 123], vec![0]].concat())?)?;
     pass(1).await;
     assert_eq!(results(&caller, "june").await, ["a: running "]);
+    Ok(())
+}
+
+async fn each_job_can_have_its_own_concurrency_key(cluster: &mut Cluster) -> Outcome {
+    let caller = cluster.start().await;
+    let mut jobs = caller.submitter("hub", "work", JobOptions::default().concurrency_key("all"));
+    jobs.push(Some("a"), "").await?;
+    for (key, concurrency_key) in [("b", "own"), ("c", "")] {
+        jobs.set_concurrency_key(concurrency_key);
+        jobs.push(Some(key), "").await?;
+    }
+    assert_eq!(kind(&jobs.flush().await.unwrap_err()), "bad-argument");
+    assert_eq!(jobs.report().created, 2);
+    for (key, expected) in [("a", "all"), ("b", "own")] {
+        assert_eq!(cluster.record(key).await.concurrency_key.unwrap(), expected);
+    }
     Ok(())
 }

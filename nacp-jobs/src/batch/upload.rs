@@ -9,7 +9,7 @@ use nacp_proto::{Payload, Text};
 use crate::digest::Digest;
 use crate::options::JobOptions;
 use crate::owner::keyed::check_key;
-use crate::wire::{Add, Added, MAX_ADDED, encode};
+use crate::wire::{Add, Added, AddedKey, MAX_ADDED, encode};
 
 /// A request is sent before it exceeds so many bytes of arguments.
 const MAX_BYTES: usize = 1 << 20;
@@ -45,7 +45,8 @@ impl SubmitReport {
 pub struct Upload {
     header: Payload,
     key_prefix: String,
-    pending: VecDeque<(Text, Payload)>,
+    concurrency_key: Option<Text>,
+    pending: VecDeque<(AddedKey, Payload)>,
     bytes: usize,
     /// The starts of the digests of the arguments without a key, and how often those that repeat have occurred.
     seen: HashSet<u64>,
@@ -61,6 +62,7 @@ impl Upload {
         Self {
             header: encode(&Add { name, options }),
             key_prefix: prefix.unwrap_or_default(),
+            concurrency_key: None,
             pending: VecDeque::new(),
             bytes: 0,
             seen: HashSet::new(),
@@ -72,6 +74,11 @@ impl Upload {
     /// Replaces the start of derived keys.
     pub fn set_key_prefix(&mut self, prefix: String) {
         self.key_prefix = prefix;
+    }
+
+    /// Gives the jobs that are pushed from now on this concurrency key instead of that of the options.
+    pub fn set_concurrency_key(&mut self, key: &str) {
+        self.concurrency_key = Some(Text::new(key));
     }
 
     /// Returns whether the pending jobs must be sent before this argument is [pushed](Self::push).
@@ -92,7 +99,11 @@ impl Upload {
         };
         check_key(&key)?;
         self.bytes += argument.len();
-        self.pending.push_back((key.clone(), argument));
+        let keys = match self.concurrency_key.clone() {
+            Some(concurrency_key) => AddedKey::Both(key.clone(), concurrency_key),
+            None => AddedKey::Alone(key.clone()),
+        };
+        self.pending.push_back((keys, argument));
         Ok(key)
     }
 
@@ -137,7 +148,8 @@ impl Upload {
         }
         let (first, report) = (self.report.total(), &mut self.report);
         let conflicts = added.conflicts.iter();
-        let conflicts = conflicts.map(|at| (first + *at as u64, self.pending[*at].0.to_string()));
+        let conflicts =
+            conflicts.map(|at| (first + *at as u64, self.pending[*at].0.key().to_string()));
         let room = MAX_LISTED_CONFLICTS - report.first_conflicts.len();
         report.first_conflicts.extend(conflicts.take(room));
         report.conflicts += added.conflicts.len() as u64;

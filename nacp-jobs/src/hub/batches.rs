@@ -19,7 +19,7 @@ use crate::io::Io;
 use crate::owner::access;
 use crate::owner::admission::KEY_IN_USE;
 use crate::owner::controls::Operator;
-use crate::wire::{Add, Added, MAX_ADDED, encode};
+use crate::wire::{Add, Added, AddedKey, MAX_ADDED, encode};
 
 /// A page of results ends at so many jobs or bytes.
 const PAGE_JOBS: usize = 256;
@@ -77,9 +77,14 @@ impl Hub {
         };
         let mut added = Added::default();
         for (index, [key, argument]) in jobs.iter().enumerate() {
-            let is_created = decode(key).and_then(|key| {
-                let key = access::scoped(io, app, name.clone(), key);
-                self.submit_new(io, (app, headers), key, argument, &options)
+            let is_created = decode(key).and_then(|keys: AddedKey| {
+                let key = access::scoped(io, app, name.clone(), keys.key().clone());
+                let options = match keys {
+                    AddedKey::Alone(_) => &options,
+                    AddedKey::Both(_, own) => &options.clone().concurrency_key(own),
+                };
+                self.check_options(io, (app, &name), options)?;
+                self.submit_new(io, (app, headers), key, argument, options)
             });
             match is_created {
                 Ok(true) => added.created += 1,

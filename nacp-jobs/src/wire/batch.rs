@@ -33,6 +33,21 @@ pub(crate) struct Add {
     pub(crate) options: JobOptions,
 }
 
+/// A job's key, perhaps with a concurrency key of its own.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a key, or a key and a concurrency key")]
+pub(crate) enum AddedKey {
+    Alone(Text),
+    Both(Text, Text),
+}
+
+impl AddedKey {
+    pub(crate) const fn key(&self) -> &Text {
+        let (Self::Alone(key) | Self::Both(key, _)) = self;
+        key
+    }
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Added {
     pub(crate) created: u16,
