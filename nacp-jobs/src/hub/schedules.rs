@@ -15,6 +15,9 @@ use crate::schedule::{HubSchedule, ScheduleError, tick_key};
 /// A cursor that is further ahead was written under a wrong clock, and would stop the schedule until then. In milliseconds.
 const MAX_LEAD: u64 = 3 * 3_600_000;
 
+/// A cursor that is further ahead is reported. In milliseconds.
+const QUIET_LEAD: u64 = 60_000;
+
 /// The wait for capacity or for the store, in milliseconds.
 const RETRY_DELAY: u64 = 1000;
 
@@ -100,6 +103,12 @@ impl Hub {
                     "the clock has been set back by more than three hours; continuing from now"
                 );
                 cursor.date = now;
+            } else if cursor.date > now.saturating_add(QUIET_LEAD) {
+                tracing::warn!(
+                    schedule = schedule.id,
+                    seconds = (cursor.date - now) / 1000,
+                    "the clock has been set back; no tick is due until it has caught up"
+                );
             }
             if cursor.recurrence != recurrence {
                 (cursor.date, cursor.recurrence) = (cursor.date.max(now), recurrence);
@@ -120,7 +129,7 @@ impl Hub {
 
     pub(super) fn handle_ticks(&mut self, io: &mut Io) {
         let now = self.clock.certain_date(io.now);
-        if self.schedules.seen > now.saturating_add(MAX_LEAD) {
+        if self.schedules.seen > now.saturating_add(QUIET_LEAD) {
             self.reload_schedules(io);
         }
         self.schedules.seen = self.schedules.seen.max(now);
@@ -175,8 +184,9 @@ impl Hub {
             .and_then(|(_, job)| self.catalog.get(JobId(job)));
         // An outcome that is being committed precedes this write.
         let is_busy = previous.is_some_and(|job| job.state().verdict().is_none());
-        // The hub's own key is in use only if the clock has been set back.
-        if is_busy || self.catalog.find(&key).is_some() {
+        // A tick comes again only if the clock has been set back.
+        let is_repeated = cursor.last.is_some_and(|(last, _)| last == tick);
+        if is_busy || is_repeated || self.catalog.find(&key).is_some() {
             cursor.skipped += 1;
             if cursor.skipped.is_power_of_two() {
                 tracing::warn!(

@@ -1,8 +1,14 @@
-//! Retention and queue order when the wall clock steps (specification, 15.4.6).
+//! Retention, queue order and ticks when the wall clock steps (specification, 15.4.6 and 16.7.9).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use nacp_jobs::{BulkAction, HubJob, HubSchedule, Recurrence};
 
 use super::{WORKER, cluster, direct, join, with_hub, work};
-use crate::history::Reply;
-use crate::scenario::{Action, Call};
+use crate::history::{Fact, Reply};
+use crate::scenario::{Action, Call, HUBS, TICK};
+use crate::world::World;
 
 const DAY: i64 = 86_400;
 
@@ -82,4 +88,28 @@ fn jobs_are_restored_in_submission_order_although_the_clock_went_back() {
         [0, 1, 2].map(|call| world.reply(call)),
         [1, 2, 3].map(|run| world.result(run))
     );
+}
+
+#[test]
+fn a_tick_whose_job_has_expired_is_not_repeated_when_a_wrong_clock_is_corrected() {
+    let mut scenario = with_hub();
+    let config = &mut scenario.cluster.hub.as_mut().unwrap().config;
+    let monthly = Recurrence::every(Duration::from_secs(30 * DAY as u64)).unwrap();
+    config.jobs.push(HubJob::new(TICK));
+    config.schedules.push(HubSchedule::new("s", TICK, monthly));
+    let (name, action) = (TICK, BulkAction::Abort);
+    scenario.at(9000, HUBS[0], Action::Select { name, action });
+    for (at, days) in [(1000, 30), (40_000, -100), (50_000, 100), (60_000, 30)] {
+        let seconds = days * DAY;
+        scenario.at(at, HUBS[0], Action::StepClock { seconds });
+    }
+    let mut world = World::new(scenario);
+    world.run_until(70_000);
+    let jobs = world.history().iter().filter_map(|it| match &it.fact {
+        Fact::HubStored(id, Some(job)) => Some((id, &job.key)),
+        _ => None,
+    });
+    let keys: Vec<_> = BTreeMap::from_iter(jobs).into_values().collect();
+    assert_eq!(keys.len(), 2);
+    assert_ne!(keys[0], keys[1]);
 }
