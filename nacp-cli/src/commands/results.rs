@@ -27,7 +27,7 @@ Examples:
 This needs a hub. It prints a line of JSON for each job, oldest first, with its
 key, name, stage, argument, and result or error. It does not wait: unfinished
 jobs have neither, and standard error counts them. The exit code is 1 if the
-batch is unknown, or a job or its outcome is withheld or lost.
+batch or name is unknown, or a job or its outcome is withheld or lost.
 
 In CSV, a string is written as text and any other value as JSON. An apostrophe
 precedes text that a spreadsheet would read as a formula.";
@@ -79,9 +79,7 @@ pub(crate) async fn run(
 ) -> Result<(), Stop> {
     let (plan, notes) = (Plan::new(&args.dial, args.target.as_ref())?, output.notes());
     History::with("results", &plan, notes, interrupt, async |history| {
-        if let Some(batch) = &args.selector.batch {
-            history.existing_batch(batch).await?;
-        }
+        args.selector.check(&history).await?;
         let totals = print(&history, args.selector.query(), output).await?;
         if totals.unfinished > 0 {
             let (unfinished, all) = (totals.unfinished, jobs(totals.printed));

@@ -78,7 +78,11 @@ pub(crate) async fn run(
                         .node
                         .retry_job(&history.app, &job, args.from_start)
                 })
-                .await?;
+                .await
+                .map_err(|failure| match &*failure.reason {
+                    "forbidden" => failure.hint(selection::RETRY_NEEDS),
+                    _ => failure,
+                })?;
             output.word(format_args!(
                 "queued {}",
                 title(&job.name, job.key.as_deref())

@@ -37,6 +37,8 @@ nothing is submitted. A pipe is submitted as it arrives.
 Repeating the command is safe while the hub retains the jobs. It creates only
 the missing ones and replaces no failure, in any order of the lines. Without
 --job-key, keys are derived from the arguments and the name given with --batch.
+A job that exists keeps its result and options, also if another batch has
+created it. --concurrency-key takes placeholders, as --job-key does.
 
 The exit code is 1 if a key is in use with another argument or, with --wait, if
 a job of this name in the batch has failed, was aborted or has disappeared.
@@ -104,7 +106,7 @@ struct Submitted<'a> {
 }
 
 pub(crate) async fn run(
-    args: SubmitArgs,
+    mut args: SubmitArgs,
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
@@ -113,7 +115,14 @@ pub(crate) async fn run(
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
     let layout = args.lines.then_some(Layout::Lines).or(args.input);
     let path = args.last.as_ref().unwrap_or(&args.file);
-    let reading = Reading::new(path, layout, args.job_key.as_deref())?;
+    let concurrency_key = args.scheduling.concurrency_key.take();
+    let reading = Reading::new(
+        path,
+        layout,
+        args.job_key.as_deref(),
+        concurrency_key.as_deref(),
+    )?;
+    let input = reading.name();
     let notes = output.notes();
     let source = interrupt.guard("input", Source::open(reading)).await?;
     let batch = (args.batch.clone()).unwrap_or_else(|| source.batch_name(words.name));
@@ -137,9 +146,12 @@ pub(crate) async fn run(
         upload::run(&history, submitter, source, tally, notes).await?;
         is_uploaded = true;
         output.word(format_args!("batch {}: {tally}", escaped(&batch)))?;
+        if tally.existing > 0 {
+            output.word(kept(&batch, args.scheduling.priority))?;
+        }
         tally.check_conflicts(notes)?;
         if tally.stored() == 0 {
-            notes.warning("the input has no jobs");
+            notes.warning(format_args!("{input} has no jobs; nothing was submitted"));
         }
         if args.wait {
             let expected = distinct.clamp(tally.created, tally.stored());
@@ -163,6 +175,18 @@ pub(crate) async fn run(
     };
     output.document("submit", submitted, failure.as_ref())?;
     failure.map_or(Ok(()), |failure| Err(Stop::Told(failure)))
+}
+
+/// Says that the command's options have not reached the existing jobs.
+fn kept(batch: &str, priority: Option<i32>) -> String {
+    let remedy = priority.map(|priority| {
+        let batch = escaped(batch);
+        format!("; `nacp-cli priority {priority} --batch {batch}` changes those that wait")
+    });
+    format!(
+        "existing jobs keep their results and options{}",
+        remedy.unwrap_or_default()
+    )
 }
 
 impl Submitted<'_> {

@@ -185,7 +185,7 @@ impl Output {
         if self.format != Format::Csv {
             return Ok(());
         }
-        let cells = cells.iter().map(|cell| csv::cell(cell.to_string()));
+        let cells = cells.iter().map(|cell| csv::quoted(cell.to_string()));
         self.plain(cells.collect::<Vec<_>>().join(","))
     }
 

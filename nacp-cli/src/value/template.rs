@@ -27,7 +27,9 @@ pub(crate) enum ExpandError {
     Missing(String),
     #[error("`{0}` must not contain a NUL character")]
     Nul(String),
-    #[error("`{0}` would start an argument with `-`, which the command could read as an option")]
+    #[error(
+        "`{0}` would start an argument with `-`, which the command could read as an option; for a file, write ./{{{0}}}"
+    )]
     Option(String),
 }
 

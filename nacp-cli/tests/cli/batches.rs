@@ -8,10 +8,11 @@ use nacp::{Allowed, Grants, HubConfig, JobStore};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::support::fake_peer::FakePeer;
 use crate::support::farm::{Farm, eventually};
 use crate::support::native::NativePeer;
 use crate::support::terminal::Terminal;
-use crate::support::{Run, Served, finish, run, run_with_input};
+use crate::support::{Run, Served, command, finish, run, run_with_input, server};
 
 fn submit(farm: &Farm, text: &str, options: &str) -> Run {
     fs::write(farm.path("in"), text).unwrap();
@@ -50,6 +51,11 @@ fn error(run: &Run) -> (i32, &str) {
     (run.code, line.unwrap_or(&run.stderr))
 }
 
+fn hint(run: &Run) -> (i32, &str) {
+    let line = run.stderr.lines().find_map(|it| it.strip_prefix("hint: "));
+    (run.code, line.unwrap_or(&run.stderr))
+}
+
 #[test]
 fn repeating_creates_only_the_missing_jobs_in_any_order() {
     let farm = Farm::new();
@@ -60,8 +66,90 @@ fn repeating_creates_only_the_missing_jobs_in_any_order() {
     assert_eq!(again.json()["batch"], first.json()["batch"]);
     let longer = submit(&farm, "2\n1\n3\n1\n1", "--json");
     assert_eq!(tally(&longer), json!([0, 2, 3]));
-    let named = submit(&farm, "1", "--batch b --json");
+    let named = submit(&farm, "1", "--batch b -o jsonl");
     assert_eq!(tally(&named), json!([0, 1, 0]));
+    assert_eq!(named.stdout.lines().count(), 1);
+    assert_eq!(
+        submit(&farm, "1", "--batch b --priority 5").stdout,
+        "batch b: 0 created, 1 existing\nexisting jobs keep their results and options; \
+         `nacp-cli priority 5 --batch b` changes those that wait\n"
+    );
+}
+
+#[test]
+fn the_concurrency_key_is_a_template() {
+    let farm = Farm::new();
+    for (second, problem) in [
+        ("{}", "no field `c`, which --concurrency-key needs"),
+        (
+            r#"{"c":""}"#,
+            "the concurrency key has 0 bytes, and must have 1 to 256",
+        ),
+    ] {
+        let run = submit(
+            &farm,
+            &format!("{{\"c\":1}}\n{second}"),
+            "--concurrency-key {c}",
+        );
+        let message = format!("in, line 2: {problem}; nothing was submitted");
+        assert_eq!(error(&run), (2, &*message));
+    }
+    submit(
+        &farm,
+        "{\"c\":\"acme\"}\n{\"c\":7}",
+        "--concurrency-key {c}",
+    );
+    submit(&farm, "1", "--concurrency-key {{c}}");
+    let jobs = farm.run("jobs --all --json").json();
+    let jobs = jobs["jobs"].as_array().unwrap().iter();
+    let keys: Vec<_> = jobs
+        .map(|job| job["concurrency_key"].as_str().unwrap())
+        .collect();
+    assert_eq!(keys, ["{c}", "7", "acme"]);
+}
+
+#[test]
+fn empty_and_pretty_printed_input_are_explained() {
+    let farm = Farm::new();
+    for options in ["--lines", "--wait"] {
+        let run = close(piped(&farm, "", options));
+        let warning = "warning: standard input has no jobs; nothing was submitted\n";
+        assert_eq!((run.code, &*run.stderr), (0, warning));
+    }
+    for text in [
+        "{\n  \"a\": 1\n}\n{\n  \"a\": 2\n}\n",
+        "[\n  1\n]\n[\n  2\n]\n",
+    ] {
+        let advice = "each value must be on one line, as `jq -c` writes it";
+        assert_eq!(hint(&submit(&farm, text, "")), (2, advice));
+    }
+}
+
+#[test]
+fn a_queue_or_batch_in_place_of_a_job_gets_a_hint() {
+    let farm = Farm::new();
+    let queue = (1, "for the whole queue, write --queue train");
+    assert_eq!(hint(&farm.run("resume train")), queue);
+    submit(&farm, "1\n2\n", "--batch b");
+    assert_eq!(hint(&farm.run("pause train")), queue);
+    for command in ["retry b", "abort b", "delete b", "priority 1 b"] {
+        let batch = (1, "for the whole batch, write --batch b");
+        assert_eq!(hint(&farm.run(command)), batch, "{command}");
+    }
+}
+
+#[test]
+fn only_the_batch_commands_guard_formulas() {
+    let folder = TempDir::new().unwrap();
+    let store = JobStore::open(folder.path().join("jobs")).unwrap();
+    let hub = NativePeer::start("hub", |app| app.hub(store, HubConfig::new(["=a"])));
+    let hub = &hub.target();
+    assert_eq!(run_with_input(&["submit", hub, "=a", "-"], b"1").code, 0);
+    for (command, column, name) in [("jobs", 1, "=a"), ("queues", 0, "'=a")] {
+        let csv = run(&[command, hub, "-o", "csv"]).stdout;
+        let row = csv.lines().nth(1).unwrap();
+        assert_eq!(row.split(',').nth(column), Some(name));
+    }
 }
 
 #[test]
@@ -175,6 +263,19 @@ fn a_selection_needs_consent_and_changes_only_its_jobs() {
     }
     let unknown = farm.run("abort --batch c --yes");
     assert_eq!(error(&unknown), (1, "no batch c is visible at hub"));
+    for mistyped in ["retry --name trian --yes", "results --name trian"] {
+        let message = "no job named trian is visible at hub";
+        assert_eq!(error(&farm.run(mistyped)), (1, message));
+    }
+    assert_eq!(farm.ok("retry --name train --yes"), "queued 0 jobs\n");
+    let early = farm.run("delete --batch b --yes");
+    let warning = "warning: 2 jobs not finished, and so not deleted; \
+        run `nacp-cli abort` with this selection first\n";
+    assert_eq!(
+        (early.code, &*early.stdout, &*early.stderr),
+        (0, "deleted 0 jobs\n", warning)
+    );
+    assert_eq!(farm.run("delete --batch b --failed --yes").stderr, "");
     assert_eq!(farm.ok("abort --batch b --dry-run"), "would abort 2 jobs\n");
     assert_eq!(farm.ok("abort a --dry-run"), "would abort train a\n");
     assert_eq!(farm.run("delete a").code, 1);
@@ -195,7 +296,10 @@ fn priorities_order_a_batch() {
     submit(&farm, "a\nb\nc\n", "--lines --job-key {line} --batch b");
     farm.submit("d");
     farm.ok(&format!("priority {} -5 --batch b -y", farm.target));
-    farm.ok("priority -1 c");
+    assert_eq!(
+        farm.ok("priority -1 c"),
+        "set the priority of train c to -1\n"
+    );
     submit(&farm, "e", "--lines --job-key {line} --priority 1");
     let _worker = farm.worker("", "printf $NACP_JOB_KEY >>order");
     eventually(|| queue(&farm)["succeeded"] == 5);
@@ -234,12 +338,25 @@ fn jobs_that_are_withheld_fail_the_command() {
     let folder = TempDir::new().unwrap();
     let store = JobStore::open(folder.path().join("jobs")).unwrap();
     let rights = Grants::new(Allowed::default().run("a"));
+    rights.set("operator".parse().unwrap(), Allowed::default().steer("a"));
     let hub = NativePeer::start("hub", |app| {
         app.hub(store, HubConfig::new(["a"])).rights(rights)
     });
     let hub = &hub.target();
     for (app, input) in [("one", "1\n"), ("two", "2\n3\n")] {
-        let args = ["submit", hub, "a", "-", "--batch", "b", "--as", app];
+        let args = [
+            "submit",
+            hub,
+            "a",
+            "-",
+            "--batch",
+            "b",
+            "--as",
+            app,
+            "--lines",
+            "--job-key",
+            "{line}",
+        ];
         assert_eq!(run_with_input(&args, input.as_bytes()).code, 0);
     }
     let results = run(&["results", hub, "--batch", "b", "--as", "one"]);
@@ -247,12 +364,36 @@ fn jobs_that_are_withheld_fail_the_command() {
         error(&results),
         (1, "no permission to read 2 jobs of the batch")
     );
-    assert_eq!(results.json()["argument"], 1);
+    assert_eq!(results.json()["argument"], "1");
     let abort = run(&["abort", hub, "--batch", "b", "--yes", "--as", "one"]);
     assert_eq!(
         (abort.code, &*abort.stdout),
         (1, "aborted 1 job, 2 denied\n")
     );
+    for jobs in ["1", "--batch=b"] {
+        let retry = run(&["retry", hub, jobs, "--yes", "--as", "operator"]);
+        let needs = "retrying also needs the permission `run`, besides `control` or the job's key";
+        assert_eq!(hint(&retry), (1, needs));
+    }
+    let delete = run(&["delete", hub, "--batch", "b", "--yes", "--as", "two"]);
+    let needs = "only the job's caller, or an app with the permission `control`, may delete it";
+    assert_eq!(hint(&delete), (1, needs));
+}
+
+#[test]
+fn a_credential_that_was_not_sent_is_explained() {
+    let address = server(|stream| FakePeer::new(stream, "strict").refuse("unauthorized"));
+    let mut command = command();
+    command.env("NACP_AUTH", "sesame");
+    let run = finish(
+        command
+            .args(["queues", &address.to_string()])
+            .spawn()
+            .unwrap(),
+    );
+    let advice =
+        format!("a credential is sent only to a target that names its app: use APP@{address}");
+    assert_eq!(hint(&run), (4, &*advice));
 }
 
 #[test]

@@ -103,7 +103,8 @@ fn every_block_of_the_batches_page_prints_what_follows_it() {
         }
     }
     let wait = "ls data/* | nacp-cli submit count - --lines --batch july --job-key {line} --wait";
-    let expected = "batch july: 0 created, 3 existing\nbatch july: 3 succeeded\n";
+    let expected = "batch july: 0 created, 3 existing\n\
+        existing jobs keep their results and options\nbatch july: 3 succeeded\n";
     assert_eq!(shell.run(wait).unwrap(), expected);
 }
 

@@ -77,7 +77,7 @@ fn a_value_stays_one_argument_and_cannot_become_an_option() {
     assert_fails(
         &farm.run(r#"call train {"a":"-v","n":1}"#),
         1,
-        "`a` would start an argument with `-`",
+        "`a` would start an argument with `-`, which the command could read as an option; for a file, write ./{a}",
     );
     assert_fails(&farm.run(r#"call train {"a":1}"#), 1, "no field `n`");
 }

@@ -103,7 +103,10 @@ async fn control(
         ..
     } = history;
     let is_abort = signal == Signal::Abort;
-    let (id, record) = locate(history, steered).await?;
+    let (id, record) = match locate(history, steered).await {
+        Ok(found) => found,
+        Err(failure) => return Err(history.suggest_option(failure, steered.job).await),
+    };
     steered.stage = record.as_ref().and_then(outcome);
     let mut is_late = steered.stage.is_some();
     if !is_late {

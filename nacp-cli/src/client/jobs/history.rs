@@ -10,6 +10,7 @@ use crate::client::dial::{Plan, Session};
 use crate::client::job_key::MAX_AWAY;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
+use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Notes;
 
@@ -162,7 +163,36 @@ impl History<'_> {
         if jobs.is_empty() && name.is_none() {
             jobs = self.list(query(Some(wanted), None, &[]), 2).await?;
         }
-        self.only(jobs, "job", wanted)
+        match self.only(jobs, "job", wanted) {
+            Ok(job) => Ok(job),
+            Err(failure) => Err(self.suggest_option(failure, wanted).await),
+        }
+    }
+
+    /// Replaces the hint of a failed lookup if `wanted` is a queue or a batch, and the command has an option for that.
+    pub(crate) async fn suggest_option(&self, failure: Failure, wanted: &str) -> Failure {
+        if !matches!(&*failure.reason, NO_SUCH_JOB | "ambiguous") {
+            return failure;
+        }
+        let (node, app, command) = (&self.session.node, &self.app, self.command);
+        let kind = match command {
+            "pause" | "resume" => {
+                let queues = self.request(|| node.queues(app)).await.unwrap_or_default();
+                queues.iter().any(|it| it.name == wanted).then_some("queue")
+            }
+            "retry" | "abort" | "delete" | "priority" => {
+                let batches = self.request(|| node.batches(app, Some(wanted))).await;
+                batches.is_ok_and(|it| !it.is_empty()).then_some("batch")
+            }
+            _ => None,
+        };
+        match kind {
+            Some(kind) => failure.hint(format!(
+                "for the whole {kind}, write --{kind} {}",
+                escaped(wanted)
+            )),
+            None => failure,
+        }
     }
 
     /// Like [`find`](Self::find), but prefers an unfinished job. Only a key or an id selects a finished one.

@@ -6,7 +6,7 @@ use nacp::{BulkAction, JobQuery, JobSelection, JobStage};
 use serde::Serialize;
 
 use super::batch::jobs;
-use super::history::{FINISHED, History, UNFINISHED};
+use super::history::{FINISHED, History, NO_SUCH_JOB, UNFINISHED};
 use super::lookup::JobArgs;
 use super::{connect_native, title};
 use crate::client::dial::{Plan, Session};
@@ -15,17 +15,24 @@ use crate::client::target::Target;
 use crate::client::words::Words;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
+use crate::escape::escaped;
 use crate::ui::confirm::{can_confirm, confirm};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::label;
+
+pub(crate) const RETRY_NEEDS: &str =
+    "retrying also needs the permission `run`, besides `control` or the job's key";
+
+const DELETE_NEEDS: &str =
+    "only the job's caller, or an app with the permission `control`, may delete it";
 
 /// Which jobs are meant. A job must match every option.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Selector {
     /// Select the jobs of this batch
     #[arg(long, value_name = "NAME", value_parser = label::batch)]
-    pub(crate) batch: Option<String>,
+    batch: Option<String>,
 
     /// Select the jobs of this name
     #[arg(long)]
@@ -48,6 +55,29 @@ impl Selector {
         query.stages.clone_from(&self.stage);
         query.stages.extend(self.failed.then_some(JobStage::Failed));
         query
+    }
+
+    /// Fails if the hub knows nothing of the batch or the name, which are then probably mistyped.
+    pub(crate) async fn check(&self, history: &History<'_>) -> Result<(), Failure> {
+        if let Some(batch) = &self.batch {
+            history.existing_batch(batch).await?;
+        }
+        let Some(name) = &self.name else {
+            return Ok(());
+        };
+        let (node, app) = (&history.session.node, &history.app);
+        let declared = history.persist(async || node.introduce(app).await).await?;
+        // A name that has left the configuration can still have jobs.
+        let mut any = JobQuery::default();
+        any.name = Some(name.clone());
+        if declared.events.iter().any(|job| job.name == name.as_str())
+            || !history.list(any, 1).await?.is_empty()
+        {
+            return Ok(());
+        }
+        let message = format!("no job named {} is visible at {app}", escaped(name));
+        let failure = Failure::new(Exit::SaidNo, history.command, NO_SUCH_JOB, message);
+        Err(failure.hint("`nacp-cli ls` lists the names"))
     }
 
     /// Returns whether it has an option that cannot accompany a single job, as a name can.
@@ -136,7 +166,11 @@ struct Verb {
     /// As in "would retry 3 jobs".
     present: &'static str,
     past: &'static str,
+    /// What follows the jobs, as in "set the priority of 3 jobs to 5".
+    suffix: String,
     stages: &'static [JobStage],
+    /// The hint for denied jobs, if `control` is not the whole rule.
+    needs: Option<&'static str>,
 }
 
 impl Verb {
@@ -157,11 +191,19 @@ impl Verb {
                 &[JobStage::Failed, JobStage::Aborted],
             ),
         };
+        let (suffix, needs) = match action {
+            BulkAction::Prioritize(priority) => (format!(" to {priority}"), None),
+            BulkAction::Delete => (String::new(), Some(DELETE_NEEDS)),
+            BulkAction::Retry | BulkAction::RetryFromStart => (String::new(), Some(RETRY_NEEDS)),
+            BulkAction::Abort | _ => (String::new(), None),
+        };
         Self {
             command,
             present,
             past,
+            suffix,
             stages,
+            needs,
         }
     }
 
@@ -187,6 +229,8 @@ struct Progress {
     /// The title of a single job.
     single: Option<String>,
     selection: Option<JobSelection>,
+    /// The jobs that `delete` has left because they are unfinished.
+    unfinished: u64,
 }
 
 /// Applies an action to a selection or to one job, and reports the counts, also after a failure.
@@ -219,8 +263,8 @@ pub(crate) async fn run(
         progress.app = Some(history.app.as_str().to_owned());
         if let Some(job) = job {
             progress.single = Some(narrow(&history, &verb, job, &mut query).await?);
-        } else if let Some(batch) = &query.batch {
-            history.existing_batch(batch).await?;
+        } else {
+            args.selector.check(&history).await?;
         }
         let selection = JobSelection::new(&query, action);
         let mut is_dry = args.dry_run;
@@ -229,7 +273,8 @@ pub(crate) async fn run(
             apply(&history, &mut count).await?;
             // Jobs that match a moment later have not been confirmed.
             is_dry = count.applied() == 0;
-            if !is_dry && !confirm(&format!("{} {}?", verb.present, jobs(count.applied()))).await {
+            let question = format!("{} {}{}?", verb.present, jobs(count.applied()), verb.suffix);
+            if !is_dry && !confirm(&question).await {
                 let mut failure = Failure::interrupted(verb.command);
                 failure.message = "cancelled; nothing was changed".to_owned();
                 return Err(failure);
@@ -240,10 +285,22 @@ pub(crate) async fn run(
         } else {
             selection
         };
-        apply(&history, progress.selection.insert(selection)).await
+        apply(&history, progress.selection.insert(selection)).await?;
+        if matches!(action, BulkAction::Delete) && job.is_none() {
+            progress.unfinished = count_unfinished(&history, &query).await;
+        }
+        Ok(())
     });
     let ended = ended.await;
     progress.report(&verb, args.dry_run, ended, output)
+}
+
+/// Returns 0 if the hub cannot count, as with a full store, which must not fail the deletion that makes room.
+async fn count_unfinished(history: &History<'_>, query: &JobQuery) -> u64 {
+    let mut count = JobSelection::new(query, BulkAction::Abort).dry_run();
+    let counted = apply(history, &mut count).await;
+    let counts = [count.applied(), count.skipped(), count.denied()];
+    counted.map_or(0, |()| counts.into_iter().fold(0, u64::saturating_add))
 }
 
 /// Restricts a query to one job, and returns its title.
@@ -297,7 +354,7 @@ impl Progress {
         let (applied, skipped, denied) =
             (selection.applied(), selection.skipped(), selection.denied());
         let subject = self.single.clone().filter(|_| applied == 1);
-        let subject = subject.unwrap_or_else(|| jobs(applied));
+        let subject = subject.unwrap_or_else(|| jobs(applied)) + &verb.suffix;
         let mut summary = match dry_run {
             true => format!("would {} {subject}", verb.present),
             false => format!("{} {subject}", verb.past),
@@ -321,12 +378,11 @@ impl Progress {
             (Ok(()), _) if denied > 0 => {
                 output.human(&summary)?;
                 let message = format!("no permission to {} {}", verb.present, jobs(denied));
-                Some(Failure::new(
-                    Exit::SaidNo,
-                    verb.command,
-                    "forbidden",
-                    message,
-                ))
+                let failure = Failure::new(Exit::SaidNo, verb.command, "forbidden", message);
+                Some(match verb.needs {
+                    Some(needs) => failure.hint(needs),
+                    None => failure,
+                })
             }
             (Ok(()), Some(title)) if applied == 0 => Some(unchanged(
                 verb,
@@ -335,6 +391,12 @@ impl Progress {
             (Ok(()), _) if dry_run => output.human(&summary).map(|()| None)?,
             (Ok(()), _) => output.word(&summary).map(|()| None)?,
         };
+        if self.unfinished > 0 {
+            output.notes().warning(format_args!(
+                "{} not finished, and so not deleted; run `nacp-cli abort` with this selection first",
+                jobs(self.unfinished)
+            ));
+        }
         let document = Applied {
             app: self.app,
             dry_run,

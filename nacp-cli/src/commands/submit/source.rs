@@ -21,7 +21,7 @@ use crate::value::items::{BadItem, Items, Layout, Place};
 use crate::value::template::Template;
 use crate::value::{Json, shown};
 
-/// The protocol's limit.
+/// The protocol's limit, for both kinds of key.
 const MAX_KEY_BYTES: usize = 256;
 
 /// The keys of a file that are compared before it is submitted, at 24 bytes each. The hub finds later conflicts.
@@ -30,10 +30,18 @@ const MAX_COMPARED: usize = 1 << 22;
 /// The KiB of arguments that are read ahead. Each job counts as at least one.
 const READ_AHEAD: usize = 2048;
 
+/// The problems that a sequence of values on several lines each causes.
+const PRETTY_PRINTED: [&str; 3] = [
+    "not JSON: EOF while parsing an object",
+    "not JSON: EOF while parsing a list",
+    "text follows the end of the array",
+];
+
 /// One job to submit.
 pub(super) struct Entry {
     pub(super) place: Place,
     pub(super) key: Option<String>,
+    pub(super) concurrency_key: Option<String>,
     pub(super) argument: Payload,
 }
 
@@ -43,6 +51,7 @@ pub(super) struct Reading {
     path: Option<PathBuf>,
     layout: Option<Layout>,
     key: Option<Template>,
+    concurrency_key: Option<Template>,
 }
 
 /// An open input. A regular file has been checked.
@@ -68,6 +77,7 @@ impl Reading {
         path: &Path,
         layout: Option<Layout>,
         key: Option<&str>,
+        concurrency_key: Option<&str>,
     ) -> Result<Self, Failure> {
         let key = key.map(Template::new);
         if key.as_ref().is_some_and(|key| key.literal().is_some()) {
@@ -75,10 +85,15 @@ impl Reading {
             return Err(failure.hint("insert a field, as in '{path}', or with --lines '{line}'"));
         }
         let path = (path != Path::new("-")).then(|| path.to_owned());
-        Ok(Self { path, layout, key })
+        Ok(Self {
+            path,
+            layout,
+            key,
+            concurrency_key: concurrency_key.map(Template::new),
+        })
     }
 
-    fn name(&self) -> String {
+    pub(super) fn name(&self) -> String {
         let path = self.path.as_ref();
         path.map_or_else(
             || "standard input".into(),
@@ -94,38 +109,54 @@ impl Reading {
         let Some((place, argument)) = items.read().map_err(|bad| self.invalid(&bad))? else {
             return Ok(None);
         };
-        let key = self.key.as_ref().map(|key| self.fill(key, &argument));
-        let key = key.transpose();
-        let key = key.map_err(|problem| self.invalid(&BadItem { place, problem }))?;
+        let fill = |template: Option<&Template>, option| {
+            let key = template.map(|template| self.fill(template, option, &argument));
+            let key = key.transpose();
+            key.map_err(|problem| self.invalid(&BadItem { place, problem }))
+        };
         Ok(Some(Entry {
             place,
-            key,
+            key: fill(self.key.as_ref(), ("--job-key", "key"))?,
+            concurrency_key: fill(
+                self.concurrency_key.as_ref(),
+                ("--concurrency-key", "concurrency key"),
+            )?,
             argument,
         }))
     }
 
-    fn fill(&self, template: &Template, argument: &Payload) -> Result<String, String> {
+    fn fill(
+        &self,
+        template: &Template,
+        (option, noun): (&str, &str),
+        argument: &Payload,
+    ) -> Result<String, String> {
         let json = Json::new(argument).to_string();
         let key = template.fill(&json).map_err(|field| match self.layout {
             Some(Layout::Lines) => format!("a line has no field `{field}`: write {{line}}"),
             Some(Layout::Jsonl | Layout::Array) | None => {
-                format!("no field `{field}`, which --job-key needs")
+                format!("no field `{field}`, which {option} needs")
             }
         })?;
         match key.len() {
             1..=MAX_KEY_BYTES => Ok(key),
             bytes => Err(format!(
-                "the key has {bytes} bytes, and must have 1 to {MAX_KEY_BYTES}"
+                "the {noun} has {bytes} bytes, and must have 1 to {MAX_KEY_BYTES}"
             )),
         }
     }
 
     fn invalid(&self, BadItem { place, problem }: &BadItem) -> Failure {
         let failure = Failure::usage(format!("{}, {place}: {problem}", self.name()));
-        if place.element.is_none() && problem.starts_with("not JSON") {
-            return failure.hint("each line must be one JSON value; --lines reads lines of text");
+        if place.element.is_some() {
+            failure
+        } else if PRETTY_PRINTED.iter().any(|it| problem.starts_with(it)) {
+            failure.hint("each value must be on one line, as `jq -c` writes it")
+        } else if problem.starts_with("not JSON") {
+            failure.hint("each line must be one JSON value; --lines reads lines of text")
+        } else {
+            failure
         }
-        failure
     }
 
     /// Reads a whole file, and returns to where it began.

@@ -26,7 +26,7 @@ const LINGER: Duration = Duration::from_millis(100);
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Tally {
     pub(super) created: u64,
-    existing: u64,
+    pub(super) existing: u64,
     conflicts: u64,
     first_conflicts: Vec<Conflict>,
 }
@@ -123,6 +123,9 @@ struct Upload<'a> {
 impl Upload<'_> {
     async fn push(&mut self, entry: Entry) -> Result<(), Failure> {
         self.unconfirmed.push_back(entry.place);
+        if let Some(key) = &entry.concurrency_key {
+            self.submitter.set_concurrency_key(key);
+        }
         let (key, argument) = (entry.key.as_deref(), &entry.argument);
         self.send(async |to| to.push_raw(key, argument.clone()).await.map(drop))
             .await?;

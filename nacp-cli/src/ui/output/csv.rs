@@ -1,14 +1,24 @@
-//! Cells of CSV (RFC 4180) that a spreadsheet does not evaluate.
+//! Cells of CSV (RFC 4180).
 
-/// Returns the cell for a text. An apostrophe precedes what would start a formula.
+/// Returns the cell for a text, which stays as it is.
+pub(super) fn quoted(text: String) -> String {
+    if text.contains(['"', ',', '\n', '\r']) {
+        format!("\"{}\"", text.replace('"', "\"\""))
+    } else {
+        text
+    }
+}
+
+/// Returns the cell for a [`guarded`] text.
 pub(crate) fn text_cell(text: &str) -> String {
+    quoted(guarded(text))
+}
+
+/// Puts an apostrophe before a text that a spreadsheet would run as a formula.
+pub(crate) fn guarded(text: &str) -> String {
     let is_formula = text.starts_with(['=', '+', '-', '@', '\t', '\r']);
     let prefix = if is_formula { "'" } else { "" };
-    if text.contains(['"', ',', '\n', '\r']) {
-        format!("\"{prefix}{}\"", text.replace('"', "\"\""))
-    } else {
-        format!("{prefix}{text}")
-    }
+    format!("{prefix}{text}")
 }
 
 /// Returns the cell for a text or a number, which keeps its sign.

@@ -9,6 +9,7 @@ pub(crate) enum Format {
     /// Indented JSON; streams print one document per line.
     Json,
     /// One JSON document per line.
+    #[value(alias = "jsonl")]
     Ndjson,
     /// CSV with a header row.
     Csv,

@@ -45,7 +45,17 @@ impl Session {
             Err(_) | Ok(Err(ConnectError::Register(DialError::ResponseTimeout))) => {
                 Err(diagnosis::late(&self.seen(), &self.target, self.timeout))
             }
-            Ok(Err(error)) => Err(diagnosis::diagnose(&error, &self.target, &self.seen())),
+            Ok(Err(error)) => {
+                let failure = diagnosis::diagnose(&error, &self.target, &self.seen());
+                let is_withheld = self.has_credential && self.target.app.is_none();
+                Err(match is_withheld && failure.reason == "unauthorized" {
+                    true => failure.hint(format!(
+                        "a credential is sent only to a target that names its app: use APP@{}",
+                        self.target.address
+                    )),
+                    false => failure,
+                })
+            }
         }
     }
 
