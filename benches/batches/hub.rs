@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::TcpListener;
 use std::process::Stdio;
+use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use nacp::{Builder, NApp};
@@ -26,7 +27,7 @@ impl Hub {
     pub(crate) fn start() -> Outcome<Self> {
         let folder = TempDir::new()?;
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-        let config = format!("[hub.jobs.{JOB}]\nconcurrency-per-key = 2\n");
+        let config = format!("everybody = true\n[hub.jobs.{JOB}]\nconcurrency-per-key = 2\n");
         fs::write(folder.path().join("hub.toml"), config)?;
         let process = cli()
             .args([
@@ -49,7 +50,9 @@ impl Hub {
 
     pub(crate) async fn connect(&self, builder: Builder) -> Outcome<NApp> {
         let app = builder.start().await?;
-        app.connect(&*self.address).keep_trying().await?;
+        let connecting = app.connect(&*self.address).keep_trying();
+        let connected = tokio::time::timeout(Duration::from_secs(30), connecting).await;
+        connected.map_err(|_| "the hub has not started")??;
         Ok(app)
     }
 
