@@ -1,7 +1,7 @@
 //! A million jobs through `nacp-cli`: how fast `submit` and `results` are, and what a deep queue with priorities and
 //! concurrency keys costs. Linux only.
 //!
-//! `cargo bench -p nacp-cli --bench batches -- [ROUNDS]` prints one line for each round of each part.
+//! `cargo bench -p nacp-cli --bench batches -- [ROUNDS] [depth]` prints one line for each round of each part, or of that one.
 #![expect(clippy::print_stdout, reason = "it prints its figures")]
 
 mod commands;
@@ -22,7 +22,9 @@ async fn main() -> Outcome {
         .find_map(|it| it.parse().ok())
         .unwrap_or(rounds);
     for _ in 0..rounds {
-        commands::run(jobs).await?;
+        if !arguments.iter().any(|it| it == "depth") {
+            commands::run(jobs).await?;
+        }
         depth::run(jobs).await?;
     }
     Ok(())
