@@ -228,7 +228,7 @@ impl<'a> Oracle<'a> {
         let options = self.scenario.calls[call].options;
         let start = options
             .start_at
-            .or(options.delay.map(|delay| submitted + delay));
+            .or_else(|| options.delay.map(|delay| submitted + delay));
         require(
             start <= Some(entry.at + steps.sum::<u64>()),
             "16.7.6 a job starts early",
