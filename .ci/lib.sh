@@ -32,6 +32,16 @@ need_debian() {
     run "${apt[@]}" install -y --no-install-recommends "${missing[@]}"
 }
 
+# need_venv FOLDER PACKAGE...
+need_venv() {
+    if [[ ! -x $1/bin/pip ]]; then
+        need_debian python3
+        python3 -c 'import ensurepip' 2>/dev/null || need_debian python3-venv
+        run python3 -m venv "$1"
+    fi
+    (($# == 1)) || run "$1/bin/pip" install -q --disable-pip-version-check "${@:2}"
+}
+
 # Builds a tool from crates.io. Optimizing it would take longer than all its runs.
 need_crate() {
     has "$1" || run cargo install --locked --debug --root "$tools" \

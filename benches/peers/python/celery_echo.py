@@ -1,0 +1,17 @@
+"""The job of Celery's workers. It is acknowledged late, so that it survives its worker as nacp's does."""
+
+import os
+from typing import Any
+
+from celery import Celery  # type: ignore
+
+
+def connect(url: str) -> Any:
+    app = Celery(broker=url, backend=url)
+    app.conf.update(task_acks_late=True, task_reject_on_worker_lost=True, broker_pool_limit=64)
+    app.task(name="echo")(lambda argument: argument)
+    return app
+
+
+if "ECHO_REDIS" in os.environ:
+    app = connect(os.environ["ECHO_REDIS"])

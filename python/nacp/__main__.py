@@ -1,0 +1,161 @@
+"""`python -m nacp work MODULE:APP` runs a worker until it is signalled."""
+
+import argparse
+import logging
+import os
+import re
+import signal
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from . import _logs
+from ._client import check_drain
+from ._errors import Closed, ConnectError, Error, StartError, Undelivered
+from ._handlers import load
+from ._native import VERSION
+from ._options import Tls, WorkOptions
+from ._service import Service
+from ._waiting import Operation
+
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
+
+_EPILOG = """SIGTERM, SIGHUP or Ctrl-C drains the worker: handlers are interrupted, and their jobs resume from the last
+checkpoint on the next worker. A second signal ends it at once. With --finish-within, jobs may finish first; a second signal
+then interrupts them, and a third ends the worker."""
+
+
+def _duration(text: str) -> float:
+    part = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
+    if not re.fullmatch(rf"(?:{part} ?)+", text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time such as 500ms, 30s or 1h30m")
+    return sum(float(number) * _UNITS[unit] for number, unit in re.findall(part, text))
+
+
+def _count(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of at least 1")
+    return int(text)
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="python -m nacp")
+    parser.add_argument("--version", action="version", version=f"nacp {VERSION}")
+    commands = parser.add_subparsers(dest="command", required=True)
+    add = commands.add_parser("work", help="serve the handlers of an app", epilog=_EPILOG).add_argument
+    add("app", metavar="MODULE:APP", help="the nacp.App, such as tasks:app")
+    add("-t", "--target", help="the hub or gateway, as [APP@]ADDRESS [env: NACP_TARGET] [default: 127.0.0.1:7420]")
+    add("--processes", type=_count, default=0, metavar="N", help="run def jobs in N supervised processes")
+    add(
+        "--threads", type=_count, default=1, metavar="N", help="otherwise, run N jobs of each name at once [default: 1]"
+    )
+    add("--finish-within", type=_duration, default=0, metavar="TIME", help="on a drain, let jobs finish for this long")
+    add("--kill-after", type=_duration, default=10, metavar="TIME", help="time for a handler to stop [default: 10s]")
+    add("--as", dest="name", default=os.environ.get("NACP_AS"), metavar="ID", help="this app's id [env: NACP_AS]")
+    add("--auth-file", type=Path, metavar="FILE", help="the file with this app's secret [env: NACP_AUTH]")
+    add("--expose-auth", action="store_true", help="send the secret unencrypted to another machine")
+    add("--keys", default=os.environ.get("NACP_KEYS"), metavar="FOLDER", help="from nacp-cli keys [env: NACP_KEYS]")
+    add("--ca", metavar="FILE", help="trust only this certificate authority")
+    add("--listen", action="append", metavar="ADDRESS", help="accept callers directly")
+    add("--store", metavar="FILE", help="keep keyed jobs in this file, without a hub")
+    add("--log-level", default="info", choices=["debug", "info", "warning", "error"], help="[default: info]")
+    return parser
+
+
+def _options(arguments: argparse.Namespace) -> WorkOptions:
+    secret = arguments.auth_file.read_text().rstrip("\r\n") if arguments.auth_file else os.environ.get("NACP_AUTH")
+    # Handlers, and what they start, have no use for it.
+    os.environ.pop("NACP_AUTH", None)
+    return WorkOptions(
+        name=arguments.name,
+        auth=secret or None,
+        expose_auth=arguments.expose_auth,
+        tls=Tls(keys=arguments.keys, ca=arguments.ca),
+        listen=arguments.listen,
+        store=arguments.store,
+        threads=arguments.threads,
+        processes=arguments.processes,
+        kill_after=arguments.kill_after,
+        keep_trying=True,
+    )
+
+
+def _load(arguments: argparse.Namespace) -> Service:
+    """The module may configure logging itself, so it is imported first."""
+    options, level = _options(arguments), arguments.log_level.upper()
+    logging.root.setLevel(level)
+    app = arguments.app if arguments.processes else load(arguments.app)
+    default = None if arguments.listen else os.environ.get("NACP_TARGET", "127.0.0.1:7420")
+    service = Service(app, arguments.target or default, options)
+    logging.basicConfig(format=_logs.FORMAT)
+    return service
+
+
+def _until(operation: Operation[Any], is_overtaken: Callable[[], bool]) -> bool:
+    while not operation.poll(0.05):
+        if is_overtaken():
+            return False
+    return True
+
+
+def _work(service: Service, finish_within: float) -> int:
+    signals: list[int] = []
+    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
+        # `nohup` must keep its effect.
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda number, _: signals.append(number))
+    # A process that a handler forks must stay terminable.
+    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    service.start().wait()
+    service.serve(None)
+    service.stay_connected()
+    for address in service.core.addresses:
+        _logs.LOGGER.info("listening on %s@%s", service.core.name, address)
+    while not signals:
+        if service.has_ended.wait(0.05) and service.error:
+            raise service.error
+    if finish_within:
+        _logs.LOGGER.info("draining; jobs have %g s to finish, and a second signal interrupts them", finish_within)
+        _until(service.finish_jobs(finish_within), lambda: len(signals) > 1)
+    seen = min(len(signals), 2 if finish_within else 1)
+    _logs.LOGGER.info("handing the jobs back; another signal ends the worker at once")
+    draining = service.drain()
+    if not _until(draining, lambda: len(signals) > seen):
+        return 130
+    check_drain(service, draining.get())
+    return 0
+
+
+def main() -> int:
+    """Returns the exit code, which is that of `nacp-cli work` in the same situation."""
+    arguments = _parser().parse_args()
+    try:
+        service = _load(arguments)
+        try:
+            return _work(service, arguments.finish_within)
+        finally:
+            service.stop()
+    except KeyboardInterrupt:
+        return 130
+    except (Error, OSError, ValueError, TypeError) as error:
+        if _is_from_module(error):
+            raise
+        print(f"error: {error}", file=sys.stderr)
+        if isinstance(error, ConnectError):
+            return 3 if error.reason == "unreachable" else 4
+        if isinstance(error, StartError | OSError) and getattr(error, "reason", "") != "module":
+            return 8
+        return 6 if isinstance(error, Undelivered | Closed) else 2
+
+
+def _is_from_module(error: BaseException) -> bool:
+    """An error of the user's code keeps its traceback."""
+    frames = error.__traceback__
+    while frames and not (frames.tb_frame.f_code.co_name == "<module>" and frames.tb_frame.f_globals is not globals()):
+        frames = frames.tb_next
+    return frames is not None
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,144 @@
+"""What a handler can do with its request."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Any, NamedTuple, Protocol
+
+from . import _native
+from ._errors import Timeout
+from ._values import decode, encode, printable
+from ._waiting import Operation, Reader, ignore
+
+
+class About(NamedTuple):
+    name: str
+    is_job: bool
+    caller: str
+    headers: dict[str, str]
+    key: str | None
+    attempt: int
+
+
+class Backend(Protocol):
+    """A request, in this process or in its supervisor."""
+
+    def send(self, method: str, *arguments: str | bytes) -> None:
+        """Calls a method of the native request that returns nothing."""
+
+    def ask(self, method: str, argument: bytes | None = None, timeout: float | None = None) -> bytes | None:
+        """Calls one that may wait, or return a value."""
+
+
+class NativeBackend:
+    def __init__(self, call: _native.Call) -> None:
+        self.call = call
+        self.inputs: Reader[bytes] = Reader(call.receive, bytes)
+
+    def send(self, method: str, *arguments: str | bytes) -> None:
+        getattr(self.call, method)(*arguments)
+
+    def ask(self, method: str, argument: bytes | None = None, timeout: float | None = None) -> bytes | None:
+        if method == "receive":
+            return self.inputs.take(timeout)
+        answer = getattr(self.call, method)(*([] if argument is None else [argument]))
+        if isinstance(answer, _native.Pending):
+            Operation(answer, ignore).wait()
+            return None
+        return None if answer is None else bytes(answer)
+
+
+class Context:
+    """The context of an ability call, and the part that jobs share with it."""
+
+    def __init__(self, about: About, backend: Backend) -> None:
+        self._backend = backend
+        #: The name of the ability or job.
+        self.name = about.name
+        #: The app that has sent the request. For a hub's job, that is the hub.
+        self.caller = about.caller
+        self.headers = about.headers
+
+    def check(self) -> None:
+        """Raises `Interrupted` if the handler should stop."""
+        self._backend.ask("check")
+
+    def emit(self, name: str, value: object) -> None:
+        """Publishes an event to this app's subscribers."""
+        self._backend.send("emit", name, encode(value, "event"))
+
+
+class _JobBase(Context):
+    def __init__(self, about: About, backend: Backend) -> None:
+        super().__init__(about, backend)
+        #: The job's idempotency key.
+        self.key = about.key
+        #: The number of this attempt at a hub, from 1. A superseded attempt can overlap the next, so use it as a fencing token.
+        self.attempt = about.attempt
+
+    @cached_property
+    def last_checkpoint(self) -> Any:
+        """The checkpoint that this run resumes from, or `None`. Use `nacp.convert` to get a dataclass back."""
+        checkpoint = self._backend.ask("last_checkpoint")
+        return None if checkpoint is None else decode(checkpoint)
+
+    def progress(self, update: object) -> None:
+        """Sends a progress update without waiting. `{"done": 3, "total": 10}` is shown as a bar. Updates can be lost."""
+        self._backend.send("progress", encode(update, "progress"))
+
+    def log(self, text: str) -> None:
+        """Appends text to the job's log as it is. A hub keeps the last 64 KiB."""
+        self._backend.send("log", printable(text))
+
+
+class JobContext(_JobBase):
+    """The context of a `def` job. Each method that waits raises `Interrupted` if the handler should stop."""
+
+    def pause_point(self) -> None:
+        """Waits while the job is paused. Call it regularly, since only that lets the job be paused or stopped."""
+        self._backend.ask("pause_point")
+
+    def checkpoint(self, state: object) -> None:
+        """Records the state to resume from, and returns once it is durable. The work after it runs at least once.
+
+        It may be called after `Interrupted`. It raises `Refused` if the state is too large.
+        """
+        self._backend.ask("checkpoint", encode(state, "checkpoint"))
+
+    def part(self, value: object) -> None:
+        """Sends a partial result, and waits until a caller has read it. Unlike progress, it is not lost."""
+        self._backend.ask("part", encode(value, "part"))
+
+    def receive(self, timeout: float | None = None) -> Any:
+        """Returns the next input from `Job.send`, or raises `Timeout`. It is also a pause point."""
+        return _input(self._backend.ask("receive", timeout=timeout))
+
+
+class AsyncJobContext(_JobBase):
+    """The context of an `async def` job, whose task is cancelled if it should stop. Its methods are those of `JobContext`."""
+
+    def __init__(self, about: About, backend: NativeBackend) -> None:
+        super().__init__(about, backend)
+        self._native = backend
+
+    async def pause_point(self) -> None:
+        """Waits while the job is paused."""
+        await Operation(self._native.call.pause_point(), ignore)
+
+    async def checkpoint(self, state: object) -> None:
+        """Records the state to resume from, and returns once it is durable."""
+        await Operation(self._native.call.checkpoint(encode(state, "checkpoint")), ignore)
+
+    async def part(self, value: object) -> None:
+        """Sends a partial result, and waits until a caller has read it."""
+        await Operation(self._native.call.part(encode(value, "part")), ignore)
+
+    async def receive(self, timeout: float | None = None) -> Any:
+        """Returns the next input from `Job.send`, or raises `Timeout`. Cancelling it loses no input."""
+        return _input(await self._native.inputs.take_async(timeout))
+
+
+def _input(cbor: bytes | None) -> Any:
+    if cbor is None:
+        raise Timeout("the job has ended", "timeout")
+    return decode(cbor)

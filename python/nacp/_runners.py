@@ -1,0 +1,95 @@
+"""Runs handlers in this process: `def` ones in threads, and `async def` ones in an event loop."""
+
+import asyncio
+import contextlib
+import threading
+from typing import Any
+
+from . import _logs, _native
+from ._context import About, NativeBackend
+from ._errors import Closed, Interrupted
+from ._handlers import App, find, finish
+from ._waiting import Operation, ignore
+
+
+def _is_wanted(call: _native.Call) -> bool:
+    """Ends a request that was interrupted while it waited."""
+    try:
+        call.check()
+    except Interrupted as reason:
+        call.fail("failed", str(reason))
+        return False
+    return True
+
+
+def _as_call(call: Any) -> _native.Call:
+    assert isinstance(call, _native.Call)
+    return call
+
+
+class Threads:
+    """Serves an inbox until the app ends. It starts a thread whenever none is idle, up to a limit."""
+
+    def __init__(self, app: App, inbox: _native.Inbox, limit: int) -> None:
+        self._app, self._inbox = app, inbox
+        self._lock = threading.Lock()
+        self._spare, self._idle = limit, 0
+        self._grow()
+
+    def _grow(self) -> None:
+        if self._idle == 0 and self._spare > 0:
+            self._spare, self._idle = self._spare - 1, 1
+            if not _logs.start_thread("handler", self._run):
+                self._spare, self._idle = self._spare + 1, 0
+
+    def _run(self) -> None:
+        with contextlib.suppress(Closed):
+            while True:
+                self._serve(Operation(self._inbox.next(), _as_call).wait())
+
+    def _serve(self, call: _native.Call) -> None:
+        if not _is_wanted(call):
+            return
+        with self._lock:
+            self._idle -= 1
+            self._grow()
+        about, backend = About(*call.about()), NativeBackend(call)
+        ending = find(self._app, about).run(about, backend, call.argument())
+        backend.inputs.close()
+        with self._lock:
+            self._idle += 1
+        finish(call, ending)
+
+
+async def serve_async(app: App, inbox: _native.Inbox) -> None:
+    """Serves an inbox until the app ends, with a task for each request."""
+    tasks: set[asyncio.Task[None]] = set()
+    try:
+        with contextlib.suppress(Closed):
+            while True:
+                task = asyncio.create_task(_serve(app, await Operation(inbox.next(), _as_call)))
+                tasks.add(task)
+                task.add_done_callback(tasks.discard)
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+async def _serve(app: App, call: _native.Call) -> None:
+    if not _is_wanted(call):
+        return
+    about, backend, own = About(*call.about()), NativeBackend(call), asyncio.current_task()
+
+    async def cancel_when_interrupted() -> None:
+        with contextlib.suppress(Interrupted, Closed):
+            await Operation(call.interrupted(), ignore)
+        if own:
+            own.cancel()
+
+    watcher = asyncio.create_task(cancel_when_interrupted())
+    try:
+        with contextlib.suppress(Closed):
+            finish(call, await find(app, about).run_async(about, backend, call.argument()))
+    finally:
+        watcher.cancel()
+        backend.inputs.close()

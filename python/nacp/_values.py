@@ -1,0 +1,170 @@
+"""Encodes and decodes the values that travel. Nothing is ever pickled."""
+
+import dataclasses
+import enum
+import json
+import os
+import sys
+from collections.abc import Mapping
+from datetime import datetime, timedelta, timezone
+from typing import Any
+
+from . import _native
+from ._native import Tagged
+
+MAX_DEPTH = 126
+
+_DATE, _BIG_POSITIVE, _BIG_NEGATIVE, _EMBEDDED_JSON = 1, 2, 3, 262
+_EPOCH = datetime.fromtimestamp(0, timezone.utc)
+
+#: What a call without an argument sends.
+NOTHING: Any = {}
+
+
+class Misfit(Exception):
+    """A value that does not fit. The containers around it add their steps as it propagates."""
+
+    def __init__(self, problem: str) -> None:
+        self.problem = problem
+        self.steps: list[str] = []
+
+    def within(self, step: str) -> "Misfit":
+        self.steps.append(step)
+        return self
+
+    def describe(self, root: str) -> str:
+        path = root + "".join(reversed(self.steps))
+        return f"{path[:200]}: {self.problem}"
+
+
+def item_step(key: object) -> str:
+    return f"[{key!r:.60}]"
+
+
+def encode(value: object, what: str = "value") -> bytes:
+    """Raises a `TypeError` that says where in `what` the first part is that cannot be sent."""
+    cbor = _native.encode(value)
+    if cbor is None:
+        try:
+            cbor = _native.encode(_plain(value, MAX_DEPTH, in_model=False))
+        except Misfit as misfit:
+            raise TypeError(f"cannot send {misfit.describe(what)}") from None
+    if cbor is None:
+        raise TypeError(f"cannot send {what}: it is nested too deeply")
+    return cbor
+
+
+def _plain(value: Any, depth: int, in_model: bool) -> object:
+    """Returns the same value in the built-in types."""
+    if depth < 0:
+        raise Misfit("it is nested too deeply, or contains itself")
+    if value is None or type(value) in (bool, float, bytes):
+        return value
+    if isinstance(value, enum.Enum):
+        return _plain(value.value, depth - 1, in_model)
+    if isinstance(value, str):
+        return _text(value)
+    if isinstance(value, int):
+        return _integer(int(value))
+    if isinstance(value, float):
+        return float(value)
+    if isinstance(value, bytes | bytearray | memoryview):
+        return bytes(value)
+    if isinstance(value, Mapping):
+        return {_key(key, in_model): _inner(item, item_step(key), depth, in_model) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [_inner(item, f"[{index}]", depth, in_model) for index, item in enumerate(value)]
+    if dataclasses.is_dataclass(value) and not isinstance(value, type):
+        names = (field.name for field in dataclasses.fields(value))
+        return {name: _inner(getattr(value, name), f".{name}", depth, in_model) for name in names}
+    return _other(value, depth, in_model)
+
+
+def _other(value: Any, depth: int, in_model: bool) -> object:
+    # A module that has not been imported has made no values.
+    numpy, pydantic = sys.modules.get("numpy"), sys.modules.get("pydantic")
+    if isinstance(value, Tagged):
+        return Tagged(value.tag, _plain(value.value, depth - 1, in_model))
+    if isinstance(value, os.PathLike):
+        return _plain(os.fspath(value), depth, in_model)
+    if numpy and isinstance(value, numpy.generic) and value.dtype.kind in "biuf":
+        return float(value) if value.dtype.kind == "f" else value.item()
+    if pydantic and isinstance(value, pydantic.BaseModel):
+        return _plain(value.model_dump(by_alias=True), depth, in_model=True)
+    if in_model:
+        try:
+            return _plain(sys.modules["pydantic_core"].to_jsonable_python(value), depth, in_model=False)
+        except ValueError:
+            pass
+    elif isinstance(value, datetime):
+        if value.utcoffset() is None:
+            raise Misfit("a datetime needs a time zone")
+        return Tagged(_DATE, value.timestamp())
+    hint = "; use .tolist() or .tobytes()" if numpy and isinstance(value, numpy.ndarray) else ""
+    raise Misfit(f"the type {type(value).__qualname__} is not supported{hint}")
+
+
+def _inner(value: object, step: str, depth: int, in_model: bool) -> object:
+    try:
+        return _plain(value, depth - 1, in_model)
+    except Misfit as misfit:
+        raise misfit.within(step) from None
+
+
+def _key(key: object, in_model: bool) -> object:
+    plain = _inner(key, item_step(key), 3, in_model)
+    if plain is None or isinstance(plain, str | int | float):
+        return plain
+    raise Misfit(f"a key must be a string or a number, not {type(key).__qualname__}").within(item_step(key))
+
+
+def _text(value: str) -> str:
+    try:
+        return value.encode().decode()
+    except UnicodeEncodeError:
+        raise Misfit("the string is not valid Unicode; send a file name as os.fsencode(name)") from None
+
+
+def _integer(value: int) -> object:
+    if -(2**63) <= value < 2**64:
+        return value
+    tag, magnitude = (_BIG_POSITIVE, value) if value > 0 else (_BIG_NEGATIVE, -1 - value)
+    return Tagged(tag, magnitude.to_bytes((magnitude.bit_length() + 7) // 8, "big"))
+
+
+def decode(cbor: bytes) -> Any:
+    """Raises `ValueError` for the rare value that Python cannot hold, such as a map with a list as its key."""
+    value, has_tags = _native.decode(cbor)
+    return _untagged(value) if has_tags else value
+
+
+def _untagged(value: Any) -> Any:
+    if type(value) is list:
+        return [_untagged(item) for item in value]
+    if type(value) is dict:
+        return {_untagged_key(key): _untagged(item) for key, item in value.items()}
+    if type(value) is not Tagged:
+        return value
+    tag, inner = value.tag, _untagged(value.value)
+    try:
+        if tag in (_BIG_POSITIVE, _BIG_NEGATIVE) and type(inner) is bytes:
+            magnitude = int.from_bytes(inner, "big")
+            return magnitude if tag == _BIG_POSITIVE else -1 - magnitude
+        if tag == _DATE and type(inner) in (int, float):
+            return _EPOCH + timedelta(seconds=inner)
+        # A command's checkpoint can have this form.
+        if tag == _EMBEDDED_JSON and type(inner) is bytes:
+            return json.loads(inner)
+    except (ValueError, OverflowError, RecursionError):
+        pass
+    return Tagged(tag, inner)
+
+
+def _untagged_key(key: Any) -> Any:
+    plain = _untagged(key)
+    return key if isinstance(plain, list | dict) else plain
+
+
+def printable(text: str) -> str:
+    """Escapes what is not valid Unicode, such as an undecodable file name in an error message."""
+    return text.encode(errors="backslashreplace").decode()

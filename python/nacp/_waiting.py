@@ -1,0 +1,179 @@
+"""Waits for the native module's operations, in a thread or in an event loop."""
+
+import asyncio
+import contextlib
+import itertools
+import math
+import os
+import threading
+import time
+import weakref
+from collections.abc import Callable, Generator
+from typing import Any, ClassVar, Generic, TypeVar
+
+from . import _native
+from ._errors import Closed, Timeout
+
+T = TypeVar("T")
+
+# Python runs signal handlers in the main thread, and only between native calls.
+_MAIN_SLICE = 0.05
+_OTHER_SLICE = 3600.0
+
+
+def _timed_out() -> Timeout:
+    return Timeout("the wait has timed out", "timeout")
+
+
+def _deadline(timeout: float | None) -> float:
+    return math.inf if timeout is None else time.monotonic() + timeout
+
+
+class Operation(Generic[T]):
+    """An operation in progress. Giving up on it cancels it."""
+
+    __slots__ = ("_pending", "_read")
+
+    def __init__(self, pending: _native.Pending, read: Callable[[Any], T]) -> None:
+        self._pending = pending
+        self._read = read
+
+    def poll(self, timeout: float | None = 0) -> bool:
+        """Blocks for up to `timeout` seconds, and returns whether it has ended."""
+        deadline = _deadline(timeout)
+        longest = _MAIN_SLICE if threading.current_thread() is threading.main_thread() else _OTHER_SLICE
+        while not self._pending.wait(min(longest, deadline - time.monotonic())):
+            if time.monotonic() >= deadline:
+                return False
+        return True
+
+    async def poll_async(self, timeout: float | None = None) -> bool:
+        """As `poll`, without blocking the event loop."""
+        if not self._pending.wait(0):
+            await _Bell.of(asyncio.get_running_loop()).wait(self._pending, timeout)
+        return self._pending.wait(0)
+
+    def get(self) -> T:
+        return self._read(self._pending.get())
+
+    def cancel(self) -> None:
+        self._pending.cancel()
+
+    def wait(self, timeout: float | None = None) -> T:
+        try:
+            if not self.poll(timeout):
+                raise _timed_out()
+        except BaseException:
+            self.cancel()
+            raise
+        return self.get()
+
+    async def wait_async(self, timeout: float | None = None) -> T:
+        try:
+            if not await self.poll_async(timeout):
+                raise _timed_out()
+        except BaseException:
+            self.cancel()
+            raise
+        return self.get()
+
+    def __await__(self) -> Generator[Any, None, T]:
+        return self.wait_async().__await__()
+
+
+def ignore(_: object) -> None:
+    """Reads the outcome of an operation that has none."""
+
+
+class Reader(Generic[T]):
+    """Reads a native stream, with `None` at its end. Giving up a wait loses no item, and each goes to one waiter."""
+
+    def __init__(self, begin: Callable[[], _native.Pending], read: Callable[[Any], T]) -> None:
+        self._begin: Callable[[], _native.Pending] | None = begin
+        self._read = read
+        self._lock = threading.RLock()
+        self._next: Operation[T | None] | None = None
+
+    def _current(self) -> Operation[T | None] | None:
+        with self._lock:
+            if self._next is None and self._begin is not None:
+                read = self._read
+                self._next = Operation(self._begin(), lambda item: None if item is None else read(item))
+            return self._next
+
+    def _claim(self, operation: Operation[T | None]) -> bool:
+        with self._lock:
+            if self._next is not operation:
+                return False
+            self._next = None
+            return True
+
+    def take(self, timeout: float | None = None) -> T | None:
+        deadline = _deadline(timeout)
+        while operation := self._current():
+            if not operation.poll(deadline - time.monotonic()):
+                raise _timed_out()
+            if self._claim(operation):
+                return operation.get()
+        return None
+
+    async def take_async(self, timeout: float | None = None) -> T | None:
+        deadline = _deadline(timeout)
+        while operation := self._current():
+            if not await operation.poll_async(deadline - time.monotonic()):
+                raise _timed_out()
+            if self._claim(operation):
+                return operation.get()
+        return None
+
+    def close(self) -> None:
+        with self._lock:
+            operation, self._next, self._begin = self._next, None, None
+        if operation:
+            operation.cancel()
+
+
+class _Bell:
+    """Wakes the waiters of one event loop. Only that loop holds it, and it holds them, so that no waiting task is collected."""
+
+    _all: ClassVar["weakref.WeakValueDictionary[tuple[int, int], _Bell]"] = weakref.WeakValueDictionary()
+    _tokens = itertools.count()
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+        self._native = _native.Bell()
+        self._waiters: dict[int, asyncio.Future[None]] = {}
+        loop.add_reader(self._native.fileno(), self._ring)
+
+    @classmethod
+    def of(cls, loop: asyncio.AbstractEventLoop) -> "_Bell":
+        key = (os.getpid(), id(loop))
+        bell = cls._all.get(key)
+        if bell is None:
+            bell = cls._all[key] = cls(loop)
+        return bell
+
+    async def wait(self, pending: _native.Pending, timeout: float | None) -> None:
+        token = next(self._tokens)
+        if not pending.watch(self._native, token):
+            return
+        waiter = self._waiters[token] = self._loop.create_future()
+        timer = None if timeout in (None, math.inf) else self._loop.call_later(timeout or 0, self._wake, token)
+        try:
+            await waiter
+        finally:
+            del self._waiters[token]
+            pending.unwatch(token)
+            if timer:
+                timer.cancel()
+
+    def _wake(self, token: int) -> None:
+        waiter = self._waiters.get(token)
+        if waiter and not waiter.done():
+            waiter.set_result(None)
+
+    def _ring(self) -> None:
+        # A forked child that continues the loop leaves the bell to its parent.
+        with contextlib.suppress(Closed):
+            for token in self._native.take():
+                self._wake(token)

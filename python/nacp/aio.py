@@ -1,0 +1,338 @@
+"""The asyncio API. Each name is documented at its blocking twin in `nacp`.
+
+An object is not tied to one event loop, except a worker with `async def` handlers. Cancelling a wait cancels an ability call, but
+aborts no job and loses no item of a stream.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Coroutine, Generator, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from . import _options
+from ._client import JobHandle, Peer, check_drain
+from ._core import Core, Headers, Pages, Window, random_name
+from ._errors import Closed
+from ._handlers import App
+from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
+from ._records import BatchInfo, Event, Item, JobLog, JobRecord, LinkChange, Outcome, QueueInfo, Selected, Submitted
+from ._service import Service
+from ._values import NOTHING, encode
+from ._waiting import Reader
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+__all__ = ["Client", "Job", "Starting", "Stream", "Worker", "connect", "start_hub", "work"]
+
+T = TypeVar("T")
+A = TypeVar("A")
+C = TypeVar("C", bound="Client")
+
+
+class Starting(Generic[C]):
+    """Await it for the app, or use it in `async with`, which also closes the app."""
+
+    def __init__(self, start: Callable[[], Coroutine[Any, Any, C]]) -> None:
+        self._start = start
+
+    def __await__(self) -> Generator[Any, None, C]:
+        return self._start().__await__()
+
+    async def __aenter__(self) -> C:
+        self._app = await self
+        return self._app
+
+    async def __aexit__(self, *details: Any) -> None:
+        await self._app.__aexit__(*details)
+
+
+def connect(target: str, *, keep_trying: bool = False, **options: Unpack[ConnectOptions]) -> Starting[Client]:
+    """Connects to a hub, a worker or a gateway, as `nacp.connect` does."""
+    check_names(options, ConnectOptions)
+
+    async def start() -> Client:
+        core = Core()
+        with core.stopping_on_error():
+            await core.start(_options.settings(options, random_name("python")))
+            await core.connect(target, keep_trying)
+        return Client(core)
+
+    return Starting(start)
+
+
+def start_hub(
+    store: Path, jobs: Iterable[str] | Mapping[str, Queue], **options: Unpack[HubOptions]
+) -> Starting[Client]:
+    """Starts a hub in this process, as `nacp.start_hub` does."""
+
+    async def start() -> Client:
+        core = Core()
+        with core.stopping_on_error():
+            await core.start(_options.hub_settings(store, jobs, options))
+        return Client(core)
+
+    return Starting(start)
+
+
+def work(app: App | str, target: str | None = None, **options: Unpack[WorkOptions]) -> Starting[Worker]:
+    """Serves an app's handlers, as `nacp.work` does. The `async def` ones run in this event loop, and the worker ends with it."""
+
+    async def start() -> Worker:
+        service = await asyncio.to_thread(Service, app, target, options)
+        try:
+            await service.start()
+            if connecting := service.serve(asyncio.get_running_loop()):
+                await connecting
+        except BaseException:
+            service.stop()
+            raise
+        service.stay_connected()
+        return Worker(service)
+
+    return Starting(start)
+
+
+async def _each(items: Iterable[A] | AsyncIterable[A]) -> AsyncIterator[A]:
+    if isinstance(items, AsyncIterable):
+        async for item in items:
+            yield item
+    else:
+        for item in items:
+            yield item
+
+
+async def _items(pages: Pages[T]) -> AsyncIterator[T]:
+    while page := pages.next():
+        for item in await page:
+            yield item
+
+
+class Client(Peer):
+    """A connection, as `nacp.Client`."""
+
+    def to(self, app: str) -> Client:
+        """Returns a client for one app behind the gateway, on this connection."""
+        return Client(self._core.addressed_to(app))
+
+    async def call(
+        self, name: str, argument: object = NOTHING, *, timeout: Duration | None = None, headers: Headers | None = None
+    ) -> Any:
+        """Calls an ability, and returns its result."""
+        return await self._core.call(name, argument, timeout, headers)
+
+    async def run(
+        self,
+        name: str,
+        argument: object = NOTHING,
+        *,
+        key: str | None = None,
+        timeout: Duration | None = None,
+        headers: Headers | None = None,
+        **options: Unpack[JobOptions],
+    ) -> Job:
+        """Starts a job. With a `key`, it returns once the peer has accepted it."""
+        return Job(await self._core.run(name, argument, key, timeout, headers, options))
+
+    async def join(self, name: str, key: str) -> Job:
+        """Follows an existing job by its key."""
+        return Job(await self._core.join(name, key))
+
+    async def map(
+        self,
+        name: str,
+        arguments: Iterable[A] | AsyncIterable[A],
+        *,
+        key: Callable[[A], str] | None = None,
+        window: int = 1000,
+        **options: Unpack[JobOptions],
+    ) -> AsyncIterator[Outcome]:
+        """Runs a job for each argument, and yields the outcomes in input order."""
+        jobs = Window(self._core, name, key, window, options)
+        try:
+            async for argument in _each(arguments):
+                jobs.add(argument)
+                while job := jobs.due(False):
+                    await job.poll_async()
+                    yield jobs.pop()
+            while job := jobs.due(True):
+                await job.poll_async()
+                yield jobs.pop()
+        finally:
+            jobs.clear()
+
+    async def submit(
+        self,
+        name: str,
+        arguments: Iterable[A] | AsyncIterable[A],
+        *,
+        key: Callable[[A], str] | None = None,
+        **options: Unpack[JobOptions],
+    ) -> Submitted:
+        """Stores a job for each argument at a hub, without waiting for them."""
+        upload = self._core.upload(name, key, options)
+        async for argument in _each(arguments):
+            if upload.add(argument):
+                await upload.flush()
+        await upload.flush()
+        return upload.report()
+
+    def results(self, **query: Unpack[Query]) -> AsyncIterator[Outcome]:
+        """Yields a hub's jobs with their arguments and outcomes, oldest first."""
+        return _items(self._core.results(query))
+
+    def history(self, **query: Unpack[Query]) -> AsyncIterator[JobRecord]:
+        """Yields the records of a hub's jobs, newest first."""
+        return _items(self._core.history(query))
+
+    async def log(self, job: JobRecord, offset: int = 0) -> JobLog:
+        """Returns the log of a hub's job, from a byte offset on."""
+        return await self._core.log(job, offset)
+
+    async def queues(self) -> list[QueueInfo]:
+        """Returns the queues that this app may control."""
+        return await self._core.queues()
+
+    async def batches(self, name: str | None = None) -> list[BatchInfo]:
+        """Returns the progress of one batch, or of the newest 1000."""
+        return await self._core.batches(name)
+
+    async def retry(self, *, from_start: bool = False, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
+        """Queues the selected failed and aborted jobs again."""
+        return await self._core.select("restart" if from_start else "retry", query, dry_run)
+
+    async def abort(self, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
+        """Aborts the selected unfinished jobs."""
+        return await self._core.select("abort", query, dry_run)
+
+    async def delete(self, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
+        """Deletes the selected finished jobs."""
+        return await self._core.select("delete", query, dry_run)
+
+    async def prioritize(self, priority: int, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
+        """Sets the priority of the selected jobs that are queued, delayed or paused."""
+        return await self._core.select("prioritize", query, dry_run, priority)
+
+    async def pause(self, job: JobRecord | str) -> None:
+        """Pauses one job of a hub or, given a job name, its whole queue."""
+        await (self._core.set_paused(job, True) if isinstance(job, str) else self._core.control(job, "pause"))
+
+    async def resume(self, job: JobRecord | str) -> None:
+        """Undoes `pause`."""
+        await (self._core.set_paused(job, False) if isinstance(job, str) else self._core.control(job, "resume"))
+
+    async def subscribe(self, pattern: str) -> Stream[Event]:
+        """Subscribes to the peer's events."""
+        return Stream(await self._core.subscribe(pattern))
+
+    def watch_links(self) -> Stream[LinkChange]:
+        """Returns the changes of this app's links from now on."""
+        return Stream(self._core.watch_links())
+
+    async def close(self) -> None:
+        """Sends what is queued, disconnects, and releases the store."""
+        try:
+            with contextlib.suppress(Closed):
+                await self._core.drain(0)
+        finally:
+            self._core.node.stop()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        # Ctrl-C arrives as a cancellation, and an unreachable peer would delay a graceful end.
+        if kind in (KeyboardInterrupt, asyncio.CancelledError) and not isinstance(self, Worker):
+            self._core.node.stop()
+        else:
+            await self.close()
+
+
+class Worker(Client):
+    """A running worker, as `nacp.Worker`."""
+
+    def __init__(self, service: Service) -> None:
+        super().__init__(service.core)
+        self._service = service
+
+    async def wait(self) -> None:
+        """Waits until the worker has ended, and raises the error if it has had to stop."""
+        with contextlib.suppress(Closed):
+            async for _ in self.watch_links():
+                pass
+        if self._service.error:
+            raise self._service.error
+
+    async def close(self, finish_within: Duration = 0) -> None:
+        """Drains: takes no more jobs, lets the running ones finish for a while, then interrupts them and hands them back."""
+        try:
+            with contextlib.suppress(Closed):
+                if finish_within:
+                    await self._service.finish_jobs(finish_within)
+                check_drain(self._service, await self._service.drain())
+        finally:
+            self._core.node.stop()
+            await asyncio.to_thread(self._service.stop)
+
+
+class Job(JobHandle):
+    """A job that this app follows, as `nacp.Job`. `async for` yields its progress updates and parts."""
+
+    async def result(self, timeout: float | None = None) -> Any:
+        """Waits for the result, or raises the job's error."""
+        return await self._core.result().wait_async(timeout)
+
+    async def state(self) -> str:
+        """Returns the last known state."""
+        return await self._core.state()
+
+    async def send(self, value: object) -> None:
+        """Sends input for the handler's `receive`."""
+        await self._core.signal("input", encode(value, "input"))
+
+    async def pause(self) -> None:
+        """Asks the job to pause at its next pause point."""
+        await self._core.signal("pause")
+
+    async def resume(self) -> None:
+        """Resumes a paused job."""
+        await self._core.signal("resume")
+
+    async def abort(self) -> None:
+        """Aborts the job."""
+        await self._core.signal("abort")
+
+    def __aiter__(self) -> Stream[Item]:
+        return Stream(self._core.items)
+
+
+class Stream(Generic[T]):
+    """An asynchronous iterator, as `nacp.Stream`."""
+
+    def __init__(self, reader: Reader[T]) -> None:
+        self._reader = reader
+
+    async def next(self, timeout: float | None = None) -> T | None:
+        """Returns the next item, or `None` at the end."""
+        return await self._reader.take_async(timeout)
+
+    def close(self) -> None:
+        """Ends it, also for a task that is waiting."""
+        self._reader.close()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> T:
+        item = await self.next()
+        if item is None:
+            raise StopAsyncIteration
+        return item
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

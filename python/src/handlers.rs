@@ -1,0 +1,270 @@
+//! Passes requests to Python, and their outcomes back.
+
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use nacp::{
+    AbilityContext, AbilityHandler, HandlerError, Headers, JobContext, JobHandler, Payload, Signal,
+};
+use pyo3::IntoPyObjectExt as _;
+use pyo3::prelude::*;
+use pyo3::types::PyBytes;
+use tokio::sync::{Mutex as AsyncMutex, mpsc, oneshot};
+
+use crate::codec::payload;
+use crate::failure::Failure;
+use crate::host::{Host, Local};
+use crate::lock;
+use crate::pending::{Answer, Object, Output, Pending};
+
+enum Context {
+    Ability(AbilityContext),
+    Job(JobContext),
+}
+
+/// Evaluates an expression with either kind of context.
+macro_rules! either {
+    ($request:expr, $ctx:ident => $expression:expr) => {
+        match &$request.context {
+            Context::Ability($ctx) => $expression,
+            Context::Job($ctx) => $expression,
+        }
+    };
+}
+
+struct Request {
+    name: Arc<str>,
+    context: Context,
+    argument: Payload,
+    outcome: Mutex<Option<oneshot::Sender<Result<Payload, HandlerError>>>>,
+}
+
+impl Object for Request {
+    fn wrap(self: Arc<Self>, py: Python<'_>, host: Arc<Host>) -> PyResult<Py<PyAny>> {
+        Call(Local::new((self, host))).into_py_any(py)
+    }
+}
+
+/// The requests that wait for one group of Python threads. The slots of jobs and the app's request limits bound it.
+#[pyclass(frozen)]
+pub(crate) struct Inbox(Local<InboxState>);
+
+struct InboxState {
+    sender: mpsc::UnboundedSender<Arc<Request>>,
+    receiver: Arc<AsyncMutex<mpsc::UnboundedReceiver<Arc<Request>>>>,
+    host: Arc<Host>,
+}
+
+impl Inbox {
+    pub(crate) fn new(host: &Arc<Host>) -> Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self(Local::new(InboxState {
+            sender,
+            receiver: Arc::new(AsyncMutex::new(receiver)),
+            host: Arc::clone(host),
+        }))
+    }
+
+    pub(crate) fn handler(&self, name: &str) -> Result<Handler, Failure> {
+        Ok(Handler {
+            name: name.into(),
+            inbox: self.0.get()?.sender.clone(),
+        })
+    }
+}
+
+#[pymethods]
+impl Inbox {
+    /// Returns the next [`Call`].
+    fn next(&self) -> PyResult<Pending> {
+        let InboxState { receiver, host, .. } = self.0.get()?;
+        let receiver = Arc::clone(receiver);
+        Ok(host.spawn(async move {
+            let request = receiver.lock().await.recv().await;
+            Ok(Output::Object(request.ok_or_else(Failure::closed)?))
+        })?)
+    }
+}
+
+pub(crate) struct Handler {
+    name: Arc<str>,
+    inbox: mpsc::UnboundedSender<Arc<Request>>,
+}
+
+impl Handler {
+    async fn pass(&self, context: Context, argument: Payload) -> Result<Payload, HandlerError> {
+        let (sender, outcome) = oneshot::channel();
+        // If this fails, so does the wait for the outcome.
+        let _ = self.inbox.send(Arc::new(Request {
+            name: Arc::clone(&self.name),
+            context,
+            argument,
+            outcome: Mutex::new(Some(sender)),
+        }));
+        outcome
+            .await
+            .map_err(|_| HandlerError::failed("the handler ended without an outcome"))?
+    }
+}
+
+#[async_trait]
+impl AbilityHandler for Handler {
+    async fn handle(&self, ctx: AbilityContext, payload: Payload) -> Result<Payload, HandlerError> {
+        self.pass(Context::Ability(ctx), payload).await
+    }
+}
+
+#[async_trait]
+impl JobHandler for Handler {
+    async fn run(&self, ctx: JobContext, payload: Payload) -> Result<Payload, HandlerError> {
+        self.pass(Context::Job(ctx), payload).await
+    }
+}
+
+/// A request that a Python handler serves.
+#[pyclass(frozen)]
+pub(crate) struct Call(Local<(Arc<Request>, Arc<Host>)>);
+
+impl Call {
+    fn request(&self) -> Result<&Request, Failure> {
+        Ok(&self.0.get()?.0)
+    }
+
+    fn job(&self) -> Result<(&JobContext, &Arc<Host>), Failure> {
+        let (request, host) = self.0.get()?;
+        match &request.context {
+            Context::Job(ctx) => Ok((ctx, host)),
+            Context::Ability(_) => Err(Failure::invalid("only a job can do this")),
+        }
+    }
+
+    fn spawn<F>(&self, operation: impl FnOnce(JobContext) -> F) -> PyResult<Pending>
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        let (ctx, host) = self.job()?;
+        Ok(host.spawn(operation(ctx.clone()))?)
+    }
+
+    fn finish(&self, outcome: Result<Payload, HandlerError>) -> PyResult<()> {
+        if let Some(sender) = lock(&self.request()?.outcome).take() {
+            let _ = sender.send(outcome);
+        }
+        Ok(())
+    }
+}
+
+/// The name, whether it is a job, the caller, the headers, the key and the attempt number.
+type About = (String, bool, String, Headers, Option<String>, u32);
+
+#[pymethods]
+impl Call {
+    fn about(&self) -> PyResult<About> {
+        let request = self.request()?;
+        let (caller, headers) = either!(request, ctx => (ctx.caller().as_str(), ctx.headers()));
+        let job = self.job().ok().map(|(ctx, _)| ctx);
+        Ok((
+            request.name.to_string(),
+            job.is_some(),
+            caller.to_owned(),
+            headers.clone(),
+            job.and_then(JobContext::key).map(str::to_owned),
+            job.map_or(1, JobContext::attempt),
+        ))
+    }
+
+    fn argument<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
+        Ok(PyBytes::new(py, self.request()?.argument.as_cbor()))
+    }
+
+    fn last_checkpoint<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyBytes>>> {
+        let checkpoint = self
+            .job()?
+            .0
+            .last_checkpoint::<Payload>()
+            .map_err(Failure::from)?;
+        Ok(checkpoint.map(|it| PyBytes::new(py, it.as_cbor())))
+    }
+
+    /// Fails if the handler should stop.
+    fn check(&self) -> PyResult<()> {
+        Ok(either!(self.request()?, ctx => ctx.check()).map_err(Failure::from)?)
+    }
+
+    /// Fails once the handler should stop.
+    fn interrupted(&self) -> PyResult<Pending> {
+        let (request, host) = self.0.get()?;
+        let request = Arc::clone(request);
+        Ok(host
+            .spawn(async move { Err(either!(request, ctx => ctx.interrupted().await).into()) })?)
+    }
+
+    fn progress(&self, update: &[u8]) -> PyResult<()> {
+        let ((ctx, host), update) = (self.job()?, payload(update)?);
+        Ok(host
+            .enter(|_| ctx.progress(&update))?
+            .map_err(Failure::from)?)
+    }
+
+    fn log(&self, text: &str) -> PyResult<()> {
+        let (ctx, host) = self.job()?;
+        Ok(host.enter(|_| ctx.log(text))?)
+    }
+
+    fn emit(&self, name: &str, value: &[u8]) -> PyResult<()> {
+        let (host, value) = (&self.0.get()?.1, payload(value)?);
+        let app = host.app()?;
+        host.enter(|_| app.emit_raw(name, value))?;
+        Ok(())
+    }
+
+    fn checkpoint(&self, state: &[u8]) -> PyResult<Pending> {
+        let state = payload(state)?;
+        self.spawn(|ctx| async move { unless_interrupted(&ctx, ctx.checkpoint(&state).await) })
+    }
+
+    fn part(&self, part: &[u8]) -> PyResult<Pending> {
+        let part = payload(part)?;
+        self.spawn(|ctx| async move { unless_interrupted(&ctx, ctx.part(&part).await) })
+    }
+
+    fn pause_point(&self) -> PyResult<Pending> {
+        self.spawn(|ctx| async move {
+            ctx.pause_point().await?;
+            Ok(Output::None)
+        })
+    }
+
+    /// Returns the next input. It is also a pause point, since it consumes the pauses and resumes before that input.
+    fn receive(&self) -> PyResult<Pending> {
+        self.spawn(|ctx| async move {
+            loop {
+                match ctx.next_signal().await {
+                    Some(Signal::Normal(input)) => return Ok(Output::Value(input)),
+                    Some(_) => ctx.pause_point().await?,
+                    None => return Err(ctx.interrupted().await.into()),
+                }
+            }
+        })
+    }
+
+    fn succeed(&self, result: &[u8]) -> PyResult<()> {
+        self.finish(Ok(payload(result)?))
+    }
+
+    fn fail(&self, kind: &str, message: String) -> PyResult<()> {
+        self.finish(Err(match kind {
+            "bad-argument" => HandlerError::bad_argument(&message),
+            _ => HandlerError::failed(message),
+        }))
+    }
+}
+
+/// A handler that is being stopped should unwind, and not treat the consequence as an error of its own.
+fn unless_interrupted(ctx: &JobContext, result: Result<(), impl Into<Failure>>) -> Answer {
+    result.map(|()| Output::None).map_err(|error| {
+        ctx.check()
+            .err()
+            .map_or_else(|| error.into(), Failure::from)
+    })
+}

@@ -1,0 +1,146 @@
+//! A hub's history, queues, batches and selections.
+
+use std::sync::Arc;
+
+use nacp::{AppId, BulkAction, JobQuery, JobRecord, JobSelection, MessageId, NApp};
+use pyo3::prelude::*;
+use pyo3::pybacked::PyBackedBytes;
+use tokio::sync::Mutex;
+
+use crate::codec::{payload, read};
+use crate::failure::Failure;
+use crate::host::{Host, Local};
+use crate::job::signal;
+use crate::pending::{Answer, Output, Pending, value};
+
+#[pyclass(frozen)]
+pub(crate) struct Hub(Local<(AppId, Arc<Host>)>);
+
+impl Hub {
+    pub(crate) fn new(host: &Arc<Host>, hub: AppId) -> Self {
+        Self(Local::new((hub, Arc::clone(host))))
+    }
+
+    fn spawn<F>(&self, operation: impl FnOnce(NApp, AppId) -> F) -> PyResult<Pending>
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        let (hub, host) = self.0.get()?;
+        Ok(host.spawn(operation(host.app()?, hub.clone()))?)
+    }
+}
+
+#[pymethods]
+impl Hub {
+    fn history(&self, query: &[u8]) -> PyResult<Pending> {
+        let query: JobQuery = read(query)?;
+        self.spawn(|app, hub| async move { value(&app.job_history(hub, &query).await?) })
+    }
+
+    fn results(&self, query: &[u8]) -> PyResult<Pending> {
+        let query: JobQuery = read(query)?;
+        self.spawn(|app, hub| async move {
+            let page = app.job_results(hub, &query).await?;
+            let errors: Vec<_> = page.jobs.iter().map(Failure::of_outcome).collect();
+            value(&(page, errors))
+        })
+    }
+
+    fn queues(&self) -> PyResult<Pending> {
+        self.spawn(|app, hub| async move { value(&app.queues(hub).await?) })
+    }
+
+    fn batches(&self, batch: Option<String>) -> PyResult<Pending> {
+        self.spawn(|app, hub| async move { value(&app.batches(hub, batch.as_deref()).await?) })
+    }
+
+    fn log(&self, job: &[u8], offset: u64) -> PyResult<Pending> {
+        let job: JobRecord = read(job)?;
+        self.spawn(|app, hub| async move { value(&app.job_log(hub, &job, offset).await?) })
+    }
+
+    fn control(&self, job: &str, key: Option<String>, kind: &str) -> PyResult<Pending> {
+        let (job, signal) = (
+            MessageId::new(job).map_err(Failure::invalid)?,
+            signal(kind, None)?,
+        );
+        self.spawn(|app, hub| async move {
+            value(&app.control_job(hub, &job, key.as_deref(), signal).await?)
+        })
+    }
+
+    fn set_paused(&self, name: String, is_paused: bool) -> PyResult<Pending> {
+        self.spawn(|app, hub| async move {
+            app.set_queue_paused(hub, &name, is_paused).await?;
+            Ok(Output::None)
+        })
+    }
+
+    /// Returns how many jobs were applied, skipped and denied.
+    fn select(
+        &self,
+        query: &[u8],
+        action: &str,
+        priority: i32,
+        is_dry_run: bool,
+    ) -> PyResult<Pending> {
+        let action = match action {
+            "retry" => BulkAction::Retry,
+            "restart" => BulkAction::RetryFromStart,
+            "abort" => BulkAction::Abort,
+            "delete" => BulkAction::Delete,
+            "prioritize" => BulkAction::Prioritize(priority),
+            _ => return Err(Failure::invalid(format!("no such action: {action}")).into()),
+        };
+        let mut selection = JobSelection::new(&read(query)?, action);
+        if is_dry_run {
+            selection = selection.dry_run();
+        }
+        self.spawn(|app, hub| async move {
+            let applied = app.apply_selection(hub, &mut selection).await;
+            applied.map_err(|error| Failure::from(error).after(selection.applied()))?;
+            value(&(selection.applied(), selection.skipped(), selection.denied()))
+        })
+    }
+
+    fn submitter(&self, name: &str, options: &[u8]) -> PyResult<Submitter> {
+        let (hub, host) = self.0.get()?;
+        let submitter = host.app()?.submitter(hub, name, read(options)?);
+        Ok(Submitter(Local::new((
+            Arc::new(Mutex::new(submitter)),
+            Arc::clone(host),
+        ))))
+    }
+}
+
+#[pyclass(frozen)]
+pub(crate) struct Submitter(Local<(Arc<Mutex<nacp::Submitter>>, Arc<Host>)>);
+
+#[pymethods]
+impl Submitter {
+    /// Submits jobs, each a key and an argument. Returns the counts so far, and the first conflicting keys.
+    fn add(&self, jobs: Vec<(Option<String>, PyBackedBytes)>) -> PyResult<Pending> {
+        let (submitter, host) = self.0.get()?;
+        let jobs = jobs
+            .into_iter()
+            .map(|(key, argument)| Ok((key, payload(&argument)?)));
+        let (jobs, submitter) = (
+            jobs.collect::<Result<Vec<_>, Failure>>()?,
+            Arc::clone(submitter),
+        );
+        Ok(host.spawn(async move {
+            let mut submitter = submitter.lock().await;
+            let added = async {
+                for (key, argument) in jobs {
+                    submitter.push_raw(key.as_deref(), argument).await?;
+                }
+                submitter.flush().await.cloned()
+            };
+            let report = added
+                .await
+                .map_err(|error| Failure::from(error).after(submitter.report().total()))?;
+            let keys: Vec<_> = report.first_conflicts.iter().map(|(_, key)| key).collect();
+            value(&(report.created, report.existing, report.conflicts, keys))
+        })?)
+    }
+}

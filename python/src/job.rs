@@ -1,0 +1,164 @@
+//! The caller's handle to a job.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+
+use nacp::{JobItem, JobItems, JobResponse, JobWatch, Payload, Signal};
+use pyo3::IntoPyObjectExt as _;
+use pyo3::prelude::*;
+use tokio::sync::{Mutex as AsyncMutex, RwLock};
+
+use crate::codec::payload;
+use crate::failure::Failure;
+use crate::host::{Host, Local};
+use crate::lock;
+use crate::pending::{Answer, Object, Output, Pending, value};
+
+/// The newest items that stay readable while the result is awaited.
+const MAX_UNREAD: usize = 1024;
+
+pub(crate) struct JobState {
+    items: AsyncMutex<JobItems>,
+    unread: Mutex<VecDeque<JobItem>>,
+    /// With the outcome, which can be taken only once. It is locked for writing only after the job has ended.
+    response: RwLock<(JobResponse, Option<Answer>)>,
+    key: Option<String>,
+    is_created: Option<bool>,
+}
+
+impl JobState {
+    pub(crate) async fn new(job: nacp::Job, awaits_acceptance: bool) -> Result<Arc<Self>, Failure> {
+        let is_refused = awaits_acceptance && job.accepted().await.is_err();
+        let (key, is_created) = (job.key().map(String::from), job.is_created());
+        let (items, response) = job.split();
+        let state = Arc::new(Self {
+            items: AsyncMutex::new(items),
+            unread: Mutex::default(),
+            response: RwLock::new((response, None)),
+            key,
+            is_created,
+        });
+        if is_refused && let Err(failure) = state.result().await
+            // A retained failure is not accepted either, and belongs to the handle.
+            && !failure.is_outcome()
+        {
+            return Err(failure);
+        }
+        Ok(state)
+    }
+
+    /// Reads the items meanwhile, since an unread part would hold the job up.
+    async fn result(&self) -> Answer {
+        loop {
+            let mut items = self.items.lock().await;
+            let Some(item) = items.next().await else {
+                break;
+            };
+            let mut unread = lock(&self.unread);
+            unread.push_back(item);
+            if let Some(dropped) = (unread.len() > MAX_UNREAD)
+                .then(|| unread.pop_front())
+                .flatten()
+            {
+                let next = &mut unread[0];
+                next.missed = next
+                    .missed
+                    .zip(dropped.missed)
+                    .map(|(own, earlier)| own + earlier + 1);
+            }
+        }
+        let (response, outcome) = &mut *self.response.write().await;
+        if let Some(outcome) = outcome {
+            return outcome.clone();
+        }
+        let result = response.response_raw().await;
+        outcome
+            .insert(result.map(Output::Value).map_err(Failure::from))
+            .clone()
+    }
+
+    async fn next_item(&self) -> Option<JobItem> {
+        let buffered = || lock(&self.unread).pop_front();
+        if let Some(item) = buffered() {
+            return Some(item);
+        }
+        let mut items = self.items.lock().await;
+        match buffered() {
+            Some(item) => Some(item),
+            None => items.next().await,
+        }
+    }
+
+    async fn watch(&self) -> JobWatch {
+        self.response.read().await.0.watch()
+    }
+}
+
+impl Object for JobState {
+    fn wrap(self: Arc<Self>, py: Python<'_>, host: Arc<Host>) -> PyResult<Py<PyAny>> {
+        Job(Local::new((self, host))).into_py_any(py)
+    }
+}
+
+pub(crate) fn signal(kind: &str, input: Option<&[u8]>) -> Result<Signal, Failure> {
+    match (kind, input) {
+        ("pause", None) => Ok(Signal::Pause),
+        ("resume", None) => Ok(Signal::Resume),
+        ("abort", None) => Ok(Signal::Abort),
+        ("input", Some(input)) => Ok(Signal::Normal(payload(input)?)),
+        _ => Err(Failure::invalid(format!("no such signal: {kind}"))),
+    }
+}
+
+#[pyclass(frozen)]
+pub(crate) struct Job(Local<(Arc<JobState>, Arc<Host>)>);
+
+impl Job {
+    fn spawn<F>(&self, operation: impl FnOnce(Arc<JobState>) -> F) -> PyResult<Pending>
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        let (job, host) = self.0.get()?;
+        Ok(host.spawn(operation(Arc::clone(job)))?)
+    }
+}
+
+#[pymethods]
+impl Job {
+    #[getter]
+    fn key(&self) -> PyResult<Option<String>> {
+        Ok(self.0.get()?.0.key.clone())
+    }
+
+    #[getter]
+    fn is_created(&self) -> PyResult<Option<bool>> {
+        Ok(self.0.get()?.0.is_created)
+    }
+
+    fn result(&self) -> PyResult<Pending> {
+        self.spawn(|job| async move { job.result().await })
+    }
+
+    /// Returns the next progress update or part, or `None` once the job has ended.
+    fn next(&self) -> PyResult<Pending> {
+        self.spawn(|job| async move {
+            let Some(item) = job.next_item().await else {
+                return Ok(Output::None);
+            };
+            let about = (item.is_part, item.missed, item.part_number, item.is_repeat);
+            Ok(Output::Item(Payload::new(&about)?, item.payload))
+        })
+    }
+
+    fn state(&self) -> PyResult<Pending> {
+        self.spawn(|job| async move { value(&job.watch().await.next().await) })
+    }
+
+    fn signal(&self, kind: &str, input: Option<&[u8]>) -> PyResult<Pending> {
+        let signal = signal(kind, input)?;
+        self.spawn(|job| async move {
+            job.response.read().await.0.send(signal).await?;
+            Ok(Output::None)
+        })
+    }
+}

@@ -1,0 +1,61 @@
+//! The native module of the Python package. It holds no protocol rule.
+//!
+//! Rust threads never touch Python objects, and Rust calls no Python code. Each operation returns a [`pending::Pending`], whose
+//! plain data Python pulls. Leases and heartbeats therefore need no GIL, and nothing runs at interpreter exit. Values,
+//! options and records cross as CBOR.
+
+mod bell;
+mod codec;
+mod failure;
+mod handlers;
+mod host;
+mod hub;
+mod job;
+mod logs;
+mod node;
+mod pending;
+mod settings;
+mod stream;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use pyo3::prelude::*;
+use rustix::process::{Pid, Signal, getppid, kill_current_process_group};
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Kills this process group once `parent` has gone, even if a handler holds the GIL.
+#[pyfunction]
+fn end_with_parent(parent: i32) -> std::io::Result<()> {
+    let watch = move || {
+        while getppid() == Pid::from_raw(parent) {
+            std::thread::sleep(Duration::from_millis(200));
+        }
+        let _ = kill_current_process_group(Signal::KILL);
+    };
+    std::thread::Builder::new().spawn(watch).map(drop)
+}
+
+#[pymodule]
+mod _native {
+    #[pymodule_export]
+    use super::{
+        bell::Bell,
+        codec::{Tagged, decode, encode},
+        end_with_parent,
+        failure::set_error_classes,
+        handlers::{Call, Inbox},
+        hub::{Hub, Submitter},
+        job::Job,
+        logs::Logs,
+        node::Node,
+        pending::Pending,
+        stream::Stream,
+    };
+
+    #[pymodule_export]
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+}

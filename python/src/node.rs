@@ -1,0 +1,251 @@
+//! An app: its start, its connections, its calls and its end.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use nacp::{AppId, Headers, JobOptions, NApp, Payload, RequestError};
+use pyo3::prelude::*;
+use serde::{Deserialize, Serialize};
+
+use crate::codec::{payload, read};
+use crate::failure::Failure;
+use crate::handlers::Inbox;
+use crate::host::{Host, Local};
+use crate::hub::Hub;
+use crate::job::JobState;
+use crate::logs::Logs;
+use crate::pending::{Answer, Output, Pending, value};
+use crate::settings::Settings;
+use crate::stream;
+
+/// The options of a call or a job.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Request {
+    /// `None` for any worker.
+    to: Option<AppId>,
+    name: String,
+    key: Option<String>,
+    timeout: Option<u64>,
+    headers: Option<Headers>,
+    options: Option<JobOptions>,
+}
+
+/// Applies the options that every kind of request has.
+macro_rules! with_options {
+    ($builder:expr, $request:ident) => {{
+        let builder = $builder.headers($request.headers.take().unwrap_or_default());
+        match $request.timeout {
+            Some(ms) => builder.timeout(Duration::from_millis(ms)),
+            None => builder,
+        }
+    }};
+}
+
+#[derive(Serialize)]
+struct Link<'a> {
+    app: &'a AppId,
+    state: &'static str,
+    is_gateway: bool,
+    jobs: Vec<&'a str>,
+    abilities: Vec<&'a str>,
+}
+
+#[pyclass(frozen)]
+pub(crate) struct Node {
+    host: Local<Arc<Host>>,
+    #[pyo3(get)]
+    logs: Py<Logs>,
+}
+
+impl Node {
+    fn spawn<F>(&self, operation: impl FnOnce(NApp) -> F) -> PyResult<Pending>
+    where
+        F: Future<Output = Answer> + Send + 'static,
+    {
+        let host = self.host.get()?;
+        Ok(host.spawn(operation(host.app()?))?)
+    }
+}
+
+#[pymethods]
+impl Node {
+    #[new]
+    fn new(py: Python<'_>) -> PyResult<Self> {
+        let (logs, dispatch) = Logs::new();
+        Ok(Self {
+            host: Local::new(Host::new(dispatch)?),
+            logs: Py::new(py, logs)?,
+        })
+    }
+
+    fn inbox(&self) -> PyResult<Inbox> {
+        Ok(Inbox::new(self.host.get()?))
+    }
+
+    /// A handler is its name, its description, its slots unless it is an ability, and where its requests go. Returns the app's
+    /// id and its addresses.
+    fn start(
+        &self,
+        settings: &[u8],
+        handlers: Vec<(String, String, Option<usize>, PyRef<'_, Inbox>)>,
+    ) -> PyResult<Pending> {
+        let (settings, host): (Settings, _) = (read(settings)?, self.host.get()?);
+        let mut all = nacp::Handlers::default();
+        for (name, description, slots, inbox) in handlers {
+            all = match slots {
+                Some(slots) => all.job_with(&name, inbox.handler(&name)?).at_most(slots),
+                None => all.ability_with(&name, inbox.handler(&name)?),
+            }
+            .describe(&name, &description);
+        }
+        let started = Arc::clone(&host.app);
+        Ok(host.spawn(async move {
+            let builder = tokio::task::spawn_blocking(|| settings.builder()).await;
+            let app = builder
+                .map_err(|_| Failure::closed())??
+                .handlers(all)
+                .start()
+                .await?;
+            let app = started.get_or_init(|| app);
+            value(&(app.app_id(), app.listen_addresses()))
+        })?)
+    }
+
+    /// Returns the peer's id, and whether it is a gateway.
+    fn connect(&self, target: String, keeps_trying: bool) -> PyResult<Pending> {
+        self.spawn(|app| async move {
+            let peer = match keeps_trying {
+                true => app.connect(target).keep_trying().await?,
+                false => app.connect(target).await?,
+            };
+            value(&(&peer, app.link(&peer).is_some_and(|link| link.is_gateway)))
+        })
+    }
+
+    fn call(&self, request: &[u8], argument: &[u8]) -> PyResult<Pending> {
+        let (mut request, argument): (Request, _) = (read(request)?, payload(argument)?);
+        self.spawn(|app| async move {
+            Ok(Output::Value(match request.to.take() {
+                Some(to) => {
+                    with_options!(app.request_raw(to, &request.name, argument), request).await?
+                }
+                None => with_options!(app.request_any(&request.name, &argument), request).await?,
+            }))
+        })
+    }
+
+    /// Starts a job or, without an argument, joins one. With `awaits_acceptance`, it returns once the job is stored.
+    fn run(
+        &self,
+        request: &[u8],
+        argument: Option<&[u8]>,
+        awaits_acceptance: bool,
+    ) -> PyResult<Pending> {
+        let (request, argument) = (read(request)?, argument.map(payload).transpose()?);
+        self.spawn(|app| async move {
+            let job = submit(&app, request, argument).await?;
+            let job = JobState::new(job, awaits_acceptance).await?;
+            Ok(Output::Object(job))
+        })
+    }
+
+    /// Runs a job, discards its items and returns its result.
+    fn complete(&self, request: &[u8], argument: &[u8]) -> PyResult<Pending> {
+        let (request, argument) = (read(request)?, payload(argument)?);
+        self.spawn(|app| async move {
+            let (items, mut response) = submit(&app, request, Some(argument)).await?.split();
+            drop(items);
+            Ok(Output::Value(response.response_raw().await?))
+        })
+    }
+
+    fn emit(&self, name: &str, value: &[u8]) -> PyResult<usize> {
+        let (host, value) = (self.host.get()?, payload(value)?);
+        let app = host.app()?;
+        Ok(host.enter(|_| app.emit_raw(name, value))?)
+    }
+
+    fn subscribe(&self, to: String, pattern: String) -> PyResult<Pending> {
+        self.spawn(|app| async move { Ok(stream::of_events(app.subscribe(to, &pattern).await?)) })
+    }
+
+    fn watch_links(&self) -> PyResult<Pending> {
+        self.spawn(|app| async move {
+            let changes = app
+                .watch_links()
+                .map(|it| value(&(it.app, it.state.as_str(), it.cause.as_str())));
+            Ok(stream::of(changes))
+        })
+    }
+
+    fn links(&self) -> PyResult<Pending> {
+        self.spawn(|app| async move {
+            let links = app.links();
+            let links = links.iter().map(|link| Link {
+                app: &link.app,
+                state: link.state.as_str(),
+                is_gateway: link.is_gateway,
+                jobs: link.decl.events.iter().map(|it| it.name.as_str()).collect(),
+                abilities: link
+                    .decl
+                    .abilities
+                    .iter()
+                    .map(|it| it.name.as_str())
+                    .collect(),
+            });
+            value(&links.collect::<Vec<_>>())
+        })
+    }
+
+    fn hub(&self, hub: &str) -> PyResult<Hub> {
+        Ok(Hub::new(
+            self.host.get()?,
+            AppId::new(hub).map_err(Failure::from)?,
+        ))
+    }
+
+    fn finish_jobs(&self, ms: u64) -> PyResult<Pending> {
+        self.spawn(|app| async move {
+            app.finish_jobs(Duration::from_millis(ms)).await;
+            Ok(Output::None)
+        })
+    }
+
+    /// Ends the app gracefully. Returns the number of results that their hubs have not confirmed.
+    fn drain(&self, ms: u64) -> PyResult<Pending> {
+        self.spawn(|app| async move {
+            app.drain(Duration::from_millis(ms)).await;
+            value(&app.health(app.app_id()).await?.discarded_results)
+        })
+    }
+
+    /// Ends the app at once. In a forked child it does nothing.
+    fn stop(&self) {
+        if let Ok(host) = self.host.get() {
+            host.stop();
+        }
+    }
+}
+
+async fn submit(
+    app: &NApp,
+    mut request: Request,
+    argument: Option<Payload>,
+) -> Result<nacp::Job, Failure> {
+    let (name, options) = (&request.name, request.options.take().unwrap_or_default());
+    let started: Result<_, RequestError> = match (request.to.take(), argument, request.key.take()) {
+        (Some(to), Some(argument), key) => {
+            let job = with_options!(app.run_raw(to, name, argument).options(options), request);
+            key.into_iter().fold(job, nacp::JobRequest::key).await
+        }
+        (None, Some(argument), key) => {
+            let job = with_options!(app.run_any::<()>(name, &argument).options(options), request);
+            key.into_iter().fold(job, nacp::AnyRequest::key).start()
+        }
+        (Some(to), None, Some(key)) => with_options!(app.join(to, name, key), request).await,
+        (_, None, _) => return Err(Failure::invalid("joining a job needs its app and its key")),
+    };
+    Ok(started?)
+}

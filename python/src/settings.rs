@@ -1,0 +1,179 @@
+//! The options of an app, as the package encodes them. Times are milliseconds.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ciborium::Value;
+use nacp::{
+    Allowed, AppId, Builder, Certificates, Grants, HubConfig, HubJob, HubSchedule, JobOptions,
+    JobStore, NApp, Payload, Recurrence, Secrets, Tls,
+};
+use serde::Deserialize;
+
+use crate::failure::Failure;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Settings {
+    name: String,
+    auth: Option<String>,
+    #[serde(default)]
+    expose_auth: bool,
+    tls: Option<TlsFiles>,
+    #[serde(default)]
+    listen: Vec<String>,
+    secrets: Option<BTreeMap<AppId, String>>,
+    store: Option<PathBuf>,
+    keep_results: Option<u64>,
+    hub: Option<HubSettings>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TlsFiles {
+    keys: Option<PathBuf>,
+    ca: Option<PathBuf>,
+    identity: Option<(PathBuf, PathBuf)>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct HubSettings {
+    jobs: BTreeMap<String, Queue>,
+    schedules: BTreeMap<String, Schedule>,
+    workers: Option<Vec<AppId>>,
+    lease: Option<u64>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Queue {
+    retries: u32,
+    retry_delay: u64,
+    attempt_timeout: Option<u64>,
+    concurrency: Option<u32>,
+    concurrency_per_key: Option<u32>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Schedule {
+    job: String,
+    argument: Value,
+    cron: Option<String>,
+    timezone: String,
+    every: Option<u64>,
+    options: JobOptions,
+}
+
+impl Settings {
+    /// Blocks while it opens the store and reads the certificates.
+    pub(crate) fn builder(self) -> Result<Builder, Failure> {
+        let name = AppId::new(&self.name)?;
+        let mut builder = self
+            .listen
+            .iter()
+            .fold(NApp::builder(&name), Builder::listen);
+        if let Some(auth) = &self.auth {
+            builder = builder.auth(auth);
+        }
+        if self.expose_auth {
+            builder = builder.expose_auth();
+        }
+        if let Some(files) = self.tls {
+            if !self.listen.is_empty() && (files.keys.is_some() || files.ca.is_some()) {
+                builder = builder.policy(Certificates);
+            }
+            builder = builder.tls(files.load(&name)?);
+        }
+        if let Some(secrets) = self.secrets {
+            builder = builder.policy(Secrets::new(secrets));
+        }
+        let keep_results = self.keep_results.map(Duration::from_millis);
+        let open =
+            |path| JobStore::open(path).map_err(|it| Failure::new("StartError", "store", it));
+        Ok(match (self.store, self.hub) {
+            (Some(path), Some(hub)) => {
+                if let Some(workers) = &hub.workers {
+                    builder = builder.rights(grants(workers));
+                }
+                let mut config = hub.config()?;
+                config.keep_results = keep_results.unwrap_or(config.keep_results);
+                config.check_schedules(&config.schedules)?;
+                builder.hub(open(path)?, config)
+            }
+            (path, _) => {
+                builder = keep_results
+                    .into_iter()
+                    .fold(builder, Builder::keep_results);
+                path.map(open)
+                    .transpose()?
+                    .into_iter()
+                    .fold(builder, Builder::jobs)
+            }
+        })
+    }
+}
+
+/// Lets every admitted app submit and control jobs, and only these work on them.
+fn grants(workers: &[AppId]) -> Grants {
+    let caller = Allowed::default().call("*").run("*").steer("*");
+    // An offer that matches no job closes offering, also if there is no worker.
+    let grants = Grants::new(caller.clone().offer(""));
+    for worker in workers {
+        grants.set(worker.clone(), caller.clone().offer("*"));
+    }
+    grants
+}
+
+impl TlsFiles {
+    fn load(self, name: &AppId) -> Result<Tls, Failure> {
+        let has_identity = self.keys.is_some() || self.identity.is_some();
+        let mut tls = self
+            .keys
+            .map(|folder| Tls::from_folder(folder, name.as_str()))
+            .unwrap_or_default();
+        if let Some((certificate, key)) = self.identity {
+            tls = tls.identity(certificate, key);
+        }
+        tls = self.ca.into_iter().fold(tls, Tls::authorities);
+        if has_identity {
+            tls.check(name)
+                .map_err(|error| Failure::new("StartError", "tls", error))?;
+        }
+        Ok(tls)
+    }
+}
+
+impl HubSettings {
+    fn config(self) -> Result<HubConfig, Failure> {
+        let mut config = HubConfig::default();
+        config.lease = self.lease.map_or(config.lease, Duration::from_millis);
+        for (name, queue) in self.jobs {
+            let mut job = HubJob::new(name);
+            (job.retries, job.retry_delay) =
+                (queue.retries, Duration::from_millis(queue.retry_delay));
+            job.attempt_timeout = queue.attempt_timeout.map(Duration::from_millis);
+            (job.concurrency, job.concurrency_per_key) =
+                (queue.concurrency, queue.concurrency_per_key);
+            config.jobs.push(job);
+        }
+        for (id, settings) in self.schedules {
+            let recurrence = match (&settings.cron, settings.every) {
+                (Some(cron), None) => Recurrence::cron(cron, &settings.timezone)?,
+                (None, Some(every)) => Recurrence::every(Duration::from_millis(every))?,
+                _ => {
+                    return Err(Failure::invalid(format!(
+                        "schedule `{id}` needs either `cron` or `every`"
+                    )));
+                }
+            };
+            let mut schedule = HubSchedule::new(id, settings.job, recurrence);
+            (schedule.argument, schedule.options) =
+                (Payload::new(&settings.argument)?, settings.options);
+            config.schedules.push(schedule);
+        }
+        Ok(config)
+    }
+}

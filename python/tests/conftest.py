@@ -1,0 +1,102 @@
+"""Real processes for the tests. `NACP_CLI` names the `nacp-cli` binary."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+import nacp
+
+TESTS = Path(__file__).parent
+ROOT = TESTS.parent.parent
+CLI = os.environ.get("NACP_CLI", str(ROOT / "target/debug/nacp-cli"))
+
+# No test waits so long unless it fails.
+PATIENCE = 60
+
+
+def until(condition):
+    """Polls for something that sends no notification, and returns it."""
+    deadline = time.monotonic() + PATIENCE
+    while not (value := condition()):
+        assert time.monotonic() < deadline, "the condition was never met"
+        time.sleep(0.02)
+    return value
+
+
+def record(hub, key):
+    [job] = hub.history(key=key)
+    return job
+
+
+def ends(hub, key):
+    return [attempt.end for attempt in record(hub, key).attempts]
+
+
+class Farm:
+    """Starts processes in a temporary folder, and kills them after the test."""
+
+    def __init__(self, folder):
+        self.folder = folder
+        self._processes = []
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("NACP_")}
+        path = os.pathsep.join(filter(None, [str(TESTS), os.environ.get("PYTHONPATH")]))
+        self.env = {**inherited, "HOME": str(folder), "TMPDIR": str(folder), "PYTHONPATH": path}
+
+    def start(self, *command, **options):
+        defaults = {"stdout": subprocess.PIPE, "text": True, "cwd": self.folder, "env": self.env}
+        process = subprocess.Popen([str(word) for word in command], **{**defaults, **options})
+        self._processes.append(process)
+        return process
+
+    def python(self, code, *arguments, **options):
+        return self.start(sys.executable, "-c", code, *arguments, **options)
+
+    def worker(self, target, *flags, app="tasks:app", **options):
+        return self.start(sys.executable, "-m", "nacp", "work", app, "-t", target, *flags, **options)
+
+    def run(self, *command):
+        """Returns the exit code, the output and the errors."""
+        process = self.start(*command, stderr=subprocess.PIPE)
+        out, err = process.communicate(timeout=PATIENCE)
+        return process.returncode, out, err
+
+    def service(self, *arguments):
+        """Starts `nacp-cli hub` or `gateway`, and returns it with its address."""
+        process = self.start(CLI, *arguments, "-o", "ndjson")
+        event = next(it for it in map(json.loads, process.stdout) if it.get("event") == "listening")
+        return process, event["addresses"][0] if "addresses" in event else event["address"]
+
+    def close(self):
+        for process in self._processes:
+            process.kill()
+            process.wait()
+            for pipe in (process.stdin, process.stdout, process.stderr):
+                if pipe:
+                    pipe.close()
+
+
+@pytest.fixture
+def farm(tmp_path):
+    farm = Farm(tmp_path)
+    yield farm
+    farm.close()
+
+
+@pytest.fixture
+def hub(tmp_path):
+    """An embedded hub with a queue for each job of `tasks`."""
+    import tasks
+
+    with nacp.start_hub(tmp_path / "jobs.redb", tasks.JOBS, lease=4) as hub:
+        yield hub
+
+
+@pytest.fixture(params=["threads", "processes"])
+def mode(request):
+    """The flags with which a worker runs two jobs at once."""
+    return [f"--{request.param}", "2"]

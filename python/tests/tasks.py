@@ -1,0 +1,101 @@
+"""The handlers of the tests' workers."""
+
+import ctypes
+import logging
+import os
+import signal
+import subprocess
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import nacp
+
+app = nacp.App()
+LOADED_IN = os.getpid()
+
+if "LOADS" in os.environ:
+    with open(os.environ["LOADS"], "a") as loads:
+        loads.write(f"{LOADED_IN}\n")
+if Path("broken").exists():
+    raise RuntimeError("the module is broken")
+
+
+@dataclass
+class Size:
+    width: int
+    height: int = 1
+
+
+@app.job
+def echo(value):
+    return value
+
+
+@app.job
+def area(sizes: list[Size], scale: float = 1) -> float:
+    return scale * sum(size.width * size.height for size in sizes)
+
+
+@app.job
+def fails(ctx: nacp.JobContext, text: str):
+    logging.getLogger("mine").info("about to fail with %s", text)
+    raise ValueError(text)
+
+
+@app.job
+def steps(ctx: nacp.JobContext):
+    """Saves and reports each input until `stop`, and returns where it began."""
+    ctx.progress({"pid": os.getpid(), "from": ctx.last_checkpoint})
+    try:
+        while (step := ctx.receive()) != "stop":
+            ctx.checkpoint(step)
+            ctx.part(step)
+    except nacp.Interrupted as reason:
+        ctx.log(f"interrupted: {reason.reason}\n")
+        raise
+    return [ctx.attempt, ctx.key, ctx.last_checkpoint]
+
+
+@app.job
+def gated(ctx: nacp.JobContext, gate: str):
+    ctx.progress(os.getpid())
+    while not Path(gate).exists():
+        ctx.pause_point()
+        time.sleep(0.01)
+    return ctx.attempt
+
+
+@app.job
+def stubborn(ctx: nacp.JobContext):
+    helper = subprocess.Popen(["sleep", "600"])
+    ctx.progress([os.getpid(), helper.pid])
+    time.sleep(600)
+
+
+@app.job
+def holds_gil(ctx: nacp.JobContext, seconds: int):
+    # Unlike `CDLL`, `PyDLL` keeps the GIL during a call.
+    ctypes.PyDLL(None).sleep(seconds)
+    return ctx.attempt
+
+
+@app.job
+def crashes(how: str):
+    if how == "exit":
+        os._exit(7)
+    if how == "segfault":
+        os.kill(os.getpid(), signal.SIGSEGV)
+    return how
+
+
+@app.job
+def resumes(ctx: nacp.JobContext, state):
+    """Saves its argument and fails, or returns what another worker has saved."""
+    if ctx.last_checkpoint is None:
+        ctx.checkpoint(state)
+        raise RuntimeError("saved")
+    return ctx.last_checkpoint
+
+
+JOBS = ["echo", "area", "fails", "steps", "gated", "stubborn", "holds_gil", "crashes", "resumes"]
