@@ -24,10 +24,14 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo test ", ".ci/run", "cargo test --workspace"),
     ("nacp-cli demo", ".ci/release", "nacp-cli demo"),
     ("nacp-cli hub --store jobs.redb --job report", "js/test/example.test.js", "\"--job\", \"report\""),
+    ("nacp-cli hub --store jobs.redb --job summarize", "python/tests/test_docs.py", "^nacp-cli (hub .*)"),
     ("node js/examples/reports/backend.js ", "js/test/example.test.js", "launch(t, \"backend.js\""),
     ("node js/examples/reports/worker.js ", "js/test/example.test.js", "launch(t, \"worker.js\""),
     ("npm ci && npm run lint && npm test", ".ci/run", "npm test"),
     ("npm install ", "js/test/readme.test.js", "install.replace("),
+    ("pip install ./python", ".ci/run", "--force-reinstall ./python"),
+    ("python -m nacp work ", "python/tests/test_docs.py", "^python (-m nacp work .*)"),
+    ("python python/examples/batch.py", "python/tests/test_worker.py", "examples/batch.py"),
     ("python3 -m http.server ", "js/test/readme.test.js", "serve.replace("),
 ];
 
