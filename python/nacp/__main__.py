@@ -1,16 +1,17 @@
 """`python -m nacp work MODULE:APP` runs a worker until it is signalled."""
 
 import argparse
+import contextlib
 import logging
 import os
 import re
-import signal
 import sys
+import threading
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from . import _logs
+from . import _logs, _signals
 from ._client import check_drain
 from ._errors import Closed, ConnectError, Error, StartError, Undelivered
 from ._handlers import load
@@ -100,13 +101,8 @@ def _until(operation: Operation[Any], is_overtaken: Callable[[], bool]) -> bool:
 
 
 def _work(service: Service, finish_within: float) -> int:
-    signals: list[int] = []
-    for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
-        # `nohup` must keep its effect.
-        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, lambda number, _: signals.append(number))
-    # A process that a handler forks must stay terminable.
-    os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    _signals.watch()
+    signals = _signals.received
     service.start().wait()
     service.serve(None)
     service.stay_connected()
@@ -127,9 +123,8 @@ def _work(service: Service, finish_within: float) -> int:
     return 0
 
 
-def main() -> int:
+def _run(arguments: argparse.Namespace) -> int:
     """Returns the exit code, which is that of `nacp-cli work` in the same situation."""
-    arguments = _parser().parse_args()
     try:
         service = _load(arguments)
         try:
@@ -157,5 +152,18 @@ def _is_from_module(error: BaseException) -> bool:
     return frames is not None
 
 
+def main() -> None:
+    arguments = _parser().parse_args()
+    code = _run(arguments)
+    _signals.unwatch()
+    with contextlib.suppress(OSError, ValueError):
+        sys.stdout.flush()
+    # The interpreter would wait for the threads of a handler whose job is no longer this worker's.
+    limit = threading.Timer(0 if code == 130 else max(arguments.kill_after, 1), os._exit, [code])
+    limit.daemon = True
+    limit.start()
+    sys.exit(code)
+
+
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

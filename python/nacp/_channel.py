@@ -15,15 +15,23 @@ class Channel:
     def __init__(self, connection: socket.socket) -> None:
         self._socket = connection
         self._sending = threading.RLock()
-        self._buffer = bytearray()
+        self._buffer, self._unsent = bytearray(), bytearray()
         # `select` cannot take a descriptor above 1023.
         self._poll = select.poll()
         self._poll.register(connection, select.POLLIN)
+        self._room = select.poll()
+        self._room.register(connection, select.POLLOUT)
 
     def send(self, *message: object) -> None:
         body = encode(message)
         with self._sending:
-            self._socket.sendall(_LENGTH.pack(len(body)) + body)
+            # If a signal handler raises during this, the next message completes it.
+            self._unsent += _LENGTH.pack(len(body)) + body
+            while self._unsent:
+                try:
+                    del self._unsent[: self._socket.send(self._unsent, socket.MSG_DONTWAIT)]
+                except BlockingIOError:
+                    self._room.poll()
 
     def receive(self, timeout: float | None = None) -> list[Any] | None:
         """Returns `None` if nothing arrives for `timeout` seconds. Raises `ConnectionError` if the other side has gone."""
@@ -33,7 +41,7 @@ class Channel:
                 message: list[Any] = decode(bytes(self._buffer[_LENGTH.size : end]))
                 del self._buffer[:end]
                 return message
-            if timeout is not None and not self._poll.poll(timeout * 1000):
+            if not self._poll.poll(None if timeout is None else timeout * 1000):
                 return None
             received = self._socket.recv(1 << 16)
             if not received:

@@ -2,6 +2,7 @@
 
 import contextlib
 import faulthandler
+import itertools
 import logging
 import os
 import signal
@@ -10,8 +11,10 @@ import sys
 import threading
 import time
 import traceback
+from collections import deque
+from typing import Any
 
-from . import _logs, _native
+from . import _logs, _native, _signals
 from ._channel import Channel
 from ._context import About
 from ._errors import CLASSES, Closed, StartError, Timeout
@@ -19,7 +22,7 @@ from ._handlers import App, find, load, offers
 
 # A wait for input is repeated, so that it does not hold up the job's other threads.
 _RECEIVE_SLICE = 0.1
-_STOP_SIGNALS = (signal.SIGTERM, signal.SIGHUP)
+_numbers = itertools.count()
 
 
 class _Supervisor:
@@ -29,6 +32,7 @@ class _Supervisor:
         self._channel, self._pid = channel, os.getpid()
         self._asking, self._sending = threading.RLock(), threading.RLock()
         self._is_open = True
+        self._inputs: deque[bytes] = deque()
 
     def _check_process(self) -> None:
         if self._pid != os.getpid():
@@ -47,25 +51,30 @@ class _Supervisor:
         deadline = time.monotonic() + (float("inf") if timeout is None else timeout)
         while True:
             with self._asking:
-                self.send("ask", method, argument, min(_RECEIVE_SLICE, deadline - time.monotonic()))
-                error, value = self._channel.receive() or []
+                error, value = self._exchange(method, argument, min(_RECEIVE_SLICE, deadline - time.monotonic()))
             if error is None:
                 return None if value is None else bytes(value)
             if CLASSES.get(error) is not Timeout or method != "receive" or time.monotonic() >= deadline:
                 raise CLASSES.get(error, ValueError)(*value)
             time.sleep(0.001)
 
+    def _exchange(self, method: str, argument: bytes | None, timeout: float) -> tuple[Any, Any]:
+        """A signal handler that raises leaves a reply unread, and that may hold an input."""
+        if method == "receive" and self._inputs:
+            return None, self._inputs.popleft()
+        number = next(_numbers)
+        self.send("ask", number, method, argument, timeout)
+        while True:
+            answered, asked, error, value = self._channel.receive() or []
+            if asked == "receive" and error is None and value is not None:
+                self._inputs.append(value)
+            if answered == number:
+                return (None, self._inputs.popleft()) if method == "receive" and self._inputs else (error, value)
+
     def end(self, kind: str, value: object) -> None:
         with self._asking, self._sending:
             self.send("end", kind, value)
             self._is_open = False
-
-
-def _leave_signals_to_the_worker() -> None:
-    """A service manager signals every process, but the worker decides when a job stops. The job's own children keep the default."""
-    for number in _STOP_SIGNALS:
-        signal.signal(number, lambda *_: None)
-    os.register_at_fork(after_in_child=lambda: [signal.signal(it, signal.SIG_DFL) for it in _STOP_SIGNALS])
 
 
 def _load(channel: Channel) -> App | None:
@@ -88,13 +97,16 @@ def main() -> None:
     del sys.argv[1:]
     _native.end_with_parent(parent)
     faulthandler.enable()
-    _leave_signals_to_the_worker()
+    # A service manager signals every process, but the worker decides when a job stops.
+    _signals.catch([signal.SIGTERM, signal.SIGHUP], lambda: None)
     os.set_inheritable(descriptor, False)
     channel = Channel(socket.socket(fileno=descriptor))
     with contextlib.suppress(ConnectionError), contextlib.closing(channel):
         app = _load(channel)
         while app:
-            fields, argument = channel.receive() or []
+            fields, argument, *is_reply = channel.receive() or []
+            if is_reply:
+                continue
             about, supervisor = About(*fields), _Supervisor(channel)
             channel.send("started")
             ending = find(app, about).run(about, supervisor, argument)

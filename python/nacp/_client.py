@@ -8,7 +8,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _options
-from ._core import Core, Headers, JobCore, Pages, Window, random_name
+from ._core import Core, Headers, JobCore, Pages, Window, check_many, random_name
 from ._errors import Closed, Undelivered
 from ._handlers import App
 from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
@@ -159,8 +159,10 @@ class Client(Peer):
 
         It stays at most `window` jobs ahead of the outcome that is next. With `key`, running it again skips what has succeeded,
         joins what is unfinished, and retries the failures that it has reported. If the loop ends early, started jobs continue.
-        A job's own error is an outcome, and any other, such as an unknown name or a full queue, is raised.
+        A job's own error is an outcome, and any other, such as an unknown name or a full queue, is raised. An error
+        of the input is raised after the outcomes before it.
         """
+        check_many(arguments, key)
         jobs = Window(self._core, name, key, window, options)
 
         def outcomes(is_last: bool) -> Iterator[Outcome]:
@@ -170,10 +172,16 @@ class Client(Peer):
 
         def run() -> Iterator[Outcome]:
             try:
-                for argument in arguments:
-                    jobs.add(argument)
+                remaining = iter(arguments)
+                while True:
+                    try:
+                        jobs.add(next(remaining))
+                    except Exception as error:
+                        yield from outcomes(True)
+                        if isinstance(error, StopIteration):
+                            return
+                        raise
                     yield from outcomes(False)
-                yield from outcomes(True)
             finally:
                 jobs.clear()
 
@@ -187,6 +195,7 @@ class Client(Peer):
         Repeating it is safe while the hub retains the jobs: it duplicates none and replaces no failure. Without `key`, keys are
         derived from the batch and the arguments, as by `nacp-cli submit`. After an error, the earlier jobs may be stored.
         """
+        check_many(arguments, key)
         upload = self._core.upload(name, key, options)
         for argument in arguments:
             if upload.add(argument):

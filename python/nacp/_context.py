@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import time
 from functools import cached_property
 from typing import Any, NamedTuple, Protocol
 
 from . import _native
-from ._errors import Timeout
-from ._values import decode, encode, printable
-from ._waiting import Operation, Reader, ignore
+from ._errors import Closed
+from ._values import check_text, decode, encode, printable
+from ._waiting import Operation, Reader, deadline_of, ignore
 
 
 class About(NamedTuple):
@@ -35,12 +36,18 @@ class NativeBackend:
         self.call = call
         self.inputs: Reader[bytes] = Reader(call.receive, bytes)
 
+    def check_input(self, cbor: bytes | None) -> bytes | None:
+        """`None` is a pause or a resume."""
+        if cbor is None and self.inputs.is_closed:
+            raise Closed("the job has ended", "terminated")
+        return cbor
+
     def send(self, method: str, *arguments: str | bytes) -> None:
         getattr(self.call, method)(*arguments)
 
     def ask(self, method: str, argument: bytes | None = None, timeout: float | None = None) -> bytes | None:
         if method == "receive":
-            return self.inputs.take(timeout)
+            return self.check_input(self.inputs.take(timeout))
         answer = getattr(self.call, method)(*([] if argument is None else [argument]))
         if isinstance(answer, _native.Pending):
             Operation(answer, ignore).wait()
@@ -65,7 +72,7 @@ class Context:
 
     def emit(self, name: str, value: object) -> None:
         """Publishes an event to this app's subscribers."""
-        self._backend.send("emit", name, encode(value, "event"))
+        self._backend.send("emit", check_text(name, "name"), encode(value, "event"))
 
 
 class _JobBase(Context):
@@ -110,8 +117,12 @@ class JobContext(_JobBase):
         self._backend.ask("part", encode(value, "part"))
 
     def receive(self, timeout: float | None = None) -> Any:
-        """Returns the next input from `Job.send`, or raises `Timeout`. It is also a pause point."""
-        return _input(self._backend.ask("receive", timeout=timeout))
+        """Returns the next input from `Job.send`, or raises `Timeout`. It is also a pause point, and a pause outlasts `timeout`."""
+        deadline = deadline_of(timeout)
+        while True:
+            self.pause_point()
+            if (cbor := self._backend.ask("receive", timeout=deadline - time.monotonic())) is not None:
+                return decode(cbor)
 
 
 class AsyncJobContext(_JobBase):
@@ -135,10 +146,9 @@ class AsyncJobContext(_JobBase):
 
     async def receive(self, timeout: float | None = None) -> Any:
         """Returns the next input from `Job.send`, or raises `Timeout`. Cancelling it loses no input."""
-        return _input(await self._native.inputs.take_async(timeout))
-
-
-def _input(cbor: bytes | None) -> Any:
-    if cbor is None:
-        raise Timeout("the job has ended", "timeout")
-    return decode(cbor)
+        deadline = deadline_of(timeout)
+        while True:
+            await self.pause_point()
+            cbor = self._native.check_input(await self._native.inputs.take_async(deadline - time.monotonic()))
+            if cbor is not None:
+                return decode(cbor)

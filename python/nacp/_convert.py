@@ -1,8 +1,11 @@
 """Converts a received value to the type of an annotation, and names the field that does not fit."""
 
 import collections.abc
+import contextlib
 import dataclasses
 import enum
+import inspect
+import json
 import sys
 import types
 import typing
@@ -75,6 +78,8 @@ def _class(cls: Any, known: dict[type, Converter]) -> Converter:
     pydantic = sys.modules.get("pydantic")
     if cls in known:
         return lambda value: known[cls](value)
+    if issubclass(cls, enum.Flag):
+        return lambda value: _build(cls, {"value": _integer(value)})
     if issubclass(cls, enum.Enum):
         return _one_of([(member.value, member) for member in cls])
     if issubclass(cls, PurePath):
@@ -224,10 +229,16 @@ def _dict(read_key: Converter, read_item: Converter) -> Converter:
 
 
 def _model(cls: Any, invalid: Any) -> Converter:
+    # It is available from pydantic 2.11.
+    options = {"by_name": True} if "by_name" in inspect.signature(cls.model_validate).parameters else {}
+
     def read(value: Any) -> Any:
         try:
-            return cls.model_validate(value)
+            return cls.model_validate(value, **options)
         except invalid as error:
+            # Only from JSON does a strict model take a list for a tuple, or a value for its enum.
+            with contextlib.suppress(TypeError, ValueError):
+                return cls.model_validate_json(json.dumps(value), **options)
             first = error.errors()[0]
             path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
             raise Misfit(first["msg"]).within(path) from None

@@ -5,13 +5,14 @@ from __future__ import annotations
 import contextlib
 import copy
 import secrets
+import sys
 import uuid
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
 from . import _logs, _native
-from ._errors import CLASSES, Aborted, BadArgument, Error, Expired, Failed, Refused
+from ._errors import CLASSES, Aborted, BadArgument, Error, Expired, Failed, Refused, StartError
 from ._options import Duration, JobOptions, Query, job_options, millis, query
 from ._records import (
     BatchInfo,
@@ -27,7 +28,7 @@ from ._records import (
     Submitted,
     reader,
 )
-from ._values import decode, encode
+from ._values import check_text, decode, encode
 from ._waiting import Operation, Reader, ignore
 
 T = TypeVar("T")
@@ -45,6 +46,8 @@ class Core:
     """A native app, and the peer that its requests go to."""
 
     def __init__(self) -> None:
+        if (gevent := sys.modules.get("gevent.monkey")) and gevent.is_module_patched("threading"):
+            raise StartError("nacp needs real threads, and gevent has replaced them", "module")
         self.node = _native.Node()
         _logs.forward(self.node.logs)
         self.name = ""
@@ -91,7 +94,11 @@ class Core:
         return self.node.hub(self._peer())
 
     def request(self, name: str, timeout: Duration | None = None, **fields: object) -> bytes:
-        return encode({"to": self.to, "name": name, "timeout": millis(timeout), **fields}, "options")
+        if fields.get("key") is not None:
+            check_text(fields["key"], "key")
+        return encode(
+            {"to": self.to, "name": check_text(name, "name"), "timeout": millis(timeout), **fields}, "options"
+        )
 
     def call(self, name: str, argument: object, timeout: Duration | None, headers: Headers | None) -> Operation[Any]:
         request = self.request(name, timeout, headers=headers)
@@ -151,6 +158,8 @@ class Core:
         return Operation(self._hub().batches(name), lambda cbor: list(map(_batch, decode(cbor))))
 
     def log(self, job: JobRecord, offset: int) -> Operation[JobLog]:
+        if not isinstance(job, JobRecord):
+            raise TypeError("log takes a JobRecord, such as one from history(key=...)")
         record = {"id": job.id, "name": job.name, "key": job.key, "stage": job.stage, "attempts": []}
         return Operation(self._hub().log(encode(record), offset), lambda cbor: _log(decode(cbor)))
 
@@ -229,6 +238,13 @@ class Pages(Generic[T]):
         items, cursor, denied = self._read(cbor)
         self._fields["cursor"], self._is_done, self._denied = cursor, cursor is None, self._denied + denied
         return items
+
+
+def check_many(arguments: object, key: object) -> None:
+    if isinstance(arguments, str | bytes | Mapping):
+        raise TypeError(f"arguments has one item for each job, so put this {type(arguments).__name__} in a list")
+    if key is not None and not callable(key):
+        raise TypeError("key must be a function that returns the key of an argument")
 
 
 def _key_of(key: KeyOf, argument: object) -> str:

@@ -26,6 +26,9 @@ F = TypeVar("F", bound=Callable[..., Any])
 #: `ok` and the result, or `failed` or `bad-argument` and the message.
 Ending = tuple[str, Any]
 
+# In characters. A longer error might not fit into a response.
+_MAX_ERROR = 16384
+
 
 class Offer(NamedTuple):
     """What an app needs to know of a handler without importing it."""
@@ -157,14 +160,16 @@ class Handler:
         [only], [convert] = parameters, converters.values()
 
         def read(value: Any) -> tuple[list[Any], dict[str, Any]]:
+            # A call without an argument, and JavaScript's `null`, arrive as an empty map.
+            if value == {} and only.default is not only.empty:
+                return [], {}
             try:
                 return [convert(value)], {}
             except Misfit as misfit:
-                # A call without an argument, and JavaScript's `null`, arrive as an empty map.
                 if value != {}:
                     raise
                 try:
-                    return ([] if only.default is not only.empty else [convert(None)]), {}
+                    return [convert(None)], {}
                 except Misfit:
                     raise misfit from None
 
@@ -215,4 +220,4 @@ def finish(call: _native.Call, ending: Ending) -> None:
     if kind == "ok":
         call.succeed(value)
     else:
-        call.fail(kind, value)
+        call.fail(kind, value[:_MAX_ERROR])

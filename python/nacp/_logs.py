@@ -44,7 +44,7 @@ def forward(logs: _native.Logs) -> None:
             is_error, text = line
             # The link recovers from what it reports by itself, and an operation that fails raises.
             is_report = text.startswith(("nacp:", "nact:"))
-            report(logging.INFO if is_report else logging.ERROR if is_error else logging.WARNING, text)
+            report(logging.DEBUG if is_report else logging.ERROR if is_error else logging.WARNING, text)
 
     start_thread("log", run)
 

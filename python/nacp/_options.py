@@ -131,6 +131,8 @@ def check_names(options: Mapping[str, object], known: Any) -> None:
 
 def seconds(duration: Duration) -> float:
     value = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if not isinstance(value, int | float):
+        raise TypeError(f"a duration is a number of seconds or a timedelta, not {duration!r}")
     if not 0 <= value < math.inf:
         raise ValueError(f"a duration must be finite and not negative, not {duration!r}")
     return value
@@ -163,12 +165,14 @@ def job_options(options: JobOptions) -> dict[str, object]:
 def query(selector: Query) -> dict[str, object]:
     check_names(selector, Query)
     fields: dict[str, Any] = dict(selector)
+    if fields.get("stage") and not isinstance(fields["stage"], str):
+        fields["stage"] = list(fields["stage"])
     for name, value in fields.items():
         # An unset variable must not widen a selection.
         if value is None or (name == "stage" and not value):
             raise ValueError(f"{name} must not be empty: leave it out to match every job")
     stage = fields.pop("stage", [])
-    fields["stages"] = [stage] if isinstance(stage, str) else list(stage)
+    fields["stages"] = [stage] if isinstance(stage, str) else stage
     if "max_age" in fields:
         fields["maxAgeMs"] = millis(fields.pop("max_age"))
     return fields

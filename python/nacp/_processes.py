@@ -1,6 +1,7 @@
 """Runs `def` jobs in supervised processes. The connections stay in this one, so a crash there concerns one job."""
 
 import contextlib
+import functools
 import logging
 import os
 import signal
@@ -9,10 +10,11 @@ import subprocess
 import sys
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from . import _logs, _native
+from . import _logs, _native, _signals
 from ._channel import Channel
 from ._context import NativeBackend
 from ._errors import Closed, Error, Interrupted, StartError, Timeout
@@ -23,8 +25,13 @@ from ._waiting import Operation, Reader, ignore
 _INTERVAL = 0.1
 _EXIT_TIME = 2.0
 
+# For so many seconds, jobs simply wait for a process that replaces another.
+_QUICK_START = 0.5
+
 # So many failed starts in a row end the worker, so that it does not hold jobs that it cannot run.
 _MAX_STARTS = 4
+
+_CanHandBack = Callable[[_native.Call], bool]
 
 
 class _Process:
@@ -95,11 +102,11 @@ class Processes:
             self.stop()
             raise
 
-    def serve(self, inbox: _native.Inbox, fail: Callable[[Error], None]) -> None:
-        calls: Reader[_native.Call] = Reader(inbox.next, lambda call: call)
+    def serve(self, inbox: _native.Inbox, fail: Callable[[Error], None], can_hand_back: _CanHandBack) -> None:
+        calls = _Calls(inbox, can_hand_back)
         while self._first:
-            slot = _Slot(self._spec, self._first.pop(), self._kill_after, self._is_stopped)
-            if thread := _logs.start_thread("supervisor", lambda slot=slot: slot.run(calls, fail)):  # type: ignore[misc]
+            slot = _Slot(self._spec, self._first.pop(), calls, self._kill_after, self._is_stopped)
+            if thread := _logs.start_thread("supervisor", functools.partial(slot.run, fail)):
                 self._threads.append(thread)
 
     def stop(self) -> None:
@@ -111,27 +118,62 @@ class Processes:
                 thread.join()
 
 
+class _Calls:
+    """The jobs that wait for a process."""
+
+    def __init__(self, inbox: _native.Inbox, can_hand_back: _CanHandBack) -> None:
+        self._inbox: Reader[_native.Call] = Reader(inbox.next, lambda call: call)
+        self._can_hand_back = can_hand_back
+        self._deferred: deque[_native.Call] = deque()
+
+    def take(self) -> _native.Call | None:
+        with contextlib.suppress(IndexError):
+            return self._deferred.popleft()
+        with contextlib.suppress(Timeout):
+            return self._inbox.take(_INTERVAL * 5)
+        return None
+
+    def defer(self, call: _native.Call) -> None:
+        """A hub gets its job back, since it would count the wait towards the attempt's timeout."""
+        if self._can_hand_back(call):
+            call.fail("unavailable", "the worker is starting a process")
+        else:
+            self._deferred.append(call)
+
+    def defer_waiting(self) -> None:
+        with contextlib.suppress(Timeout):
+            while call := self._inbox.take(0):
+                self.defer(call)
+
+    def refuse_deferred(self, error: Error) -> None:
+        with contextlib.suppress(IndexError, Closed):
+            while True:
+                self._deferred.popleft().fail("unavailable", str(error))
+
+
 class _Slot:
     """Keeps one process alive, and passes it one job at a time."""
 
-    def __init__(self, spec: str, process: _Process, kill_after: float, is_stopped: threading.Event) -> None:
+    def __init__(
+        self, spec: str, process: _Process, calls: _Calls, kill_after: float, is_stopped: threading.Event
+    ) -> None:
         self._spec, self._process, self._kill_after, self._is_stopped = spec, process, kill_after, is_stopped
-        self._is_idle = True
+        self._calls, self._is_idle, self._false_starts = calls, True, 0
 
-    def run(self, calls: Reader[_native.Call], fail: Callable[[Error], None]) -> None:
+    def run(self, fail: Callable[[Error], None]) -> None:
         try:
             while True:
                 try:
                     self._process.check()
-                    if call := calls.take(_INTERVAL * 5):
-                        finish(call, self._run(call))
-                except Timeout:
-                    pass
+                    if (call := self._calls.take()) and self._begin(call):
+                        started = time.monotonic()
+                        finish(call, _signals.judge(self._run(call), started))
                 except ConnectionError:
                     self._restart()
         except Closed:
             pass
         except StartError as error:
+            self._calls.refuse_deferred(error)
             fail(error)
         finally:
             self._process.end(_EXIT_TIME if self._is_idle else 0)
@@ -142,34 +184,48 @@ class _Slot:
 
     def _restart(self) -> None:
         _logs.report(logging.WARNING, f"a process {self._process.end(_EXIT_TIME)}; starting another")
-        self._is_idle = False
+        self._is_idle, patience = False, time.monotonic() + _QUICK_START
+
+        def meanwhile() -> None:
+            self._check_stopped()
+            if time.monotonic() > patience:
+                self._calls.defer_waiting()
+
         for starts in range(1, _MAX_STARTS + 1):
             self._check_stopped()
             try:
                 self._process = _Process(self._spec)
-                self._process.ready(self._check_stopped)
+                self._process.ready(meanwhile)
                 self._is_idle = True
                 return
             except (StartError, OSError) as error:
                 self._process.end()
                 if starts == _MAX_STARTS:
                     raise StartError(f"cannot restart a process: {error}", "module") from None
-                self._is_stopped.wait(starts)
+                for _ in range(round(starts / _INTERVAL)):
+                    self._is_stopped.wait(_INTERVAL)
+                    meanwhile()
+
+    def _begin(self, call: _native.Call) -> bool:
+        try:
+            call.check()
+            self._process.channel.send(call.about(), call.argument())
+            self._process.receive(self._check_stopped)
+        except Interrupted as reason:
+            call.fail("failed", str(reason))
+            return False
+        except ConnectionError:
+            # A process that has died before it took the job is not the job's fault.
+            self._false_starts += 1
+            if self._false_starts % _MAX_STARTS:
+                self._calls.defer(call)
+            else:
+                call.fail("failed", "each process has died before it could start the job")
+            raise
+        self._false_starts = 0
+        return True
 
     def _run(self, call: _native.Call) -> Ending:
-        # A process that has died before it took the job is not the job's fault.
-        for _ in range(_MAX_STARTS):
-            try:
-                call.check()
-                self._process.channel.send(call.about(), call.argument())
-                self._process.receive(self._check_stopped)
-                break
-            except Interrupted as reason:
-                return "failed", str(reason)
-            except ConnectionError:
-                self._restart()
-        else:
-            return "failed", "each process has died before it could start the job"
         self._is_idle, backend = False, NativeBackend(call)
         try:
             ending = self._relay(backend)
@@ -178,6 +234,9 @@ class _Slot:
         except _Overdue:
             self._process.end()
             ending = "failed", f"the handler was killed, since it had not stopped within {self._kill_after:g} s"
+        except (TypeError, ValueError) as error:
+            self._process.end()
+            ending = "failed", f"the handler's process has sent an invalid request: {error}"
         else:
             self._is_idle = True
             return ending
@@ -204,7 +263,8 @@ class _Slot:
             if method == "end":
                 return arguments[0], arguments[1]
             if method == "ask":
-                self._process.channel.send(*self._answer(backend, supervise, *arguments))
+                number, *question = arguments
+                self._process.channel.send(number, question[0], *self._answer(backend, supervise, *question))
             else:
                 backend.send(method, *arguments)
 

@@ -3,9 +3,10 @@
 import asyncio
 import contextlib
 import threading
+import time
 from typing import Any
 
-from . import _logs, _native
+from . import _logs, _native, _signals
 from ._context import About, NativeBackend
 from ._errors import Closed, Interrupted
 from ._handlers import App, find, finish
@@ -54,28 +55,46 @@ class Threads:
             self._idle -= 1
             self._grow()
         about, backend = About(*call.about()), NativeBackend(call)
+        started = time.monotonic()
         ending = find(self._app, about).run(about, backend, call.argument())
+        ending = _signals.judge(ending, started) if about.is_job else ending
         backend.inputs.close()
         with self._lock:
             self._idle += 1
         finish(call, ending)
 
 
+def run_loop(app: App, inbox: _native.Inbox) -> bool:
+    """Serves an inbox in a new event loop. Returns whether a handler has cancelled that."""
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        asyncio.set_event_loop(loop)
+        server = loop.create_task(serve_async(app, inbox))
+        server.add_done_callback(lambda _: loop.stop())
+        while not server.done():
+            # A task that raises one of these also leaves the loop. Its waiters get it as usual.
+            with contextlib.suppress(SystemExit, KeyboardInterrupt):
+                loop.run_forever()
+        return server.cancelled()
+
+
 async def serve_async(app: App, inbox: _native.Inbox) -> None:
     """Serves an inbox until the app ends, with a task for each request."""
     tasks: set[asyncio.Task[None]] = set()
+    has_ended = asyncio.Event()
     try:
         with contextlib.suppress(Closed):
             while True:
-                task = asyncio.create_task(_serve(app, await Operation(inbox.next(), _as_call)))
+                task = asyncio.create_task(_serve(app, await Operation(inbox.next(), _as_call), has_ended))
                 tasks.add(task)
                 task.add_done_callback(tasks.discard)
     finally:
+        has_ended.set()
         for task in tasks:
             task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def _serve(app: App, call: _native.Call) -> None:
+async def _serve(app: App, call: _native.Call, has_ended: asyncio.Event) -> None:
     if not _is_wanted(call):
         return
     about, backend, own = About(*call.about()), NativeBackend(call), asyncio.current_task()
@@ -89,7 +108,15 @@ async def _serve(app: App, call: _native.Call) -> None:
     watcher = asyncio.create_task(cancel_when_interrupted())
     try:
         with contextlib.suppress(Closed):
-            finish(call, await find(app, about).run_async(about, backend, call.argument()))
+            started = time.monotonic()
+            ending = await find(app, about).run_async(about, backend, call.argument())
+            if about.is_job and ending[0] == "failed":
+                # Even without a wait, this lets `serve_async` notice that the loop is cancelling every task.
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.sleep(_signals.doubt(ending, started))
+                is_ending = has_ended.is_set()
+                ending = ("unavailable", "the worker's event loop is ending") if is_ending else _signals.excuse(ending)
+            finish(call, ending)
     finally:
         watcher.cancel()
         backend.inputs.close()

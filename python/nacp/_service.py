@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import logging
 import os
 import threading
 
 from . import _logs, _native, _options
+from ._context import About
 from ._core import Core, random_name
 from ._errors import Closed, ConnectError, Error
 from ._handlers import App, Offer, load, offers
 from ._options import Duration, WorkOptions, check_names, millis, seconds
 from ._processes import Processes
-from ._runners import Threads, serve_async
+from ._runners import Threads, run_loop, serve_async
 from ._waiting import Operation, ignore
 
 _ABILITY_THREADS = 32
@@ -80,18 +82,26 @@ class Service:
         """Runs the handlers, the `async def` ones in `loop` or else in a thread. Returns the first connection to wait for."""
         for runner, (inbox, slots) in self._inboxes.items():
             if runner == "processes" and self._processes:
-                self._processes.serve(inbox, self._fail)
+                self._processes.serve(inbox, self._fail, self._is_from_hub)
             elif runner != "loop":
                 Threads(self._app, inbox, slots if runner == "jobs" else _ABILITY_THREADS)
             elif loop:
                 self._task = loop.create_task(serve_async(self._app, inbox))
                 # Without its loop, the worker would hold jobs that nothing runs.
-                self._task.add_done_callback(lambda _: self.core.node.stop())
+                self._task.add_done_callback(lambda _: _logs.start_thread("drain", self._drain_and_stop))
             else:
-                _logs.start_thread("loop", lambda inbox=inbox: asyncio.run(serve_async(self._app, inbox)))  # type: ignore[misc]
+                _logs.start_thread("loop", functools.partial(self._run_loop, inbox))
         if self._target and not self._options.get("keep_trying"):
             return self.core.connect(self._target, False)
         return None
+
+    def _run_loop(self, inbox: _native.Inbox) -> None:
+        if run_loop(self._app, inbox):
+            self._fail(Closed("a handler has cancelled the tasks of the worker's event loop", "terminated"))
+
+    def _is_from_hub(self, call: _native.Call) -> bool:
+        about = About(*call.about())
+        return about.key is not None and about.caller == self.core.to
 
     def stay_connected(self) -> None:
         if self._target:

@@ -5,7 +5,7 @@ import enum
 import json
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
@@ -71,7 +71,10 @@ def _plain(value: Any, depth: int, in_model: bool) -> object:
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
     if isinstance(value, Mapping):
-        return {_key(key, in_model): _inner(item, item_step(key), depth, in_model) for key, item in value.items()}
+        items = {_key(key, in_model): _inner(item, item_step(key), depth, in_model) for key, item in value.items()}
+        if len(items) < len(value):
+            raise Misfit("two of its keys would be sent as the same one")
+        return items
     if isinstance(value, list | tuple):
         return [_inner(item, f"[{index}]", depth, in_model) for index, item in enumerate(value)]
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
@@ -90,7 +93,10 @@ def _other(value: Any, depth: int, in_model: bool) -> object:
     if numpy and isinstance(value, numpy.generic) and value.dtype.kind in "biuf":
         return float(value) if value.dtype.kind == "f" else value.item()
     if pydantic and isinstance(value, pydantic.BaseModel):
-        return _plain(value.model_dump(by_alias=True), depth, in_model=True)
+        by_alias = _has_symmetric_aliases(value, pydantic.BaseModel, depth)
+        return _plain(value.model_dump(by_alias=by_alias, round_trip=True), depth, in_model=True)
+    if hasattr(value, "get_secret_value"):
+        raise Misfit("a secret would be stored and shown in the clear; send get_secret_value() if that is intended")
     if in_model:
         try:
             return _plain(sys.modules["pydantic_core"].to_jsonable_python(value), depth, in_model=False)
@@ -102,6 +108,21 @@ def _other(value: Any, depth: int, in_model: bool) -> object:
         return Tagged(_DATE, value.timestamp())
     hint = "; use .tolist() or .tobytes()" if numpy and isinstance(value, numpy.ndarray) else ""
     raise Misfit(f"the type {type(value).__qualname__} is not supported{hint}")
+
+
+def _has_symmetric_aliases(value: Any, model: type[Any], depth: int) -> bool:
+    """A field that is written under one alias and read under another would arrive as its default."""
+    if isinstance(value, model):
+        fields = type(value).model_fields
+        if any((it.serialization_alias or name) != (it.validation_alias or name) for name, it in fields.items()):
+            return False
+        value = vars(value)
+    elif dataclasses.is_dataclass(value):
+        value = [getattr(value, field.name, None) for field in dataclasses.fields(value)]
+    items = value.values() if isinstance(value, Mapping) else value if isinstance(value, list | tuple | Set) else ()
+    if items and depth < 0:
+        raise Misfit("it is nested too deeply, or contains itself")
+    return all(_has_symmetric_aliases(item, model, depth - 1) for item in items)
 
 
 def _inner(value: object, step: str, depth: int, in_model: bool) -> object:
@@ -163,6 +184,12 @@ def _untagged(value: Any) -> Any:
 def _untagged_key(key: Any) -> Any:
     plain = _untagged(key)
     return key if isinstance(plain, list | dict) else plain
+
+
+def check_text(value: object, what: str) -> str:
+    if not isinstance(value, str):
+        raise TypeError(f"{what} must be a str, not {type(value).__qualname__}")
+    return value
 
 
 def printable(text: str) -> str:

@@ -9,6 +9,7 @@ import threading
 import time
 import weakref
 from collections.abc import Callable, Generator
+from datetime import timedelta
 from typing import Any, ClassVar, Generic, TypeVar
 
 from . import _native
@@ -25,7 +26,9 @@ def _timed_out() -> Timeout:
     return Timeout("the wait has timed out", "timeout")
 
 
-def _deadline(timeout: float | None) -> float:
+def deadline_of(timeout: float | timedelta | None) -> float:
+    if isinstance(timeout, timedelta):
+        timeout = timeout.total_seconds()
     return math.inf if timeout is None else time.monotonic() + timeout
 
 
@@ -40,7 +43,7 @@ class Operation(Generic[T]):
 
     def poll(self, timeout: float | None = 0) -> bool:
         """Blocks for up to `timeout` seconds, and returns whether it has ended."""
-        deadline = _deadline(timeout)
+        deadline = deadline_of(timeout)
         longest = _MAIN_SLICE if threading.current_thread() is threading.main_thread() else _OTHER_SLICE
         while not self._pending.wait(min(longest, deadline - time.monotonic())):
             if time.monotonic() >= deadline:
@@ -50,7 +53,8 @@ class Operation(Generic[T]):
     async def poll_async(self, timeout: float | None = None) -> bool:
         """As `poll`, without blocking the event loop."""
         if not self._pending.wait(0):
-            await _Bell.of(asyncio.get_running_loop()).wait(self._pending, timeout)
+            left = deadline_of(timeout) - time.monotonic()
+            await _Bell.of(asyncio.get_running_loop()).wait(self._pending, left)
         return self._pending.wait(0)
 
     def get(self) -> T:
@@ -94,6 +98,10 @@ class Reader(Generic[T]):
         self._lock = threading.RLock()
         self._next: Operation[T | None] | None = None
 
+    @property
+    def is_closed(self) -> bool:
+        return self._begin is None
+
     def _current(self) -> Operation[T | None] | None:
         with self._lock:
             if self._next is None and self._begin is not None:
@@ -109,7 +117,7 @@ class Reader(Generic[T]):
             return True
 
     def take(self, timeout: float | None = None) -> T | None:
-        deadline = _deadline(timeout)
+        deadline = deadline_of(timeout)
         while operation := self._current():
             if not operation.poll(deadline - time.monotonic()):
                 raise _timed_out()
@@ -118,7 +126,7 @@ class Reader(Generic[T]):
         return None
 
     async def take_async(self, timeout: float | None = None) -> T | None:
-        deadline = _deadline(timeout)
+        deadline = deadline_of(timeout)
         while operation := self._current():
             if not await operation.poll_async(deadline - time.monotonic()):
                 raise _timed_out()
@@ -153,12 +161,12 @@ class _Bell:
             bell = cls._all[key] = cls(loop)
         return bell
 
-    async def wait(self, pending: _native.Pending, timeout: float | None) -> None:
+    async def wait(self, pending: _native.Pending, timeout: float) -> None:
         token = next(self._tokens)
         if not pending.watch(self._native, token):
             return
         waiter = self._waiters[token] = self._loop.create_future()
-        timer = None if timeout in (None, math.inf) else self._loop.call_later(timeout or 0, self._wake, token)
+        timer = None if timeout == math.inf else self._loop.call_later(timeout, self._wake, token)
         try:
             await waiter
         finally:

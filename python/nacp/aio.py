@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from . import _options
 from ._client import JobHandle, Peer, check_drain
-from ._core import Core, Headers, Pages, Window, random_name
+from ._core import Core, Headers, Pages, Window, check_many, random_name
 from ._errors import Closed
 from ._handlers import App
 from ._options import ConnectOptions, Duration, HubOptions, JobOptions, Path, Query, Queue, WorkOptions, check_names
@@ -150,16 +150,21 @@ class Client(Peer):
         **options: Unpack[JobOptions],
     ) -> AsyncIterator[Outcome]:
         """Runs a job for each argument, and yields the outcomes in input order."""
+        check_many(arguments, key)
         jobs = Window(self._core, name, key, window, options)
         try:
-            async for argument in _each(arguments):
-                jobs.add(argument)
-                while job := jobs.due(False):
+            remaining = _each(arguments)
+            end: Exception | None = None
+            while end is None:
+                try:
+                    jobs.add(await anext(remaining))
+                except Exception as error:
+                    end = error
+                while job := jobs.due(end is not None):
                     await job.poll_async()
                     yield jobs.pop()
-            while job := jobs.due(True):
-                await job.poll_async()
-                yield jobs.pop()
+            if not isinstance(end, StopAsyncIteration):
+                raise end
         finally:
             jobs.clear()
 
@@ -172,6 +177,7 @@ class Client(Peer):
         **options: Unpack[JobOptions],
     ) -> Submitted:
         """Stores a job for each argument at a hub, without waiting for them."""
+        check_many(arguments, key)
         upload = self._core.upload(name, key, options)
         async for argument in _each(arguments):
             if upload.add(argument):

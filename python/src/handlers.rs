@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use ciborium::Value;
 use nacp::{
     AbilityContext, AbilityHandler, HandlerError, Headers, JobContext, JobHandler, Payload, Signal,
 };
@@ -235,15 +236,13 @@ impl Call {
         })
     }
 
-    /// Returns the next input. It is also a pause point, since it consumes the pauses and resumes before that input.
+    /// Returns the next input, or `None` for a pause or a resume. It outlives a wait that has timed out, so it must not pause the job.
     fn receive(&self) -> PyResult<Pending> {
         self.spawn(|ctx| async move {
-            loop {
-                match ctx.next_signal().await {
-                    Some(Signal::Normal(input)) => return Ok(Output::Value(input)),
-                    Some(_) => ctx.pause_point().await?,
-                    None => return Err(ctx.interrupted().await.into()),
-                }
+            match ctx.next_signal().await {
+                Some(Signal::Normal(input)) => Ok(Output::Value(input)),
+                Some(_) => Ok(Output::None),
+                None => Err(ctx.interrupted().await.into()),
             }
         })
     }
@@ -255,9 +254,21 @@ impl Call {
     fn fail(&self, kind: &str, message: String) -> PyResult<()> {
         self.finish(Err(match kind {
             "bad-argument" => HandlerError::bad_argument(&message),
+            "unavailable" => unavailable(message),
             _ => HandlerError::failed(message),
         }))
     }
+}
+
+/// A refusal that concerns this worker, so that the job goes to another at no cost (specification, 15.3.11).
+fn unavailable(error: String) -> HandlerError {
+    let refusal = Value::Map(vec![
+        ("error".into(), error.into()),
+        ("isUnavailable".into(), true.into()),
+    ]);
+    Payload::new(&refusal).map_or_else(HandlerError::from, |payload| {
+        HandlerError::custom("processor-rejected", payload)
+    })
 }
 
 /// A handler that is being stopped should unwind, and not treat the consequence as an error of its own.

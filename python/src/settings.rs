@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use ciborium::Value;
 use nacp::{
-    Allowed, AppId, Builder, Certificates, Grants, HubConfig, HubJob, HubSchedule, JobOptions,
-    JobStore, NApp, Payload, Recurrence, Secrets, Tls,
+    AppId, Applicant, Builder, Certificates, Decision, HubConfig, HubJob, HubSchedule, JobOptions,
+    JobStore, NApp, Payload, Recurrence, RegisterPolicy, Rights, Secrets, Tls, Wish,
 };
 use serde::Deserialize;
 
@@ -81,22 +82,24 @@ impl Settings {
         if self.expose_auth {
             builder = builder.expose_auth();
         }
+        let mut has_authority = false;
         if let Some(files) = self.tls {
-            if !self.listen.is_empty() && (files.keys.is_some() || files.ca.is_some()) {
-                builder = builder.policy(Certificates);
-            }
+            has_authority = !self.listen.is_empty() && (files.keys.is_some() || files.ca.is_some());
             builder = builder.tls(files.load(&name)?);
         }
-        if let Some(secrets) = self.secrets {
-            builder = builder.policy(Secrets::new(secrets));
-        }
+        builder = match (self.secrets.map(Secrets::new), has_authority) {
+            (Some(secrets), true) => builder.policy(CertificatesOr(secrets)),
+            (Some(secrets), false) => builder.policy(secrets),
+            (None, true) => builder.policy(Certificates),
+            (None, false) => builder,
+        };
         let keep_results = self.keep_results.map(Duration::from_millis);
         let open =
             |path| JobStore::open(path).map_err(|it| Failure::new("StartError", "store", it));
         Ok(match (self.store, self.hub) {
             (Some(path), Some(hub)) => {
                 if let Some(workers) = &hub.workers {
-                    builder = builder.rights(grants(workers));
+                    builder = builder.rights(Workers(workers.clone()));
                 }
                 let mut config = hub.config()?;
                 config.keep_results = keep_results.unwrap_or(config.keep_results);
@@ -116,15 +119,30 @@ impl Settings {
     }
 }
 
-/// Lets every admitted app submit and control jobs, and only these work on them.
-fn grants(workers: &[AppId]) -> Grants {
-    let caller = Allowed::default().call("*").run("*").steer("*");
-    // An offer that matches no job closes offering, also if there is no worker.
-    let grants = Grants::new(caller.clone().offer(""));
-    for worker in workers {
-        grants.set(worker.clone(), caller.clone().offer("*"));
+struct CertificatesOr(Secrets);
+
+#[async_trait]
+impl RegisterPolicy for CertificatesOr {
+    async fn decide(&self, applicant: &Applicant) -> Decision {
+        match Certificates.decide(applicant).await {
+            Decision::Admit => Decision::Admit,
+            _ => self.0.decide(applicant).await,
+        }
     }
-    grants
+}
+
+/// Lets every admitted app do anything, but only these work on jobs.
+struct Workers(Vec<AppId>);
+
+impl Rights for Workers {
+    fn allow(&self, _: &AppId, _: Wish<'_>) -> bool {
+        true
+    }
+
+    fn allow_offer(&self, app: &AppId, _: &str) -> Option<bool> {
+        let entry = app.lookup(|entry| self.0.contains(entry).then_some(()));
+        Some(entry.is_some())
+    }
 }
 
 impl TlsFiles {

@@ -1,11 +1,15 @@
 """The handlers of the tests' workers."""
 
+import asyncio
 import ctypes
 import logging
+import multiprocessing
 import os
 import signal
 import subprocess
+import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,6 +21,8 @@ LOADED_IN = os.getpid()
 if "LOADS" in os.environ:
     with open(os.environ["LOADS"], "a") as loads:
         loads.write(f"{LOADED_IN}\n")
+while Path("slow").exists():
+    time.sleep(0.01)
 if Path("broken").exists():
     raise RuntimeError("the module is broken")
 
@@ -98,4 +104,70 @@ def resumes(ctx: nacp.JobContext, state):
     return ctx.last_checkpoint
 
 
+@app.job
+def shells(ctx: nacp.JobContext):
+    with subprocess.Popen(["sleep", "600"]) as helper:
+        ctx.progress(helper.pid)
+    raise RuntimeError(f"sleep ended with {helper.returncode}")
+
+
+@app.job
+def pools(ctx: nacp.JobContext):
+    with ThreadPoolExecutor() as pool:
+        pool.submit(time.sleep, 600)
+        ctx.progress("started")
+
+
+@app.job
+def polls(ctx: nacp.JobContext):
+    ctx.progress("started")
+    timeouts = 0
+    while True:
+        try:
+            return ctx.receive(timeout=0.01)
+        except nacp.Timeout:
+            timeouts += 1
+            ctx.checkpoint(timeouts)
+
+
+@app.job
+def alarmed(ctx: nacp.JobContext):
+    def ring(*_):
+        raise InterruptedError
+
+    signal.signal(signal.SIGALRM, ring)
+    try:
+        signal.setitimer(signal.ITIMER_REAL, 0.15)
+        ctx.receive()
+    except InterruptedError:
+        ctx.progress("rang")
+    return [ctx.receive(), ctx.last_checkpoint]
+
+
+@app.job
+def terminates():
+    child = multiprocessing.get_context("fork").Process(target=time.sleep, args=[600])
+    child.start()
+    child.terminate()
+    child.join()
+    return child.exitcode
+
+
+@app.job
+def misnames(ctx: nacp.JobContext):
+    ctx.emit(7, "value")
+
+
+looping = nacp.App()
+
+
+@looping.job(name="crashes")
+async def exits(how: str):
+    async def library():
+        sys.exit(2)
+
+    return await asyncio.gather(library()) if how == "exit" else how
+
+
 JOBS = ["echo", "area", "fails", "steps", "gated", "stubborn", "holds_gil", "crashes", "resumes"]
+JOBS += ["shells", "pools", "polls", "alarmed", "terminates", "misnames"]

@@ -173,3 +173,26 @@ def test_an_embedded_hub_retries_ticks_and_keeps_its_jobs(tmp_path):
         assert (hub.join("resumes", "k").result(), ends(hub, "k")) == ("state", ["failed", "succeeded"])
         until(lambda: any(it.result == 7 and it.key.startswith("often@") for it in hub.results(name="echo")))
         assert [it.recurrence for it in hub.queues()[0].schedules] == ["0 2 * * * (UTC)", "every 100ms"]
+
+
+def test_map_yields_the_outcomes_before_a_bad_input(hub):
+    results = []
+    with nacp.work(tasks.app, hub.target), pytest.raises(TypeError, match=r"arguments\[2\]"):
+        results.extend(it.result for it in hub.map("echo", [0, 1, object(), 3]))
+    assert results == [0, 1]
+
+
+def test_a_mistaken_input_or_selector_changes_nothing(hub):
+    for arguments in ("text", {"id": 1}):
+        with pytest.raises(TypeError, match="one item for each job"):
+            hub.submit("echo", arguments)
+    with pytest.raises(ValueError, match="stage must not be empty"):
+        hub.delete(stage=iter([]))
+    assert list(hub.history()) == []
+
+
+def test_a_hub_that_names_its_workers_still_sends_events(tmp_path):
+    with nacp.start_hub(tmp_path / "named.redb", ["echo"], workers=["w"]) as hub, nacp.connect(hub.target) as client:
+        events = client.subscribe("a:*")
+        hub.emit("a:b", 1)
+        assert events.next().value == 1

@@ -159,3 +159,28 @@ def test_an_annotation_that_no_value_can_meet_fails_the_start():
 
     with pytest.raises(TypeError, match="the handler 'train': cannot receive a value as ndarray"):
         nacp.work(app, listen="127.0.0.1:0")
+
+
+class Renamed(pydantic.BaseModel, strict=True):
+    written: int = pydantic.Field(0, serialization_alias="W")
+    read: int = pydantic.Field(0, validation_alias="R")
+    pair: tuple[int, Colour] = (0, Colour.RED)
+
+
+class Login(pydantic.BaseModel):
+    inner: list[Renamed] = []
+    token: pydantic.SecretStr | None = None
+
+
+def test_a_model_arrives_unchanged_or_is_not_sent(peer):
+    login = Login(inner=[Renamed(written=1, R=2, pair=(3, Colour.RED))])
+    assert nacp.convert(peer.call("echo", login), Login) == login
+    with pytest.raises(TypeError, match=r"argument\['token'\]: a secret would be stored"):
+        peer.call("echo", Login(token="hunter2"))
+
+
+def test_keys_do_not_collide_and_flags_combine(peer):
+    with pytest.raises(TypeError, match="two of its keys"):
+        peer.call("echo", {Path("a"): 1, "a": 2})
+    mode = enum.Flag("Mode", "READ WRITE")
+    assert nacp.convert(peer.call("echo", mode.READ | mode.WRITE), mode) == mode.READ | mode.WRITE

@@ -31,7 +31,7 @@ def test_a_crash_fails_only_its_own_job_and_the_process_is_replaced(hub, farm, h
     next(iter(neighbour))
     with pytest.raises(nacp.Failed, match=f"the handler's process {error}"):
         hub.run("crashes", how, key="crash").result()
-    assert [it.result for it in hub.map("crashes", "abcde")] == list("abcde")
+    assert [it.result for it in hub.map("crashes", list("abcde"))] == list("abcde")
     (farm.folder / "gate").touch()
     assert (neighbour.result(), ends(hub, "neighbour")) == (1, ["succeeded"])
     loads = (farm.folder / "loads").read_text().split()

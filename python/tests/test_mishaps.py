@@ -1,0 +1,119 @@
+"""What handlers do to their process: signals, children, threads and exits."""
+
+import os
+import signal
+import subprocess
+
+import pytest
+from conftest import PATIENCE, ends, record, until
+
+import nacp
+
+
+@pytest.mark.parametrize("flags", [[], ["--finish-within", "1h"]])
+def test_a_signal_that_ends_a_handlers_child_first_costs_the_job_nothing(hub, farm, mode, flags):
+    worker = farm.worker(hub.target, *mode, *flags)
+    helper = next(iter(hub.run("shells", key="k"))).value
+    # The wait for the signal is in proportion to the run.
+    until(lambda: int(subprocess.check_output(["ps", "-o", "etime=", "-p", str(helper)])[-3:]) >= 1)
+    for pid in (helper, worker.pid):
+        os.kill(pid, signal.SIGTERM)
+    assert worker.wait(PATIENCE) == 0
+    assert (record(hub, "k").stage, set(ends(hub, "k"))) == ("queued", {"handed-over"})
+
+
+def test_a_slow_restart_times_no_other_job_out(farm):
+    with nacp.start_hub(farm.folder / "jobs.redb", {"crashes": nacp.Queue(attempt_timeout=3)}, lease=1) as hub:
+        farm.worker(hub.target, "--processes", "1")
+        hub.run("crashes", "no").result()
+        (farm.folder / "slow").touch()
+        with pytest.raises(nacp.Failed, match="exited with code 7"):
+            hub.run("crashes", "exit").result()
+        job = hub.run("crashes", "no", key="k")
+        until(lambda: any(ends(hub, "k")))
+        (farm.folder / "slow").unlink()
+        assert (job.result(), set(ends(hub, "k"))) == ("no", {"handed-over", "succeeded"})
+
+
+def test_a_module_that_breaks_ends_the_worker_and_fails_no_other_job(hub, farm):
+    worker = farm.worker(hub.target, "--processes", "1")
+    hub.run("echo").result()
+    (farm.folder / "broken").touch()
+    hub.run("crashes", "exit", key="crash")
+    until(lambda: record(hub, "crash").stage == "failed")
+    hub.run("echo", key="k")
+    assert (worker.wait(PATIENCE), record(hub, "k").stage) == (2, "queued")
+
+
+def test_an_exit_in_a_subtask_fails_only_its_job(hub, farm):
+    farm.worker(hub.target, app="tasks:looping")
+    with pytest.raises(nacp.Failed, match="SystemExit: 2"):
+        hub.run("crashes", "exit").result()
+    assert hub.run("crashes", "no").result(PATIENCE) == "no"
+
+
+def test_a_mistaken_request_fails_only_its_job(hub, farm, mode):
+    farm.worker(hub.target, *mode)
+    with pytest.raises(nacp.Failed, match="TypeError: name must be a str, not int"):
+        hub.run("misnames").result()
+
+
+def test_a_handlers_thread_pool_does_not_keep_the_worker_alive(hub, farm):
+    worker = farm.worker(hub.target, "--kill-after", "1h", stderr=subprocess.PIPE)
+    next(iter(hub.run("pools", key="k")))
+    worker.terminate()
+    next(line for line in worker.stderr if "handing the jobs back" in line)
+    worker.terminate()
+    assert worker.wait(PATIENCE) == 130
+
+
+def test_a_job_that_polls_for_input_is_paused_only_while_it_waits(hub, farm, mode):
+    farm.worker(hub.target, *mode)
+    job = hub.run("polls", key="k")
+    next(iter(job))
+    job.pause()
+    until(lambda: job.state() == "paused")
+    job.send("early")
+    with pytest.raises(nacp.Timeout):
+        job.result(timeout=0.3)
+    assert job.state() == "paused"
+    job.resume()
+    assert job.result() == "early"
+
+
+def test_an_exception_from_a_signal_handler_shifts_no_reply(hub, farm):
+    farm.worker(hub.target, "--processes", "1")
+    job = hub.run("alarmed", key="k")
+    next(iter(job))
+    job.send("one")
+    assert (job.result(), hub.run("echo", 2).result()) == (["one", None], 2)
+
+
+def test_a_handlers_child_can_be_terminated_at_once(hub, farm, mode):
+    farm.worker(hub.target, *mode)
+    assert [hub.run("terminates").result(PATIENCE) for _ in range(5)] == [-15] * 5
+
+
+def test_ctrl_c_hands_over_the_jobs_of_an_event_loop(hub, farm):
+    code = """
+import asyncio, sys, nacp
+app = nacp.App()
+
+@app.job
+async def echo(ctx):
+    ctx.progress("started")
+    await asyncio.Event().wait()
+
+async def main():
+    async with nacp.aio.work(app, sys.argv[1]) as worker:
+        await worker.wait()
+
+asyncio.run(main())
+"""
+    job = hub.run("echo", key="k")
+    for _ in range(3):
+        worker = farm.python(code, hub.target, stderr=subprocess.DEVNULL)
+        next(iter(job))
+        worker.send_signal(signal.SIGINT)
+        worker.wait(PATIENCE)
+        assert (record(hub, "k").stage, set(ends(hub, "k"))) == ("queued", {"handed-over"})
