@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import functools
 import os
 import socket
 import statistics
@@ -85,7 +86,7 @@ def with_celery(*flags: object) -> Iterator[Submit]:
         quiet = ["--without-gossip", "--without-mingle", "--without-heartbeat", "--loglevel", "warning"]
         worker = [sys.executable, "-m", "celery", "-A", "celery_echo", "worker", *quiet, *flags]
         with running(*worker, ECHO_REDIS=url), celery_echo.connect(url) as app:
-            yield lambda: app.send_task("echo", [ARGUMENT]).get
+            yield lambda: functools.partial(app.send_task("echo", [ARGUMENT]).get, timeout=30)
 
 
 def complete(submit: Submit, count: int, threads: int, window: int) -> float:
