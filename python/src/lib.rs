@@ -29,6 +29,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Kills this process group once `parent` has gone, even if a handler holds the GIL.
 #[pyfunction]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "no portable event reports the end of a parent"
+)]
 fn end_with_parent(parent: i32) -> std::io::Result<()> {
     let watch = move || {
         while getppid() == Pid::from_raw(parent) {
