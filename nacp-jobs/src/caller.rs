@@ -459,7 +459,7 @@ impl Caller {
         }
 
         if call.abort.is_none() {
-            call.left_behind.clear();
+            call.left_behind = Box::default();
         }
         call.holder = Some(Box::new(Holder {
             app: call.worker().clone(),

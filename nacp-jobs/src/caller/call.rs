@@ -64,7 +64,8 @@ pub(super) struct Call {
     /// Set for good by an abort, with the tokens that wait for it to take effect.
     pub(super) abort: Option<Vec<Token>>,
     /// The workers that may still run the job, although the call has left them and no other has taken it over.
-    pub(super) left_behind: Vec<AppId>,
+    /// It is nearly always empty, so it spends no memory on a capacity.
+    pub(super) left_behind: Box<[AppId]>,
     pub(super) signals: Signals,
     pub(super) parts: PartCursor,
     pub(super) deadline: Option<Instant>,
@@ -101,7 +102,7 @@ impl Call {
             is_created: None,
             shown: (JobState::Runs, false),
             abort: None,
-            left_behind: Vec::new(),
+            left_behind: Box::default(),
             signals: Signals::default(),
             parts: PartCursor::default(),
             away_deadline: None,
@@ -184,7 +185,7 @@ impl Call {
             self.signals.push(io, Signal::Abort, None);
         } else if !self.has_key() {
             // No acceptance will follow.
-            self.left_behind.clear();
+            self.left_behind = Box::default();
         }
         self.emit(
             io,
@@ -298,14 +299,14 @@ impl Call {
 
     pub(super) fn leave_behind(&mut self, worker: AppId) {
         if !self.left_behind.contains(&worker) {
-            self.left_behind.push(worker);
+            self.left_behind = self.left_behind.iter().cloned().chain([worker]).collect();
         }
     }
 
     /// Notes that the current worker has answered for the job, and so is not left behind.
     pub(super) fn reach_worker(&mut self) {
-        self.left_behind
-            .retain(|worker| *worker != self.submission.request.to);
+        let others = self.left_behind.iter().filter(|it| *it != self.worker());
+        self.left_behind = others.cloned().collect();
     }
 
     /// A success is reported as pending while a run that was left behind does not know of the abort.
