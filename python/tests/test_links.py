@@ -94,6 +94,8 @@ def test_a_workers_own_store_resumes_a_job_after_a_kill(farm):
         process.kill()
         process.wait()
         start(address)
-        assert next(it for it in items if not it.is_part).value["from"] == "saved"
+        # Joining again can first repeat the stored progress of the killed process.
+        updates = (it.value for it in items if not it.is_part)
+        assert next(it for it in updates if it["pid"] != process.pid)["from"] == "saved"
         job.send("stop")
         assert job.result() == [1, "k", "saved"]

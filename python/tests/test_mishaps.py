@@ -96,7 +96,9 @@ def test_a_handlers_child_can_be_terminated_at_once(hub, farm, mode):
 
 def test_ctrl_c_hands_over_the_jobs_of_an_event_loop(hub, farm):
     code = """
-import asyncio, sys, nacp
+import asyncio, signal, sys, nacp
+# A shell starts a background command with this signal ignored.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 app = nacp.App()
 
 @app.job
