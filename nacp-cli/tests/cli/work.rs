@@ -18,12 +18,14 @@ use crate::support::farm::{Daemon, Farm, eventually};
 use crate::support::{Served, finish, run, signal};
 
 /// Commits a checkpoint and blocks with a grandchild. A later attempt returns the checkpoint.
+///
+/// The grandchild reports its own id: until its first `exec` it has the script's traps, which would swallow a signal.
 const RESUMES: &str = r#"
     [ $NACP_ATTEMPT = 1 ] || exec cat $NACP_CHECKPOINT
     echo '{"checkpoint":7}' >$NACP_FIFO
     until grep -q 7 $NACP_CHECKPOINT; do sleep 0.02; done
     echo $NACP_FIFO >fifo; echo $PPID >supervisor
-    sleep 600 & echo $! >pid; wait"#;
+    sh -c 'echo $$ >pid; exec sleep 600' & wait"#;
 
 /// Returns the state letter of a live process.
 fn state(pid: &str) -> Option<char> {
