@@ -79,6 +79,20 @@ def test_certificates_authenticate_both_sides(app, farm):
             nacp.connect(hub.target, name="me", tls=nacp.Tls(ca=farm.folder / "keys/ca.pem"))
 
 
+def test_a_hub_with_certificates_and_secrets_accepts_either(farm):
+    for apps in ([], ["hub", "me"]):
+        assert farm.run(CLI, "keys", "--dir", "keys", *apps)[0] == 0
+    tls, ca = nacp.Tls(keys=farm.folder / "keys"), nacp.Tls(ca=farm.folder / "keys/ca.pem")
+    options = {"listen": "tls://127.0.0.1:0", "tls": tls, "secrets": {"guest": "one"}}
+    with nacp.start_hub(farm.folder / "jobs.redb", ["echo"], **options) as hub:
+        for identity in ({"name": "me", "tls": tls}, {"name": "guest", "tls": ca, "auth": "one"}):
+            with nacp.connect(hub.target, **identity) as peer:
+                assert [it.name for it in peer.queues()] == ["echo"]
+        with pytest.raises(nacp.ConnectError) as raised:
+            nacp.connect(hub.target, name="stranger", tls=ca, auth="one")
+        assert raised.value.reason == "unauthorized"
+
+
 def test_a_workers_own_store_resumes_a_job_after_a_kill(farm):
     def start(address):
         flags = ["--listen", address, "--store", "worker.redb"]

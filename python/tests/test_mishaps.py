@@ -3,6 +3,7 @@
 import os
 import signal
 import subprocess
+import sys
 
 import pytest
 from conftest import PATIENCE, ends, record, until
@@ -119,3 +120,10 @@ asyncio.run(main())
         worker.send_signal(signal.SIGINT)
         worker.wait(PATIENCE)
         assert (record(hub, "k").stage, set(ends(hub, "k"))) == ("queued", {"handed-over"})
+
+
+def test_a_process_that_gevent_has_patched_is_refused_instead_of_hanging(hub, farm):
+    code = "from gevent import monkey; monkey.patch_all(); import nacp, sys; nacp.connect(sys.argv[1])"
+    status, _, errors = farm.run(sys.executable, "-c", code, hub.target)
+    assert status == 1
+    assert errors.splitlines()[-1].endswith("StartError: nacp needs real threads, and gevent has replaced them")

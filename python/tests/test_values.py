@@ -63,6 +63,14 @@ def peer():
     def optional(count: int | None):
         return repr(count)
 
+    @app.ability
+    def default(count: int = 7):
+        return count
+
+    @app.ability
+    def verbose():
+        raise ValueError("x" * 20_000_000)
+
     with nacp.work(app, listen="127.0.0.1:0") as worker, nacp.connect(worker.target) as peer:
         yield peer
 
@@ -90,6 +98,16 @@ def test_numpy_scalars_and_subclasses_travel_as_plain_values(peer):
 def test_an_unknown_tag_is_sent_on(peer):
     [tagged] = peer.call("echo", [nacp.Tagged(4711, [2**100])])
     assert (tagged.tag, tagged.value) == (4711, [2**100])
+
+
+def test_a_call_without_an_argument_uses_the_default(peer):
+    assert (peer.call("default"), peer.call("default", 0)) == (7, 0)
+
+
+def test_a_long_error_is_cut_and_still_arrives(peer):
+    with pytest.raises(nacp.Failed) as raised:
+        peer.call("verbose")
+    assert str(raised.value).count("xxxx") == (16384 - len("ValueError: ")) // 4
 
 
 def cycle():
