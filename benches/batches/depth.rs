@@ -14,6 +14,13 @@ const TURNS: usize = 5;
 
 pub(crate) async fn run(depth: usize) -> Outcome {
     let mut queues = [Queue::fill(1000).await?, Queue::fill(depth).await?];
+    compare(&mut queues, depth, "at first").await?;
+    // A hub defers some work for as many jobs as a quarter of its queue.
+    queues[1].cycle(depth / 4).await?;
+    compare(&mut queues, depth, "a quarter later").await
+}
+
+async fn compare(queues: &mut [Queue; 2], depth: usize, when: &str) -> Outcome {
     let count = (depth / 200).max(500);
     let (mut cpu_us, mut seconds) = ([0.0; 2], [0.0; 2]);
     // In turns, so that a slow spell of the machine affects both. The first is a warm-up.
@@ -30,7 +37,7 @@ pub(crate) async fn run(depth: usize) -> Outcome {
     let jobs = (count * TURNS) as f64;
     let ([shallow, deep], [fast, slow]) = (cpu_us.map(|it| it / jobs), seconds.map(|it| jobs / it));
     println!(
-        "1000 and {depth} queued: {shallow:.0} and {deep:.0} µs of CPU a job ({:.2}x), {fast:.0} and {slow:.0} jobs/s ({:.2}x), {:.0} MiB",
+        "1000 and {depth} queued, {when}: {shallow:.0} and {deep:.0} µs of CPU a job ({:.2}x), {fast:.0} and {slow:.0} jobs/s ({:.2}x), {:.0} MiB",
         deep / shallow,
         fast / slow,
         queues[1].hub.peak_mib()?

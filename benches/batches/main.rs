@@ -1,7 +1,7 @@
 //! A million jobs through `nacp-cli`: how fast `submit` and `results` are, and what a deep queue with priorities and
 //! concurrency keys costs. Linux only.
 //!
-//! `cargo bench -p nacp-cli --bench batches -- [ROUNDS] [depth]` prints one line for each round of each part, or of that one.
+//! `cargo bench -p nacp-cli --bench batches -- [ROUNDS] [depth]` prints the figures of each round of each part, or of that one.
 #![expect(clippy::print_stdout, reason = "it prints its figures")]
 
 mod commands;

@@ -24,6 +24,7 @@ mod plan;
 mod queries;
 mod record;
 mod relay;
+mod relocation;
 mod reports;
 mod retention;
 mod scheduler;
@@ -89,7 +90,12 @@ enum Commit {
 /// What a read is for.
 #[derive(Debug)]
 enum Read {
-    Inputs(JobId, u32),
+    Inputs {
+        job: JobId,
+        number: u32,
+        /// Whether the job [moves](relocation) with them.
+        moves: bool,
+    },
     Outcome {
         reader: ReaderId,
         job: JobId,
@@ -133,12 +139,10 @@ pub(crate) struct Hub {
 }
 
 impl Hub {
-    pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, index: HubIndex) -> Self {
+    pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, mut index: HubIndex) -> Self {
+        let jobs = index.take_jobs();
         let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
-        let finished = index
-            .jobs
-            .iter()
-            .filter(|(_, job)| job.stage().is_finished());
+        let finished = jobs.iter().filter(|(_, job)| job.stage().is_finished());
         let outcomes = finished.map(|(_, job)| (job.record.boot, job.record.at.unwrap_or(0)));
         let has_outcomes = outcomes.clone().next().is_some();
         let ledger = meta.uptime.clone().unwrap_or_default();
@@ -146,7 +150,7 @@ impl Hub {
             uptime: Uptime::new(io.now, config.keep_results, ledger, outcomes),
             clock: Clock::new(io.now, unix),
             run: record::run_of(io.node.instance()),
-            store: Store::new(meta),
+            store: Store::new(meta, index.relocation),
             outage: None,
             catalog: Catalog::new(&config.jobs),
             scheduler: Scheduler::new(&config.jobs),
@@ -169,7 +173,7 @@ impl Hub {
             hub.store.meta.owner = index.owner;
             hub.store.save_meta();
         }
-        for (id, job) in index.jobs {
+        for (id, job) in jobs {
             hub.restore(io, id, job);
         }
         for name in &hub.store.meta.paused {
@@ -250,7 +254,7 @@ impl Hub {
         let reads = reads.into_iter().filter_map(|read| match read {
             Read::Log(reader) => Some(reader.operator),
             Read::Page(reader) => Some(reader.operator),
-            Read::Inputs(..) | Read::Outcome { .. } | Read::Report(..) => None,
+            Read::Inputs { .. } | Read::Outcome { .. } | Read::Report(..) => None,
         });
         for operator in commits.chain(reads) {
             if let Operator::Local(token) = operator {
@@ -443,7 +447,7 @@ impl Hub {
                 break;
             }
         }
-        self.store.flush(io);
+        self.store.flush(io, self.catalog.unfinished_jobs());
         let next = self.next_deadline(io).filter(|_| !self.is_closed);
         io.set(&mut self.deadline, Timer::Hub(HubTimer::Deadline), next);
         if !self.tick.is_set() && !self.workers.is_empty() {
@@ -475,7 +479,9 @@ impl Hub {
 
     fn complete_read(&mut self, io: &mut Io, read: Read, mut values: Vec<Option<Payload>>) {
         match read {
-            Read::Inputs(id, number) => self.handle_inputs(io, id, number, values),
+            Read::Inputs { job, number, moves } => {
+                self.handle_inputs(io, job, (number, moves), values)
+            }
             Read::Outcome {
                 reader,
                 job,

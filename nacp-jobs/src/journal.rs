@@ -14,7 +14,7 @@ use crate::record::{FIELDS, Field, entry_key};
 pub(crate) const RETRY: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
 
 /// A value of at most so many bytes is no more likely to fail a write than the record of an abort.
-const SMALL: usize = 1024;
+pub(crate) const SMALL: usize = 1024;
 
 /// Fewer consecutive failures, which span less than 350 ms, may be a reconnect and are no reason to discard a value.
 const PERSISTENT_FAILURES: u32 = 4;
@@ -136,6 +136,11 @@ impl<W> Journal<W> {
         self.next.changes.insert(key, value);
     }
 
+    /// Takes a change out of the next write.
+    pub(crate) fn withdraw(&mut self, key: &[u8]) -> Option<Option<Payload>> {
+        self.next.changes.remove(key)
+    }
+
     pub(crate) fn after_commit(&mut self, waiter: W) {
         self.next.waiters.push(waiter);
     }
@@ -206,7 +211,7 @@ impl<W> Journal<W> {
         }))
     }
 
-    fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         matches!(self.phase, Phase::Ready) && self.has_changes()
     }
 

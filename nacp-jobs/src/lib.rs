@@ -23,6 +23,7 @@ mod options;
 mod owner;
 mod record;
 mod schedule;
+mod set;
 mod status;
 mod submission;
 #[cfg(test)]

@@ -17,6 +17,8 @@ pub(crate) enum Mode {
     Stalled,
     /// Reads and writes fail.
     Down,
+    /// Only reads fail.
+    Unreadable,
     /// Writes are committed, and then fail.
     LosesReplies,
     /// A write with a value of more than 4 KiB fails.
@@ -69,6 +71,20 @@ impl Database {
 
     pub(crate) fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.entries.lock().unwrap().get(key).cloned()
+    }
+
+    /// Returns the keys that start with `prefix`, in order.
+    pub(crate) fn keys(&self, prefix: &[u8]) -> Vec<Vec<u8>> {
+        let entries = self.entries.lock().unwrap();
+        entries
+            .keys()
+            .filter(|key| key.starts_with(prefix))
+            .cloned()
+            .collect()
+    }
+
+    pub(crate) fn damage(&self, key: &[u8]) {
+        self.entries.lock().unwrap().get_mut(key).unwrap().pop();
     }
 
     /// Returns the size of all values that hubs have read by key.
@@ -179,6 +195,9 @@ impl HubStorage for Handle {
     }
 
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        if *self.database.mode.borrow() == Mode::Unreadable {
+            return Err("a read has failed".into());
+        }
         let entries = self.entries()?;
         let values: Vec<_> = keys.iter().map(|key| entries.get(key).cloned()).collect();
         let bytes = values.iter().flatten().map(Vec::len).sum();

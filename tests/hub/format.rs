@@ -14,21 +14,52 @@ use nacp::{
 use tempfile::TempDir;
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, secs, send, submit, within};
+use crate::relocation::{check_scattered, scatter};
 
 #[tokio::test(start_paused = true)]
 async fn a_store_in_format_1_opens_whole() -> Outcome {
-    let (_folder, path) = unpack(1)?;
+    let (_folder, path) = unpack("1")?;
     Cluster::test(false, async |cluster| check(cluster, &path).await).await
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_store_in_format_3_opens_whole() -> Outcome {
-    let (_folder, path) = unpack(3)?;
+    let (_folder, path) = unpack("3")?;
     Cluster::test(false, async |cluster| check_plans(cluster, &path).await).await?;
     Cluster::test(false, async |cluster| check(cluster, &path).await).await
 }
 
-fn unpack(format: u32) -> io::Result<(TempDir, PathBuf)> {
+#[tokio::test(start_paused = true)]
+async fn a_store_with_moved_jobs_opens_whole() -> Outcome {
+    let (_folder, path) = unpack("3-moved")?;
+    check_moved(&path).await
+}
+
+/// Also copies the store to `NACP_RECORD_MOVED`, if that is set.
+#[tokio::test(start_paused = true)]
+async fn a_store_with_jobs_that_move_now_opens_whole() -> Outcome {
+    let folder = TempDir::new()?;
+    let path = folder.path().join("jobs.redb");
+    let record = async |cluster: &mut Cluster| {
+        let _running = scatter(cluster).await;
+        save(cluster, &path).await
+    };
+    Cluster::test(false, record).await?;
+    if let Some(fixture) = std::env::var_os("NACP_RECORD_MOVED") {
+        fs::copy(&path, fixture)?;
+    }
+    check_moved(&path).await
+}
+
+async fn check_moved(path: &Path) -> Outcome {
+    Cluster::test(false, async |cluster| {
+        let caller = open(cluster, path).await?;
+        check_scattered(cluster, &caller).await
+    })
+    .await
+}
+
+fn unpack(format: &str) -> io::Result<(TempDir, PathBuf)> {
     let folder = TempDir::new()?;
     let path = folder.path().join("jobs.redb");
     let fixture = File::open(format!("tests/compat/store/hub-{format}.redb.gz"))?;
@@ -81,6 +112,7 @@ async fn record_plans(cluster: &mut Cluster, caller: &NApp) -> Outcome {
 }
 
 async fn check_plans(cluster: &mut Cluster, path: &Path) -> Outcome {
+    configure(cluster);
     cluster.config.schedules = vec![schedule()];
     let caller = open(cluster, path).await?;
     let mut query = JobQuery::default();
@@ -110,7 +142,6 @@ async fn check_plans(cluster: &mut Cluster, path: &Path) -> Outcome {
 }
 
 async fn open(cluster: &mut Cluster, path: &Path) -> Result<NApp, nacp::OpenError> {
-    configure(cluster);
     let entries = JobStore::open(path)?.load().await.unwrap();
     fill(cluster.database.open(), entries).await;
     Ok(cluster.start().await)
@@ -148,8 +179,14 @@ async fn record(cluster: &mut Cluster, path: &Path) -> Outcome {
         .await?;
     pass(10).await;
     assert_eq!(cluster.record("delayed").await.stage, JobStage::Delayed);
-    cluster.crash("hub").await;
+    save(cluster, path).await?;
     drop(running);
+    Ok(())
+}
+
+/// Kills the hub, and writes its store to a file.
+async fn save(cluster: &mut Cluster, path: &Path) -> Outcome {
+    cluster.crash("hub").await;
     let entries = cluster
         .database
         .open()
@@ -160,6 +197,7 @@ async fn record(cluster: &mut Cluster, path: &Path) -> Outcome {
 }
 
 async fn check(cluster: &mut Cluster, path: &Path) -> Outcome {
+    configure(cluster);
     let caller = open(cluster, path).await?;
     // The stage of the delayed job depends on the age of the recording.
     for key in [

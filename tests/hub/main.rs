@@ -32,6 +32,7 @@ mod logging;
 mod operations;
 mod outages;
 mod oversized;
+mod relocation;
 mod retention;
 mod retries;
 mod schedules;

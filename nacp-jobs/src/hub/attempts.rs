@@ -240,8 +240,9 @@ impl Hub {
     /// Gives queued jobs to the free slots.
     pub(super) fn assign(&mut self, io: &mut Io, name: &Text) {
         while let Some((id, worker)) = self.scheduler.next(name, self.clock.now(io))
-            && let Some(record) = self.catalog.record_mut(id)
+            && let Some(job) = self.catalog.get_mut(id)
         {
+            let record = &mut job.record;
             let bytes = Field::INPUTS
                 .into_iter()
                 .map(|field| record.size(field))
@@ -265,8 +266,12 @@ impl Hub {
             record.push_attempt(self.run, attempt);
             (record.reports, record.pause) = (0, None);
             record.via_gateway = self.workers.get(&worker).is_some_and(|it| it.via_gateway);
-            self.store
-                .read(id, record, &Field::INPUTS, Read::Inputs(id, number));
+            self.store.read_inputs(id, job, |moves| Read::Inputs {
+                job: id,
+                number,
+                moves,
+            });
+            let record = &job.record;
             let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
             let claim = claim(record, self.config.max_losses, in_transit);
             let key = self.store.meta.attempt_key(id, record, number);
@@ -300,27 +305,33 @@ impl Hub {
         &mut self,
         io: &mut Io,
         id: JobId,
-        number: u32,
+        (number, moves): (u32, bool),
         values: Vec<Option<Payload>>,
     ) {
-        let Some(job) = self.catalog.get(id) else {
+        let Some(record) = self.catalog.record_mut(id) else {
             return;
         };
         let damaged = Field::INPUTS
             .into_iter()
             .zip(&values)
-            .find(|(field, value)| job.record.size(*field) > 0 && value.is_none());
+            .find(|(field, value)| record.size(*field) > 0 && value.is_none());
         let Some(Attempt {
             channel: Channel::Preparing { inputs, .. },
             claim,
             resumed_from,
             ..
-        }) = self.attempt_mut(id, number)
+        }) = self
+            .attempts
+            .get_mut(&id)
+            .filter(|attempt| attempt.number == number)
         else {
             return;
         };
         if let Some((field, _)) = damaged {
             return self.hold_damaged(io, id, field);
+        }
+        if moves {
+            self.store.relocate(id, record, &values);
         }
         let [argument, headers, checkpoint]: [_; 3] = values.try_into().unwrap_or_default();
         *resumed_from = checkpoint

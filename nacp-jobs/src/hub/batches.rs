@@ -125,7 +125,7 @@ impl Hub {
                 infos.push(BatchInfo::new(&group.batch, &group.name));
             }
             let oldest = stages.iter().filter_map(|jobs| jobs.first()).min();
-            let oldest = oldest.and_then(|id| self.catalog.get(*id));
+            let oldest = oldest.and_then(|id| self.catalog.get(id));
             infos[position].add(
                 stages.each_ref().map(|jobs| jobs.len() as u64),
                 oldest.map_or(0, |job| job.record.since),

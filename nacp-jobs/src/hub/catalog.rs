@@ -20,6 +20,7 @@ use crate::owner::access;
 use crate::owner::index::KeyIndex;
 use crate::owner::pool::Pool;
 use crate::owner::shares::Shares;
+use crate::set::JobSet;
 use crate::wire::Status;
 use batches::Batches;
 pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order};
@@ -112,7 +113,7 @@ struct Queue {
 }
 
 impl Queue {
-    fn jobs(&self, stage: JobStage) -> &BTreeSet<JobId> {
+    fn jobs(&self, stage: JobStage) -> &JobSet {
         &self.stages[stage as usize]
     }
 }
@@ -126,11 +127,13 @@ pub(super) struct Usage {
 
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
-    jobs: BTreeMap<JobId, Box<Job>>,
+    jobs: HashMap<JobId, Box<Job>>,
+    /// The latest submission date so far.
+    latest: u64,
     by_key: KeyIndex,
     by_id: HashMap<MessageId, JobId>,
     /// The unfinished jobs that each app has started.
-    by_caller: HashMap<AppId, BTreeSet<JobId>>,
+    by_caller: HashMap<AppId, JobSet>,
     deadlines: BTreeSet<(u64, JobId)>,
     /// By date, unlike the deadlines.
     starts: BTreeSet<(u64, Rank)>,
@@ -206,7 +209,7 @@ impl Catalog {
     pub(super) fn usage(&self, caller: &AppId) -> Usage {
         Usage {
             jobs: self.unfinished,
-            of_caller: self.by_caller.get(caller).map_or(0, BTreeSet::len) as u64,
+            of_caller: self.by_caller.get(caller).map_or(0, JobSet::len) as u64,
             bytes: self.unfinished_bytes,
         }
     }
@@ -217,6 +220,10 @@ impl Catalog {
             .outcomes
             .excess(config.max_results, config.max_result_bytes);
         excess.map(|((_, id), limit)| (id, limit))
+    }
+
+    pub(super) const fn unfinished_jobs(&self) -> u64 {
+        self.unfinished
     }
 
     pub(super) const fn outcome_bytes(&self) -> u64 {
@@ -267,8 +274,8 @@ impl Catalog {
     pub(super) fn insert(&mut self, io: &Io, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
         self.by_key.insert(&job.record.job_key(), id);
         self.by_id.insert(job.record.id.clone(), id);
-        let previous = self.jobs.last_key_value().map_or(0, |(_, job)| job.latest);
-        job.latest = previous.max(job.record.since);
+        self.latest = self.latest.max(job.record.since);
+        job.latest = self.latest;
         let state = job.state;
         self.jobs.insert(id, job);
         self.shift(io, id, None, Some((state, deadline)));
@@ -329,7 +336,7 @@ impl Catalog {
         if from != to {
             let queue = self.queues.entry(record.name.clone()).or_default();
             self.batches.shift(id, record, from, to);
-            from.map(|stage| queue.stages[stage as usize].remove(&id));
+            from.map(|stage| queue.stages[stage as usize].remove(id));
             to.map(|stage| queue.stages[stage as usize].insert(id));
             job.place = 0;
             if from == Some(JobStage::Queued) {
@@ -356,7 +363,7 @@ impl Catalog {
                 self.unfinished_bytes -= job.bytes;
                 let jobs = self.by_caller.entry(record.from.clone());
                 jobs.and_replace_entry_with(|_, mut jobs| {
-                    jobs.remove(&id);
+                    jobs.remove(id);
                     (!jobs.is_empty()).then_some(jobs)
                 });
             }

@@ -10,7 +10,8 @@ use thiserror::Error;
 
 use super::catalog::Job;
 use super::config::HubConfig;
-use super::record::{Cursor, FORMAT, META, Meta, RECORDS, SCHEDULES, VALUES};
+use super::record::{Cursor, FORMAT, Location, META, Meta, Record, SCHEDULES, VALUES};
+use super::relocation::Relocation;
 use crate::ids::JobId;
 
 /// Why a hub cannot use a store.
@@ -39,7 +40,11 @@ pub enum HubStoreError {
 #[derive(Debug, Default)]
 pub struct HubIndex {
     pub(super) meta: Option<Meta>,
-    pub(super) jobs: Vec<(JobId, Box<Job>)>,
+    /// The jobs that have a record under their number, in that order. `None` is a damaged record.
+    jobs: Vec<(JobId, Option<Box<Job>>)>,
+    /// The jobs that have moved and have no such record any more.
+    moved: Vec<(JobId, Option<Box<Job>>)>,
+    pub(super) relocation: Relocation,
     pub(super) cursors: BTreeMap<String, Cursor>,
     pub(super) owner: Option<AppId>,
     next_key: Vec<u8>,
@@ -77,22 +82,53 @@ impl HubIndex {
                 }
                 continue;
             }
-            let number = key
-                .strip_prefix(RECORDS)
-                .and_then(|number| number.try_into().ok());
-            let number = u64::from_be_bytes(number.ok_or(HubStoreError::Foreign)?);
-            if self.meta.as_ref().is_none_or(|meta| meta.last_job < number) {
+            let location = Location::of_record(&key).ok_or(HubStoreError::Foreign)?;
+            if self
+                .meta
+                .as_ref()
+                .is_none_or(|meta| meta.last_job < location.job.0)
+            {
                 return Err(HubStoreError::Damaged);
             }
-            match decode(value) {
-                Some(record) => self.jobs.push((JobId(number), Job::new(record))),
-                None => tracing::error!(
-                    number,
-                    "skipping a damaged job record; it stays in the store"
-                ),
-            }
+            self.add(location, decode(value));
         }
         Ok(())
+    }
+
+    fn add(&mut self, Location { job: id, position }: Location, record: Option<Record>) {
+        let job = record.map(|mut record| {
+            record.position = position;
+            Job::new(record)
+        });
+        if job.is_none() {
+            tracing::error!(
+                number = id.0,
+                "skipping a damaged job record; it stays in the store"
+            );
+        }
+        let Some(position) = position else {
+            return self.jobs.push((id, job));
+        };
+        let original = self.jobs.binary_search_by_key(&id, |(id, _)| *id);
+        self.relocation
+            .restore(id, position, original.is_ok() && job.is_some());
+        match original {
+            // Also if the new record is damaged: the old one would run the job again.
+            Ok(index) => self.jobs[index].1 = job,
+            Err(_) => self.moved.push((id, job)),
+        }
+    }
+
+    /// Returns the jobs in the order of their numbers.
+    pub(super) fn take_jobs(&mut self) -> Vec<(JobId, Box<Job>)> {
+        let all = [&mut self.jobs, &mut self.moved]
+            .map(std::mem::take)
+            .into_iter()
+            .flatten();
+        let mut jobs: Vec<_> = all.filter_map(|(id, job)| Some((id, job?))).collect();
+        jobs.sort_by_key(|(id, _)| *id);
+        jobs.dedup_by_key(|(id, _)| *id);
+        jobs
     }
 
     /// Has the store record `name` as its hub when that starts. Call it once the index is complete.

@@ -13,10 +13,13 @@ const LARGE: [Field; 3] = [Field::Argument, Field::Checkpoint, Field::Result];
 impl Hub {
     /// Returns whether aborting a job may let the store recover.
     pub(super) fn has_oversized(&self, id: JobId) -> bool {
-        !self.is_closed
-            && LARGE
+        let job = self.catalog.get(id).filter(|_| !self.is_closed);
+        job.is_some_and(|job| {
+            let location = job.record.location(id);
+            LARGE
                 .iter()
-                .any(|field| self.store.is_blocked_by(id, *field))
+                .any(|field| self.store.is_blocked_by(location, *field))
+        })
     }
 
     /// Call it when a job has been aborted and when a write has failed, since either may come first.
@@ -29,7 +32,7 @@ impl Hub {
             else {
                 return;
             };
-            if !self.store.is_blocked_by(id, field) {
+            if !self.store.is_blocked_by(record.location(id), field) {
                 continue;
             }
             tracing::warn!(job = %record.name, key = record.key.as_str(), value = ?field, "discarding a value of an aborted job, which cannot be stored");

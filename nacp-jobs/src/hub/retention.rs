@@ -45,8 +45,10 @@ impl Hub {
 
     /// Deletes an outcome that no other change replaces.
     pub(super) fn expire(&mut self, io: &Io, id: JobId) {
+        if let Some(job) = self.catalog.get(id) {
+            self.store.purge(job.record.location(id));
+        }
         self.delete(io, id);
-        self.store.purge(id);
     }
 
     pub(super) fn evict(&mut self, io: &Io) {

@@ -5,7 +5,11 @@ use std::collections::VecDeque;
 use hashbrown::HashMap;
 use nacp_proto::Payload;
 
-use super::record::{Cursor, Field, META, Meta, Record, SCHEDULES, chunk_key, record_key};
+use super::catalog::Job;
+use super::record::{
+    Cursor, Field, Location, META, Meta, Record, SCHEDULES, chunk_key, job_of_value,
+};
+use super::relocation::{self, Relocation};
 use crate::effect::{Change, Effect};
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer, backoff};
@@ -23,6 +27,12 @@ const MAX_CHUNKS: u8 = 64;
 
 /// The most job numbers reserved in advance.
 const MAX_RESERVED: u64 = 4096;
+
+/// The newest jobs never move, since this many share a few pages.
+const NEWEST: u64 = 256;
+
+/// The most batches of reads that a write waits for, so that jobs can move with it.
+const MAX_ROUNDS: u8 = 4;
 
 /// The most jobs that one write deletes ahead of a failing batch.
 const MAX_PURGE: usize = 256;
@@ -45,7 +55,7 @@ struct Entry {
 impl Entry {
     fn of(id: JobId, record: &Record, field: Field) -> Self {
         Self {
-            key: field.key(id),
+            key: record.location(id).value_key(field),
             size: record.size(field),
             is_fresh: record.is_fresh[field as usize],
         }
@@ -73,6 +83,11 @@ pub(super) struct Store<C, R> {
     pinned: HashMap<Vec<u8>, usize>,
     /// How many reads must complete before the next write, which changes one of their keys.
     barrier: usize,
+    /// How many reads the next write waits for unless they fail, because jobs move with those values.
+    moving: usize,
+    /// How many batches of reads it has waited for.
+    rounds: u8,
+    relocation: Relocation,
     reading: Reading,
     read_failures: u32,
     read_error: Option<String>,
@@ -83,7 +98,7 @@ pub(super) struct Store<C, R> {
 #[derive(Debug, Default)]
 struct Purge {
     /// The expired and evicted jobs whose deletion is not committed.
-    jobs: VecDeque<JobId>,
+    jobs: VecDeque<Location>,
     /// How many of them the write in progress deletes.
     writing: usize,
     /// How many the next write deletes, with nothing else. With 0, it is the whole batch.
@@ -112,7 +127,7 @@ impl Purge {
 }
 
 impl<C, R> Store<C, R> {
-    pub(super) fn new(meta: Meta) -> Self {
+    pub(super) fn new(meta: Meta, relocation: Relocation) -> Self {
         Self {
             numbers: (meta.last_job, meta.last_job),
             meta,
@@ -120,6 +135,9 @@ impl<C, R> Store<C, R> {
             reads: VecDeque::new(),
             pinned: HashMap::new(),
             barrier: 0,
+            moving: 0,
+            rounds: 0,
+            relocation,
             reading: Reading::Idle,
             read_failures: 0,
             read_error: None,
@@ -135,13 +153,13 @@ impl<C, R> Store<C, R> {
         self.journal.error().is_some()
     }
 
-    pub(super) fn is_blocked_by(&self, id: JobId, field: Field) -> bool {
-        self.journal.is_blocked_by(&field.key(id))
+    pub(super) fn is_blocked_by(&self, location: Location, field: Field) -> bool {
+        self.journal.is_blocked_by(&location.value_key(field))
     }
 
     /// Returns the jobs with a value whose size may be why writes are failing.
     pub(super) fn blocking_jobs(&self) -> Vec<JobId> {
-        self.journal.blocking().filter_map(Field::job_of).collect()
+        self.journal.blocking().filter_map(job_of_value).collect()
     }
 
     pub(super) fn is_busy(&self) -> bool {
@@ -185,7 +203,8 @@ impl<C, R> Store<C, R> {
         if record.plan.is_some() {
             self.require_format(3);
         }
-        self.journal.put(record_key(id), Some(encode(record)));
+        self.journal
+            .put(record.location(id).record_key(), Some(encode(record)));
     }
 
     /// Changes a value. The record must be [saved](Self::save) too.
@@ -203,7 +222,7 @@ impl<C, R> Store<C, R> {
             .as_ref()
             .map_or(0, |value| u32::try_from(value.len()).unwrap_or(u32::MAX));
         record.is_fresh[field as usize] = true;
-        self.put(field.key(id), value);
+        self.put(record.location(id).value_key(field), value);
     }
 
     /// Adds text to `log`, which is the job's stored one. The record must be [saved](Self::save) too.
@@ -255,12 +274,47 @@ impl<C, R> Store<C, R> {
             self.set(id, record, field, None);
         }
         self.delete_chunks(id, record);
-        self.journal.put(record_key(id), None);
+        self.journal.put(record.location(id).record_key(), None);
+        if self.relocation.take_leftovers(id) {
+            self.delete_leftovers(id);
+        }
+    }
+
+    fn delete_leftovers(&mut self, id: JobId) {
+        for key in Location::original(id).keys(Field::INPUTS) {
+            self.put(key, None);
+        }
+    }
+
+    /// Reads the inputs of a job that starts. `read` is told whether to pass them to [`relocate`](Self::relocate).
+    pub(super) fn read_inputs(&mut self, id: JobId, job: &Job, read: impl FnOnce(bool) -> R) {
+        let (first, last) = self.numbers;
+        let is_old = id.0 <= first.max(last.saturating_sub(NEWEST));
+        // A start finds leftovers by their record, so that must be stored.
+        let may_move = is_old && job.is_accepted && relocation::can_move(&job.record);
+        let moves = self.relocation.is_scattered(id) && may_move && self.error().is_none();
+        self.read(id, &job.record, &Field::INPUTS, read(moves));
+        if moves {
+            self.moving = self.reads.len();
+        }
+    }
+
+    /// Moves a job and its inputs, unless its start has been written in place meanwhile.
+    pub(super) fn relocate(&mut self, id: JobId, record: &mut Record, inputs: &[Option<Payload>]) {
+        if relocation::can_move(record)
+            && let Some(saved) = self.journal.withdraw(&Location::original(id).record_key())
+        {
+            record.position = Some(self.relocation.relocate(id));
+            for (field, value) in Field::INPUTS.into_iter().zip(inputs) {
+                self.set(id, record, field, value.clone());
+            }
+            self.journal.put(record.location(id).record_key(), saved);
+        }
     }
 
     /// Lets the [deletion](Self::delete) of a job be committed before earlier changes.
-    pub(super) fn purge(&mut self, id: JobId) {
-        self.purge.jobs.push_back(id);
+    pub(super) fn purge(&mut self, location: Location) {
+        self.purge.jobs.push_back(location);
     }
 
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.
@@ -324,6 +378,7 @@ impl<C, R> Store<C, R> {
             .reads
             .pop_front_if(|(_, values)| values.iter().rev().all(is_known))?;
         self.barrier = self.barrier.saturating_sub(1);
+        self.moving = self.moving.saturating_sub(1);
         let values = values.into_iter().map(|value| match value {
             Value::Known(value) => value,
             Value::Stored(_) => None,
@@ -331,7 +386,8 @@ impl<C, R> Store<C, R> {
         Some((read, values.collect()))
     }
 
-    pub(super) fn flush(&mut self, io: &mut Io) {
+    /// Starts the reads and the write that are due. The number of `unfinished` jobs bounds the leftovers of moved ones.
+    pub(super) fn flush(&mut self, io: &mut Io, unfinished: u64) {
         if self.reading == Reading::Rewound {
             return;
         }
@@ -351,11 +407,27 @@ impl<C, R> Store<C, R> {
                 io.emit(Effect::HubRead(keys));
             }
         }
+        if self.barrier > 0 || self.awaits_moves() {
+            return;
+        }
+        if self.journal.is_due() && !self.is_write_failing() {
+            for id in self.relocation.sweep(unfinished) {
+                self.delete_leftovers(id);
+            }
+        }
         if self.barrier == 0
             && let Some(changes) = self.next_write()
         {
+            self.rounds = 0;
             io.emit(Effect::HubWrite(changes));
         }
+    }
+
+    fn awaits_moves(&self) -> bool {
+        self.moving > 0
+            && self.rounds < MAX_ROUNDS
+            && self.journal.is_due()
+            && self.error().is_none()
     }
 
     fn next_write(&mut self) -> Option<Vec<Change>> {
@@ -371,11 +443,13 @@ impl<C, R> Store<C, R> {
                 .flush()
                 .inspect(|_| (*writing, *limit) = (jobs.len(), 0));
         }
-        let keys = jobs.range(..count).flat_map(|&id| {
-            let fields = Field::INPUTS.into_iter().chain(Field::OUTPUTS);
-            let values = fields.map(move |field| field.key(id));
-            let chunks = (0..MAX_CHUNKS).map(move |index| chunk_key(id, index));
-            values.chain(chunks).chain([record_key(id)])
+        let keys = jobs.range(..count).flat_map(|&location| {
+            let entries = location.keys(Field::INPUTS.into_iter().chain(Field::OUTPUTS));
+            let chunks = (0..MAX_CHUNKS).map(move |index| chunk_key(location.job, index));
+            // A job would return from its leftovers if they outlasted its record.
+            let leftovers = Location::original(location.job)
+                .keys(Field::INPUTS.into_iter().chain(Field::OUTPUTS));
+            entries.chain(chunks).chain(leftovers)
         });
         self.journal.flush_only(keys).inspect(|_| *writing = count)
     }
@@ -402,6 +476,7 @@ impl<C, R> Store<C, R> {
         let Reading::Keys(count) = self.reading else {
             return;
         };
+        self.rounds += u8::from(self.awaits_moves());
         let error = match result {
             Ok(found) if found.len() == count && self.has_lost_writes(&found) => {
                 let error = "the store has lost a write that it had confirmed";
@@ -465,6 +540,7 @@ impl<C, R> Store<C, R> {
 
     /// Returns what waits for an operation that has not begun, or may not end.
     pub(super) fn abandon(&mut self) -> (Vec<C>, Vec<R>) {
+        (self.barrier, self.moving) = (0, 0);
         (
             self.journal.take_waiters(),
             self.reads.drain(..).map(|(read, _)| read).collect(),

@@ -1,11 +1,10 @@
 //! The concurrency limit and the queue of one handler.
 
-use std::collections::BTreeSet;
-use std::ops::Bound;
 use std::time::Duration;
 
 use crate::ids::JobId;
 use crate::io::{Io, Timer};
+use crate::set::{JobSet, Numbered};
 
 /// Positions refreshed each time at the front of the queue, and further back.
 const FRONT: usize = 32;
@@ -19,7 +18,7 @@ const POSITION_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Pool<T = JobId> {
     limit: Option<usize>,
     busy: usize,
-    queue: BTreeSet<T>,
+    queue: JobSet<T>,
     /// Jobs and runs that need the handler, plus one while it is registered.
     pub(crate) users: usize,
     /// Whether positions have changed since the current sweep began.
@@ -35,7 +34,7 @@ impl<T> Default for Pool<T> {
         Self {
             limit: None,
             busy: 0,
-            queue: BTreeSet::new(),
+            queue: JobSet::default(),
             users: 0,
             is_stale: false,
             sweep: None,
@@ -44,7 +43,7 @@ impl<T> Default for Pool<T> {
     }
 }
 
-impl<T: Copy + Ord> Pool<T> {
+impl<T: Numbered> Pool<T> {
     pub(crate) fn new(limit: Option<usize>) -> Self {
         Self {
             limit: limit.map(|limit| limit.max(1)),
@@ -60,9 +59,9 @@ impl<T: Copy + Ord> Pool<T> {
     /// Queues a job in its order, and returns its position or an upper bound of it.
     pub(crate) fn push(&mut self, job: T) -> u64 {
         self.queue.insert(job);
-        if self.queue.last() != Some(&job) {
+        if self.queue.iter().next_back() != Some(job) {
             (self.is_stale, self.sweep) = (true, None);
-            if let Some(ahead) = self.queue.iter().take(FRONT).position(|it| *it == job) {
+            if let Some(ahead) = self.queue.iter().take(FRONT).position(|it| it == job) {
                 return ahead as u64 + 1;
             }
         }
@@ -70,7 +69,7 @@ impl<T: Copy + Ord> Pool<T> {
     }
 
     pub(crate) fn remove(&mut self, job: T) {
-        self.queue.remove(&job);
+        self.queue.remove(job);
         self.is_stale = !self.queue.is_empty();
         if let Some((_, count)) = self.sweep.as_mut().filter(|(last, _)| job <= *last) {
             *count = count.saturating_sub(1);
@@ -80,7 +79,7 @@ impl<T: Copy + Ord> Pool<T> {
     /// Returns the job that may start now.
     pub(crate) fn next(&self) -> Option<T> {
         let has_slot = self.limit.is_none_or(|limit| self.busy < limit);
-        self.queue.first().copied().filter(|_| has_slot)
+        self.queue.first().filter(|_| has_slot)
     }
 
     pub(crate) const fn acquire(&mut self) {
@@ -110,10 +109,10 @@ impl<T: Copy + Ord> Pool<T> {
         if self.is_throttled || (self.sweep.is_none() && !std::mem::take(&mut self.is_stale)) {
             return Vec::new();
         }
-        let mut places: Vec<_> = self.queue.iter().copied().zip(1..).take(FRONT).collect();
+        let mut places: Vec<_> = self.queue.iter().zip(1..).take(FRONT).collect();
         if let Some((last, count)) = self.sweep.take().max(places.last().copied()) {
-            let rest = self.queue.range((Bound::Excluded(last), Bound::Unbounded));
-            places.extend(rest.copied().zip(count + 1..).take(SWEEP));
+            let rest = self.queue.after(last);
+            places.extend(rest.zip(count + 1..).take(SWEEP));
             self.sweep = places.get(FRONT + SWEEP - 1).copied();
         }
         places

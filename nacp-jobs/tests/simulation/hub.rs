@@ -68,7 +68,11 @@ impl Stored {
         struct Log {
             text: String,
         }
-        let value = |field| entries.get(&[b"HV", &job.to_be_bytes()[..], &[field]].concat());
+        let original = original_key(job);
+        let moved = moved_keys(entries).find(|key| job_of(key) == Some(job));
+        let record = moved.unwrap_or(&original);
+        let values = if moved.is_some() { b"HX" } else { b"HV" };
+        let value = |field| entries.get(&[values, &record[2..], &[field]].concat());
         let chunk = |index| entries.get(&[b"HW", &job.to_be_bytes()[..], &[index]].concat());
         Some(Self {
             call: decode::<Headers>(value(1)).map(|headers| headers["call"].parse().unwrap()),
@@ -78,13 +82,23 @@ impl Stored {
                 .chain((0..=64).map(chunk))
                 .map_while(|part| Some(decode::<Log>(part)?.text))
                 .collect(),
-            ..decode(entries.get(&[b"HR", &job.to_be_bytes()[..]].concat()))?
+            ..decode(entries.get(record))?
         })
     }
 
     fn current(&self) -> Option<&AttemptInfo> {
         self.attempts.last().filter(|attempt| attempt.end.is_none())
     }
+}
+
+fn original_key(job: u64) -> Vec<u8> {
+    [b"HR", &job.to_be_bytes()[..]].concat()
+}
+
+fn moved_keys(entries: &Entries) -> impl Iterator<Item = &Vec<u8>> {
+    entries
+        .range(b"HT".to_vec()..b"HU".to_vec())
+        .map(|(key, _)| key)
 }
 
 fn decode<T: DeserializeOwned>(value: Option<&Vec<u8>>) -> Option<T> {
@@ -95,7 +109,8 @@ fn decode<T: DeserializeOwned>(value: Option<&Vec<u8>>) -> Option<T> {
 }
 
 pub(crate) fn job_of(key: &[u8]) -> Option<u64> {
-    Some(u64::from_be_bytes(key.get(2..10)?.try_into().unwrap()))
+    let start = if matches!(key[1], b'T' | b'X') { 10 } else { 2 };
+    Some(u64::from_be_bytes(*key.get(start..)?.first_chunk()?))
 }
 
 fn ends(fact: &Fact, end: AttemptEnd) -> bool {
@@ -157,6 +172,10 @@ fn every_seed_keeps_the_invariants_of_a_hub() {
             (
                 "a skipped tick",
                 |fact| matches!(fact, Fact::HubCommitted(state) if state.cursor.is_some_and(|it| it.skipped > 0)),
+            ),
+            (
+                "a moved job with leftovers",
+                |fact| matches!(fact, Fact::HubCommitted(state) if state.has_leftovers),
             ),
             ("a fenced write", |fact| *fact == Fact::Fenced),
         ],

@@ -1,6 +1,6 @@
 //! The jobs of each batch.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use nacp_proto::Text;
 
@@ -8,6 +8,7 @@ use super::merge::merge;
 use crate::history::JobStage;
 use crate::hub::record::Record;
 use crate::ids::JobId;
+use crate::set::JobSet;
 
 /// The part of a batch that has one job name and one key scope, and so one set of permissions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +25,7 @@ struct Members {
 }
 
 /// In the order of [`JobStage::ALL`].
-pub(in crate::hub) type Stages = [BTreeSet<JobId>; 7];
+pub(in crate::hub) type Stages = [JobSet; 7];
 
 #[derive(Debug, Default)]
 pub(in crate::hub) struct Batches {
@@ -59,15 +60,11 @@ impl Batches {
                 }
             });
             if let Some(stage) = from {
-                let jobs = &mut members.stages[stage as usize];
-                if jobs.remove(&id) && jobs.is_empty() {
-                    // An emptied set keeps its node, and there can be as many batches as jobs.
-                    jobs.clear();
-                }
+                members.stages[stage as usize].remove(id);
             }
             if let Some(stage) = to {
                 members.stages[stage as usize].insert(id);
-            } else if members.stages.iter().all(BTreeSet::is_empty) {
+            } else if members.stages.iter().all(JobSet::is_empty) {
                 self.by_age.remove(&(group.name.clone(), members.age));
                 self.groups.remove(&group);
             }

@@ -10,6 +10,7 @@ use super::merge::merge;
 use super::{Catalog, Job};
 use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
+use crate::set::JobSet;
 
 const DEFAULT_PAGE: usize = 100;
 pub(in crate::hub) const MAX_PAGE: usize = 1000;
@@ -53,9 +54,7 @@ impl Catalog {
         }
         sets.retain(|set| !set.is_empty());
         few.retain(|id| range.contains(id));
-        let sets = sets
-            .into_iter()
-            .map(move |set| set.range(range.clone()).copied());
+        let sets = sets.into_iter().map(move |set| set.range(range.clone()));
         let ids: Box<dyn Iterator<Item = JobId>> = match order {
             Order::OldestFirst => Box::new(
                 few.into_iter()
@@ -104,7 +103,7 @@ impl Catalog {
     pub(in crate::hub) fn unfinished(
         &self,
         app: &AppId,
-        attached: &BTreeSet<JobId>,
+        attached: &JobSet,
         is_visible: impl Fn(JobId) -> bool,
     ) -> Vec<&Job> {
         let unfinished = || {
@@ -126,7 +125,7 @@ impl Catalog {
         });
         let mut last = None;
         merge(sources)
-            .map(|id| *id.0)
+            .map(|id| id.0)
             .filter(|id| last.replace(*id) != Some(*id) && is_visible(*id))
             .filter_map(|id| self.get(id).filter(|job| !job.stage().is_finished()))
             .take(MAX_PAGE)
@@ -144,11 +143,11 @@ impl Catalog {
             queue
                 .jobs(JobStage::Queued)
                 .first()
-                .and_then(|id| self.get(*id)),
+                .and_then(|id| self.get(id)),
         )
     }
 
-    fn sets(&self, is_wanted: impl Fn(&str, JobStage) -> bool) -> Vec<&BTreeSet<JobId>> {
+    fn sets(&self, is_wanted: impl Fn(&str, JobStage) -> bool) -> Vec<&JobSet> {
         let all = self.queues.iter();
         all.flat_map(|(name, queue)| JobStage::ALL.map(|stage| (name, queue, stage)))
             .filter(|(name, _, stage)| is_wanted(name, *stage))

@@ -63,6 +63,25 @@ struct Key {
     turn: u64,
     queued: u64,
     running: u32,
+    /// Its first job without needs, which saves a search of a deep queue at every change.
+    first: Option<(Reverse<i32>, JobId)>,
+}
+
+impl Key {
+    fn has_room(&self, limit: Option<u32>) -> bool {
+        limit.is_none_or(|limit| self.running < limit)
+    }
+
+    /// Returns the rank with which its first job without needs competes.
+    fn rank(&self, limit: Option<u32>) -> Option<Rank> {
+        let (priority, id) = self.first.filter(|_| self.has_room(limit))?;
+        Some((priority, self.turn, id))
+    }
+
+    /// Returns the lowest entry of a class.
+    const fn start(&self, class: Class) -> Entry {
+        (self.number, class, Reverse(i32::MAX), JobId(0))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -132,6 +151,10 @@ impl Queue {
                 .lanes
                 .extend(lane.clone().map(|needs| (ticket.id, needs)));
             key.queued += u64::from(queue.entries.insert(entry(key, &ticket, &lane)));
+            let plain = lane
+                .is_none()
+                .then_some((Reverse(ticket.priority), ticket.id));
+            key.first = key.first.into_iter().chain(plain).min();
             queue.rank_unlimited(&ticket, &lane, true);
         });
     }
@@ -140,6 +163,11 @@ impl Queue {
         self.change(&ticket.key, |queue, key| {
             let lane = queue.lanes.remove(&ticket.id);
             key.queued -= u64::from(queue.entries.remove(&entry(key, &ticket, &lane)));
+            if key.first.is_some_and(|(_, id)| id == ticket.id) {
+                let next = queue.entries.range(key.start(Class::Plain)..).next();
+                let next = next.filter(|(number, ..)| *number == key.number);
+                key.first = next.map(|(.., priority, id)| (*priority, *id));
+            }
             queue.rank_unlimited(&ticket, &lane, false);
         });
     }
@@ -171,12 +199,21 @@ impl Queue {
                 turn: self.turns,
                 queued: 0,
                 running: 0,
+                first: None,
             }
         });
         let limit = self.limit_of(name);
-        self.rank(key, limit, false);
+        let before = key.rank(limit);
+        self.rank_limited(key, limit, false);
         change(self, &mut key);
-        self.rank(key, limit, true);
+        self.rank_limited(key, limit, true);
+        if before != key.rank(limit) {
+            for (rank, is_ready) in [(before, false), (key.rank(limit), true)] {
+                if let Some(rank) = rank {
+                    self.ready.set(&None, rank, is_ready);
+                }
+            }
+        }
         if key.queued == 0 && key.running == 0 {
             self.keys.remove(name);
         } else {
@@ -184,26 +221,17 @@ impl Queue {
         }
     }
 
-    fn rank(&mut self, key: Key, limit: Option<u32>, is_ready: bool) {
-        if key.queued == 0 || limit.is_some_and(|limit| key.running >= limit) {
+    /// The first jobs with needs of a key that has a limit compete while it has room.
+    fn rank_limited(&mut self, key: Key, limit: Option<u32>, is_ready: bool) {
+        if limit.is_none() || !key.has_room(limit) || self.lanes.is_empty() {
             return;
         }
-        let start = |number, class| (number, class, Reverse(i32::MAX), JobId(0));
-        let (plain, end) = (
-            start(key.number, Class::Plain),
-            start(key.number + 1, Class::Solitary),
-        );
-        if let Some((.., priority, id)) = self.entries.range(plain..end).next() {
-            self.ready.set(&None, (*priority, key.turn, *id), is_ready);
-        }
-        if limit.is_some() && !self.lanes.is_empty() {
-            let with_needs = self
-                .entries
-                .range(start(key.number, Class::Solitary)..plain);
-            for (.., priority, id) in with_needs.take(MAX_COMPETING) {
-                self.ready
-                    .set(&self.lanes.get(id).cloned(), (*priority, 0, *id), is_ready);
-            }
+        let with_needs = self
+            .entries
+            .range(key.start(Class::Solitary)..key.start(Class::Plain));
+        for (.., priority, id) in with_needs.take(MAX_COMPETING) {
+            self.ready
+                .set(&self.lanes.get(id).cloned(), (*priority, 0, *id), is_ready);
         }
     }
 

@@ -6,7 +6,7 @@ use nacp_jobs::{HubJob, JobStage};
 use serde::Deserialize;
 
 use super::plans::INTERVAL;
-use super::{Stored, decode};
+use super::{Stored, decode, job_of, moved_keys, original_key};
 use crate::history::{Entry, Fact};
 use crate::oracle::require;
 use crate::scenario::{Action, Command, Faults, Scenario, TICK};
@@ -27,11 +27,17 @@ pub(crate) struct Cursor {
     date: u64,
     last: Option<(u64, u64)>,
     pub(crate) skipped: u64,
+    /// Whether a job that has moved still has its old record.
+    #[serde(skip)]
+    pub(super) has_leftovers: bool,
 }
 
 impl State {
     pub(crate) fn read(entries: &Entries) -> Self {
         Self {
+            has_leftovers: moved_keys(entries)
+                .filter_map(|key| job_of(key))
+                .any(|job| entries.contains_key(&original_key(job))),
             cursor: decode(entries.get(&b"HSs"[..])),
             ..decode(entries.get(&b"HM"[..])).unwrap_or_default()
         }

@@ -1,0 +1,186 @@
+//! An ordered set of jobs.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::Range;
+
+use crate::ids::JobId;
+
+const BITS: u64 = u64::BITS as u64;
+
+/// A job's number, which sorts after anything else in the value.
+pub(crate) trait Numbered: Copy + Ord {
+    fn number(&mut self) -> &mut u64;
+}
+
+impl Numbered for JobId {
+    fn number(&mut self) -> &mut u64 {
+        &mut self.0
+    }
+}
+
+impl<K: Copy + Ord> Numbered for (K, JobId) {
+    fn number(&mut self) -> &mut u64 {
+        self.1.number()
+    }
+}
+
+/// Job numbers are dense, so with one bit for each, a million of them stay in the processor's cache.
+#[derive(Debug)]
+pub(crate) struct JobSet<T = JobId> {
+    /// By the job of their lowest bit. No word is 0.
+    words: BTreeMap<T, u64>,
+    len: usize,
+}
+
+impl<T> Default for JobSet<T> {
+    fn default() -> Self {
+        Self {
+            words: BTreeMap::new(),
+            len: 0,
+        }
+    }
+}
+
+impl<T: Numbered> JobSet<T> {
+    pub(crate) const fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    pub(crate) fn insert(&mut self, job: T) {
+        let (base, bit) = split(job);
+        let word = self.words.entry(base).or_default();
+        self.len += usize::from(*word & bit == 0);
+        *word |= bit;
+    }
+
+    /// Returns whether the job was in the set.
+    pub(crate) fn remove(&mut self, job: T) -> bool {
+        let (base, bit) = split(job);
+        let Entry::Occupied(mut word) = self.words.entry(base) else {
+            return false;
+        };
+        let was_member = *word.get() & bit != 0;
+        *word.get_mut() &= !bit;
+        if *word.get() == 0 {
+            word.remove();
+        }
+        self.len -= usize::from(was_member);
+        if self.len == 0 {
+            // An emptied map keeps its node, and there can be as many batches as jobs.
+            self.words.clear();
+        }
+        was_member
+    }
+
+    pub(crate) fn first(&self) -> Option<T> {
+        self.iter().next()
+    }
+
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = T> {
+        self.words.iter().flat_map(Members::new)
+    }
+
+    /// Returns the jobs that follow `job`.
+    pub(crate) fn after(&self, job: T) -> impl Iterator<Item = T> {
+        let words = self.words.range(split(job).0..);
+        words
+            .flat_map(Members::new)
+            .skip_while(move |it| *it <= job)
+    }
+
+    pub(crate) fn range(&self, range: Range<T>) -> impl DoubleEndedIterator<Item = T> {
+        let [first, last] = [range.start, range.end.max(range.start)].map(|job| split(job).0);
+        let jobs = self.words.range(first..=last).flat_map(Members::new);
+        jobs.filter(move |job| range.contains(job))
+    }
+}
+
+impl FromIterator<JobId> for JobSet {
+    fn from_iter<I: IntoIterator<Item = JobId>>(ids: I) -> Self {
+        let mut set = Self::default();
+        ids.into_iter().for_each(|id| set.insert(id));
+        set
+    }
+}
+
+/// Returns the key of a job's word, and its bit.
+fn split<T: Numbered>(mut job: T) -> (T, u64) {
+    let offset = *job.number() % BITS;
+    *job.number() -= offset;
+    (job, 1 << offset)
+}
+
+/// The jobs of one word.
+struct Members<T> {
+    base: T,
+    word: u64,
+}
+
+impl<T: Numbered> Members<T> {
+    const fn new((base, word): (&T, &u64)) -> Self {
+        Self {
+            base: *base,
+            word: *word,
+        }
+    }
+
+    fn pop(&mut self, offset: u32) -> T {
+        self.word &= !(1 << offset);
+        let mut job = self.base;
+        *job.number() += u64::from(offset);
+        job
+    }
+}
+
+impl<T: Numbered> Iterator for Members<T> {
+    type Item = T;
+
+    fn next(&mut self) -> Option<T> {
+        (self.word != 0).then(|| self.pop(self.word.trailing_zeros()))
+    }
+}
+
+impl<T: Numbered> DoubleEndedIterator for Members<T> {
+    fn next_back(&mut self) -> Option<T> {
+        Some(self.pop(self.word.checked_ilog2()?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use rand_chacha::ChaCha8Rng;
+    use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn it_behaves_like_a_tree_of_ranks() {
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let (mut set, mut model) = (JobSet::default(), BTreeSet::new());
+        for step in 0..5000 {
+            let [id, a, b] = [(); 3].map(|()| (rng.next_u32() % 2, JobId(rng.next_u64() % 140)));
+            if step < 1000 && step % 2 == 0 {
+                set.insert(id);
+                model.insert(id);
+            } else {
+                assert_eq!(set.remove(id), model.remove(&id));
+            }
+            assert_eq!(
+                (set.len(), set.first()),
+                (model.len(), model.first().copied())
+            );
+            let expected = || model.iter().copied().filter(|id| (a..b).contains(id));
+            assert!(set.after(a).eq(model.iter().copied().filter(|id| *id > a)));
+            assert!(set.range(a..b).eq(expected()));
+            assert!(set.range(a..b).rev().eq(expected().rev()));
+        }
+        assert_eq!(set.words, BTreeMap::new());
+    }
+}
