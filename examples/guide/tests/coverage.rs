@@ -18,7 +18,6 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo fuzz run ", ".ci/release", "cargo fuzz run"),
     ("cargo install --locked --path nacp-cli", ".ci/release", "cargo install --path"),
     ("cargo run -p nacp-cli -- demo", ".ci/release", "nacp-cli demo"),
-    ("cargo run -p nacp-cli -- probe 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli probe 127.0.0.1:7420"),
     ("cargo run -p nacp-cli -- serve ws://", "js/test/readme.test.js", "\"serve\""),
     ("cargo run -p nacp-link --example tcp_driver", "nacp-link/Cargo.toml", "test = true"),
     ("cargo test ", ".ci/run", "cargo test --workspace"),

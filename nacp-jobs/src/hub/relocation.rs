@@ -20,7 +20,8 @@ const SEQUENCES: usize = 4;
 /// Old entries may remain for one job per this many unfinished jobs. The more remain, the more share a page when they are deleted.
 const JOBS_PER_LEFTOVER: u64 = 4;
 
-/// The most jobs whose old entries one write deletes.
+/// The fewest and the most jobs whose old entries one write deletes. A few would rewrite more branches of a tree than leaves.
+const MIN_SWEPT: u64 = 256;
 const MAX_SWEPT: u64 = 1024;
 
 #[derive(Debug, Default)]
@@ -68,7 +69,7 @@ impl Relocation {
     pub(super) fn sweep(&mut self, unfinished: u64) -> Vec<JobId> {
         let allowed = unfinished / JOBS_PER_LEFTOVER;
         let excess = (self.leftovers.len() as u64).saturating_sub(allowed);
-        if excess == 0 {
+        if excess < allowed.clamp(1, MIN_SWEPT) {
             return Vec::new();
         }
         let cursor = JobId(self.cursor);
@@ -113,7 +114,7 @@ mod tests {
         let mut relocation = Relocation::default();
         let positions = [70, 10, 50, 30].map(|id| relocation.relocate(JobId(id)).get());
         assert_eq!(positions, [1, 2, 3, 4]);
-        assert_eq!(relocation.sweep(16), []);
+        assert_eq!(relocation.sweep(12), []);
         assert_eq!(relocation.sweep(8), [10, 30].map(JobId));
         relocation.relocate(JobId(20));
         assert_eq!(relocation.sweep(3), [50, 70, 20].map(JobId));
