@@ -20,6 +20,9 @@ pub(crate) struct State {
     pub(crate) paused: BTreeSet<String>,
     #[serde(skip)]
     pub(crate) cursor: Option<Cursor>,
+    /// Whether a job that has moved still has its old record.
+    #[serde(skip)]
+    pub(super) has_leftovers: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Deserialize)]
@@ -27,9 +30,6 @@ pub(crate) struct Cursor {
     date: u64,
     last: Option<(u64, u64)>,
     pub(crate) skipped: u64,
-    /// Whether a job that has moved still has its old record.
-    #[serde(skip)]
-    pub(super) has_leftovers: bool,
 }
 
 impl State {
