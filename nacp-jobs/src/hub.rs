@@ -15,6 +15,7 @@ mod clock;
 mod config;
 mod control;
 mod ending;
+mod keys;
 mod leases;
 mod lifecycle;
 mod lingering;

@@ -10,7 +10,8 @@ use thiserror::Error;
 
 use super::catalog::Job;
 use super::config::HubConfig;
-use super::record::{Cursor, FORMAT, Location, META, Meta, Record, SCHEDULES, VALUES};
+use super::keys::{Location, META, SCHEDULES, VALUES};
+use super::record::{Cursor, FORMAT, Meta, Record};
 use super::relocation::Relocation;
 use crate::ids::JobId;
 
@@ -82,7 +83,7 @@ impl HubIndex {
                 }
                 continue;
             }
-            let location = Location::of_record(&key).ok_or(HubStoreError::Foreign)?;
+            let location = Location::parse(&key).ok_or(HubStoreError::Foreign)?;
             if self
                 .meta
                 .as_ref()

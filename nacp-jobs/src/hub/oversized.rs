@@ -1,6 +1,7 @@
 //! An abort discards the values of its job that a failing store may have no room for (specification, 16.1.9).
 
 use super::Hub;
+use super::keys::Location;
 use super::record::Field;
 use crate::failure;
 use crate::ids::JobId;
@@ -15,7 +16,7 @@ impl Hub {
     pub(super) fn has_oversized(&self, id: JobId) -> bool {
         let job = self.catalog.get(id).filter(|_| !self.is_closed);
         job.is_some_and(|job| {
-            let location = job.record.location(id);
+            let location = Location::of(id, &job.record);
             LARGE
                 .iter()
                 .any(|field| self.store.is_blocked_by(location, *field))
@@ -32,7 +33,7 @@ impl Hub {
             else {
                 return;
             };
-            if !self.store.is_blocked_by(record.location(id), field) {
+            if !self.store.is_blocked_by(Location::of(id, record), field) {
                 continue;
             }
             tracing::warn!(job = %record.name, key = record.key.as_str(), value = ?field, "discarding a value of an aborted job, which cannot be stored");

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Hub;
+use super::keys::Location;
 use super::record::Record;
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer};
@@ -46,7 +47,7 @@ impl Hub {
     /// Deletes an outcome that no other change replaces.
     pub(super) fn expire(&mut self, io: &Io, id: JobId) {
         if let Some(job) = self.catalog.get(id) {
-            self.store.purge(job.record.location(id));
+            self.store.purge(Location::of(id, &job.record));
         }
         self.delete(io, id);
     }

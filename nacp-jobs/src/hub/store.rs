@@ -6,9 +6,8 @@ use hashbrown::HashMap;
 use nacp_proto::Payload;
 
 use super::catalog::Job;
-use super::record::{
-    Cursor, Field, Location, META, Meta, Record, SCHEDULES, chunk_key, job_of_value,
-};
+use super::keys::{Location, META, SCHEDULES, chunk_key, job_of_value};
+use super::record::{Cursor, Field, Meta, Record};
 use super::relocation::{self, Relocation};
 use crate::effect::{Change, Effect};
 use crate::ids::JobId;
@@ -55,7 +54,7 @@ struct Entry {
 impl Entry {
     fn of(id: JobId, record: &Record, field: Field) -> Self {
         Self {
-            key: record.location(id).value_key(field),
+            key: Location::of(id, record).value_key(field),
             size: record.size(field),
             is_fresh: record.is_fresh[field as usize],
         }
@@ -204,7 +203,7 @@ impl<C, R> Store<C, R> {
             self.require_format(3);
         }
         self.journal
-            .put(record.location(id).record_key(), Some(encode(record)));
+            .put(Location::of(id, record).record_key(), Some(encode(record)));
     }
 
     /// Changes a value. The record must be [saved](Self::save) too.
@@ -222,7 +221,7 @@ impl<C, R> Store<C, R> {
             .as_ref()
             .map_or(0, |value| u32::try_from(value.len()).unwrap_or(u32::MAX));
         record.is_fresh[field as usize] = true;
-        self.put(record.location(id).value_key(field), value);
+        self.put(Location::of(id, record).value_key(field), value);
     }
 
     /// Adds text to `log`, which is the job's stored one. The record must be [saved](Self::save) too.
@@ -274,7 +273,8 @@ impl<C, R> Store<C, R> {
             self.set(id, record, field, None);
         }
         self.delete_chunks(id, record);
-        self.journal.put(record.location(id).record_key(), None);
+        self.journal
+            .put(Location::of(id, record).record_key(), None);
         if self.relocation.take_leftovers(id) {
             self.delete_leftovers(id);
         }
@@ -290,7 +290,7 @@ impl<C, R> Store<C, R> {
     pub(super) fn read_inputs(&mut self, id: JobId, job: &Job, read: impl FnOnce(bool) -> R) {
         let (first, last) = self.numbers;
         let is_old = id.0 <= first.max(last.saturating_sub(NEWEST));
-        // A start finds leftovers by their record, so that must be stored.
+        // A restart finds leftovers by their record, so that must be stored.
         let may_move = is_old && job.is_accepted && relocation::can_move(&job.record);
         let moves = self.relocation.is_scattered(id) && may_move && self.error().is_none();
         self.read(id, &job.record, &Field::INPUTS, read(moves));
@@ -308,7 +308,8 @@ impl<C, R> Store<C, R> {
             for (field, value) in Field::INPUTS.into_iter().zip(inputs) {
                 self.set(id, record, field, value.clone());
             }
-            self.journal.put(record.location(id).record_key(), saved);
+            self.journal
+                .put(Location::of(id, record).record_key(), saved);
         }
     }
 
