@@ -337,7 +337,9 @@ impl Catalog {
             let queue = self.queues.entry(record.name.clone()).or_default();
             self.batches.shift(id, record, from, to);
             from.map(|stage| queue.stages[stage as usize].remove(id));
-            to.map(|stage| queue.stages[stage as usize].insert(id));
+            if let Some(stage) = to {
+                queue.stages[stage as usize].insert(id);
+            }
             job.place = 0;
             if from == Some(JobStage::Queued) {
                 queue.queued.remove(rank);
