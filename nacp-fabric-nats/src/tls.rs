@@ -3,19 +3,15 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
+use nacp::Tls;
 use nacp::net::text;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{
-    ResolvesClientCert, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor,
-};
+use rustls::client::{ResolvesClientCert, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::sign::CertifiedKey;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
 use crate::error::NatsError;
 
@@ -69,7 +65,7 @@ impl TlsFiles {
         };
         let key: PrivateKeyDer<'_> = read(path, "unencrypted private key")?.remove(0);
         match CertifiedKey::from_der(read(chain, "certificate")?, key, &PROVIDER) {
-            Ok(key) => match date_error(&key) {
+            Ok(key) => match key.cert.first().and_then(|leaf| Tls::date_fault(leaf)) {
                 Some(error) => Err(NatsError::file(chain, error)),
                 None => Ok(Some(key)),
             },
@@ -79,22 +75,6 @@ impl TlsFiles {
             )),
             Err(error) => Err(NatsError::file(chain, error)),
         }
-    }
-}
-
-/// Returns a message if the certificate is outside its validity period.
-fn date_error(key: &CertifiedKey) -> Option<&'static str> {
-    let leaf = ParsedCertificate::try_from(key.cert.first()?).ok()?;
-    // Only NATS knows the issuer, but rustls checks the dates before it looks for one.
-    let roots = RootCertStore::empty();
-    match verify_server_cert_signed_by_trust_anchor(&leaf, &roots, &[], UnixTime::now(), &[]) {
-        Err(Error::InvalidCertificate(CertificateError::ExpiredContext { .. })) => {
-            Some("the certificate has expired")
-        }
-        Err(Error::InvalidCertificate(CertificateError::NotValidYetContext { .. })) => {
-            Some("the certificate is not valid yet")
-        }
-        _ => None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! TLS, implemented with rustls.
 
+mod dates;
 mod encryption;
 mod keys;
 mod names;
@@ -54,6 +55,11 @@ impl Tls {
         Self::new()
             .identity(certificate, key)
             .authorities(authorities)
+    }
+
+    /// Returns a message if a certificate, in DER, is outside its validity period now. An unreadable one yields `None`.
+    pub fn date_fault(certificate: &[u8]) -> Option<&'static str> {
+        dates::fault(certificate)
     }
 
     /// Sets the certificate chain, leaf first, and its unencrypted private key. A listener requires them; a client uses

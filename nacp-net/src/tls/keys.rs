@@ -11,7 +11,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::verifier::Verifier;
-use super::{Tls, names, pem};
+use super::{Tls, dates, names, pem};
 use crate::error::TlsError;
 
 /// The parsed contents of the files of a [`Tls`].
@@ -135,16 +135,11 @@ impl Keys {
 
     /// Fails if the local certificate is outside its validity period.
     pub(super) fn check_validity(&self) -> Result<(), TlsError> {
-        // Dates are checked before the issuer, which may be one that only the peers trust.
-        match self.own_fault() {
-            Some((path, TlsError::Expired)) => {
-                Err(TlsError::file(path, "the certificate has expired"))
-            }
-            Some((path, TlsError::NotYetValid)) => {
-                Err(TlsError::file(path, "the certificate is not valid yet"))
-            }
-            _ => Ok(()),
-        }
+        let Some(Identity { path, key }) = &self.identity else {
+            return Ok(());
+        };
+        let fault = key.cert.first().and_then(|leaf| dates::fault(leaf));
+        fault.map_or(Ok(()), |why| Err(TlsError::file(path, why)))
     }
 
     pub(super) fn check_issuer(&self) -> Result<(), TlsError> {
