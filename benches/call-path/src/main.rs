@@ -1,11 +1,13 @@
-//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|threads]`.
+//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|running|threads]`.
 //!
 //! Both apps share one thread and the clock stands still, so that callgrind's slowness fires no timers and its count
 //! is repeatable. With `threads`, each app has two worker threads and the real clock, for timing the process instead.
+//! With `running`, they share one thread and the real clock, so timers fire, and far more often under callgrind than otherwise.
 //! With `split`, the server has a thread of its own and the clocks stand still, for counting one side.
-//! The workloads of [`layers`] are run in the same way.
+//! The workloads of [`layers`] and [`secrets`] are run in the same way.
 
 mod layers;
+mod secrets;
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -19,7 +21,7 @@ fn main() -> Result<(), Error> {
     let args: Vec<_> = std::env::args().skip(1).collect();
     let [workload, calls, rest @ ..] = args.as_slice() else {
         return Err(
-            "usage: nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|threads]"
+            "usage: nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|running|threads]"
                 .into(),
         );
     };
@@ -36,6 +38,10 @@ fn main() -> Result<(), Error> {
         };
         let (server, client) = (runtime()?, runtime()?);
         return client.block_on(run(server.handle(), workload, calls.parse()?));
+    }
+    if rest == ["running"] {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        return runtime.block_on(run(runtime.handle(), workload, calls.parse()?));
     }
     let (client, _running) = frozen_runtime()?;
     if rest == ["split"] {
@@ -65,6 +71,9 @@ async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), 
         "pipelined" => (64, false),
         "awaiting" => (1, true),
         "pipelined-awaiting" => (64, true),
+        "secret-first" | "secret-last" => {
+            return secrets::guess(workload == "secret-first", calls).await;
+        }
         other => return Err(format!("unknown workload `{other}`").into()),
     };
     let server = NApp::builder("server")

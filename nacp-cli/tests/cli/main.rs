@@ -5,6 +5,8 @@ mod bad_peers;
 mod batches;
 mod bench;
 mod codes;
+#[cfg(target_os = "linux")]
+mod console;
 mod control;
 mod decode;
 mod demo;
