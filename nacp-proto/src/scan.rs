@@ -47,6 +47,9 @@ pub enum ScanError {
 /// The first byte of a number in double precision.
 pub(crate) const DOUBLE: u8 = 0xfb;
 
+/// Fewer items of an array are skipped faster one by one.
+const MANY_ITEMS: u64 = 64;
+
 /// Whether a byte is a whole item: a small number, a boolean, null or undefined.
 #[inline]
 const fn is_whole(byte: u8) -> bool {
@@ -120,6 +123,16 @@ impl<'a> Scanner<'a> {
         Some(text)
     }
 
+    /// Reads an unsigned integer of one or two bytes, if one is next. Serde writes bytes as lists of them.
+    #[inline]
+    pub(crate) fn take_small_unsigned(&mut self) -> Option<u8> {
+        let ([value @ 0x00..=0x17, rest @ ..] | [0x18, value, rest @ ..]) = self.rest else {
+            return None;
+        };
+        self.rest = rest;
+        Some(*value)
+    }
+
     /// The bytes of one whole item.
     #[inline]
     pub(crate) fn take_item(&mut self, depth: usize) -> Result<&'a [u8], ScanError> {
@@ -186,7 +199,7 @@ impl<'a> Scanner<'a> {
     pub(crate) fn skip_item(&mut self, depth: usize) -> Result<(), ScanError> {
         match self.rest {
             [first, rest @ ..] if is_whole(*first) => self.rest = rest,
-            [DOUBLE, _, _, _, _, _, _, _, _, rest @ ..] => self.rest = rest,
+            [0x18, _, rest @ ..] | [DOUBLE, _, _, _, _, _, _, _, _, rest @ ..] => self.rest = rest,
             _ => {
                 if self.take_short_text().is_none() {
                     return self.skip_any(depth);
@@ -230,7 +243,7 @@ impl<'a> Scanner<'a> {
         while self.more(head, done)? {
             if head.is(Major::Map) {
                 self.skip_item(depth)?;
-            } else if !head.is_indefinite() {
+            } else if head.argument.saturating_sub(done) >= MANY_ITEMS {
                 done += self.skip_bytes(head.argument - done);
                 if done == head.argument {
                     break;

@@ -105,6 +105,7 @@ impl<'de> Reader<'de> {
     }
 
     /// Returns whether the next item is a map key in the readable form, where every key is a string.
+    #[inline]
     fn is_at_string_key(&self) -> bool {
         self.pass == Pass::Readable
             && self.key_at == Some(self.scanner.at())
@@ -137,7 +138,11 @@ impl<'de> Reader<'de> {
         Number::read(&mut self.scanner, expected)
     }
 
-    fn unsigned<T: TryFrom<u128>>(&mut self, expected: &dyn de::Expected) -> Result<T> {
+    #[inline]
+    fn unsigned<T: TryFrom<u128> + From<u8>>(&mut self, expected: &dyn de::Expected) -> Result<T> {
+        if let Some(small) = self.scanner.take_small_unsigned() {
+            return Ok(small.into());
+        }
         let number = self.number(expected)?.unsigned(expected)?;
         T::try_from(number).map_err(|_| PayloadReadError::TooWide)
     }
@@ -427,6 +432,10 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if let Some(name) = self.scanner.take_short_text() {
+            let name = str::from_utf8(name).map_err(|_| PayloadReadError::NotUtf8)?;
+            return visitor.visit_borrowed_str(name);
+        }
         let head = self.head()?;
         if head.is(Major::Unsigned) {
             return visitor.visit_u64(head.argument);

@@ -23,6 +23,7 @@ impl<'a, 'de> Entries<'a, 'de> {
         }
     }
 
+    #[inline]
     fn more(&mut self) -> Result<bool> {
         if self.ended {
             return Ok(false);
