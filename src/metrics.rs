@@ -30,7 +30,7 @@ impl NApp {
     /// | `nacp_received_total`, `nacp_sent_total` | `type` | messages; a gateway counts those it forwards as `relayed` |
     /// | `nacp_replayed_total` | | messages retransmitted after a reconnect |
     /// | `nacp_reports_total` | `reason` | reports about messages and registrations; `handshake-failed` counts connections refused before registering |
-    /// | `nacp_ack_seconds` | | time from transmission to ACK |
+    /// | `nacp_ack_seconds` | | time from transmission to ACK, except for small responses, whose ACKs wait for the next request |
     /// | `nacp_handler_seconds` | `kind`, `name`, `outcome` | handler duration; the outcome is `ok`, `failed`, `aborted` or `given-up` (abandoned by the caller) |
     ///
     /// Every metric also has an `app` label with the local app id. Counters and histograms are exported from zero, for every reason

@@ -164,7 +164,8 @@ impl Totals {
             .filter(|(_, count)| *count > 0)
     }
 
-    /// Returns the histogram of times from submission to ACK.
+    /// Returns the histogram of times from submission to ACK. It leaves out the small responses whose ACKs wait for the
+    /// caller's next message (specification, 3.3.7).
     pub const fn ack_times(&self) -> &Times {
         &self.ack_times
     }

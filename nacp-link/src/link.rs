@@ -35,6 +35,7 @@ mod telling;
 mod weight;
 
 pub(crate) use beating::{BeatDue, HEARTBEAT};
+pub(crate) use compact::fast_wire;
 pub(crate) use introduction::Made;
 pub(crate) use sending::{signal_body, subscribe_body};
 pub(crate) use submitting::Turn;

@@ -1,17 +1,21 @@
 //! The node: it owns links and connections, and implements registration, routing and memory limits.
 
+mod deadlines;
 mod dialling;
 mod ending;
 mod eviction;
 mod fabric;
 mod gateway;
+mod inspecting;
 mod links;
 mod liveness;
 mod memory;
+mod peers;
 mod presence;
 mod receiving;
 mod registering;
 mod sending;
+mod updating;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,7 +32,7 @@ use std::collections::VecDeque;
 use crate::dial::Dial;
 use crate::fabric::Fabric;
 use crate::ids::LinkKey;
-use crate::link::{BeatDue, Due, Link, Made, Turn, Way};
+use crate::link::{BeatDue, Due, Link, Made, Turn, Way, fast_wire};
 use crate::out::Out;
 use crate::peer::{Ack, Peer, Stage, Submitter};
 use crate::report::Interest;
@@ -36,16 +40,9 @@ use crate::timers::{Alarm, Timer};
 use crate::watchers::Watchers;
 use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
-    NodeInfo, OverflowPolicy, PeerId, Source, Token, Totals, Transmit, Wish,
+    NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
 };
 use memory::Memory;
-
-/// A timer this late means that the process was suspended and has unread input, so it is no
-/// evidence against a peer.
-const LATE: Duration = Duration::from_millis(50);
-
-/// The most inputs that share one update of links and memory.
-const MAX_DEFERRED_UPDATES: u8 = 32;
 
 /// Which side opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -231,21 +228,20 @@ impl Node {
         self.config.max_unregistered_peers
     }
 
-    /// Enables `wire` 3 and batched bookkeeping, which make small calls cheaper. Call it before the first connection.
+    /// Enables `wire` 3 and 4 and batched bookkeeping, which make small calls cheaper. Call it before the first connection.
     ///
     /// The node then uses the compact envelope with directly connected apps that support it, and lets an ability's ACK wait up
-    /// to 1 ms for the response that replaces it (specification, section 3.3). In return, the driver must:
+    /// to 1 ms for the response that replaces it, and a response's ACK up to 500 ms for the next message (specification,
+    /// section 3.3). In return, the driver must:
     ///
     /// - after each batch of inputs and commands, call [`poll_transmit`](Self::poll_transmit) until it returns `None`, before it
     ///   relies on [`poll_event`](Self::poll_event), [`poll_timeout`](Self::poll_timeout) or a getter;
     /// - call [`flush_acks`](Self::flush_acks) before it runs a handler that may block its timer.
     ///
-    /// It has no effect under [`OverflowPolicy::Evict`] and [`OverflowPolicy::Strict`], where a delay could evict messages.
+    /// It has no effect under [`Evict`](crate::OverflowPolicy::Evict) and [`Strict`](crate::OverflowPolicy::Strict), where a
+    /// delay could evict messages.
     pub fn enable_fast_path(&mut self) {
-        self.out.has_fast_path = !matches!(
-            self.config.overflow,
-            OverflowPolicy::Evict | OverflowPolicy::Strict
-        );
+        self.out.wire = fast_wire(&self.config);
     }
 
     /// Queues a connection's deferred ACKs for transmission now.
@@ -314,391 +310,6 @@ impl Node {
     #[must_use = "without the timeout nothing ever expires"]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.out.timers.next()
-    }
-
-    // ---- time
-
-    /// Fires every deadline that is due at `now`, earliest first. Calling it late, early or
-    /// without need is harmless.
-    pub fn handle_timeout(&mut self, now: Instant) {
-        self.out.set_now(now);
-        while let Some((at, timer)) = self.out.timers.due(now) {
-            tracing::trace!(?timer, late = ?now.saturating_duration_since(at), "deadline");
-            match timer {
-                Timer::Link(key) => self.link_due(at, key),
-                Timer::Peer(peer) => self.peer_due(peer),
-                Timer::Dial(dial) => self.dial_due(dial),
-                Timer::Acks => self.out.acks_due(),
-                Timer::Beats => self.out.beats_due(),
-                Timer::Fabric => self.fabric_due(at),
-                Timer::Node => self.termination_due(),
-            }
-            self.update_touched();
-        }
-    }
-
-    fn link_due(&mut self, at: Instant, key: LinkKey) {
-        let Some(link) = self.links.get_mut(key) else {
-            return;
-        };
-        let Some(due) = link.due(at, &mut self.out) else {
-            return;
-        };
-        let late = self.out.now().saturating_duration_since(at);
-        let is_late = late >= LATE && !link.has_looked_again(at);
-        match due {
-            Due::Grace => self.drop_link(key, Cause::GraceEnded),
-            Due::Leaving => self.drop_link_and_close(key, Cause::Disconnecting, Close::Abort),
-            Due::Ack => self.limit_passed(key, Cause::AckTimeout, is_late),
-            Due::HeartbeatLimit => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
-            Due::Heartbeat => match link.beat_due(&self.out) {
-                BeatDue::Free => {
-                    link.renew_sentinel(&mut self.out);
-                    self.beat(key, None);
-                }
-                BeatDue::Unanswered => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
-                BeatDue::Waits => {}
-            },
-            Due::Introduction => self.send_introduction(key, None),
-            Due::Sentinel if is_late => link.look_again(&self.out),
-            Due::Sentinel => link.sentinel_checked(false, &mut self.out),
-            Due::Call => link.call_timed_out(&mut self.out),
-            // Whatever is due has the link looked at.
-            Due::Room => {}
-        }
-    }
-
-    /// Sends a heartbeat. With a `limit`, it is a probe that must be answered within that time.
-    fn beat(&mut self, key: LinkKey, limit: Option<Duration>) {
-        if let Some(link) = self.links.get_mut(key)
-            && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
-        {
-            link.beat(limit, peer, &mut self.out);
-        }
-    }
-
-    /// Is the connection of this app alive? That is known within `takeover_probe`.
-    fn challenge(&mut self, key: LinkKey) {
-        let (link, limit) = (self.links.get(key), self.config.takeover_probe);
-        let is_probed = link.is_none_or(|link| link.own_peer().is_none() || link.is_probing());
-        if !is_probed && !limit.is_zero() {
-            self.beat(key, Some(limit));
-        }
-    }
-
-    // ---- what follows from every input and command
-
-    /// Lets go out what may, sets the alarms of the links that have changed, and sees to it that there is memory left.
-    fn update_touched(&mut self) {
-        self.deferred_updates = 0;
-        loop {
-            self.update_links();
-            if !self.relieve() {
-                return;
-            }
-        }
-    }
-
-    /// Leaves the update to `poll_transmit` if the input was small, so that it runs once per batch.
-    fn update_or_defer(&mut self, is_small: bool) {
-        self.deferred_updates += 1;
-        if !(is_small && self.out.has_fast_path) || self.deferred_updates >= MAX_DEFERRED_UPDATES {
-            self.update_touched();
-        }
-    }
-
-    fn update_links(&mut self) {
-        while let Some(key) = self.out.next_touched() {
-            let Some(link) = self.links.get_mut(key) else {
-                continue;
-            };
-            link.send_joined(&mut self.out);
-            link.send_reports(&mut self.out);
-            link.weigh();
-            link.tell_room(&mut self.out);
-            link.set_alarm(&mut self.out);
-            if let Some(peer) = link.wants_turn()
-                && self
-                    .peers
-                    .get_mut(peer)
-                    .is_some_and(|peer| peer.line_up(key))
-            {
-                self.write(peer);
-            }
-        }
-    }
-
-    /// The links that wait at a peer hand it their records in turn, while it has room.
-    fn write(&mut self, peer: PeerId) {
-        let Some(peer) = self.peers.get_mut(peer) else {
-            return;
-        };
-        while let Some(key) = peer.first_in_line() {
-            let link = self.links.get_mut(key);
-            let Some(link) = link.filter(|link| link.peer() == Some(peer.id())) else {
-                peer.leave_line();
-                continue;
-            };
-            match link.submit(peer, &mut self.out) {
-                Turn::Sent => peer.pass_turn(),
-                // It stays the first, so that a large message gets its room.
-                Turn::NoRoom => return,
-                Turn::Done => {
-                    peer.leave_line();
-                    if link.is_foreign() {
-                        // The sentinel's timeout may have started.
-                        link.set_alarm(&mut self.out);
-                    }
-                }
-            }
-        }
-    }
-
-    // ---- peers
-
-    /// Adds a new connection. It is closed at once if it exceeds a limit.
-    pub fn handle_connected(&mut self, now: Instant, origin: Origin) -> PeerId {
-        self.out.set_now(now);
-        let source = match origin {
-            Origin::Accepted(source) => source,
-            Origin::Dialled(_) => Source::Unknown,
-        };
-        let account = self.memory.of_source(source);
-        let id = self
-            .peers
-            .insert_with_key(|id| Box::new(Peer::new(id, source, account)));
-        self.out.connected(id);
-        let has_peer = |link: &Link| link.own_peer().is_some();
-        let is_over = self.peers.len() > self.config.max_peers && !self.thin_out(has_peer);
-        if is_over {
-            self.out.peer_error(id, "limit-reached");
-        }
-        match origin {
-            Origin::Accepted(_) if !is_over && self.is_running() => self.admit_unregistered(id),
-            Origin::Dialled(dial) if !is_over && self.is_running() => self.send_register(id, dial),
-            Origin::Accepted(_) | Origin::Dialled(_) => {
-                self.close_peer(id, Close::Abort);
-                if let Origin::Dialled(dial) = origin {
-                    self.fail_dial(dial, DialError::TransportClosed);
-                }
-            }
-        }
-        self.update_touched();
-        id
-    }
-
-    fn peer_due(&mut self, id: PeerId) {
-        let Some(peer) = self.peers.get_mut(id) else {
-            return;
-        };
-        if !peer.is_due(&mut self.out) {
-            return;
-        }
-        if let Stage::Unregistered { link, .. } = peer.stage() {
-            let link = *link;
-            return self.drop_link(link, Cause::Unregistered);
-        }
-        self.close_for(id, "handshake-timeout");
-    }
-
-    /// Reports that a connection has ended. Optional after [`Transmit::Close`]. `fault` is the
-    /// reason code if the transport closed it for a protocol error.
-    pub fn handle_disconnected(&mut self, now: Instant, peer: PeerId, fault: Option<&'static str>) {
-        self.out.set_now(now);
-        if let Some(reason) = fault.filter(|_| self.peers.contains_key(peer)) {
-            self.out.peer_error(peer, reason);
-        }
-        match self.forget_peer(peer) {
-            None | Some(Stage::New | Stage::Applying(_)) => {}
-            Some(Stage::Dialled { dial, .. }) => self.fail_dial(dial, DialError::TransportClosed),
-            // A reset may be the other side's end as well as the line's.
-            Some(Stage::Bound(link)) => match fault {
-                None | Some("transport-error") => self.take_offline(link, Cause::Disconnected),
-                Some(_) => self.take_offline(link, Cause::Fault),
-            },
-            Some(Stage::Unregistered { link, .. }) => self.drop_link(link, Cause::Unregistered),
-        }
-        self.update_touched();
-    }
-
-    /// Closes a peer, whatever it was for.
-    fn close_peer(&mut self, id: PeerId, how: Close) {
-        if let Some(peer) = self.peers.get_mut(id) {
-            peer.close(how, &mut self.out);
-            self.forget_peer(id);
-        }
-    }
-
-    /// Closes a connection for a peer fault, and reports it.
-    fn close_for(&mut self, id: PeerId, why: &'static str) {
-        self.out.peer_error(id, why);
-        self.close_peer(id, Close::Abort);
-    }
-
-    /// Takes a peer out of the books; how far it had come.
-    fn forget_peer(&mut self, id: PeerId) -> Option<Stage> {
-        let mut peer = *self.peers.remove(id)?;
-        self.out.disconnected(id);
-        if peer.is_unregistered() {
-            self.unregistered.retain(|other| *other != id);
-        }
-        if let Some(asked) = peer.applicant().and_then(|applicant| applicant.asked) {
-            self.asked.remove(asked);
-        }
-        Some(peer.enter(Stage::New, None, &mut self.out))
-    }
-
-    /// Reports how many messages of each lane the transport has accepted on this connection in total.
-    ///
-    /// Reports may be delayed or repeated; only a higher total counts. Make the last one before
-    /// [`handle_disconnected`](Self::handle_disconnected).
-    pub fn handle_accepted(&mut self, now: Instant, peer: PeerId, accepted: Accepted) {
-        self.out.set_now(now);
-        let Some(known) = self.peers.get_mut(peer) else {
-            return;
-        };
-        while let Some(link) = known.accept_control(accepted.control, &mut self.out) {
-            if let Some(link) = self.links.get_mut(link) {
-                link.beat_accepted(&mut self.out);
-            }
-        }
-        while let Some(of) = known.accept_bulk(accepted.bulk) {
-            if let Submitter::Record {
-                link,
-                place,
-                connection,
-            } = of
-                && let Some(link) = self.links.get_mut(link)
-            {
-                link.accepted(place, connection, &mut self.out);
-            }
-        }
-        if let Some(link) = known.farewell_accepted() {
-            self.drop_link(link, Cause::Unregistered);
-        }
-        self.write(peer);
-        self.update_touched();
-    }
-
-    /// Reports that a bulk message can never be sent. `index` is its position, from zero, in this connection's bulk
-    /// lane.
-    pub fn handle_send_failed(&mut self, now: Instant, peer: PeerId, index: u64) {
-        self.out.set_now(now);
-        let submitted = self.peers.get(peer).and_then(|peer| peer.submitted(index));
-        if let Some(Submitter::Record {
-            link,
-            place,
-            connection,
-        }) = submitted
-            && let Some(link) = self.links.get_mut(link)
-        {
-            link.send_failed(place, connection, &mut self.out);
-        }
-        self.update_touched();
-    }
-
-    // ---- getters
-
-    /// Returns a snapshot of the node.
-    pub fn info(&self) -> NodeInfo {
-        let mut info = NodeInfo {
-            peers: self.peers.len(),
-            unregistered_peers: self
-                .peers
-                .values()
-                .filter(|peer| peer.is_unregistered())
-                .count(),
-            links: self.links.len(),
-            memory: self.memory.used(),
-            ..NodeInfo::default()
-        };
-        let add = |sum: &mut Load, part: Load| {
-            sum.count += part.count;
-            sum.bytes = sum.bytes.saturating_add(part.bytes);
-        };
-        for link in self.links() {
-            add(&mut info.backlog, link.backlog);
-            add(&mut info.in_flight, link.in_flight);
-            add(&mut info.ack_pending, link.ack_pending);
-            info.calls += link.calls;
-            info.running += link.running;
-            info.subscriptions += link.subscriptions;
-            info.streams += link.streams;
-        }
-        info
-    }
-
-    pub(crate) fn armed_timers(&self) -> usize {
-        self.out.timers.len()
-    }
-
-    /// Returns a snapshot of each link, in no particular order.
-    pub fn links(&self) -> impl Iterator<Item = LinkInfo> + '_ {
-        self.links.values().map(|link| self.link_info(link))
-    }
-
-    /// Returns a snapshot of the link to one app.
-    pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
-        self.link_of(app).map(|link| self.link_info(link))
-    }
-
-    /// Returns the directly connected apps and their register information.
-    pub fn online(&self) -> impl Iterator<Item = (&AppId, &PeerInfo)> {
-        let links = self.links.values();
-        links.filter_map(|link| Some((link.app(), self.here(link.app())?)))
-    }
-
-    /// Returns the register information of a directly connected app.
-    pub fn here(&self, app: &AppId) -> Option<&PeerInfo> {
-        let link = self.link_of(app)?;
-        let is_here = link.state() == LinkState::Online && link.gateway().is_none();
-        link.peer_info().filter(|_| is_here)
-    }
-
-    /// Returns this node's native gateways that are online.
-    pub fn gateways(&self) -> impl Iterator<Item = &AppId> {
-        let links = self.gateways.iter().filter_map(|key| self.links.get(*key));
-        links.filter_map(|link| {
-            let info = self.here(link.app())?;
-            info.native.is_some().then(|| link.app())
-        })
-    }
-
-    /// Whether it forwards messages between other apps.
-    pub fn is_gateway(&self) -> bool {
-        self.config.is_gateway
-    }
-
-    /// Returns how many messages to a connection's app are queued or unacknowledged.
-    pub fn unacknowledged(&self, peer: PeerId) -> usize {
-        self.link_at(peer).map_or(0, Link::waiting)
-    }
-
-    /// Returns whether more messages to a connection's app are likely to follow soon, so that delaying a write may batch them.
-    pub fn is_busy(&self, peer: PeerId) -> bool {
-        self.link_at(peer).is_some_and(Link::is_busy)
-    }
-
-    fn link_at(&self, peer: PeerId) -> Option<&Link> {
-        let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
-            return None;
-        };
-        self.links.get(*key).map(Box::as_ref)
-    }
-
-    /// Returns the state of the link to one app.
-    pub fn link_state(&self, app: &AppId) -> Option<LinkState> {
-        self.link_of(app).map(Link::state)
-    }
-
-    fn link_info(&self, link: &Link) -> LinkInfo {
-        let gateway = link.gateway().and_then(|gateway| self.links.get(gateway));
-        link.info(gateway.map(|gateway| gateway.app().clone()))
-    }
-
-    /// Returns the counters since the node was created.
-    pub const fn totals(&self) -> &Totals {
-        &self.out.totals
     }
 
     const fn is_running(&self) -> bool {

@@ -27,9 +27,6 @@ use crate::{
 /// Bytes of the control lane that share one buffer.
 const CONTROL_BUFFER: usize = 4096;
 
-/// How long a deferred ACK waits for a response that replaces it, or for other traffic.
-const ACK_DELAY: Duration = Duration::from_millis(1);
-
 /// The sequence number in the ids of messages outside an outbox, whose ACKs are ignored.
 pub(crate) const NO_PLACE: u64 = (1 << MessageId::SEQUENCE_BITS) - 1;
 
@@ -63,7 +60,8 @@ pub(crate) struct Out {
     interest: Interest,
     is_ending: bool,
     pub(crate) reports_unsent: bool,
-    pub(crate) has_fast_path: bool,
+    /// The extension level that the node announces.
+    pub(crate) wire: u64,
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
     pub(crate) refuses_calls: bool,
     pub(crate) arena: Arena,
@@ -95,13 +93,17 @@ impl Out {
             interest: Interest::NONE,
             is_ending: false,
             reports_unsent: false,
-            has_fast_path: false,
+            wire: Compact::WIRE - 1,
             refuses_calls: false,
             arena: Arena::default(),
             sharing: Sharing::default(),
             timers: Timers::default(),
             totals: Totals::default(),
         }
+    }
+
+    pub(crate) const fn has_fast_path(&self) -> bool {
+        self.wire >= Compact::WIRE
     }
 
     /// Time does not go back.
@@ -175,9 +177,8 @@ impl Out {
     }
 
     /// Schedules a peer's delayed ACKs.
-    pub(crate) fn acks_wait_longer(&mut self, peer: PeerId) {
+    pub(crate) fn acks_wait_until(&mut self, peer: PeerId, limit: Option<Instant>) {
         self.ack_later.push(peer);
-        let limit = self.after(ACK_DELAY);
         self.timers.set(&mut self.ack_alarm, limit);
     }
 

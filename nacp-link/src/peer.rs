@@ -20,7 +20,7 @@ use crate::out::Out;
 use crate::timers::{Alarm, Timer};
 use crate::{AuthorizeId, Source, Transmit};
 use acks::Acks;
-pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
+pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN, PATIENCE};
 use transfers::Transfers;
 pub(crate) use transfers::{LATELY, RECEIPT, is_within};
 
@@ -255,10 +255,11 @@ impl Peer {
         !matches!(self.stage, Stage::Bound(_) | Stage::Unregistered { .. })
     }
 
-    /// Whether its limit has passed; its alarm may have been early.
+    /// Handles its alarm, which may have been early. Returns whether its limit has passed.
     pub(crate) fn is_due(&mut self, out: &mut Out) -> bool {
         out.timers.clear(&mut self.alarm);
         out.timers.set(&mut self.alarm, self.limit);
+        self.flush_due_acks(out);
         self.limit.is_some_and(|limit| limit <= out.now())
     }
 

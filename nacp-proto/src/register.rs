@@ -93,7 +93,7 @@ pub struct Native {
 }
 
 impl Native {
-    /// The highest extension level that this crate supports.
+    /// The highest extension level that an app supports by using this crate. Level 4 changes only timing, which is a node's choice.
     pub const WIRE: u64 = 3;
 
     /// Encodes an introduction to an app behind a gateway (specification, section 9).

@@ -127,6 +127,23 @@ fn no_answer_says_whether_the_request_was_acknowledged() {
 }
 
 #[test]
+fn a_job_that_has_sent_a_part_was_acknowledged() {
+    let peer = NativePeer::start("quiet", |builder| {
+        builder.job("work", async |ctx: nacp::JobContext, (): ()| {
+            ctx.part("first").await?;
+            std::future::pending::<Result<(), HandlerError>>().await
+        })
+    });
+    let target = peer.target();
+    let run = run(&["call", "work", "--job", "-t", &target, "--timeout", "450ms"]);
+    assert_eq!(run.code, 5, "{run:?}");
+    assert!(
+        run.stderr.contains("the request was acknowledged"),
+        "{run:?}"
+    );
+}
+
+#[test]
 fn a_foreign_peer_without_an_ack_gets_a_warning() {
     let address = server(|stream| {
         let mut peer = FakePeer::new(stream, "old");

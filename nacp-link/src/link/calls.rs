@@ -7,11 +7,17 @@ use nacp_proto::MessageId;
 use crate::Token;
 use crate::link::items::Items;
 
+/// Beyond this many calls, limits are sorted at once, so that a short one never causes repeated passes over all of them.
+const MAX_UNSORTED: usize = 256;
+
 /// Who waits for an answer of the app.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
+    /// Most calls end long before their limit, so they are only sorted in here once `unsorted` has come.
     limits: BTreeSet<(Instant, MessageId)>,
+    /// No limit that is missing from `limits` is earlier.
+    unsorted: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -37,16 +43,22 @@ pub(crate) enum Called {
 
 impl Calls {
     pub(crate) fn insert(&mut self, id: MessageId, call: Call) {
-        if let Some(limit) = call.limit {
-            self.limits.insert((limit, id.clone()));
+        match call.limit {
+            Some(limit) if self.waiting.len() >= MAX_UNSORTED => {
+                _ = self.limits.insert((limit, id.clone()))
+            }
+            limit => self.unsorted = earlier(self.unsorted, limit),
         }
         self.waiting.insert(id, call);
     }
 
     pub(crate) fn remove(&mut self, id: &MessageId) -> Option<Call> {
         let call = self.waiting.remove(id)?;
-        if let Some(limit) = call.limit {
+        if let Some(limit) = call.limit.filter(|_| !self.limits.is_empty()) {
             self.limits.remove(&(limit, id.clone()));
+        }
+        if self.waiting.is_empty() {
+            self.unsorted = None;
         }
         Some(call)
     }
@@ -83,12 +95,19 @@ impl Calls {
     }
 
     pub(crate) fn next_limit(&self) -> Option<Instant> {
-        self.limits.first().map(|(at, _)| *at)
+        earlier(self.limits.first().map(|(at, _)| *at), self.unsorted)
     }
 
-    /// The call whose limit comes first.
-    pub(crate) fn first_limited(&self) -> Option<MessageId> {
-        self.limits.first().map(|(_, id)| id.clone())
+    /// Returns the call whose limit is the [next](Self::next_limit), unless it has ended.
+    pub(crate) fn first_limited(&mut self) -> Option<MessageId> {
+        let next = self.next_limit()?;
+        if self.unsorted.take_if(|at| *at == next).is_some() {
+            let calls = self.waiting.iter();
+            let limits = calls.filter_map(|(id, call)| Some((call.limit?, id.clone())));
+            self.limits.extend(limits);
+        }
+        let (_, id) = self.limits.first().filter(|(at, _)| *at == next)?;
+        Some(id.clone())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -102,4 +121,8 @@ impl Calls {
         ids.sort_unstable();
         ids
     }
+}
+
+fn earlier(a: Option<Instant>, b: Option<Instant>) -> Option<Instant> {
+    a.zip(b).map(|(a, b)| a.min(b)).or(a).or(b)
 }

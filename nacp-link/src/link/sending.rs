@@ -92,6 +92,11 @@ impl Link {
         self.outbox.has_room_for(bytes) && (self.outbox.is_empty() || self.has_memory())
     }
 
+    /// Returns whether anything is held back until the backlog has room.
+    pub(super) fn waits_for_room(&self) -> bool {
+        self.is_congested || self.wants_room.is_some() || !self.served.reports.is_empty()
+    }
+
     /// Emits `Event::Room` if a refused send now fits.
     pub(crate) fn tell_room(&mut self, out: &mut Out) {
         self.ask_for_room = None;

@@ -50,7 +50,9 @@ impl Link {
             return false;
         };
         self.suspicion.acked();
-        if let Some(sent) = record.went_out {
+        if let Some(sent) = record.went_out
+            && !self.awaits_patiently(&record, out)
+        {
             out.acknowledged(sent);
         }
         out.delivered(record.token);

@@ -48,7 +48,7 @@ impl Link {
     pub(crate) fn submit(&mut self, peer: &mut Peer, out: &mut Out) -> Turn {
         self.say_sentinel(peer, out);
         while let Some(next) = self.outbox.peek().filter(|_| !self.sentinel.holds_back()) {
-            let encoded = self.for_route(&next.record.encoded, out);
+            let encoded = self.for_route(next.record, out);
             let (place, bytes) = (next.place, encoded.len() as u64);
             if next.record.is_given_up {
                 drop(self.outbox.remove(place));
@@ -130,9 +130,12 @@ impl Link {
             .outbox
             .get(place)
             .map_or(0, |record| record.encoded.len() as u64);
-        let limit = self.ack_limit(bytes);
-        if let Some(notify) = self.outbox.accept(place, out.after(limit)) {
+        let deadline = out.after(self.ack_limit(bytes));
+        if let Some(notify) = self.outbox.accept(place, deadline) {
             out.delivered(notify.token);
+        } else if out.has_fast_path() && !self.waits_for_room() {
+            // The record stays, so only its deadline is new.
+            return out.timers.set(&mut self.alarm, deadline);
         }
         if self.config.overflow == OverflowPolicy::Evict || self.config.is_strict() {
             while let Some(record) = self.outbox.evict_pending() {

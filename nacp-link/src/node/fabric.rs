@@ -1,5 +1,6 @@
 //! Gateways that share their apps (specification, section 9).
 
+use super::deadlines::LATE;
 use super::*;
 use crate::Seen;
 use crate::fabric::{Line, Member, Place, Read, Says, Word};

@@ -94,11 +94,7 @@ impl Node {
         Native {
             instance: self.instance,
             link,
-            wire: if self.out.has_fast_path {
-                Native::WIRE
-            } else {
-                Compact::WIRE - 1
-            },
+            wire: self.out.wire,
             max_message_bytes: self
                 .config
                 .max_message_bytes

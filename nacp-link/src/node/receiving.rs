@@ -174,10 +174,10 @@ impl Node {
             let when = if !link.knows_additions() {
                 Ack::AtOnce
             } else if answered.is_some() && heartbeat.is_none() {
-                if is_compact {
-                    Ack::CompactResponse
-                } else {
-                    Ack::Later
+                match is_compact {
+                    true if link.is_patient(&self.out) => Ack::Patient,
+                    true => Ack::CompactResponse,
+                    false => Ack::Later,
                 }
             } else if is_compact && decoded.message_type() == Some(MessageType::Request) {
                 Ack::CompactRequest

@@ -1,5 +1,7 @@
 //! Batching and deferral of ACKs (specification, section 8).
 
+use std::time::{Duration, Instant};
+
 use nacp_proto::{AppId, Body, Compact, Encoded, MessageId};
 
 use super::Peer;
@@ -14,6 +16,15 @@ pub(crate) const MAX_OVERTAKEN: u16 = 32;
 /// Behind more unaccepted bytes than this, a response might arrive too late to serve as an ACK.
 const MAX_BYTES_AHEAD: u64 = 16 << 10;
 
+/// How long a deferred ACK waits for a response that replaces it, or for other traffic.
+const ACK_DELAY: Duration = Duration::from_millis(1);
+
+/// How long the ACK of a response waits for a message to travel with, if its sender tolerates that.
+pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
+
+/// No message overtakes an ACK this old, since the next one might not come in time.
+const MAX_OVERTAKEN_AGE: Duration = Duration::from_millis(100);
+
 /// When a message is acknowledged, most urgent first. Pending ACKs are sent together, as the most urgent one requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Ack {
@@ -27,6 +38,18 @@ pub(crate) enum Ack {
     CompactResponse,
     /// As `CompactResponse`, and a compact response replaces it.
     CompactRequest,
+    /// As `CompactResponse`, but it waits for [`PATIENCE`] while few responses are unacknowledged.
+    Patient,
+}
+
+impl Ack {
+    const fn delay(self) -> Duration {
+        match self {
+            Self::AtOnce | Self::Joined => Duration::ZERO,
+            Self::Later | Self::CompactResponse | Self::CompactRequest => ACK_DELAY,
+            Self::Patient => PATIENCE,
+        }
+    }
 }
 
 /// The pending ACKs for one app.
@@ -37,11 +60,13 @@ pub(super) struct Acks {
     more: Vec<MessageId>,
     when: Ack,
     responses: u16,
+    /// When the oldest was added.
+    since: Instant,
 }
 
 impl Peer {
-    pub(crate) fn acknowledge(&mut self, to: &AppId, id: MessageId, when: Ack, out: &mut Out) {
-        let responses = u16::from(when == Ack::CompactResponse);
+    pub(crate) fn acknowledge(&mut self, to: &AppId, id: MessageId, mut when: Ack, out: &mut Out) {
+        let responses = u16::from(matches!(when, Ack::CompactResponse | Ack::Patient));
         let joins = |acks: &&mut Acks| {
             when != Ack::AtOnce && acks.to == *to && acks.more.len() < MAX_JOINED_ACKS
         };
@@ -51,6 +76,9 @@ impl Peer {
             }
             acks.more.push(id);
             acks.responses += responses;
+            if acks.responses > MAX_OVERTAKEN {
+                when = when.min(Ack::CompactResponse);
+            }
             if when >= acks.when {
                 return;
             }
@@ -63,16 +91,24 @@ impl Peer {
                 more: Vec::new(),
                 when,
                 responses,
+                since: out.now(),
             });
         }
         match when {
             Ack::AtOnce => self.flush_acks(out),
             Ack::Joined => out.acks_wait(self.id),
-            Ack::Later | Ack::CompactResponse | Ack::CompactRequest => {
-                if !std::mem::replace(&mut self.awaits_ack_timer, true) {
-                    out.acks_wait_longer(self.id);
-                }
+            Ack::Later | Ack::CompactResponse | Ack::CompactRequest | Ack::Patient => {
+                self.schedule_acks(when, out.now(), out);
             }
+        }
+    }
+
+    fn schedule_acks(&mut self, when: Ack, since: Instant, out: &mut Out) {
+        let due = since.checked_add(when.delay());
+        if when == Ack::Patient {
+            out.timers.set(&mut self.alarm, due);
+        } else if !std::mem::replace(&mut self.awaits_ack_timer, true) {
+            out.acks_wait_until(self.id, due);
         }
     }
 
@@ -80,7 +116,8 @@ impl Peer {
     pub(super) fn acknowledge_before(&mut self, next: &Encoded, out: &mut Out) {
         let Some(acks) = &mut self.acks else { return };
         let is_prompt = self.own_bytes <= MAX_BYTES_AHEAD && self.relayed.is_empty();
-        let may_wait = acks.when > Ack::Later && acks.responses < MAX_OVERTAKEN;
+        let is_old = acks.responses > 0 && out.now() >= acks.since + MAX_OVERTAKEN_AGE;
+        let may_wait = acks.when > Ack::Later && acks.responses < MAX_OVERTAKEN && !is_old;
         let parent = match next.pieces() {
             [bytes] if is_prompt && may_wait && Compact::matches(bytes) => {
                 Compact::response_parent(bytes)
@@ -97,10 +134,22 @@ impl Peer {
         }
     }
 
-    /// Sends the pending ACKs because the node has scheduled them.
+    /// Handles the node's shared timer, or the end of a read.
     pub(crate) fn acks_due(&mut self, out: &mut Out) {
         self.awaits_ack_timer = false;
-        self.flush_acks(out);
+        self.flush_due_acks(out);
+    }
+
+    /// Sends the pending ACKs if their time has come. A timer may have been set for earlier ones, or for another connection's.
+    pub(super) fn flush_due_acks(&mut self, out: &mut Out) {
+        let Some(Acks { when, since, .. }) = self.acks else {
+            return;
+        };
+        if out.now().saturating_duration_since(since) >= when.delay() {
+            self.flush_acks(out);
+        } else {
+            self.schedule_acks(when, since, out);
+        }
     }
 
     pub(crate) fn flush_acks(&mut self, out: &mut Out) {

@@ -82,6 +82,20 @@ fn a_response_within_a_millisecond_replaces_the_ack() {
 }
 
 #[test]
+fn the_timer_of_an_answered_request_does_not_hasten_the_next_ack() {
+    let (mut world, mark) = pair(quiet("b"), Serve::Keep);
+    for label in ["r1", "r2", "r3"] {
+        world.request(0, "b", label);
+        world.advance(ms(3) / 4);
+        respond(&mut world, label, Answer::ok(payload("x")));
+    }
+    assert_eq!(
+        world.said_since(mark, 0, ACCEPTOR),
+        ["answer r1", "answer r2", "answer r3"]
+    );
+}
+
+#[test]
 fn jobs_and_signals_are_acknowledged_at_once() {
     let (mut world, mark) = pair(quiet("b"), Serve::Keep);
     world.start(0, "b", "job");
@@ -115,15 +129,104 @@ fn a_response_behind_a_large_message_does_not_replace_the_ack() {
     assert_eq!(world.said_since(mark, 0, ACCEPTOR), ["ack r1"]);
 }
 
+/// Returns when the caller has sent ACKs since the mark, and for how many responses.
+fn acks(world: &World, mark: usize) -> Vec<(u128, usize)> {
+    let (timed, new) = (world.timed(0, DIALLER), world.said_since(mark, 0, DIALLER));
+    let acks = timed[timed.len() - new.len()..].iter();
+    acks.filter(|(_, line)| line.starts_with("ack"))
+        .map(|(at, line)| (*at, line.matches("answer").count()))
+        .collect()
+}
+
 #[test]
-fn responses_are_acknowledged_32_at_a_time_or_after_a_millisecond() {
+fn responses_are_acknowledged_32_at_a_time_or_after_half_a_second() {
     let (mut world, mark) = pair(quiet("b"), Serve::Echo);
     (0..33).for_each(|number| call(&mut world, &format!("r{number}")));
     world.advance(secs(1));
-    let said = world.said_since(mark, 0, DIALLER);
-    assert_eq!((said.len(), said[32].matches("answer").count()), (35, 32));
-    assert_eq!(world.timed(0, DIALLER).last(), Some(&(1, "ack answer r32")));
+    assert_eq!(acks(&world, mark), [(0, 32), (500, 1)]);
     world.assert_at_rest(1);
+}
+
+#[test]
+fn the_acks_of_paced_calls_leave_with_a_request() {
+    for (pause, expected) in [(10, (100, 10)), (70, (140, 2)), (490, (490, 1))] {
+        let (mut world, mark) = pair(quiet("b"), Serve::Echo);
+        for number in 0..101 {
+            call(&mut world, &format!("r{number}"));
+            world.advance(ms(pause));
+        }
+        let (period, responses) = expected;
+        let expected = (1..=100 / responses).map(|n| (n as u128 * period, responses));
+        assert_eq!(acks(&world, mark), Vec::from_iter(expected));
+    }
+}
+
+#[test]
+fn more_than_32_responses_are_acknowledged_after_a_millisecond() {
+    for (calls, at) in [(32, 500), (33, 1)] {
+        let (mut world, mark) = pair(quiet("b"), Serve::Echo);
+        (0..calls).for_each(|number| _ = world.request(0, "b", &format!("r{number}")));
+        world.advance(secs(1));
+        assert_eq!(acks(&world, mark), [(at, calls)]);
+    }
+}
+
+#[test]
+fn the_ack_of_a_response_waits_a_millisecond_unless_both_apps_are_patient() {
+    let hasty = |name| {
+        [
+            quiet(name).ack_timeout(ms(4999)),
+            quiet(name).queue_max_bytes((256 << 20) - 1),
+        ]
+    };
+    let callers = hasty("a").map(|a| [a, quiet("b")]);
+    for configs in callers
+        .into_iter()
+        .chain(hasty("b").map(|b| [quiet("a"), b]))
+    {
+        let mut world = fast(configs);
+        world.sites[1].serve = Serve::Echo;
+        world.link(0, 1);
+        let mark = world.mark();
+        call(&mut world, "r1");
+        world.advance(secs(1));
+        assert_eq!(acks(&world, mark), [(1, 1)]);
+    }
+}
+
+#[test]
+fn a_request_of_the_other_app_ends_the_patience() {
+    let (mut world, _) = pair(quiet("b"), Serve::Echo);
+    world.sites[0].serve = Serve::Echo;
+    call(&mut world, "r1");
+    world.advance(ms(10));
+    world.request(1, "a", "r2");
+    world.advance(ms(10));
+    assert_eq!(world.timed(0, DIALLER).last(), Some(&(11, "ack answer r1")));
+}
+
+#[test]
+fn a_response_that_is_replayed_alone_holds_nothing_back() {
+    let (mut world, _) = pair(quiet("b"), Serve::Echo);
+    call(&mut world, "r1");
+    world.cut(0);
+    world.link(0, 1);
+    let token = world.request(0, "b", "r2");
+    world.advance(ms(1));
+    assert_eq!(world.outcome(0, token), "ok r2");
+    assert_eq!(envelopes(&world, "answer r1"), [true, false]);
+}
+
+#[test]
+fn a_patient_ack_is_not_counted_as_latency() {
+    let (mut world, _) = pair(quiet("b"), Serve::Echo);
+    call(&mut world, "r1");
+    world.advance(secs(1));
+    let counts = [0, 1].map(|site| {
+        let times = world.node(site).totals().ack_times();
+        times.iter().map(|(_, count)| count).sum::<u64>()
+    });
+    assert_eq!(counts, [1, 0]);
 }
 
 #[test]

@@ -167,6 +167,12 @@ impl Plan {
                 .is_gateway(is_gateway(host))
                 .has_fabric(has_fabric)
                 .queue_max_count(cap)
+                // One in four stays at `wire` 3.
+                .queue_max_bytes(if (seed + host as u64) % 4 == 0 {
+                    128 << 20
+                } else {
+                    4 << 30
+                })
                 .reconnect_grace(grace + patience)
                 .heartbeat_interval(Some(HEARTBEAT))
                 .max_requests(MAX_REQUESTS)

@@ -111,6 +111,9 @@ impl Deferred {
     }
 
     pub(super) fn wake_all(&mut self, driver: &Driver) {
+        if self.wakes.is_empty() {
+            return;
+        }
         for wake in self.wakes.drain(..) {
             match wake {
                 // The future may have been dropped.

@@ -247,7 +247,7 @@ fn describe() {
     describe_counter!("nacp_replayed_total", replayed);
     let reports = "Message and registration reports; see `nacp-cli explain REASON`.";
     describe_counter!("nacp_reports_total", reports);
-    let acks = "Time from transmitting a message to receiving its ACK.";
+    let acks = "Time from transmitting a message to receiving its ACK, except for small responses.";
     describe_histogram!("nacp_ack_seconds", Unit::Seconds, acks);
     let handlers = "Duration of ability and job handlers.";
     describe_histogram!("nacp_handler_seconds", Unit::Seconds, handlers);

@@ -59,6 +59,7 @@ pub(super) async fn run(
         is_aborted: false,
         abort_deadline: None,
         silence_ends: None,
+        has_reported: false,
         start,
         awaits_delay: start.is_some(),
         is_start_checked: !is_key_given,
@@ -176,6 +177,8 @@ struct Running<'a> {
     /// When to stop waiting for an abort that SIGTERM has caused.
     abort_deadline: Option<Instant>,
     silence_ends: Option<Instant>,
+    /// Whether the app has accepted the job, or has sent an item.
+    has_reported: bool,
     /// The earliest start of its first attempt, until that has been seen.
     start: Option<SystemTime>,
     /// Whether this call has asked for a later start.
@@ -205,12 +208,13 @@ impl Running<'_> {
                     if matches!(state, JobState::Waits { .. }) {
                         self.check_start().await;
                     }
+                    self.has_reported |= self.job.accepted().now_or_never() == Some(Ok(()));
                     self.show_status(state, output);
                 }
                 item = self.job.next() => match item {
                     None => return Ok(()),
                     Some(item) => {
-                        self.start = None;
+                        (self.start, self.has_reported) = (None, true);
                         self.restart_timeout();
                         self.view.show(&item, items, output)?;
                     }
@@ -362,7 +366,8 @@ impl Running<'_> {
     }
 
     fn too_quiet(&self) -> Failure {
-        self.session.unanswered("call", "no progress and no answer")
+        self.session
+            .unanswered("call", "no progress and no answer", self.has_reported)
     }
 }
 

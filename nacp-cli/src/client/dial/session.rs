@@ -209,7 +209,7 @@ impl Session {
             answered = timeout_at(deadline, call) => match answered {
                 Ok(Ok(answer)) => Ok(answer),
                 Ok(Err(error)) => Err(self.without_result(stage, &error)),
-                Err(_) => Err(self.unanswered(stage, "no answer")),
+                Err(_) => Err(self.unanswered(stage, "no answer", false)),
             },
             () = self.lost() => Err(self.ended(stage)),
         }
@@ -239,7 +239,14 @@ impl Session {
     }
 
     /// Returns a timeout failure, with a hint that depends on whether the request was acknowledged.
-    pub(crate) fn unanswered(&self, stage: &'static str, what: &str) -> Failure {
+    ///
+    /// Once the job `has_reported`, what awaits an ACK may be only our responses to its reports.
+    pub(crate) fn unanswered(
+        &self,
+        stage: &'static str,
+        what: &str,
+        has_reported: bool,
+    ) -> Failure {
         let links = self.node.links();
         let is_online = |link: &LinkInfo| link.state == LinkState::Online;
         if links.is_empty() || !links.iter().all(is_online) {
@@ -249,7 +256,7 @@ impl Session {
             let waiting = [link.backlog, link.in_flight, link.ack_pending];
             waiting.iter().all(|load| load.count == 0)
         });
-        let (fate, hint) = if is_acknowledged {
+        let (fate, hint) = if is_acknowledged || has_reported {
             (
                 "was acknowledged",
                 "the app received it but is busy, stuck or offline; increase --timeout to \

@@ -1,0 +1,77 @@
+//! Fires timers, and sends heartbeats.
+
+use super::*;
+
+/// A timer this late means that the process was suspended and has unread input, so it is no
+/// evidence against a peer.
+pub(super) const LATE: Duration = Duration::from_millis(50);
+
+impl Node {
+    /// Fires every deadline that is due at `now`, earliest first. Calling it late, early or
+    /// without need is harmless.
+    pub fn handle_timeout(&mut self, now: Instant) {
+        self.out.set_now(now);
+        while let Some((at, timer)) = self.out.timers.due(now) {
+            tracing::trace!(?timer, late = ?now.saturating_duration_since(at), "deadline");
+            match timer {
+                Timer::Link(key) => self.link_due(at, key),
+                Timer::Peer(peer) => self.peer_due(peer),
+                Timer::Dial(dial) => self.dial_due(dial),
+                Timer::Acks => self.out.acks_due(),
+                Timer::Beats => self.out.beats_due(),
+                Timer::Fabric => self.fabric_due(at),
+                Timer::Node => self.termination_due(),
+            }
+            self.update_touched();
+        }
+    }
+
+    pub(super) fn link_due(&mut self, at: Instant, key: LinkKey) {
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        let Some(due) = link.due(at, &mut self.out) else {
+            return;
+        };
+        let late = self.out.now().saturating_duration_since(at);
+        let is_late = late >= LATE && !link.has_looked_again(at);
+        match due {
+            Due::Grace => self.drop_link(key, Cause::GraceEnded),
+            Due::Leaving => self.drop_link_and_close(key, Cause::Disconnecting, Close::Abort),
+            Due::Ack => self.limit_passed(key, Cause::AckTimeout, is_late),
+            Due::HeartbeatLimit => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
+            Due::Heartbeat => match link.beat_due(&self.out) {
+                BeatDue::Free => {
+                    link.renew_sentinel(&mut self.out);
+                    self.beat(key, None);
+                }
+                BeatDue::Unanswered => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
+                BeatDue::Waits => {}
+            },
+            Due::Introduction => self.send_introduction(key, None),
+            Due::Sentinel if is_late => link.look_again(&self.out),
+            Due::Sentinel => link.sentinel_checked(false, &mut self.out),
+            Due::Call => link.call_timed_out(&mut self.out),
+            // Whatever is due has the link looked at.
+            Due::Room => {}
+        }
+    }
+
+    /// Sends a heartbeat. With a `limit`, it is a probe that must be answered within that time.
+    pub(super) fn beat(&mut self, key: LinkKey, limit: Option<Duration>) {
+        if let Some(link) = self.links.get_mut(key)
+            && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
+        {
+            link.beat(limit, peer, &mut self.out);
+        }
+    }
+
+    /// Is the connection of this app alive? That is known within `takeover_probe`.
+    pub(super) fn challenge(&mut self, key: LinkKey) {
+        let (link, limit) = (self.links.get(key), self.config.takeover_probe);
+        let is_probed = link.is_none_or(|link| link.own_peer().is_none() || link.is_probing());
+        if !is_probed && !limit.is_zero() {
+            self.beat(key, Some(limit));
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! Snapshots of the node and its links.
+
+use super::*;
+
+impl Node {
+    /// Returns a snapshot of the node.
+    pub fn info(&self) -> NodeInfo {
+        let mut info = NodeInfo {
+            peers: self.peers.len(),
+            unregistered_peers: self
+                .peers
+                .values()
+                .filter(|peer| peer.is_unregistered())
+                .count(),
+            links: self.links.len(),
+            memory: self.memory.used(),
+            ..NodeInfo::default()
+        };
+        let add = |sum: &mut Load, part: Load| {
+            sum.count += part.count;
+            sum.bytes = sum.bytes.saturating_add(part.bytes);
+        };
+        for link in self.links() {
+            add(&mut info.backlog, link.backlog);
+            add(&mut info.in_flight, link.in_flight);
+            add(&mut info.ack_pending, link.ack_pending);
+            info.calls += link.calls;
+            info.running += link.running;
+            info.subscriptions += link.subscriptions;
+            info.streams += link.streams;
+        }
+        info
+    }
+
+    pub(crate) fn armed_timers(&self) -> usize {
+        self.out.timers.len()
+    }
+
+    /// Returns a snapshot of each link, in no particular order.
+    pub fn links(&self) -> impl Iterator<Item = LinkInfo> + '_ {
+        self.links.values().map(|link| self.link_info(link))
+    }
+
+    /// Returns a snapshot of the link to one app.
+    pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
+        self.link_of(app).map(|link| self.link_info(link))
+    }
+
+    /// Returns the directly connected apps and their register information.
+    pub fn online(&self) -> impl Iterator<Item = (&AppId, &PeerInfo)> {
+        let links = self.links.values();
+        links.filter_map(|link| Some((link.app(), self.here(link.app())?)))
+    }
+
+    /// Returns the register information of a directly connected app.
+    pub fn here(&self, app: &AppId) -> Option<&PeerInfo> {
+        let link = self.link_of(app)?;
+        let is_here = link.state() == LinkState::Online && link.gateway().is_none();
+        link.peer_info().filter(|_| is_here)
+    }
+
+    /// Returns this node's native gateways that are online.
+    pub fn gateways(&self) -> impl Iterator<Item = &AppId> {
+        let links = self.gateways.iter().filter_map(|key| self.links.get(*key));
+        links.filter_map(|link| {
+            let info = self.here(link.app())?;
+            info.native.is_some().then(|| link.app())
+        })
+    }
+
+    /// Whether it forwards messages between other apps.
+    pub fn is_gateway(&self) -> bool {
+        self.config.is_gateway
+    }
+
+    /// Returns how many messages to a connection's app are queued or unacknowledged.
+    pub fn unacknowledged(&self, peer: PeerId) -> usize {
+        self.link_at(peer).map_or(0, Link::waiting)
+    }
+
+    /// Returns whether more messages to a connection's app are likely to follow soon, so that delaying a write may batch them.
+    pub fn is_busy(&self, peer: PeerId) -> bool {
+        self.link_at(peer).is_some_and(Link::is_busy)
+    }
+
+    pub(super) fn link_at(&self, peer: PeerId) -> Option<&Link> {
+        let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
+            return None;
+        };
+        self.links.get(*key).map(Box::as_ref)
+    }
+
+    /// Returns the state of the link to one app.
+    pub fn link_state(&self, app: &AppId) -> Option<LinkState> {
+        self.link_of(app).map(Link::state)
+    }
+
+    pub(super) fn link_info(&self, link: &Link) -> LinkInfo {
+        let gateway = link.gateway().and_then(|gateway| self.links.get(gateway));
+        link.info(gateway.map(|gateway| gateway.app().clone()))
+    }
+
+    /// Returns the counters since the node was created.
+    pub const fn totals(&self) -> &Totals {
+        &self.out.totals
+    }
+}

@@ -1,0 +1,146 @@
+//! The life of a connection, and what its transport has accepted.
+
+use super::*;
+
+impl Node {
+    /// Adds a new connection. It is closed at once if it exceeds a limit.
+    pub fn handle_connected(&mut self, now: Instant, origin: Origin) -> PeerId {
+        self.out.set_now(now);
+        let source = match origin {
+            Origin::Accepted(source) => source,
+            Origin::Dialled(_) => Source::Unknown,
+        };
+        let account = self.memory.of_source(source);
+        let id = self
+            .peers
+            .insert_with_key(|id| Box::new(Peer::new(id, source, account)));
+        self.out.connected(id);
+        let has_peer = |link: &Link| link.own_peer().is_some();
+        let is_over = self.peers.len() > self.config.max_peers && !self.thin_out(has_peer);
+        if is_over {
+            self.out.peer_error(id, "limit-reached");
+        }
+        match origin {
+            Origin::Accepted(_) if !is_over && self.is_running() => self.admit_unregistered(id),
+            Origin::Dialled(dial) if !is_over && self.is_running() => self.send_register(id, dial),
+            Origin::Accepted(_) | Origin::Dialled(_) => {
+                self.close_peer(id, Close::Abort);
+                if let Origin::Dialled(dial) = origin {
+                    self.fail_dial(dial, DialError::TransportClosed);
+                }
+            }
+        }
+        self.update_touched();
+        id
+    }
+
+    pub(super) fn peer_due(&mut self, id: PeerId) {
+        let Some(peer) = self.peers.get_mut(id) else {
+            return;
+        };
+        if !peer.is_due(&mut self.out) {
+            return;
+        }
+        if let Stage::Unregistered { link, .. } = peer.stage() {
+            let link = *link;
+            return self.drop_link(link, Cause::Unregistered);
+        }
+        self.close_for(id, "handshake-timeout");
+    }
+
+    /// Reports that a connection has ended. Optional after [`Transmit::Close`]. `fault` is the
+    /// reason code if the transport closed it for a protocol error.
+    pub fn handle_disconnected(&mut self, now: Instant, peer: PeerId, fault: Option<&'static str>) {
+        self.out.set_now(now);
+        if let Some(reason) = fault.filter(|_| self.peers.contains_key(peer)) {
+            self.out.peer_error(peer, reason);
+        }
+        match self.forget_peer(peer) {
+            None | Some(Stage::New | Stage::Applying(_)) => {}
+            Some(Stage::Dialled { dial, .. }) => self.fail_dial(dial, DialError::TransportClosed),
+            // A reset may be the other side's end as well as the line's.
+            Some(Stage::Bound(link)) => match fault {
+                None | Some("transport-error") => self.take_offline(link, Cause::Disconnected),
+                Some(_) => self.take_offline(link, Cause::Fault),
+            },
+            Some(Stage::Unregistered { link, .. }) => self.drop_link(link, Cause::Unregistered),
+        }
+        self.update_touched();
+    }
+
+    /// Closes a peer, whatever it was for.
+    pub(super) fn close_peer(&mut self, id: PeerId, how: Close) {
+        if let Some(peer) = self.peers.get_mut(id) {
+            peer.close(how, &mut self.out);
+            self.forget_peer(id);
+        }
+    }
+
+    /// Closes a connection for a peer fault, and reports it.
+    pub(super) fn close_for(&mut self, id: PeerId, why: &'static str) {
+        self.out.peer_error(id, why);
+        self.close_peer(id, Close::Abort);
+    }
+
+    /// Takes a peer out of the books; how far it had come.
+    pub(super) fn forget_peer(&mut self, id: PeerId) -> Option<Stage> {
+        let mut peer = *self.peers.remove(id)?;
+        self.out.disconnected(id);
+        if peer.is_unregistered() {
+            self.unregistered.retain(|other| *other != id);
+        }
+        if let Some(asked) = peer.applicant().and_then(|applicant| applicant.asked) {
+            self.asked.remove(asked);
+        }
+        Some(peer.enter(Stage::New, None, &mut self.out))
+    }
+
+    /// Reports how many messages of each lane the transport has accepted on this connection in total.
+    ///
+    /// Reports may be delayed or repeated; only a higher total counts. Make the last one before
+    /// [`handle_disconnected`](Self::handle_disconnected).
+    pub fn handle_accepted(&mut self, now: Instant, peer: PeerId, accepted: Accepted) {
+        self.out.set_now(now);
+        let Some(known) = self.peers.get_mut(peer) else {
+            return;
+        };
+        while let Some(link) = known.accept_control(accepted.control, &mut self.out) {
+            if let Some(link) = self.links.get_mut(link) {
+                link.beat_accepted(&mut self.out);
+            }
+        }
+        while let Some(of) = known.accept_bulk(accepted.bulk) {
+            if let Submitter::Record {
+                link,
+                place,
+                connection,
+            } = of
+                && let Some(link) = self.links.get_mut(link)
+            {
+                link.accepted(place, connection, &mut self.out);
+            }
+        }
+        if let Some(link) = known.farewell_accepted() {
+            self.drop_link(link, Cause::Unregistered);
+        }
+        self.write(peer);
+        self.update_touched();
+    }
+
+    /// Reports that a bulk message can never be sent. `index` is its position, from zero, in this connection's bulk
+    /// lane.
+    pub fn handle_send_failed(&mut self, now: Instant, peer: PeerId, index: u64) {
+        self.out.set_now(now);
+        let submitted = self.peers.get(peer).and_then(|peer| peer.submitted(index));
+        if let Some(Submitter::Record {
+            link,
+            place,
+            connection,
+        }) = submitted
+            && let Some(link) = self.links.get_mut(link)
+        {
+            link.send_failed(place, connection, &mut self.out);
+        }
+        self.update_touched();
+    }
+}
