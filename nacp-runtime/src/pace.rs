@@ -9,7 +9,7 @@ pub(crate) const SLOW_POLL: Duration = Duration::from_micros(200);
 /// A handler is slow once so many of its last 32 first polls were. A preempted thread looks slow too, but rarely this often.
 const REPEATEDLY: u32 = 4;
 
-const NEVER_POLLED: u64 = 1 << u32::BITS;
+const NEVER_POLLED: u64 = 32 << u32::BITS;
 
 /// A handler with longer polls after its first gains more from running in parallel than from sharing a task.
 const HEAVY_POLL: Duration = Duration::from_micros(20);
@@ -21,7 +21,7 @@ const HEAVY_REQUESTS: u32 = 64;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pace {
     Short,
-    /// It is new, or its last first poll was slow. It keeps the start order, but pending I/O is done first.
+    /// It is new, or its last first poll was slow and not the only such one of 32. It keeps the start order, but pending I/O is done first.
     Unknown,
     /// It has repeatedly been slow, so the caller's next request does not wait for it.
     Slow,
@@ -30,7 +30,8 @@ pub(crate) enum Pace {
 /// Concurrent updates may be lost, which only delays a change of pace.
 #[derive(Debug)]
 pub(crate) struct Polls {
-    /// One bit for each of the last 32 first polls, set if it was slow. The newest is the lowest.
+    /// One bit for each of the last 32 first polls, set if it was slow. The newest is the lowest. The upper half counts
+    /// down the first 32 polls.
     slow: AtomicU64,
     /// How many more requests get a task of their own after their first poll.
     heavy_requests: AtomicU32,
@@ -46,9 +47,9 @@ impl Polls {
 
     pub(crate) fn pace(&self) -> Pace {
         match self.slow.load(Relaxed) {
-            0 => Pace::Short,
+            0 | 1 => Pace::Short,
             NEVER_POLLED => Pace::Unknown,
-            slow if slow.count_ones() >= REPEATEDLY => Pace::Slow,
+            slow if (slow as u32).count_ones() >= REPEATEDLY => Pace::Slow,
             slow if slow & 1 == 1 => Pace::Unknown,
             _ => Pace::Short,
         }
@@ -61,7 +62,8 @@ impl Polls {
 
     pub(crate) fn note_first(&self, took: Duration) {
         let before = self.slow.load(Relaxed);
-        let after = u64::from((before as u32) << 1 | u32::from(took > SLOW_POLL));
+        let missing = (before >> u32::BITS).saturating_sub(1) << u32::BITS;
+        let after = missing | u64::from((before as u32) << 1 | u32::from(took > SLOW_POLL));
         if after != before {
             self.slow.store(after, Relaxed);
         }
@@ -130,6 +132,14 @@ mod tests {
         assert_eq!([".", "S.", "S.S.S."].map(pace_after), [Pace::Short; 3]);
         assert_eq!(pace_after("SSSS"), Pace::Slow);
         assert_eq!(pace_after(&"S.......".repeat(10)), Pace::Slow);
+    }
+
+    #[test]
+    fn one_slow_poll_after_31_short_ones_counts_as_a_preemption() {
+        let after = |short: usize, end: &str| pace_after(&(".".repeat(short) + end));
+        assert_eq!(after(30, "S"), Pace::Unknown);
+        assert_eq!(after(31, "S"), Pace::Short);
+        assert_eq!(after(31, "S.S"), Pace::Unknown);
     }
 
     #[test]
