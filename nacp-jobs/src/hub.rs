@@ -22,6 +22,7 @@ mod lingering;
 mod load;
 mod oversized;
 mod plan;
+mod purge;
 mod queries;
 mod record;
 mod relay;
@@ -58,7 +59,7 @@ use catalog::Catalog;
 use clock::Clock;
 pub use config::{HubConfig, HubJob};
 use lingering::Lingering;
-pub use load::{HubIndex, HubStoreError};
+pub use load::{HubIndex, HubPage, HubStoreError};
 use record::Meta;
 use reports::LogReader;
 use scheduler::Scheduler;
@@ -86,6 +87,15 @@ enum Commit {
     Control(JobId, PendingControl),
     /// An attempt key that a worker may forget, with the job name if the attempt may still be running.
     Release(AppId, Text, Option<Text>),
+}
+
+impl Commit {
+    /// Returns whether these accept jobs, and otherwise only respond, as to `NApp.enqueue`.
+    fn only_accept(commits: &[Self]) -> bool {
+        let mut others = commits.iter().filter(|it| !matches!(it, Self::Respond(..)));
+        let is_accept = |it: &Self| matches!(it, Self::Accept(_));
+        others.next().is_some_and(is_accept) && others.all(is_accept)
+    }
 }
 
 /// What a read is for.
@@ -153,7 +163,7 @@ impl Hub {
             run: record::run_of(io.node.instance()),
             store: Store::new(meta, index.relocation),
             outage: None,
-            catalog: Catalog::new(&config.jobs),
+            catalog: Catalog::new(&config.jobs, &jobs),
             scheduler: Scheduler::new(&config.jobs),
             schedules: Schedules::default(),
             lingering: Lingering::default(),
@@ -390,7 +400,7 @@ impl Hub {
             match commit {
                 Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
                 Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
-                Commit::Start(id, number) => self.handle_start_committed(id, number),
+                Commit::Start(id, number) => self.handle_start_committed(io, id, number),
                 Commit::Overdue(..) if self.is_closed => {}
                 Commit::Overdue(id, number) => self.time_out(io, id, number),
                 Commit::Finish(id, verdict, answer) => {
@@ -448,7 +458,9 @@ impl Hub {
                 break;
             }
         }
-        self.store.flush(io, self.catalog.unfinished_jobs());
+        let only_accepts = |commits: &[Commit]| !self.is_closed && Commit::only_accept(commits);
+        self.store
+            .flush(io, self.catalog.unfinished_jobs(), only_accepts);
         let next = self.next_deadline(io).filter(|_| !self.is_closed);
         io.set(&mut self.deadline, Timer::Hub(HubTimer::Deadline), next);
         if !self.tick.is_set() && !self.workers.is_empty() {

@@ -1,7 +1,7 @@
 //! Group commit with retry: the changes made during one write form the next (specification, 15.4).
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nacp_link::Token;
 use nacp_proto::Payload;
@@ -18,6 +18,9 @@ pub(crate) const SMALL: usize = 1024;
 
 /// Fewer consecutive failures, which span less than 350 ms, may be a reconnect and are no reason to discard a value.
 const PERSISTENT_FAILURES: u32 = 4;
+
+/// How long after a start a write that only accepts jobs waits for that job's result.
+const LINGER: Duration = Duration::from_millis(1);
 
 /// What happens to a job once a batch is committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +67,8 @@ pub(crate) struct Journal<W = (JobId, Waiter)> {
     unreported: Option<Vec<W>>,
     failures: u32,
     error: Option<String>,
+    /// When a job last started, unless a write has begun since.
+    started_at: Option<Instant>,
 }
 
 impl<W> Default for Journal<W> {
@@ -74,6 +79,7 @@ impl<W> Default for Journal<W> {
             unreported: None,
             failures: 0,
             error: None,
+            started_at: None,
         }
     }
 }
@@ -105,11 +111,6 @@ impl Journal {
             .waiters
             .iter()
             .any(|(_, waiter)| *waiter != Waiter::Accept)
-    }
-
-    /// Returns whether the next write only accepts jobs that must queue anyway.
-    pub(crate) fn only_accepts(&self) -> bool {
-        matches!(self.phase, Phase::Ready) && !self.next.waiters.is_empty() && !self.is_urgent()
     }
 
     /// Returns the tokens of a job's checkpoints that wait for the next write, which no longer confirms them.
@@ -178,6 +179,23 @@ impl<W> Journal<W> {
         self.next.changes.is_empty() && !matches!(self.phase, Phase::Writing(_))
     }
 
+    pub(crate) const fn note_start(&mut self, now: Instant) {
+        self.started_at = Some(now);
+    }
+
+    /// Returns whether the next write waits for the result of a job that has just started, and if so sets a timer.
+    /// `only_accepts` says whether the write's waiters are all for jobs that must queue anyway.
+    pub(crate) fn lingers(&self, io: &mut Io, only_accepts: impl FnOnce(&[W]) -> bool) -> bool {
+        let left = self
+            .started_at
+            .map_or(Duration::ZERO, |at| LINGER.saturating_sub(io.now - at));
+        let lingers = !left.is_zero() && self.is_due() && only_accepts(&self.next.waiters);
+        if lingers {
+            io.wake_after(left, Timer::StoreLinger);
+        }
+        lingers
+    }
+
     /// Returns the next write if one is due.
     pub(crate) fn flush(&mut self) -> Option<Vec<Change>> {
         if !self.is_due() {
@@ -217,7 +235,7 @@ impl<W> Journal<W> {
 
     fn start(&mut self, batch: Batch<W>) -> Vec<Change> {
         let changes = batch.changes.clone().into_iter().collect();
-        self.phase = Phase::Writing(batch);
+        (self.phase, self.started_at) = (Phase::Writing(batch), None);
         changes
     }
 

@@ -42,7 +42,7 @@ pub use history::{
     AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo,
     ScheduleInfo, WorkerInfo,
 };
-pub use hub::{HubConfig, HubIndex, HubJob, HubStoreError};
+pub use hub::{HubConfig, HubIndex, HubJob, HubPage, HubStoreError};
 pub use ids::{CallId, HandlerId, RunId, is_key};
 pub use mailbox::{Interrupted, Mailbox};
 pub use options::JobOptions;

@@ -53,7 +53,11 @@ impl<T: Numbered> JobSet<T> {
 
     pub(crate) fn insert(&mut self, job: T) {
         let (base, bit) = split(job);
-        let word = self.words.entry(base).or_default();
+        // Most jobs are the newest, whose word is found without a search.
+        let word = match self.words.last_entry().filter(|last| *last.key() == base) {
+            Some(last) => last.into_mut(),
+            None => self.words.entry(base).or_default(),
+        };
         self.len += usize::from(*word & bit == 0);
         *word |= bit;
     }

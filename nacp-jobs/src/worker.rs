@@ -82,8 +82,6 @@ pub(crate) struct Worker {
     uptime_alarm: Alarm,
     /// Whether the store may hold a ledger.
     has_ledger: bool,
-    /// When a commit last started a handler, unless a write has begun since.
-    started_at: Option<Instant>,
     journal: Option<Journal>,
     idle_waiters: Vec<Token>,
 }
@@ -111,7 +109,6 @@ impl Worker {
             controls: Controls::default(),
             hubs: Hubs::default(),
             retention: Retention::default(),
-            started_at: None,
             retention_alarm: Alarm::default(),
             journal: None,
             idle_waiters: Vec::new(),

@@ -13,6 +13,8 @@ use tokio::sync::watch;
 pub(crate) enum Mode {
     #[default]
     Healthy,
+    /// Writes take 10 ms.
+    Slow,
     /// Writes wait.
     Stalled,
     /// Reads and writes fail.
@@ -34,6 +36,7 @@ pub(crate) struct Database {
     epoch: watch::Sender<u32>,
     bytes_read: Arc<AtomicUsize>,
     bytes_written: Arc<AtomicUsize>,
+    commits: Arc<AtomicUsize>,
 }
 
 impl Database {
@@ -97,6 +100,10 @@ impl Database {
         self.bytes_written.load(Ordering::SeqCst)
     }
 
+    pub(crate) fn commits(&self) -> usize {
+        self.commits.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn bytes(&self) -> usize {
         self.entries
             .lock()
@@ -139,6 +146,9 @@ impl JobStorage for Handle {
             .subscribe()
             .wait_for(|mode| *mode != Mode::Stalled)
             .await?;
+        if mode == Mode::Slow {
+            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+        }
         let added = changes.iter().flat_map(|(_, value)| value).map(Vec::len);
         if matches!(mode, Mode::Holds(bytes) if self.database.bytes() + added.sum::<usize>() > bytes)
         {
@@ -149,6 +159,7 @@ impl JobStorage for Handle {
         if mode == Mode::NearlyFull && values.any(|value| value.len() > 4096) {
             return Err("disk full".into());
         }
+        self.database.commits.fetch_add(1, Ordering::SeqCst);
         for (key, value) in changes {
             let bytes = value.as_ref().map_or(0, Vec::len);
             self.database

@@ -21,6 +21,7 @@ mod blame;
 mod callers;
 #[cfg(target_os = "linux")]
 mod chaos;
+mod commits;
 mod dropped;
 mod embedded;
 mod format;

@@ -243,10 +243,7 @@ impl Hub {
             && let Some(job) = self.catalog.get_mut(id)
         {
             let record = &mut job.record;
-            let bytes = Field::INPUTS
-                .into_iter()
-                .map(|field| record.size(field))
-                .sum();
+            let bytes = record.input_bytes();
             let held = self.scheduler.in_transit();
             if bytes > SMALL_INPUTS && held > 0 && held + bytes > io.node.memory_max() / 4 {
                 return self.scheduler.wait_for_memory(name);
@@ -291,12 +288,13 @@ impl Hub {
         }
     }
 
-    pub(super) fn handle_start_committed(&mut self, id: JobId, number: u32) {
+    pub(super) fn handle_start_committed(&mut self, io: &Io, id: JobId, number: u32) {
         if let Some(Channel::Preparing { is_committed, .. }) = self
             .attempt_mut(id, number)
             .map(|attempt| &mut attempt.channel)
         {
             *is_committed = true;
+            self.store.note_start(io);
             self.schedule(id);
         }
     }

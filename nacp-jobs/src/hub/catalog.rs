@@ -131,6 +131,8 @@ pub(super) struct Catalog {
     /// The latest submission date so far.
     latest: u64,
     by_key: KeyIndex,
+    /// The keys up to this job were indexed at the start.
+    last_stored: Option<JobId>,
     by_id: HashMap<MessageId, JobId>,
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, JobSet>,
@@ -147,8 +149,15 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    pub(super) fn new(policies: &[HubJob]) -> Self {
-        let mut catalog = Self::default();
+    /// The `stored` jobs must then be [inserted](Self::insert).
+    pub(super) fn new(policies: &[HubJob], stored: &[(JobId, Box<Job>)]) -> Self {
+        let mut catalog = Self {
+            jobs: HashMap::with_capacity(stored.len()),
+            by_key: KeyIndex::of(stored.iter().map(|(id, job)| (job.record.job_key(), *id))),
+            by_id: HashMap::with_capacity(stored.len()),
+            last_stored: stored.last().map(|(id, _)| *id),
+            ..Self::default()
+        };
         for job in policies {
             let queue = catalog.queues.entry(Text::new(&job.name)).or_default();
             queue.policy = Some(job.clone());
@@ -272,7 +281,9 @@ impl Catalog {
 
     /// Adds a job that is newer than all others.
     pub(super) fn insert(&mut self, io: &Io, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
-        self.by_key.insert(&job.record.job_key(), id);
+        if Some(id) > self.last_stored {
+            self.by_key.insert(&job.record.job_key(), id);
+        }
         self.by_id.insert(job.record.id.clone(), id);
         self.latest = self.latest.max(job.record.since);
         job.latest = self.latest;

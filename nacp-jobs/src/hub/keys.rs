@@ -27,6 +27,9 @@ const MOVED_RECORDS: &[u8] = b"HT";
 pub(super) const VALUES: &[u8] = b"HV";
 const MOVED_VALUES: &[u8] = b"HX";
 
+/// The most chunks that follow a log.
+pub(super) const MAX_CHUNKS: u8 = 64;
+
 /// Where a job's record and values are stored.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Location {

@@ -12,7 +12,7 @@ use super::catalog::Job;
 use super::config::HubConfig;
 use super::keys::{Location, META, SCHEDULES, VALUES};
 use super::record::{Cursor, FORMAT, Meta, Record};
-use super::relocation::Relocation;
+use super::relocation::{Leftovers, Relocation};
 use crate::ids::JobId;
 
 /// Why a hub cannot use a store.
@@ -44,11 +44,40 @@ pub struct HubIndex {
     /// The jobs that have a record under their number, in that order. `None` is a damaged record.
     jobs: Vec<(JobId, Option<Box<Job>>)>,
     /// The jobs that have moved and have no such record any more.
-    moved: Vec<(JobId, Option<Box<Job>>)>,
+    moved: Vec<(JobId, Box<Job>)>,
     pub(super) relocation: Relocation,
     pub(super) cursors: BTreeMap<String, Cursor>,
     pub(super) owner: Option<AppId>,
     next_key: Vec<u8>,
+}
+
+/// Entries of a hub's store, decoded for [`HubIndex::add_page`]. Several pages can be decoded in parallel.
+#[derive(Debug)]
+pub struct HubPage(Vec<Entry>);
+
+#[derive(Debug)]
+struct Entry {
+    key: Vec<u8>,
+    /// Kept so that the thread that loads frees it. A decoding thread would contend with the next scan for the allocator.
+    value: Option<Payload>,
+    /// `None` if the entry is not a job's record, or is damaged.
+    job: Option<Box<Job>>,
+}
+
+impl HubPage {
+    /// Decodes entries that are in ascending order.
+    pub fn decode(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Self {
+        let entries = entries.into_iter().map(|(key, value)| {
+            let value = Payload::from_received(value).ok();
+            let job = Location::parse(&key).and_then(|Location { position, .. }| {
+                let mut record: Record = decode(value.as_ref())?;
+                record.position = position;
+                Some(Job::new(record))
+            });
+            Entry { key, value, job }
+        });
+        Self(entries.collect())
+    }
 }
 
 impl HubIndex {
@@ -64,17 +93,26 @@ impl HubIndex {
     ///
     /// Fails if the store is not a hub's, or not one that this release can read.
     pub fn extend(&mut self, entries: Vec<(Vec<u8>, Vec<u8>)>) -> Result<(), HubStoreError> {
-        if let Some((last, _)) = entries.last() {
-            self.next_key = [last, &[0][..]].concat();
+        self.add_page(HubPage::decode(entries))
+    }
+
+    /// As [`extend`](Self::extend), for entries that are already decoded.
+    ///
+    /// # Errors
+    ///
+    /// As [`extend`](Self::extend).
+    pub fn add_page(&mut self, HubPage(entries): HubPage) -> Result<(), HubStoreError> {
+        if let Some(last) = entries.last() {
+            self.next_key = [&last.key, &[0][..]].concat();
         }
-        for (key, value) in entries {
+        for Entry { key, value, job } in entries {
             if key == META {
-                self.meta = Some(read_meta(value)?);
+                self.meta = Some(read_meta(value.as_ref())?);
                 continue;
             }
             if let Some(id) = key.strip_prefix(SCHEDULES).filter(|_| self.meta.is_some()) {
                 let id = String::from_utf8_lossy(id).into_owned();
-                match decode(value) {
+                match decode(value.as_ref()) {
                     Some(cursor) => drop(self.cursors.insert(id, cursor)),
                     None => tracing::error!(
                         schedule = id,
@@ -91,16 +129,12 @@ impl HubIndex {
             {
                 return Err(HubStoreError::Damaged);
             }
-            self.add(location, decode(value));
+            self.add(location, job);
         }
         Ok(())
     }
 
-    fn add(&mut self, Location { job: id, position }: Location, record: Option<Record>) {
-        let job = record.map(|mut record| {
-            record.position = position;
-            Job::new(record)
-        });
+    fn add(&mut self, Location { job: id, position }: Location, job: Option<Box<Job>>) {
         if job.is_none() {
             tracing::error!(
                 number = id.0,
@@ -111,22 +145,21 @@ impl HubIndex {
             return self.jobs.push((id, job));
         };
         let original = self.jobs.binary_search_by_key(&id, |(id, _)| *id);
-        self.relocation
-            .restore(id, position, original.is_ok() && job.is_some());
+        // The old record may predate a checkpoint that was committed with the move.
+        let leftovers = (original.is_ok() && job.is_some()).then_some(Leftovers::Inputs);
+        self.relocation.restore(id, position, leftovers);
         match original {
             // Also if the new record is damaged: the old one would run the job again.
             Ok(index) => self.jobs[index].1 = job,
-            Err(_) => self.moved.push((id, job)),
+            Err(_) => self.moved.extend(job.map(|job| (id, job))),
         }
     }
 
     /// Returns the jobs in the order of their numbers.
     pub(super) fn take_jobs(&mut self) -> Vec<(JobId, Box<Job>)> {
-        let all = [&mut self.jobs, &mut self.moved]
-            .map(std::mem::take)
-            .into_iter()
-            .flatten();
-        let mut jobs: Vec<_> = all.filter_map(|(id, job)| Some((id, job?))).collect();
+        let intact = std::mem::take(&mut self.jobs).into_iter();
+        let mut jobs: Vec<_> = intact.filter_map(|(id, job)| Some((id, job?))).collect();
+        jobs.append(&mut self.moved);
         jobs.sort_by_key(|(id, _)| *id);
         jobs.dedup_by_key(|(id, _)| *id);
         jobs
@@ -149,16 +182,16 @@ impl HubIndex {
     }
 }
 
-fn decode<T: DeserializeOwned>(value: Vec<u8>) -> Option<T> {
-    Payload::from_received(value).ok()?.decode().ok()
+fn decode<T: DeserializeOwned>(value: Option<&Payload>) -> Option<T> {
+    value?.decode().ok()
 }
 
-fn read_meta(value: Vec<u8>) -> Result<Meta, HubStoreError> {
+fn read_meta(value: Option<&Payload>) -> Result<Meta, HubStoreError> {
     #[derive(Deserialize)]
     struct Version {
         format: u32,
     }
-    match decode(value.clone()) {
+    match decode(value) {
         Some(Version { format }) if format > FORMAT => Err(HubStoreError::NewerFormat(format)),
         Some(_) | None => decode(value)
             .filter(|meta: &Meta| meta.last_job < 1 << 53)

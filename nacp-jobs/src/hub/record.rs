@@ -272,6 +272,10 @@ impl Record {
         self.sizes[field as usize] as u64
     }
 
+    pub(super) fn input_bytes(&self) -> u64 {
+        Field::INPUTS.map(|field| self.size(field)).iter().sum()
+    }
+
     /// Returns the bytes that count towards the limit on outcomes.
     pub(super) fn bytes(&self) -> u64 {
         let chunks = self.chunks.map(|(_, bytes)| bytes);

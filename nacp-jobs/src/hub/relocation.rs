@@ -24,6 +24,29 @@ const JOBS_PER_LEFTOVER: u64 = 4;
 const MIN_SWEPT: u64 = 256;
 const MAX_SWEPT: u64 = 1024;
 
+/// The values that a moved job has left beside its old record. Deleting an absent one would still cost a search.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leftovers {
+    Argument,
+    Inputs,
+}
+
+impl Leftovers {
+    pub(super) fn of(record: &Record) -> Self {
+        match record.input_bytes() == record.size(Field::Argument) {
+            true => Self::Argument,
+            false => Self::Inputs,
+        }
+    }
+
+    pub(super) const fn fields(self) -> &'static [Field] {
+        match self {
+            Self::Argument => &[Field::Argument],
+            Self::Inputs => &Field::INPUTS,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Relocation {
     last_position: u64,
@@ -31,16 +54,21 @@ pub(super) struct Relocation {
     recent: [Option<u64>; SEQUENCES],
     /// The jobs that have moved, and whose old entries remain.
     leftovers: JobSet,
+    /// Those of them that have left [`Leftovers::Inputs`].
+    with_inputs: JobSet,
     /// The job number at which their deletion continues.
     cursor: u64,
 }
 
 impl Relocation {
     /// Notes a job that has moved before this run of the hub.
-    pub(super) fn restore(&mut self, id: JobId, position: NonZeroU64, has_leftovers: bool) {
+    pub(super) fn restore(&mut self, id: JobId, position: NonZeroU64, left: Option<Leftovers>) {
         self.last_position = self.last_position.max(position.get());
-        if has_leftovers {
+        if left.is_some() {
             self.leftovers.insert(id);
+        }
+        if left == Some(Leftovers::Inputs) {
+            self.with_inputs.insert(id);
         }
     }
 
@@ -54,18 +82,22 @@ impl Relocation {
     }
 
     /// Returns the position to which a job moves.
-    pub(super) fn relocate(&mut self, id: JobId) -> NonZeroU64 {
+    pub(super) fn relocate(&mut self, id: JobId, left: Leftovers) -> NonZeroU64 {
         let position = NonZeroU64::MIN.saturating_add(self.last_position);
-        self.restore(id, position, true);
+        self.restore(id, position, Some(left));
         position
     }
 
-    /// Returns whether a job had old entries, which the caller must delete.
-    pub(super) fn take_leftovers(&mut self, id: JobId) -> bool {
-        self.leftovers.remove(id)
+    /// Returns a job's old entries, if any, which the caller must delete.
+    pub(super) fn take_leftovers(&mut self, id: JobId) -> Option<Leftovers> {
+        let left = match self.with_inputs.remove(id) {
+            true => Leftovers::Inputs,
+            false => Leftovers::Argument,
+        };
+        self.leftovers.remove(id).then_some(left)
     }
 
-    /// Returns the jobs whose old entries the caller must delete now.
+    /// Returns the jobs whose old entries the caller must [take](Self::take_leftovers) now.
     pub(super) fn sweep(&mut self, unfinished: u64) -> Vec<JobId> {
         let allowed = unfinished / JOBS_PER_LEFTOVER;
         let excess = (self.leftovers.len() as u64).saturating_sub(allowed);
@@ -77,10 +109,7 @@ impl Relocation {
             .chain(self.leftovers.range(JobId(0)..cursor))
             .take(excess.min(MAX_SWEPT) as usize)
             .collect();
-        for id in &jobs {
-            self.leftovers.remove(*id);
-            self.cursor = id.0;
-        }
+        self.cursor = jobs.last().map_or(self.cursor, |id| id.0);
         jobs
     }
 }
@@ -89,10 +118,9 @@ impl Relocation {
 ///
 /// Without a plan, its store may be one that earlier releases read. Large inputs fill pages of their own, and could fail a write.
 pub(super) fn can_move(record: &Record) -> bool {
-    let inputs: u64 = Field::INPUTS.map(|it| record.size(it)).iter().sum();
     record.plan.is_some()
         && record.position.is_none()
-        && inputs <= SMALL as u64
+        && record.input_bytes() <= SMALL as u64
         && Field::OUTPUTS.iter().all(|it| record.size(*it) == 0)
 }
 
@@ -109,15 +137,23 @@ mod tests {
         assert_eq!(scattered, [10, 100, 200, 300, 400, 201, 109]);
     }
 
+    /// Returns each job, and the number of its values to delete.
+    fn sweep(relocation: &mut Relocation, unfinished: u64) -> Vec<(u64, usize)> {
+        let jobs = relocation.sweep(unfinished).into_iter();
+        jobs.map(|id| (id.0, relocation.take_leftovers(id).unwrap().fields().len()))
+            .collect()
+    }
+
     #[test]
     fn a_sweep_deletes_only_the_excess_and_goes_round_in_order() {
         let mut relocation = Relocation::default();
-        let positions = [70, 10, 50, 30].map(|id| relocation.relocate(JobId(id)).get());
+        let positions =
+            [70, 10, 50, 30].map(|id| relocation.relocate(JobId(id), Leftovers::Argument).get());
         assert_eq!(positions, [1, 2, 3, 4]);
-        assert_eq!(relocation.sweep(12), []);
-        assert_eq!(relocation.sweep(8), [10, 30].map(JobId));
-        relocation.relocate(JobId(20));
-        assert_eq!(relocation.sweep(3), [50, 70, 20].map(JobId));
-        assert_eq!(relocation.sweep(0), []);
+        assert_eq!(sweep(&mut relocation, 12), []);
+        assert_eq!(sweep(&mut relocation, 8), [(10, 1), (30, 1)]);
+        relocation.relocate(JobId(20), Leftovers::Inputs);
+        assert_eq!(sweep(&mut relocation, 3), [(50, 1), (70, 1), (20, 3)]);
+        assert_eq!(sweep(&mut relocation, 0), []);
     }
 }

@@ -6,10 +6,11 @@ use hashbrown::HashMap;
 use nacp_proto::Payload;
 
 use super::catalog::Job;
-use super::keys::{Location, META, SCHEDULES, chunk_key, job_of_value};
+use super::keys::{Location, MAX_CHUNKS, META, SCHEDULES, chunk_key, job_of_value};
+use super::purge::Purge;
 use super::record::{Cursor, Field, Meta, Record};
-use super::relocation::{self, Relocation};
-use crate::effect::{Change, Effect};
+use super::relocation::{self, Leftovers, Relocation};
+use crate::effect::Effect;
 use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer, backoff};
 use crate::journal::{Journal, RETRY};
@@ -22,7 +23,6 @@ const BATCH_BYTES: u64 = 16 << 20;
 
 /// A log that fits in a page, or is mostly new, is as cheap to rewrite as to append to.
 const SHORT_LOG: usize = 4096;
-const MAX_CHUNKS: u8 = 64;
 
 /// The most job numbers reserved in advance.
 const MAX_RESERVED: u64 = 4096;
@@ -32,9 +32,6 @@ const NEWEST: u64 = 256;
 
 /// The most batches of reads that a write waits for, so that jobs can move with it.
 const MAX_ROUNDS: u8 = 4;
-
-/// The most jobs that one write deletes ahead of a failing batch.
-const MAX_PURGE: usize = 256;
 
 #[derive(Debug)]
 enum Value {
@@ -91,38 +88,6 @@ pub(super) struct Store<C, R> {
     read_failures: u32,
     read_error: Option<String>,
     purge: Purge,
-}
-
-/// Deletes outcomes ahead of a failing batch. A full store gets their space only after a commit, which that batch prevents.
-#[derive(Debug, Default)]
-struct Purge {
-    /// The expired and evicted jobs whose deletion is not committed.
-    jobs: VecDeque<Location>,
-    /// How many of them the write in progress deletes.
-    writing: usize,
-    /// How many the next write deletes, with nothing else. With 0, it is the whole batch.
-    limit: usize,
-}
-
-impl Purge {
-    fn handle_written(&mut self, is_ok: bool) {
-        let count = std::mem::take(&mut self.writing);
-        if is_ok {
-            self.jobs.drain(..count);
-            // Outcomes that keep expiring must not hold the batch back.
-            self.limit = if self.jobs.is_empty() || count < self.limit {
-                0
-            } else {
-                MAX_PURGE.min(2 * self.limit)
-            };
-        } else if self.limit == 0 {
-            self.limit = 1;
-        } else {
-            // Other deletions may need less space, and the batch may fit by now.
-            self.jobs.rotate_left(count);
-            self.limit = 0;
-        }
-    }
 }
 
 impl<C, R> Store<C, R> {
@@ -275,18 +240,19 @@ impl<C, R> Store<C, R> {
         self.delete_chunks(id, record);
         self.journal
             .put(Location::of(id, record).record_key(), None);
-        if self.relocation.take_leftovers(id) {
-            self.delete_leftovers(id);
-        }
+        self.delete_leftovers(id);
     }
 
     fn delete_leftovers(&mut self, id: JobId) {
-        for key in Location::original(id).keys(Field::INPUTS) {
+        let Some(left) = self.relocation.take_leftovers(id) else {
+            return;
+        };
+        for key in Location::original(id).keys(left.fields().iter().copied()) {
             self.put(key, None);
         }
     }
 
-    /// Reads the inputs of a job that starts. `read` is told whether to pass them to [`relocate`](Self::relocate).
+    /// Reads the inputs of a job that starts. The argument of `read` says whether to pass them to [`relocate`](Self::relocate).
     pub(super) fn read_inputs(&mut self, id: JobId, job: &Job, read: impl FnOnce(bool) -> R) {
         let (first, last) = self.numbers;
         let is_old = id.0 <= first.max(last.saturating_sub(NEWEST));
@@ -304,7 +270,7 @@ impl<C, R> Store<C, R> {
         if relocation::can_move(record)
             && let Some(saved) = self.journal.withdraw(&Location::original(id).record_key())
         {
-            record.position = Some(self.relocation.relocate(id));
+            record.position = Some(self.relocation.relocate(id, Leftovers::of(record)));
             for (field, value) in Field::INPUTS.into_iter().zip(inputs) {
                 self.set(id, record, field, value.clone());
             }
@@ -315,7 +281,7 @@ impl<C, R> Store<C, R> {
 
     /// Lets the [deletion](Self::delete) of a job be committed before earlier changes.
     pub(super) fn purge(&mut self, location: Location) {
-        self.purge.jobs.push_back(location);
+        self.purge.push(location);
     }
 
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.
@@ -387,8 +353,18 @@ impl<C, R> Store<C, R> {
         Some((read, values.collect()))
     }
 
+    pub(super) const fn note_start(&mut self, io: &Io) {
+        self.journal.note_start(io.now);
+    }
+
     /// Starts the reads and the write that are due. The number of `unfinished` jobs bounds the leftovers of moved ones.
-    pub(super) fn flush(&mut self, io: &mut Io, unfinished: u64) {
+    /// `only_accepts` is as for [`Journal::lingers`].
+    pub(super) fn flush(
+        &mut self,
+        io: &mut Io,
+        unfinished: u64,
+        only_accepts: impl FnOnce(&[C]) -> bool,
+    ) {
         if self.reading == Reading::Rewound {
             return;
         }
@@ -408,7 +384,7 @@ impl<C, R> Store<C, R> {
                 io.emit(Effect::HubRead(keys));
             }
         }
-        if self.barrier > 0 || self.awaits_moves() {
+        if self.barrier > 0 || self.awaits_moves() || self.journal.lingers(io, only_accepts) {
             return;
         }
         if self.journal.is_due() && !self.is_write_failing() {
@@ -417,7 +393,7 @@ impl<C, R> Store<C, R> {
             }
         }
         if self.barrier == 0
-            && let Some(changes) = self.next_write()
+            && let Some(changes) = self.purge.next_write(&mut self.journal)
         {
             self.rounds = 0;
             io.emit(Effect::HubWrite(changes));
@@ -429,30 +405,6 @@ impl<C, R> Store<C, R> {
             && self.rounds < MAX_ROUNDS
             && self.journal.is_due()
             && self.error().is_none()
-    }
-
-    fn next_write(&mut self) -> Option<Vec<Change>> {
-        let Purge {
-            jobs,
-            writing,
-            limit,
-        } = &mut self.purge;
-        let count = jobs.len().min(*limit);
-        if count == 0 {
-            return self
-                .journal
-                .flush()
-                .inspect(|_| (*writing, *limit) = (jobs.len(), 0));
-        }
-        let keys = jobs.range(..count).flat_map(|&location| {
-            let entries = location.keys(Field::INPUTS.into_iter().chain(Field::OUTPUTS));
-            let chunks = (0..MAX_CHUNKS).map(move |index| chunk_key(location.job, index));
-            // A job would return from its leftovers if they outlasted its record.
-            let leftovers = Location::original(location.job)
-                .keys(Field::INPUTS.into_iter().chain(Field::OUTPUTS));
-            entries.chain(chunks).chain(leftovers)
-        });
-        self.journal.flush_only(keys).inspect(|_| *writing = count)
     }
 
     pub(super) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) -> Vec<C> {

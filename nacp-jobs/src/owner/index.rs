@@ -41,6 +41,13 @@ impl KeyIndex {
         self.entries.insert(self.entry(key, id));
     }
 
+    /// Indexes many jobs, much faster than one by one.
+    pub(crate) fn of(jobs: impl Iterator<Item = (JobKey, JobId)>) -> Self {
+        let mut index = Self::default();
+        index.entries = jobs.map(|(key, id)| index.entry(&key, id)).collect();
+        index
+    }
+
     pub(crate) fn remove(&mut self, key: &JobKey, id: JobId) {
         self.entries.remove(&self.entry(key, id));
     }

@@ -20,9 +20,6 @@ use crate::wire::encode;
 /// A job that was running at so many crashes, without a checkpoint between them, is quarantined.
 const MAX_STARTS: u32 = 5;
 
-/// How long the acceptance of queued jobs waits to share a write with the outcome of a job that has just started.
-const LINGER: Duration = Duration::from_millis(1);
-
 pub(super) const fn is_crashing(job: &Job) -> bool {
     job.header.starts >= MAX_STARTS
 }
@@ -204,13 +201,9 @@ impl Worker {
         let Some(journal) = &mut self.journal else {
             return;
         };
-        let linger = self
-            .started_at
-            .map_or(Duration::ZERO, |at| LINGER.saturating_sub(io.now - at));
-        if !linger.is_zero() && self.phase == Phase::Serving && journal.only_accepts() {
-            io.wake_after(linger, Timer::StoreLinger);
-        } else if let Some(changes) = journal.flush() {
-            self.started_at = None;
+        let only_accepts = |waiters: &[_]| !waiters.is_empty() && !journal.is_urgent();
+        let lingers = self.phase == Phase::Serving && journal.lingers(io, only_accepts);
+        if !lingers && let Some(changes) = journal.flush() {
             io.emit(Effect::Write(changes));
         }
     }
@@ -237,8 +230,10 @@ impl Worker {
                 (Waiter::Accept, _) => self.accept(io, id),
                 (Waiter::Abort, Some(job)) => job.is_abort_committed = true,
                 (Waiter::Advance(step), Some(job)) if job.step == step => {
-                    if job.state == State::Starting {
-                        self.started_at = Some(io.now);
+                    if job.state == State::Starting
+                        && let Some(journal) = &mut self.journal
+                    {
+                        journal.note_start(io.now);
                     }
                     self.apply(io, id, Input::Committed)
                 }

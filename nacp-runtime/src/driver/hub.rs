@@ -1,5 +1,6 @@
 //! A hub's store: taking it over, loading it, reading and writing, and stopping when it is fenced.
 
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::fmt;
 use std::pin::pin;
@@ -7,10 +8,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::select;
-use nacp_jobs::{Change, HubConfig, HubIndex, HubSchedule, ScheduleError};
+use nacp_jobs::{Change, HubConfig, HubIndex, HubPage, HubSchedule, ScheduleError};
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Entry, Payload};
 use nacp_store::{HubStorage, StorageError, WriteError};
+use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -20,6 +22,9 @@ use crate::clock::wall_clock_at;
 
 /// The records loaded with one scan.
 const PAGE: usize = 16_384;
+
+/// Decoding a page takes about three times as long as reading it.
+const MAX_DECODING: usize = 4;
 
 /// The pause between checks of the storage, and the longest wait for one.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -79,15 +84,31 @@ impl Hub {
     ///
     /// Fails if the store cannot be read, or is not a hub's.
     pub async fn take_over(&self) -> Result<HubIndex, StorageError> {
-        self.storage()?.acquire().await?;
+        let storage = self.storage()?;
+        storage.acquire().await?;
         let mut index = HubIndex::default();
+        let (mut range, mut decoding) = (index.remaining(), VecDeque::new());
         loop {
-            let page = self.storage()?.scan(index.remaining(), PAGE).await?;
-            if page.is_empty() {
-                return Ok(index);
+            let entries = storage.scan(range.clone(), PAGE).await?;
+            let Some((last, _)) = entries.last() else {
+                break;
+            };
+            range.start = [last, &[0][..]].concat();
+            if entries.len() < PAGE && decoding.is_empty() {
+                index.extend(entries)?;
+                continue;
             }
-            index.extend(page)?;
+            decoding.push_back(spawn_blocking(|| HubPage::decode(entries)));
+            if decoding.len() == MAX_DECODING
+                && let Some(page) = decoding.pop_front()
+            {
+                index.add_page(page.await?)?;
+            }
         }
+        for page in decoding {
+            index.add_page(page.await?)?;
+        }
+        Ok(index)
     }
 
     /// Like [`take_over`](Self::take_over), and makes `name` the owner of a [shared](HubStorage::is_shared) storage.

@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use redb::StorageBackend;
 
+/// Asking for the file's length would double the system calls of a read of at most so many bytes.
+const SHORT_READ: usize = 64 << 10;
+
 /// A file whose blocks can be allocated and freed without changing its length. The defaults suit one that cannot.
 pub(super) trait Device: StorageBackend {
     /// Returns the blocks of `range` to the file system, if possible. Their contents are lost.
@@ -27,11 +30,16 @@ impl StorageBackend for Disk {
     }
 
     fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        let check = || match offset.saturating_add(len as u64) > self.len()? {
+            true => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
+            false => Ok(()),
+        };
         // redb allocates `len` bytes before reading, and on Windows it loops forever at the end of the file.
-        if offset.saturating_add(len as u64) > self.len()? {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        if len > SHORT_READ || !cfg!(unix) {
+            check()?;
         }
-        self.0.read(offset, len)
+        let read = self.0.read(offset, len);
+        read.or_else(|error| check().and(Err(error)))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

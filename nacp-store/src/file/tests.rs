@@ -116,7 +116,11 @@ impl StorageBackend for SimulatedDisk {
     }
 
     fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        Ok(self.bytes.lock().unwrap()[offset as usize..][..len].to_vec())
+        let bytes = self.bytes.lock().unwrap();
+        let read = bytes
+            .get(offset as usize..)
+            .and_then(|rest| rest.get(..len));
+        Ok(read.ok_or(io::ErrorKind::InvalidInput)?.to_vec())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
