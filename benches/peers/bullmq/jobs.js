@@ -1,17 +1,22 @@
 // @ts-check
-// BullMQ's side of the job workloads. `../bench/src/jobs/bullmq.rs` runs `node jobs.js work|submit PORT LOAD`.
+// BullMQ's side of the job workloads. `../bench/src/jobs/bullmq.rs` runs `node jobs.js work|submit URL LOAD`.
 
 import { randomUUID } from "node:crypto";
 import { performance } from "node:perf_hooks";
 import process from "node:process";
 
-import { Queue, QueueEvents, Worker } from "bullmq";
+import { Queue, QueueEvents, Worker, createPostgresBackend, setDefaultBackendFactory } from "bullmq";
 import { Redis } from "ioredis";
 
-const [role, port, json] = process.argv.slice(2);
+const [role, url, json] = process.argv.slice(2);
 /** @type {{warm_up: number, count: number, callers: number, slots: number, has_random_keys: boolean}} */
 const load = JSON.parse(json);
-const options = { connection: new Redis({ host: "127.0.0.1", port: Number(port), maxRetriesPerRequest: null }) };
+const isPostgres = url.startsWith("postgres:");
+if (isPostgres) setDefaultBackendFactory(createPostgresBackend);
+/** @type {{connection: any}} The default backend decides the type. */
+const options = {
+  connection: isPostgres ? { connectionString: url, migrate: role === "work" } : new Redis(url, { maxRetriesPerRequest: null }),
+};
 const ARGUMENT = "x".repeat(64);
 
 /** @returns {Promise<boolean>} Resolves once the worker is connected. */
@@ -24,16 +29,29 @@ async function work() {
 async function submit() {
   const queue = new Queue("echo", options).setMaxListeners(0);
   // By default it skips the events before its first read, and the callers of those jobs would wait forever.
-  const events = new QueueEvents("echo", { ...options, lastEventId: "0-0" });
+  const events = new QueueEvents("echo", { ...options, lastEventId: "0" });
   await events.waitUntilReady();
   let submitted = 0;
+
+  /**
+   * On PostgreSQL, some completion events never arrive under concurrency. Waiting anew finds the stored result.
+   * @param {import("bullmq").Job} job
+   * @returns {Promise<unknown>}
+   */
+  async function result(job) {
+    if (!isPostgres) return job.waitUntilFinished(events);
+    return job.waitUntilFinished(events, 1000).catch((error) => {
+      if (!/timed out/.test(error.message)) throw error;
+      return result(job);
+    });
+  }
 
   /** @param {number} total */
   async function call(total) {
     while (submitted < total) {
       submitted += 1;
       const job = await queue.add("echo", ARGUMENT, { jobId: load.has_random_keys ? randomUUID() : `job-${submitted}` });
-      if ((await job.waitUntilFinished(events)) !== ARGUMENT) throw new Error(`wrong result for ${job.id}`);
+      if ((await result(job)) !== ARGUMENT) throw new Error(`wrong result for ${job.id}`);
     }
   }
   /** @param {number} total */

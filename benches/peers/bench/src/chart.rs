@@ -4,7 +4,7 @@
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-use crate::{peers::PeerId, suite::short};
+use crate::{cells::PeerId, report::short};
 
 const WIDTH: f64 = 800.0;
 const MARGIN: f64 = 20.0;
@@ -64,6 +64,7 @@ const JOBS: &[(&str, PeerId)] = &[
     ("nacp hub, file", PeerId::NacpHub),
     ("nacp hub, Postgres", PeerId::NacpHubPostgres),
     ("BullMQ²", PeerId::Bullmq),
+    ("BullMQ, Postgres", PeerId::BullmqPostgres),
 ];
 
 const NOTES: [&str; 3] = [

@@ -8,9 +8,9 @@ use anyhow::{Result, bail};
 use serde::Serialize;
 
 use crate::{
-    peers::PeerId,
+    cells::{PeerId, Workload},
     runtime::Flavor,
-    workload::{Sample, Workload},
+    workload::Sample,
 };
 
 type Metrics = Vec<(&'static str, f64)>;
@@ -50,7 +50,9 @@ impl Load {
 pub async fn run(peer: PeerId, workload: Workload, flavor: Flavor, scale: f64) -> Result<Sample> {
     let metrics = match (peer, workload) {
         (_, Workload::J5) => backlog::run(peer, flavor, scale).await?,
-        (PeerId::Bullmq, _) => bullmq::run(Load::of(workload, scale)?)?,
+        (PeerId::Bullmq | PeerId::BullmqPostgres, _) => {
+            bullmq::run(peer, Load::of(workload, scale)?)?
+        }
         _ => nacp::run(peer, flavor, Load::of(workload, scale)?).await?,
     };
     let named = |(name, value)| (format!("{}_{name}", workload.name()), value);

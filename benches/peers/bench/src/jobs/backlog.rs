@@ -11,10 +11,11 @@ use super::{
     nacp::{JOB, Store, echo, next_key},
 };
 use crate::{
+    cells::PeerId,
     children::Server,
     measure::{cpu_ns, peak_rss_kib},
     peers::{
-        PeerId, fan_out,
+        fan_out,
         nacp::{SERVER, connected},
     },
     runtime::Flavor,

@@ -21,10 +21,11 @@ use uuid::Uuid;
 
 use super::{Load, Metrics};
 use crate::{
-    children::{Broker, BrokerKind, Server},
+    cells::{BrokerKind, PeerId},
+    children::{Broker, Server},
     measure::family_cpu_ns,
     peers::{
-        PeerId, fan_out,
+        fan_out,
         nacp::{SERVER, connected, dialing, listening},
     },
     runtime::Flavor,

@@ -1,0 +1,247 @@
+//! The peers and the workloads, and which combinations of them exist.
+
+use std::{sync::LazyLock, time::Duration};
+
+use clap::ValueEnum;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Workload {
+    /// Sequential request and response, 64 B.
+    W1,
+    /// The same with 64 in flight; its CPU time is W6.
+    W2,
+    /// One-way messages of 64 B, counted at the receiver.
+    W3,
+    /// Messages of 64 MiB, each acknowledged.
+    W4,
+    /// Memory of the serving side with 2,000 idle clients.
+    W5,
+    /// CPU time of W2's requests beside 10,000 idle clients.
+    W7,
+    /// CPU time of events to 10 subscribers, and to 1,000.
+    W8,
+    /// Requests from 1,000 connections, one in flight on each.
+    W9,
+    /// Writes per request at 100 requests a second.
+    W10,
+    /// W2 with a handler that computes for 1 ms.
+    W11,
+    /// Durable jobs, one at a time.
+    J1,
+    /// Durable jobs from 64 concurrent callers.
+    J2,
+    /// J2 with random keys.
+    J3,
+    /// J2 with a worker that runs one job at a time.
+    J4,
+    /// A hub with 1,000,000 jobs queued, and one with 1,000.
+    J5,
+}
+
+impl Workload {
+    pub fn runs_jobs(self) -> bool {
+        self >= Workload::J1
+    }
+
+    /// The longest that one cell may run.
+    pub fn limit(self) -> Duration {
+        Duration::from_secs(if self == Workload::J5 { 900 } else { 120 })
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Workload::W1 => "w1",
+            Workload::W2 => "w2",
+            Workload::W3 => "w3",
+            Workload::W4 => "w4",
+            Workload::W5 => "w5",
+            Workload::W7 => "w7",
+            Workload::W8 => "w8",
+            Workload::W9 => "w9",
+            Workload::W10 => "w10",
+            Workload::W11 => "w11",
+            Workload::J1 => "j1",
+            Workload::J2 => "j2",
+            Workload::J3 => "j3",
+            Workload::J4 => "j4",
+            Workload::J5 => "j5",
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerKind {
+    Nats,
+    Mosquitto,
+    Redis,
+    Postgres,
+    /// A nacp gateway.
+    Gateway,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum PeerId {
+    /// Length-delimited frames, one write each: the practical floor
+    Raw,
+    /// The same with an envelope through ciborium
+    RawCiborium,
+    /// The same with an envelope through minicbor
+    RawMinicbor,
+    /// A writer task that joins what is queued, a reader that parses all it read
+    RawBatched,
+    /// The same with an envelope written and read in place
+    RawBatchedDirect,
+    /// Reads, answers all and writes in one task: the ceiling of pipelining
+    RawInline,
+    /// The same with an envelope written and read in place
+    RawInlineDirect,
+    /// raw-batched under an API of one future for each call
+    RawCalls,
+    /// tarpc over TCP with its bincode transport, and a handler that awaits
+    Tarpc,
+    /// The same with a handler that returns at once
+    TarpcReady,
+    /// tarpc with a payload that the caller must copy, because it only borrows it
+    TarpcCopy,
+    /// tonic, unary calls
+    GrpcUnary,
+    /// tonic, one bidirectional stream
+    GrpcStream,
+    /// NATS request and reply, publish and subscribe
+    Nats,
+    /// NATS JetStream in memory, acknowledged publishing
+    NatsJetstream,
+    /// MQTT QoS 1 publishing, acknowledged by mosquitto
+    Mqtt,
+    /// MQTT QoS 1 request and response over two topics
+    MqttRpc,
+    /// Typed nacp requests with a timeout and a handler that awaits; events to a subscriber
+    Nacp,
+    /// Untyped nacp requests with a handler that returns at once
+    NacpRaw,
+    /// Typed nacp requests through a gateway
+    NacpRelay,
+    /// nacp signals to a job, acknowledged, with a future each
+    NacpSignal,
+    /// The same through `Job::signal_all`
+    NacpSignalAll,
+    /// BullMQ on Redis with `appendfsync always`
+    Bullmq,
+    /// BullMQ on PostgreSQL
+    BullmqPostgres,
+    /// nacp jobs in the worker's own store
+    NacpJobs,
+    /// nacp jobs through a hub with a file
+    NacpHub,
+    /// The same on PostgreSQL
+    NacpHubPostgres,
+}
+
+impl PeerId {
+    pub fn runs_jobs(self) -> bool {
+        self >= PeerId::Bullmq
+    }
+
+    /// The other system that does the most similar work, for one of nacp's.
+    pub fn counterpart(self) -> Option<PeerId> {
+        match self {
+            PeerId::Nacp => Some(PeerId::Tarpc),
+            PeerId::NacpRaw => Some(PeerId::TarpcReady),
+            PeerId::NacpRelay => Some(PeerId::Nats),
+            PeerId::NacpSignal | PeerId::NacpSignalAll => Some(PeerId::NatsJetstream),
+            PeerId::NacpJobs | PeerId::NacpHub | PeerId::NacpHubPostgres => Some(PeerId::Bullmq),
+            _ => None,
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        static NAMES: LazyLock<Vec<String>> = LazyLock::new(|| {
+            let value = |id: &PeerId| id.to_possible_value().expect("no peer is hidden");
+            PeerId::value_variants()
+                .iter()
+                .map(|id| value(id).get_name().to_owned())
+                .collect()
+        });
+        &NAMES[self as usize]
+    }
+
+    pub fn broker(self) -> Option<BrokerKind> {
+        match self {
+            PeerId::Nats | PeerId::NatsJetstream => Some(BrokerKind::Nats),
+            PeerId::Mqtt | PeerId::MqttRpc => Some(BrokerKind::Mosquitto),
+            PeerId::NacpRelay => Some(BrokerKind::Gateway),
+            _ => None,
+        }
+    }
+
+    /// How many requests W2 makes.
+    pub fn pipelined_calls(self) -> u64 {
+        if self == PeerId::GrpcUnary || self.broker().is_some() {
+            50_000
+        } else {
+            200_000
+        }
+    }
+
+    /// How many messages W3 sends.
+    pub fn one_way_messages(self) -> u64 {
+        match self {
+            PeerId::NatsJetstream | PeerId::Mqtt => 100_000,
+            _ => 500_000,
+        }
+    }
+
+    /// Why the peer has no such cell.
+    pub fn skip(self, workload: Workload) -> Option<&'static str> {
+        use PeerId::*;
+        match (self, workload) {
+            _ if self.runs_jobs() != workload.runs_jobs() => {
+                Some("job and message workloads have separate peers")
+            }
+            (Bullmq | BullmqPostgres | NacpJobs, Workload::J5) => Some("it measures the hub"),
+            (Tarpc | TarpcReady | TarpcCopy, Workload::W3) => {
+                Some("every tarpc call has a response, so this is W2")
+            }
+            (GrpcUnary, Workload::W3) => {
+                Some("every unary call has a response; grpc-stream streams one way")
+            }
+            (Nacp | NacpRelay | Tarpc | TarpcCopy | GrpcUnary | Nats, Workload::W11) => None,
+            (_, Workload::W11) => Some("its requests share one task"),
+            (MqttRpc, Workload::W3) => Some("the one-way path is mqtt's"),
+            (Nacp | NacpRelay | Nats, Workload::W8) => None,
+            (NacpRaw | NacpSignal | NacpSignalAll, Workload::W8) => Some("events are nacp's"),
+            (NatsJetstream | Mqtt | MqttRpc, Workload::W8) => {
+                Some("nats shows what events through a broker take")
+            }
+            (_, Workload::W8) => Some("it has no subscriptions"),
+            (GrpcStream, Workload::W5 | Workload::W7) => {
+                Some("the same idle HTTP/2 connection as grpc-unary")
+            }
+            (
+                RawCiborium | RawMinicbor | RawBatchedDirect | RawInlineDirect,
+                Workload::W5 | Workload::W7,
+            ) => Some("an idle connection holds no envelope: as without one"),
+            (NatsJetstream, Workload::W5 | Workload::W7) => {
+                Some("the same idle connection as nats")
+            }
+            (MqttRpc, Workload::W5 | Workload::W7) => Some("the same idle connection as mqtt"),
+            (NacpRaw | NacpSignal | NacpSignalAll, Workload::W5 | Workload::W7) => {
+                Some("the same idle connection as nacp")
+            }
+            _ => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_peer_is_named_as_on_the_command_line() {
+        for &peer in <PeerId as clap::ValueEnum>::value_variants() {
+            let parsed = <PeerId as clap::ValueEnum>::from_str(peer.name(), false);
+            assert_eq!(parsed, Ok(peer));
+        }
+    }
+}

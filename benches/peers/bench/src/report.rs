@@ -1,0 +1,273 @@
+//! The figures of a run, their tables, and the limits on counts.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::cells::{PeerId, Workload};
+
+/// Unlike rates, counts hardly depend on the machine, so a release must keep them.
+const LIMITS: [(PeerId, &str, f64); 4] = [
+    (PeerId::Nacp, "w9_writes", 2.1),
+    (PeerId::Nacp, "w10_writes", 2.1),
+    (PeerId::NacpHub, "j4_syncs", 1.1),
+    (PeerId::NacpHubPostgres, "j4_syncs", 1.1),
+];
+
+struct Column {
+    metric: &'static str,
+    workload: Workload,
+    title: &'static str,
+}
+
+const COLUMNS: &[Column] = &[
+    column("w1_req_s", Workload::W1, "W1 req/s"),
+    column("w1_cpu_us", Workload::W1, "W1 CPU µs/req"),
+    column("w1_p50_us", Workload::W1, "W1 p50 µs"),
+    column("w1_p99_us", Workload::W1, "W1 p99 µs"),
+    column("w1_p999_us", Workload::W1, "W1 p99.9 µs"),
+    column("w2_req_s", Workload::W2, "W2 req/s"),
+    column("w6_cpu_us", Workload::W2, "W6 CPU µs/req"),
+    column("w3_msg_s", Workload::W3, "W3 msg/s"),
+    column("w4_mb_s", Workload::W4, "W4 MB/s"),
+    column("w5_kib_conn", Workload::W5, "W5 KiB/conn"),
+    column("w7_cpu_us", Workload::W7, "W7 CPU µs/req"),
+    column("w7_growth", Workload::W7, "W7 growth"),
+    column("w8_cpu_us", Workload::W8, "W8 CPU µs/event"),
+    column("w8_growth", Workload::W8, "W8 growth"),
+    column("w9_req_s", Workload::W9, "W9 req/s"),
+    column("w9_server_us", Workload::W9, "W9 server µs/req"),
+    column("w9_writes", Workload::W9, "W9 writes/req"),
+    column("w10_writes", Workload::W10, "W10 writes/req"),
+    column("w11_req_s", Workload::W11, "W11 req/s"),
+    column("j1_jobs_s", Workload::J1, "J1 jobs/s"),
+    column("j1_syncs", Workload::J1, "J1 syncs/job"),
+    column("j2_jobs_s", Workload::J2, "J2 jobs/s"),
+    column("j2_syncs", Workload::J2, "J2 syncs/job"),
+    column("j3_jobs_s", Workload::J3, "J3 jobs/s"),
+    column("j3_syncs", Workload::J3, "J3 syncs/job"),
+    column("j4_jobs_s", Workload::J4, "J4 jobs/s"),
+    column("j4_syncs", Workload::J4, "J4 syncs/job"),
+    column("j5_shallow_jobs_s", Workload::J5, "J5 jobs/s, 1k"),
+    column("j5_jobs_s", Workload::J5, "J5 jobs/s, 1M"),
+    column("j5_shallow_cpu_us", Workload::J5, "J5 CPU µs/job, 1k"),
+    column("j5_cpu_us", Workload::J5, "J5 CPU µs/job, 1M"),
+    column("j5_shallow_mib", Workload::J5, "J5 peak MiB, 1k"),
+    column("j5_mib", Workload::J5, "J5 peak MiB, 1M"),
+    column("j5_shallow_restart_s", Workload::J5, "J5 restart s, 1k"),
+    column("j5_restart_s", Workload::J5, "J5 restart s, 1M"),
+    column("j5_growth", Workload::J5, "J5 CPU growth"),
+    column("j5_enqueued_s", Workload::J5, "J5 enqueued/s"),
+];
+
+const fn column(metric: &'static str, workload: Workload, title: &'static str) -> Column {
+    Column {
+        metric,
+        workload,
+        title,
+    }
+}
+
+#[derive(Serialize)]
+pub struct Report {
+    pub started_unix_s: u64,
+    pub duration_s: f64,
+    pub runtime: &'static str,
+    pub rounds: u32,
+    pub scale: f64,
+    /// The share of the machine that the hypervisor gave to others.
+    pub stolen_percent: f64,
+    /// The shares that others had of it during the runs that count: the
+    /// median, and the largest.
+    pub others_percent: [f64; 2],
+    pub machine: BTreeMap<&'static str, String>,
+    pub versions: BTreeMap<String, String>,
+    pub figures: Vec<Figure>,
+    pub skipped: Vec<Skipped>,
+    pub failed: Vec<String>,
+}
+
+#[derive(Serialize)]
+pub struct Figure {
+    pub peer: &'static str,
+    pub metric: String,
+    pub median: f64,
+    pub min: f64,
+    pub max: f64,
+    /// By round; null for one that failed.
+    pub runs: Vec<Option<f64>>,
+}
+
+#[derive(Serialize)]
+pub struct Skipped {
+    pub peer: &'static str,
+    pub workload: &'static str,
+    pub reason: &'static str,
+}
+
+pub fn figure(((peer, metric), runs): ((PeerId, String), Vec<Option<f64>>)) -> Option<Figure> {
+    let [median, min, max] = spread(runs.iter().flatten().copied())?;
+    Some(Figure {
+        peer: peer.name(),
+        metric,
+        median,
+        min,
+        max,
+        runs,
+    })
+}
+
+/// The median, the smallest and the largest.
+pub fn spread(values: impl IntoIterator<Item = f64>) -> Option<[f64; 3]> {
+    let mut sorted: Vec<f64> = values.into_iter().collect();
+    sorted.sort_unstable_by(f64::total_cmp);
+    let middle = sorted.len() / 2;
+    let median = if sorted.len() % 2 == 1 {
+        sorted[middle]
+    } else {
+        (sorted.get(middle.checked_sub(1)?)? + sorted[middle]) / 2.0
+    };
+    Some([median, sorted[0], sorted[sorted.len() - 1]])
+}
+
+pub fn markdown(plan: (&[PeerId], &[Workload]), report: &Report) -> String {
+    let [others, others_at_most] = report.others_percent;
+    let mut out = format!(
+        "Median (min–max) of {} rounds, tokio runtime {}, {:.0} s. Of the machine, the \
+         hypervisor took {:.1} %, and other processes had {others:.1} % at the median cell, \
+         {others_at_most:.0} % at most.\n\n",
+        report.rounds, report.runtime, report.duration_s, report.stolen_percent
+    );
+    out += &table(plan, |peer, metric| {
+        let f = report.figure(peer, metric)?;
+        Some([f.median, f.min, f.max].map(short))
+    });
+    out += "\nAs multiples of the counterpart (see README.md) in the same round.\n\n";
+    out += &table(plan, |peer, metric| {
+        let ours = &report.figure(peer, metric)?.runs;
+        let base = &report.figure(peer.counterpart()?, metric)?.runs;
+        let both = ours.iter().zip(base);
+        let ratios = both.filter_map(|(ours, base)| Some((*ours)? / (*base)?));
+        Some(spread(ratios)?.map(|ratio| format!("{ratio:.2}")))
+    });
+    for lossy in report
+        .figures
+        .iter()
+        .filter(|f| f.metric == "w3_lost" && f.max > 0.0)
+    {
+        out += &format!(
+            "\n{} lost {} ({}–{}) messages in W3.\n",
+            lossy.peer, lossy.median, lossy.min, lossy.max
+        );
+    }
+    out += "\n";
+    for skip in &report.skipped {
+        out += &format!(
+            "- No {} of {}: {}.\n",
+            skip.workload, skip.peer, skip.reason
+        );
+    }
+    for failure in &report.failed {
+        out += &format!("- Failed: {failure}.\n");
+    }
+    out
+}
+
+impl Report {
+    /// Describes each count whose median exceeds its limit, or is missing.
+    pub fn excesses(&self) -> Vec<String> {
+        let excess = |&(peer, metric, limit): &(PeerId, &str, f64)| {
+            let median = self.figure(peer, metric).map(|figure| figure.median);
+            let shown = median.map_or("not measured".into(), |median| format!("{median:.3}"));
+            let text = format!(
+                "{metric} of {} is {shown}; its limit is {limit}",
+                peer.name()
+            );
+            median.is_none_or(|median| median > limit).then_some(text)
+        };
+        LIMITS.iter().filter_map(excess).collect()
+    }
+
+    fn figure(&self, peer: PeerId, metric: &str) -> Option<&Figure> {
+        let mut figures = self.figures.iter();
+        figures.find(|figure| figure.peer == peer.name() && figure.metric == metric)
+    }
+}
+
+/// A row for each peer, with the median, minimum and maximum that `cell` gives.
+fn table(
+    (peers, workloads): (&[PeerId], &[Workload]),
+    cell: impl Fn(PeerId, &str) -> Option<[String; 3]>,
+) -> String {
+    let columns: Vec<&Column> = COLUMNS
+        .iter()
+        .filter(|column| workloads.contains(&column.workload))
+        .collect();
+    let row = |first: &str, rest: &mut dyn Iterator<Item = String>| {
+        let cells: Vec<String> = [first.to_owned()].into_iter().chain(rest).collect();
+        format!("| {} |\n", cells.join(" | "))
+    };
+    let mut out = row(
+        "peer",
+        &mut columns.iter().map(|column| column.title.into()),
+    );
+    out += &row("---", &mut columns.iter().map(|_| "--:".into()));
+    for &peer in peers {
+        if columns
+            .iter()
+            .all(|column| cell(peer, column.metric).is_none())
+        {
+            continue;
+        }
+        let mut cells = columns.iter().map(|column| {
+            cell(peer, column.metric).map_or("–".into(), |[median, min, max]| {
+                format!("{median} ({min}–{max})")
+            })
+        });
+        out += &row(peer.name(), &mut cells);
+    }
+    out
+}
+
+/// Three digits, with k or M for thousands or millions.
+pub fn short(value: f64) -> String {
+    let (value, unit) = match value {
+        v if v >= 999_500.0 => (v / 1e6, "M"),
+        v if v >= 9_995.0 => (v / 1e3, "k"),
+        v => (v, ""),
+    };
+    let decimals = match value {
+        v if v >= 99.95 => 0,
+        v if v >= 9.995 => 1,
+        _ => 2,
+    };
+    format!("{value:.decimals$}{unit}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_shortened_to_three_digits() {
+        for (value, text) in [
+            (0.5286, "0.53"),
+            (15.645, "15.6"),
+            (924.1, "924"),
+            (1_368.0, "1368"),
+            (46_293.0, "46.3k"),
+            (999_600.0, "1.00M"),
+            (14_751_079.0, "14.8M"),
+        ] {
+            assert_eq!(short(value), text);
+        }
+    }
+
+    #[test]
+    fn the_median_of_an_even_count_is_between_the_middle_two() {
+        assert_eq!(spread([4.0, 1.0, 3.0, 2.0]), Some([2.5, 1.0, 4.0]));
+        assert_eq!(spread([3.0, 1.0, 2.0]), Some([2.0, 1.0, 3.0]));
+        assert_eq!(spread([7.0]), Some([7.0; 3]));
+        assert_eq!(spread([]), None);
+    }
+}
