@@ -1,9 +1,8 @@
 // @ts-check
 // Dropped calls (specification, section 8.4): how a caller reports them, and how a handler learns that nobody waits for it.
 
-import { MAX_TIMER } from "./job.js";
 import { PROTOCOL } from "./limits.js";
-import { backgroundTimer } from "./timer.js";
+import { MAX_TIMER, backgroundTimer } from "./timer.js";
 
 export const ABANDON = "NApp.abandon";
 

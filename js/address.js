@@ -1,5 +1,5 @@
 // @ts-check
-// Parses the addresses that `connect` and `listen` take.
+// Parses and classifies the addresses that `connect` and `listen` take.
 
 const SCHEME = /^[a-z]+:\/\//i;
 
@@ -42,4 +42,12 @@ function splitAddresses(list) {
     else addresses.push((SCHEME.exec(previous)?.[0] ?? "") + item.trim());
   }
   return addresses.map(normalizeAddress);
+}
+
+/**
+ * Whether an address is one of this machine, or a page was served by it.
+ * @param {string} url
+ */
+export function isLocal(url) {
+  return /^(\w+:\/\/)?(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?(\/.*)?$/.test(url);
 }

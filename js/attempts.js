@@ -2,10 +2,9 @@
 // The attempts that this worker runs for hubs, and their outcomes until the hub releases them (specification, section 16).
 
 import { DRAINING, RequestError, TIMED_OUT, failure } from "./error.js";
-import { MAX_TIMER } from "./job.js";
 import { Reporter } from "./reporter.js";
 import { Run, seal } from "./run.js";
-import { backgroundTimer } from "./timer.js";
+import { MAX_TIMER, backgroundTimer } from "./timer.js";
 
 /** @typedef {import("./link.js").Link} Link */
 

@@ -65,3 +65,7 @@ export class RequestError extends Error {
     return this.payload?.kind;
   }
 }
+
+export function unreachable(address, why) {
+  return new RequestError("unreachable", { error: `cannot connect to ${address}${why}` });
+}

@@ -8,9 +8,7 @@ import { explainRefusal, unsupported } from "./scheduling.js";
 import { MAY_COME_BACK, Signals } from "./signals.js";
 import { Stream } from "./stream.js";
 import { Submission, derivedKey } from "./submission.js";
-
-/** The longest time that a timer takes, in milliseconds. */
-export const MAX_TIMER = 2 ** 31 - 1;
+import { MAX_TIMER } from "./timer.js";
 
 /** Milliseconds before a resubmission is repeated at a worker that is draining or overloaded. */
 const UNAVAILABLE_DELAY = 1000;

@@ -3,19 +3,20 @@
 import { ABANDON, Notices, onAbort, parseNotice } from "./abandon.js";
 import { DecodeBudget } from "./budget.js";
 import { call } from "./callback.js";
+import { FULL } from "./channel.js";
 import { RequestError } from "./error.js";
 import { checkExtendedFields } from "./fields.js";
+import { flowOf } from "./flow.js";
 import { FrameError, frames } from "./frames.js";
 import { RECEIPT, unqueuedId } from "./ids.js";
-import { Job, MAX_TIMER } from "./job.js";
+import { Job } from "./job.js";
 import { PROTOCOL } from "./limits.js";
 import { Listeners } from "./listeners.js";
 import { Outbox } from "./outbox.js";
 import { Queries } from "./queries.js";
 import { SCHEDULING, parseScheduling } from "./scheduling.js";
-import { FULL, flowOf } from "./sockets.js";
 import { Subscription, matches, triggersItself } from "./stream.js";
-import { backgroundTimer } from "./timer.js";
+import { MAX_TIMER, backgroundTimer } from "./timer.js";
 import { parseMeta, parsePayload, parsePeer } from "./validation.js";
 
 /** Frames that every app of ours takes between others, and those that a foreign one takes whole. */

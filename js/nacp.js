@@ -1,20 +1,20 @@
 // NACP for browsers and Node: calls, long jobs and events between apps that survive broken connections.
 // The protocol: docs/protocol.md in the repository.
 
-import { normalizeAddress, parseTarget } from "./address.js";
+import { isLocal, normalizeAddress, parseTarget } from "./address.js";
 import { Throttle, Unregistered } from "./admission.js";
 import { call } from "./callback.js";
 import { decode, encodeMessage } from "./cbor.js";
 import { DedupWindow } from "./collections.js";
 import { RequestError } from "./error.js";
 import { Handlers } from "./handlers.js";
-import { MAX_TIMER } from "./job.js";
 import { PROTOCOL, resolveLimits } from "./limits.js";
 import { Link } from "./link.js";
 import { Memory } from "./memory.js";
 import { accept, bind, register } from "./registering.js";
 import { Router } from "./router.js";
-import { checkHttpHeaders, dial, isLocal, listen } from "./sockets.js";
+import { checkHttpHeaders, dial, listen } from "./sockets.js";
+import { MAX_TIMER } from "./timer.js";
 import { fits, parsePeer } from "./validation.js";
 
 export { Tagged } from "./cbor.js";

@@ -3,10 +3,12 @@
 import { createServer as createHttpServer } from "node:http";
 import { createServer, connect, isIP } from "node:net";
 import { checkServerIdentity, connect as connectTls, createServer as createTlsServer } from "node:tls";
+import { isLocal } from "./address.js";
 import { sourceOf } from "./admission.js";
+import { LONGEST_END, WebChannel } from "./channel.js";
+import { unreachable } from "./error.js";
 import { appsOf, covers } from "./names.js";
 import { Cutter, MAX_MESSAGE } from "./frames.js";
-import { LONGEST_END, WebChannel, isLocal, unreachable } from "./sockets.js";
 
 const ws = await import("ws").catch(() => undefined);
 

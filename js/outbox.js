@@ -1,8 +1,9 @@
 // What is on its way to one app (specification, section 5): each message is encoded once, stays until it is acknowledged, and
 // goes out again, in order, over the next connection.
 
+import { FULL } from "./channel.js";
+import { MIB, flowOf } from "./flow.js";
 import { frames } from "./frames.js";
-import { FULL, MIB, flowOf } from "./sockets.js";
 
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
 const RELAY_WINDOW = 4 * MIB;

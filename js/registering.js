@@ -1,12 +1,13 @@
 // How two apps meet (specification, sections 4.1 and 4.2).
 
+import { isLocal } from "./address.js";
 import { DecodeBudget } from "./budget.js";
 import { covers } from "./names.js";
 import { ofLargestSource } from "./collections.js";
 import { RequestError } from "./error.js";
+import { flowOf } from "./flow.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "./frames.js";
 import { LimitError } from "./limits.js";
-import { flowOf, isLocal } from "./sockets.js";
 import { hasEnvelope, parsePeer } from "./validation.js";
 
 /** How long an old connection may take to prove that it lives when its app comes by another. */

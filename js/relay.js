@@ -1,8 +1,8 @@
 // @ts-check
 // Shares the connection to a gateway among the links behind it.
 
+import { FULL } from "./channel.js";
 import { Queue } from "./collections.js";
-import { FULL } from "./sockets.js";
 
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {{ unsent: number, send(frame: Uint8Array): void, drained(callback: () => void): void }} Channel */

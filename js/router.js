@@ -1,13 +1,13 @@
 // @ts-check
 // Links to apps behind gateways: introductions, routes and presence notices (specification, section 9).
 
+import { FULL } from "./channel.js";
 import { RequestError } from "./error.js";
 import { frames } from "./frames.js";
 import { RECEIPT, isNativeId, unqueuedId } from "./ids.js";
 import { Introduction } from "./introduction.js";
 import { reserveLink } from "./registering.js";
 import { Relay, Uplink } from "./relay.js";
-import { FULL } from "./sockets.js";
 import { parseIntroduction } from "./validation.js";
 
 /** @typedef {import("./link.js").Link} Link */

@@ -15,10 +15,17 @@ export const MAY_COME_BACK = new Set(["peer-gone", "session-lost", "no-route"]);
  * @property {{ instance?: string }} [sentTo] The last worker that may have received it.
  */
 
+/**
+ * What `Signals` needs of a link.
+ * @typedef {object} Carrier
+ * @property {{ instance?: string }} peer
+ * @property {(id: string, kind: string, value: unknown, settle: (reason?: string, sentTo?: Pending["sentTo"]) => void) => void} signal
+ */
+
 export class Signals {
   /** @type {Set<Pending>} Unacknowledged signals, in order. */
   #pending = new Set();
-  /** @type {{ link: import("./link.js").Link, id: string } | undefined} The outstanding request. */
+  /** @type {{ link: Carrier, id: string } | undefined} The outstanding request. */
   #route;
   #isClosed = false;
 
@@ -44,7 +51,7 @@ export class Signals {
 
   /**
    * Sends the waiting signals, and later ones, to a request.
-   * @param {import("./link.js").Link} link
+   * @param {Carrier} link
    * @param {string} id
    */
   attach(link, id) {
@@ -74,7 +81,7 @@ export class Signals {
     const mayRepeat = signal.kind === "normal" && signal.sentTo && signal.sentTo.instance === link.peer.instance;
     if (mayRepeat) return signal.settle(new RequestError("session-lost"));
     signal.isInFlight = true;
-    link.signal(id, signal.kind, signal.value, (/** @type {string | undefined} */ reason, /** @type {Pending["sentTo"]} */ sentTo) => {
+    link.signal(id, signal.kind, signal.value, (reason, sentTo) => {
       signal.isInFlight = false;
       signal.sentTo = sentTo ?? signal.sentTo;
       if (!reason) signal.settle();

@@ -1,5 +1,8 @@
 // @ts-check
 
+/** The longest time that a timer takes, in milliseconds. */
+export const MAX_TIMER = 2 ** 31 - 1;
+
 /**
  * Like `setTimeout`, but does not keep a Node process alive.
  * @param {() => void} callback

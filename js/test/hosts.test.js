@@ -6,8 +6,8 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 import { WebSocketServer } from "ws";
 
+import { WebChannel } from "../channel.js";
 import { NApp } from "../nacp.js";
-import { WebChannel } from "../sockets.js";
 import { made } from "./apps.js";
 
 /**

@@ -8,10 +8,10 @@ import { mock, test } from "node:test";
 import WebSocket from "ws";
 
 import { encode } from "../cbor.js";
+import { WebChannel } from "../channel.js";
 import { frames } from "../frames.js";
 import { NApp } from "../nacp.js";
 import { TcpChannel } from "../node.js";
-import { WebChannel } from "../sockets.js";
 import { Wire, WireApp, dialled, made, native, never } from "./apps.js";
 
 test("a message that cannot be answered ends its connection, and nothing else", async () => {

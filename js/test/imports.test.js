@@ -1,0 +1,43 @@
+// The modules of the package import each other in one direction only.
+
+import assert from "node:assert/strict";
+import { readFileSync, readdirSync } from "node:fs";
+import { test } from "node:test";
+
+const PACKAGE = new URL("../", import.meta.url);
+/** Matches static imports, re-exports, `import()`, and both forms of type import in JSDoc. */
+const IMPORT = /\b(?:from|import)\s*\(?\s*["']\.\/([^"']+)["']/g;
+
+/** Maps each module to those that it imports. A type import resolves to a declaration file if there is one, as in TypeScript. */
+function readGraph() {
+  const files = readdirSync(PACKAGE).filter((name) => /\.(js|d\.ts)$/.test(name));
+  const importsOf = (file) => readFileSync(new URL(file, PACKAGE), "utf8").split("\n").flatMap((line) => {
+    const isType = file.endsWith(".d.ts") || /^\s*\*|\/\*\*/.test(line);
+    return Array.from(line.matchAll(IMPORT), ([, name]) => {
+      const declarations = name.replace(/\.js$/, ".d.ts");
+      return isType && files.includes(declarations) ? declarations : name;
+    });
+  });
+  return new Map(files.map((file) => [file, importsOf(file)]));
+}
+
+/** Returns one cycle for each import that closes one. */
+function findCycles(graph) {
+  const cycles = new Set();
+  const visited = new Set();
+  const visit = (file, path) => {
+    if (path.includes(file)) cycles.add([...path.slice(path.indexOf(file)), file].join(" -> "));
+    if (visited.has(file)) return;
+    visited.add(file);
+    for (const next of graph.get(file) ?? []) visit(next, [...path, file]);
+  };
+  for (const file of graph.keys()) visit(file, []);
+  return [...cycles];
+}
+
+test("no module imports itself through others, at run time or for a type", () => {
+  const graph = readGraph();
+  // A pattern that matched nothing would find no cycle either.
+  assert.ok(graph.get("nacp.js").includes("link.js") && graph.get("sockets.js").includes("node.js"));
+  assert.deepEqual(findCycles(graph), []);
+});
