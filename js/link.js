@@ -1,55 +1,36 @@
-// What this app remembers of another one: what is on its way there, and who waits for what (specification, sections 4 to 8).
+// The session with one other app, across its connections (specification, sections 4 to 8). `Link` owns the state of the session, and
+// passes calls and incoming messages to the parts that own the rest.
 
-import { ABANDON, Notices, onAbort, parseNotice } from "./abandon.js";
 import { DecodeBudget } from "./budget.js";
 import { call } from "./callback.js";
-import { FULL } from "./channel.js";
+import { Calls } from "./calls.js";
 import { RequestError } from "./error.js";
 import { checkExtendedFields } from "./fields.js";
 import { flowOf } from "./flow.js";
-import { FrameError, frames } from "./frames.js";
-import { RECEIPT, unqueuedId } from "./ids.js";
+import { FrameError } from "./frames.js";
+import { Heartbeat } from "./heartbeat.js";
+import { RECEIPT } from "./ids.js";
 import { Job } from "./job.js";
-import { PROTOCOL } from "./limits.js";
-import { Listeners } from "./listeners.js";
-import { Outbox } from "./outbox.js";
 import { Queries } from "./queries.js";
+import { Responder } from "./responder.js";
 import { SCHEDULING, parseScheduling } from "./scheduling.js";
-import { Subscription, matches, triggersItself } from "./stream.js";
-import { MAX_TIMER, backgroundTimer } from "./timer.js";
-import { parseMeta, parsePayload, parsePeer } from "./validation.js";
-
-/** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
-const CHUNK = 256 << 10;
+import { CHUNK, Sender } from "./sender.js";
+import { Sentinel } from "./sentinel.js";
+import { Subscription } from "./stream.js";
+import { Subscriptions } from "./subscriptions.js";
+import { MAX_TIMER } from "./timer.js";
+import { parseMeta } from "./validation.js";
 
 export class Link extends Queries {
   #napp;
-  #channel;
-  #calls = new Map();
-  #notices = new Notices({
-    encode: (ids) => this.#message("request", { kind: "ability", target: ABANDON }, ids),
-    send: (notice, settle) => this.#send(notice, { settle }),
-    remove: (id) => this.#outbox.take(id),
-    charge: (bytes) => this.account.set("notices", bytes),
-  });
-  #streams = new Map();
-  /** Subscriptions that are made again when the app is back. */
-  #lost = [];
-  /** What the other side runs, and listens to, here. */
-  #runs = new Map();
-  #listeners;
-  /** Callbacks for unanswered status updates, by message id. */
-  #statuses = new Map();
-  /** Partial results that the peer has sent and the reader has not taken: the function that ends each charge, by request id. */
-  #parts = new Map();
-  /** Jobs whose last report was skipped. */
-  #behind = new Set();
-  #received;
-  #acks = [];
+  #sender;
+  #calls;
+  #subscriptions;
+  #responder;
   #heartbeat;
   #sentinel;
-  #timers = {};
-  #outbox;
+  #received;
+  #graceTimer;
   #theirs = {};
   /** The last session that another instance of the app has replaced. Its process may be alive, and unaware. */
   #displaced;
@@ -77,22 +58,30 @@ export class Link extends Queries {
     super();
     this.#napp = napp;
     this.app = app;
-    this.#outbox = new Outbox(napp.options);
-    this.#listeners = new Listeners(napp.limits);
-    this.#outbox.onstalled = () => {
+    const sender = (this.#sender = new Sender(napp, this, () => this.#largest));
+    const calls = (this.#calls = new Calls(this, sender));
+    this.#subscriptions = new Subscriptions(this, calls, () => napp.keeps(this));
+    this.#responder = new Responder(napp, this, { sender, calls, warn: (name, reason, limit) => this.#warn(name, reason, limit) });
+    this.#sentinel = new Sentinel(napp, { sender, calls, served: () => this.#responder.served });
+    this.#heartbeat = new Heartbeat(napp, sender, {
+      onbeat: () => this.#renewSentinel(),
+      onanswer: (roundTrip) => (this.roundTrip = roundTrip),
+      ondead: (reason) => this.lose(reason),
+    });
+    sender.outbox.onstalled = () => {
       this.#warn("nacp:internal:ack:warning", "timeout");
       this.lose("ack-timeout");
     };
-    this.#outbox.onempty = () => this.#catchUp();
+    sender.outbox.onempty = () => this.#responder.catchUp();
     // A gateway forwards only whole messages, so a hub would hear nothing during an upload, and end the lease.
-    this.#outbox.interlude = () => (this.isLessor ? frames(this.#encodeControl(...this.#heartbeatRequest).bytes, this.#controlChunk) : []);
-    this.#outbox.encodeMarker = () => this.#message(...this.#heartbeatRequest);
+    sender.outbox.interlude = () => (this.isLessor ? sender.controlFrames(...this.#heartbeat.request) : []);
+    sender.outbox.encodeMarker = () => sender.encode(...this.#heartbeat.request);
     this.#forget();
   }
 
   /** Messages that are queued or await an ACK, including responses. */
   get waiting() {
-    return this.#outbox.pending;
+    return this.#sender.outbox.pending;
   }
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
@@ -114,12 +103,8 @@ export class Link extends Queries {
   }
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
-  async subscribe(pattern) {
-    const subscription = new Subscription(this, pattern);
-    await this.#subscribe(subscription, this.#napp.options.responseTimeout);
-    subscription.isForNative = this.isNative;
-    if (!this.isNative) subscription.missed = undefined;
-    return subscription;
+  subscribe(pattern) {
+    return this.#subscriptions.add(pattern, this.#napp.options.responseTimeout);
   }
 
   /** Asks what the other side declares now, with the JSON Schemas that it has. */
@@ -147,7 +132,7 @@ export class Link extends Queries {
     this.giveUp(reason);
     const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
     if (this.state === "online") {
-      await this.#call("unregister", {}, { payload: {}, timeout: 10_000 }).catch(() => {});
+      await this.#calls.start("unregister", {}, { payload: {}, timeout: 10_000 }).catch(() => {});
     }
     this.drop("peer-gone");
     reportDiscarded();
@@ -180,7 +165,7 @@ export class Link extends Queries {
 
   /** The connection, or the `Relay` through a gateway, while the link is online. */
   get channel() {
-    return this.#channel;
+    return this.#sender.channel;
   }
 
   get isDirect() {
@@ -209,10 +194,8 @@ export class Link extends Queries {
     return isDisplaced;
   }
 
-  /** Returns whether `no-route` completes a call: it is an unregister, or the app has received it and is responding itself. */
   acceptsNoRoute(id) {
-    const call = this.#calls.get(id);
-    return call !== undefined && (call.isAcked || call.type === "unregister");
+    return this.#calls.acceptsNoRoute(id);
   }
 
   /** Continues the current session through a gateway. */
@@ -222,24 +205,27 @@ export class Link extends Queries {
 
   /** Sends a heartbeat now, so that the ACK timeout detects a dead connection. */
   probe() {
-    if (this.state === "online" && !this.#heartbeat) this.#sendHeartbeat();
+    if (this.state === "online" && !this.#heartbeat.isUnanswered) this.#heartbeat.send();
   }
 
   /** Like `probe`, but also if the last heartbeat is unanswered. */
   showLife() {
-    if (this.#heartbeat) this.control(...this.#heartbeatRequest);
+    if (this.#heartbeat.isUnanswered) this.control(...this.#heartbeat.request);
     else this.probe();
   }
 
-  /** Reports that a slow transfer from the peer advances. Behind a full connection that would come too late. */
+  isAlive(limit) {
+    return this.#heartbeat.isAlive(limit);
+  }
+
   sendReceipt() {
-    if (this.peer.wire >= 2 && this.#channel.unsent < FULL) this.control("ack", { parentId: RECEIPT });
+    this.#sender.sendReceipt();
   }
 
   /** Whether a transfer, in either direction, may have occupied the connection during the last `period` milliseconds. */
   isTransferring(period) {
     if (this.state !== "online") return false;
-    const flow = flowOf(this.#channel);
+    const flow = flowOf(this.#sender.channel);
     return flow.isReceiving || performance.now() - flow.receivedAt < period || flow.unconfirmed > CHUNK;
   }
 
@@ -253,22 +239,15 @@ export class Link extends Queries {
   giveUp(reason) {
     this.#refusal = reason;
     this.#napp.forget(this);
-    if (this.state === "dropped") this.#endLost();
+    if (this.state === "dropped") this.#subscriptions.endSuspended();
   }
 
   get source() {
     return this.account.source;
   }
 
-  /** Returns the limit that queueing a notify of `size` bytes would exceed, if any. An empty backlog takes any one message. */
   exceededLimit(size) {
-    const { waiting, waitingBytes } = this.#outbox;
-    if (waiting === 0) return undefined;
-    if (waiting >= this.#napp.limits.queueMaxCount) return "queueMaxCount";
-    if (waitingBytes + size > this.#napp.limits.queueMaxBytes) return "queueMaxBytes";
-    // Another link may be paying for the updates that wait here. This one still gets no more room than it would have alone.
-    const isWithinShare = 2 * waitingBytes + size <= this.#napp.limits.memoryMax;
-    return isWithinShare && this.account.hasCapacity(size) ? undefined : "memoryMax";
+    return this.#sender.exceededLimit(size);
   }
 
   reportDrop(limit) {
@@ -285,88 +264,55 @@ export class Link extends Queries {
     this.drop("peer-gone");
   }
 
-  /** Refuses a request, or a subscribe if there is no `kind`. The response names the limit that applied. */
-  refuse(id, { kind, reason, limit }) {
-    this.#warn(`nacp:internal:${kind ? "request" : "subscribe"}:error`, reason, limit);
-    const payload = limit && { error: `the receiver's limit \`${limit}\` was reached`, isUnavailable: kind && true };
-    this.respond(id, { kind, isOk: false, whyNotOk: reason, payload });
-  }
-
-  /** A handler works on a request of the app. */
-  runs(id, run) {
-    this.#runs.set(id, run);
-  }
-
-  /** A report of a job was skipped: the newest goes out when there is room. */
-  fallsBehind(run) {
-    this.#behind.add(run);
-  }
-
   /** Sends a request. Resolves with the answer's `payload` and `meta`. */
   ask(kind, target, payload, { key, timeout, headers, job, signal } = {}) {
     const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
     const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
-    return this.#call("request", meta, { payload, timeout: limit, job, signal });
+    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal });
   }
 
   signal(parentId, kind, payload, settle) {
-    this.#send(this.#message("signal", { parentId, kind }, payload), { settle, steers: parentId });
+    this.#sender.send(this.#sender.encode("signal", { parentId, kind }, payload), { settle, steers: parentId });
   }
 
-  #notification(parentId, name, payload, seq, pattern = name) {
-    return this.#message("notify", { parentId, targetSubName: pattern, hitSubName: name, ...(this.isNative && { seq }) }, payload);
+  unsubscribe(subscription) {
+    return this.#subscriptions.remove(subscription);
   }
 
-  /**
-   * Tells how far a job is, and returns the id of that. Its newest report goes out again by the next connection until the answer has
-   * arrived: by its number the reader knows whether he has had it. A foreign one does not.
-   */
-  report(parentId, value, seq, before) {
-    this.#outbox.release(before);
-    const message = this.#notification(parentId, `nacp:event:${parentId}:process`, value, seq);
-    this.#notify(message, parentId, this.isNative);
-    return message.id;
+  runs(id, run) {
+    this.#responder.addRun(id, run);
   }
 
-  #notify(message, serves, isKept = false) {
-    const settle = (reason) => reason === "too-large" && this.reportDrop("maxMessageBytes");
-    this.#send(message, { isReliable: false, isKept, serves, settle });
+  respond(parentId, response) {
+    this.#responder.respond(parentId, response);
   }
 
-  respond(parentId, { isOk = true, whyNotOk, payload = {}, kind, seq, isJoined, report, onacked }) {
-    const meta = { parentId, isOk, whyNotOk, kind, ...(this.isNative && { seq, isJoined }) };
-    const message = this.#message("response", meta, payload);
-    this.#runs.delete(parentId);
-    const settle = (reason) => {
-      if (!reason) onacked?.();
-      // Some take not even the refusal.
-      if (reason !== "too-large" || whyNotOk === "processor-rejected") return this.#outbox.take(report);
-      const error = "the response exceeds the maximum message size of the caller";
-      this.respond(parentId, { isOk: false, whyNotOk: "processor-rejected", payload: { error }, kind, seq, report });
-    };
-    this.#send(message, { settle, serves: parentId, isResponse: true });
+  refuse(id, refusal) {
+    this.#responder.refuse(id, refusal);
   }
 
-  /** Sends the status of a job to a native caller. Returns a function that stops waiting for the response. */
   tell(parentId, state, onanswered) {
-    if (!this.isNative) return undefined;
-    const message = this.#message("request", { kind: "ability", target: "NApp.state", parentId }, state);
-    this.#statuses.set(message.id, onanswered);
-    this.#send(message, { serves: parentId });
-    return () => this.#statuses.delete(message.id);
+    return this.#responder.tell(parentId, state, onanswered);
   }
 
-  /** An event of this app's own bus. */
+  report(parentId, value, seq, before) {
+    return this.#responder.report(parentId, value, seq, before);
+  }
+
+  fallsBehind(run) {
+    this.#responder.fallsBehind(run);
+  }
+
   emit(name, payload) {
-    for (const [id, listener] of this.#listeners) {
-      if (!matches(listener.pattern, name)) continue;
-      const seq = listener.events++;
-      // A full backlog saves the encoding.
-      const message = this.exceededLimit(0) ? undefined : this.#notification(id, name, payload, seq, listener.pattern);
-      const limit = this.exceededLimit(message?.bytes.length ?? 0);
-      if (limit) this.reportDrop(limit);
-      else this.#notify(message, id);
-    }
+    this.#responder.emit(name, payload);
+  }
+
+  control(type, meta, payload) {
+    return this.#sender.control(type, meta, payload);
+  }
+
+  writeControl(bytes) {
+    this.#sender.writeControl(bytes);
   }
 
   /** The app is online by this connection, and has told this of itself. `greet` says what comes before all that waits. */
@@ -375,30 +321,30 @@ export class Link extends Queries {
     const isNew = this.state === "dropped";
     const hasForgotten = !isNew && !this.knows(theirs);
     const isUnchanged = this.state === "online" && !hasForgotten && this.via === channel.gateway?.app;
-    if (this.#channel) this.#unbind();
+    if (this.#sender.channel) this.#unbind();
     this.via = channel.gateway?.app;
     if (isNew) this.account = this.#napp.memory.open(theirs.source, () => this.evict("memoryMax"));
     this.account.set("declaration", theirs.size);
-    this.#channel = channel;
+    this.#sender.bind(channel);
     this.#theirs = { ...theirs, own: before.own };
     this.#refusal = undefined;
     this.decl = theirs.decl;
-    clearTimeout(this.#timers.grace);
-    this.#outbox.takeAll("too-large", ({ message }) => message.length > this.#largest);
+    clearTimeout(this.#graceTimer);
+    this.#sender.discardOversized();
     if (hasForgotten) {
       // The new session may reuse message ids.
       this.#received = this.#napp.dedupWindow();
-      this.#sentinel = undefined;
+      this.#sentinel.forget();
       if (theirs.instance !== before.instance) this.#displaced = { link: before.link, instance: before.instance };
-      this.#startAnew(theirs.instance === before.instance, this.#served);
+      this.#startAnew(theirs.instance === before.instance, this.#responder.served);
     }
     if (!isUnchanged) this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
     greet?.();
     // Whoever was dialled waits, so that the two take turns.
-    this.#timers.heartbeat = setTimeout(this.#beat, this.#napp.options.heartbeatInterval * (this.via ? 1 : greet ? 0.5 : 0));
-    this.#scheduleProbe(this.#probeInterval);
+    this.#heartbeat.start(this.via ? 1 : greet ? 0.5 : 0);
+    this.#calls.scheduleProbe();
     if (!isUnchanged) this.#become("online");
-    if (this.isNative || !this.#sentinel?.id) this.#open(channel);
+    if (this.isNative || !this.#sentinel.isSet) this.#open(channel);
     else this.#checkSentinel(channel);
   }
 
@@ -408,7 +354,7 @@ export class Link extends Queries {
     // It was told goodbye, or is about to be.
     if (this.#refusal) return this.drop("peer-gone");
     const channel = this.#unbind();
-    this.#timers.grace = setTimeout(() => this.drop("peer-gone"), this.#napp.options.grace);
+    this.#graceTimer = setTimeout(() => this.drop("peer-gone"), this.#napp.options.grace);
     this.#become("offline");
     channel.close(reason);
   }
@@ -419,38 +365,14 @@ export class Link extends Queries {
     // Whoever hears below that it is over may call again at once.
     this.state = "dropped";
     const channel = this.#unbind();
-    this.#lost.push(...this.#subscriptions);
-    for (const subscription of this.#lost) subscription.restart();
-    if (!this.#napp.keeps(this)) this.#endLost();
-    this.#outbox.takeAll(reason);
-    for (const call of [...this.#calls.values()]) call.lose(reason);
-    this.#stopServing(this.#served);
+    this.#subscriptions.suspend();
+    this.#sender.outbox.takeAll(reason);
+    this.#calls.loseAll(reason);
+    this.#responder.stopServing(this.#responder.served);
     this.account.close();
     this.#forget();
     this.#become("dropped");
     channel?.close(reason);
-  }
-
-  /** A message that overtakes all others, and is not sent again. */
-  control(type, meta, payload) {
-    this.#acknowledge();
-    const { id, bytes } = this.#encodeControl(type, meta, payload);
-    this.writeControl(bytes);
-    return id;
-  }
-
-  #encodeControl(type, meta, payload) {
-    const message = this.#napp.message(type, this.app, meta, payload);
-    if (type === "request") message.id = unqueuedId(message.id);
-    return { id: message.id, bytes: this.#napp.encode(message) };
-  }
-
-  get #controlChunk() {
-    return Math.min(CHUNK, this.#napp.limits.chunkSize);
-  }
-
-  get #heartbeatRequest() {
-    return ["request", { kind: "ability", target: "NApp.heartbeat" }, { from: this.#napp.app }];
   }
 
   /** Handles a message of the app. */
@@ -458,7 +380,7 @@ export class Link extends Queries {
     const { type, id, payload, size } = message;
     if (type === "ack") return this.#acknowledged(message.meta ?? {});
     if (type !== "notify") {
-      if (this.#acks.push(id) === 1) queueMicrotask(() => this.#acknowledge());
+      this.#sender.acknowledge(id);
       if (!this.#received.insert(id)) return;
       this.account.set("ids", this.#received.bytes);
     }
@@ -469,12 +391,12 @@ export class Link extends Queries {
       return;
     }
     switch (type) {
-      case "request": return this.#requested(id, meta, payload, size);
+      case "request": return this.#responder.handleRequest(id, meta, payload, size);
       case "response": return this.#answered(meta, payload);
       case "notify": return this.#notified(meta, payload, size);
-      case "signal": return this.#signalled(meta, payload, size);
-      case "subscribe": return this.#subscribed(id, payload);
-      case "unsubscribe": return this.#unsubscribed(id, payload);
+      case "signal": return this.#responder.handleSignal(meta, payload, size);
+      case "subscribe": return this.#responder.handleSubscribe(id, payload);
+      case "unsubscribe": return this.#responder.handleUnsubscribe(id, payload);
       case "register": return this.respond(id, { payload: this.#napp.describe(this) });
       case "unregister":
         this.control("response", { parentId: id, isOk: true }, {});
@@ -482,17 +404,27 @@ export class Link extends Queries {
     }
   }
 
-  #signalled({ parentId, kind }, payload, size) {
-    const run = this.#runs.get(parentId);
-    // Input cannot be refused, and a later eviction would not free it. The ACK has not been sent yet.
-    if (run && kind === "normal" && !this.account.hasCapacity(size)) return this.evict("memoryMax");
-    run?.receive(kind, payload, () => this.account.hold(size));
-  }
-
   #acknowledged({ parentId, more }) {
     if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
-    if (parentId === RECEIPT) return this.#outbox.handleReceipt();
-    for (const id of [parentId, ...(more ?? [])]) this.#outbox.take(id);
+    if (parentId === RECEIPT) return this.#sender.outbox.handleReceipt();
+    for (const id of [parentId, ...(more ?? [])]) this.#sender.outbox.take(id);
+  }
+
+  #answered(meta, payload) {
+    if (this.#heartbeat.takeResponse(meta.parentId) || this.#sentinel.takeResponse(meta)) return;
+    this.#responder.handleResponse(meta.parentId);
+    this.#calls.handleResponse(meta, payload);
+  }
+
+  #notified({ parentId, hitSubName: name, seq, joined }, payload, size) {
+    const stream = this.#subscriptions.get(parentId) ?? this.#calls.jobOf(parentId);
+    if (!stream) return;
+    const items = joined === undefined ? [payload] : payload;
+    items.forEach((item, index) => {
+      const value = stream instanceof Subscription ? { name, payload: item } : item;
+      const dropped = stream.take(value, seq === undefined ? undefined : seq + index, Math.ceil(size / items.length));
+      for (let n = 0; n < dropped; n++) this.#warn("napp:internal:notify:warning", "stream-overflow");
+    });
   }
 
   #warn(name, reason, limit) {
@@ -508,399 +440,61 @@ export class Link extends Queries {
   #forget() {
     this.#theirs = { own: this.#napp.random(16) };
     this.#displaced = undefined;
-    this.#sentinel = undefined;
-    this.#notices.discard();
     this.#received = this.#napp.dedupWindow();
-    for (const known of [this.#calls, this.#streams, this.#behind]) known.clear();
+    for (const part of [this.#sentinel, this.#calls, this.#subscriptions, this.#responder]) part.forget();
   }
 
   /** Takes the connection away, with all that belongs to it alone. */
   #unbind() {
-    const channel = this.#channel;
-    this.#channel = undefined;
-    this.#outbox.unbind();
-    for (const timer of Object.values(this.#timers)) clearTimeout(timer);
-    this.#timers = {};
-    this.#heartbeat?.answer(false);
-    this.#heartbeat = undefined;
-    this.#acks = [];
+    const channel = this.#sender.unbind();
+    clearTimeout(this.#graceTimer);
+    this.#heartbeat.stop();
+    this.#calls.stopProbing();
+    this.#sentinel.stopWaiting();
     for (const gauge of ["socket", "reassembly"]) this.account.set(gauge, 0);
     return channel;
   }
 
   /** The largest message that the other side takes. */
   get #largest() {
-    const gateway = this.#channel?.gateway;
+    const gateway = this.#sender.channel?.gateway;
     return Math.min(this.#theirs.maxMessageBytes ?? Infinity, gateway ? gateway.#largest : Infinity);
   }
 
   /** All that waits may go out. */
   #open(channel) {
-    // The TypeScript implementation remembers one window of ids for all its peers together, so a long replay would run handlers twice.
-    const window = Math.min(PROTOCOL.sendWindow, this.isNative ? Infinity : this.#napp.limits.foreignWindow);
-    const chunk = Math.min((channel.gateway ?? this).isNative ? CHUNK : Infinity, this.#napp.limits.chunkSize);
-    this.#outbox.bind(channel, chunk, window, this.peer);
-    this.#subscribeAgain(this.#lost.splice(0));
-    if (!this.isNative) this.#setSentinel();
-  }
-
-  /** The ids of the peer's requests and subscriptions that have any state here. */
-  get #served() {
-    return new Set([...this.#runs.keys(), ...this.#listeners.ids, ...this.#parts.keys(), ...this.#outbox.served]);
-  }
-
-  /** Ends requests and subscriptions of the peer. Their queued replies go too, or a new session could take them for its own. */
-  #stopServing(ids) {
-    const runs = new Set();
-    for (const id of ids) {
-      runs.add(this.#runs.get(id));
-      this.#parts.get(id)?.();
-      for (const table of [this.#runs, this.#listeners, this.#parts]) table.delete(id);
-    }
-    for (const run of runs) run?.leave(this, ids);
-    this.#outbox.takeAll("session-lost", ({ serves }) => ids.has(serves));
+    this.#sender.open(channel);
+    this.#subscriptions.resume();
+    if (!this.isNative) this.#sentinel.set();
   }
 
   /** The other side has forgotten everything (section 11). `served` has the ids of its previous session. */
   #startAnew(isSameInstance, served) {
-    this.#notices.discard();
-    const wasHandled = ({ id }) => this.#outbox.wasSent(id);
-    const subscriptions = this.#subscriptions;
-    for (const [id, call] of [...this.#calls]) {
-      if (call.isAcked || (isSameInstance && wasHandled({ id }))) call.lose("session-lost");
-    }
-    if (isSameInstance) this.#outbox.takeAll("session-lost", wasHandled);
+    const { outbox } = this.#sender;
+    // Read first, because a subscribe that is lost below asks again by itself.
+    const subscriptions = this.#subscriptions.established;
+    this.#calls.handleSessionLoss(isSameInstance);
+    if (isSameInstance) outbox.takeAll("session-lost", ({ id }) => outbox.wasSent(id));
     // It would acknowledge signals for jobs that it does not know any more, and nobody would get them.
-    this.#outbox.takeAll("session-lost", ({ steers }) => steers && !this.#calls.has(steers));
-    this.#stopServing(served);
-    subscriptions.forEach(({ id }) => this.#streams.delete(id));
-    this.#subscribeAgain(subscriptions);
+    outbox.takeAll("session-lost", ({ steers }) => steers && !this.#calls.has(steers));
+    this.#responder.stopServing(served);
+    this.#subscriptions.replace(subscriptions);
   }
 
-  /** Those that the other side has. One that waits for its answer is on its way, or asks again by itself. */
-  get #subscriptions() {
-    return [...this.#streams.values()].filter(({ id }) => !this.#calls.has(id));
-  }
-
-  /** Subscriptions that were lost with the other side's memory are made anew, when it is back if it has gone. */
-  #subscribeAgain(subscriptions) {
-    if (this.state === "dropped") return void this.#lost.push(...subscriptions);
-    for (const subscription of subscriptions.filter(({ hasEnded }) => !hasEnded)) {
-      subscription.restart();
-      // A foreign app may have replaced the native one that the pattern was meant for.
-      if (subscription.isForNative && !this.isNative && triggersItself(subscription.pattern)) {
-        subscription.end();
-        continue;
-      }
-      this.#subscribe(subscription).catch(({ reason }) => {
-        if (reason === "peer-gone" && this.#napp.keeps(this)) this.#subscribeAgain([subscription]);
-        else subscription.end();
-      });
-    }
-  }
-
-  #endLost() {
-    for (const subscription of this.#lost.splice(0)) subscription.end();
-  }
-
-  // A foreign app does not tell whether it still knows us. It is asked to end a subscription that it should have.
-
-  #setSentinel() {
-    const pattern = this.#napp.sentinel();
-    if (!pattern || this.#sentinel) return;
-    const sentinel = (this.#sentinel = {});
-    const forget = () => {
-      if (this.#sentinel === sentinel) this.#sentinel = undefined;
-    };
-    this.#call("subscribe", {}, { payload: { targetSubName: pattern } }).then(({ id }) => (sentinel.id = id), forget);
-  }
-
-  /** Behind a gateway, a foreign app can restart while the link stays online. */
-  async #renewSentinel() {
-    const previous = this.#sentinel;
-    if (!previous?.id || previous.check || previous.isRenewing) return;
-    previous.isRenewing = true;
-    // Later requests may come from a new process, so only these end if the next check fails.
-    const confirmed = this.#served;
-    try {
-      const { id } = await this.#call("subscribe", {}, { payload: { targetSubName: this.#napp.sentinel() } });
-      if (this.#sentinel !== previous || previous.check) return void this.#unsubscribe(id);
-      this.#sentinel = { id, confirmed };
-      await this.#call("unsubscribe", {}, { payload: { targetSubId: previous.id } });
-    } catch ({ reason }) {
-      previous.isRenewing = false;
-      if (reason !== "unknown-subscription") return;
-      this.resumed = false;
-      this.#startAnew(true, previous.confirmed ?? new Set());
-    }
-  }
-
+  /** Holds the outbox back until a foreign app has shown whether it continues the session. */
   #checkSentinel(channel) {
-    const sentinel = this.#sentinel;
-    // The same question until it is answered: another one would find the subscription ended.
-    sentinel.check ??= this.#message("unsubscribe", {}, { targetSubId: sentinel.id });
-    // What arrives before the answer belongs to the current session in either case.
-    sentinel.served ??= this.#served;
-    const checked = (knowsUs) => {
-      if (this.#channel !== channel) return;
-      clearTimeout(this.#timers.sentinel);
-      this.#sentinel = undefined;
+    this.#sentinel.check(channel, (knowsUs, served) => {
       this.resumed = knowsUs;
-      if (!knowsUs) this.#startAnew(true, sentinel.served);
+      if (!knowsUs) this.#startAnew(true, served);
       this.#open(channel);
-    };
-    sentinel.answered = checked;
-    this.#timers.sentinel = setTimeout(checked, this.#napp.options.responseTimeout, false);
-    this.writeControl(sentinel.check.bytes);
-  }
-
-  #message(type, meta, payload) {
-    const message = this.#napp.message(type, this.app, meta, payload);
-    return { id: message.id, bytes: this.#napp.encode(message) };
-  }
-
-  /** Writes an encoded message ahead of the outbox. */
-  writeControl(bytes) {
-    if (this.#channel?.gateway) return this.#channel.gateway.writeControl(bytes);
-    for (const frame of frames(bytes, this.#controlChunk)) this.#channel?.send(frame);
-    // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
-    this.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
-  }
-
-  #send({ id, bytes }, { settle, ...how } = {}) {
-    if (this.state === "dropped") return settle?.("no-route");
-    if (bytes.length > this.#largest) return settle?.("too-large");
-    this.#acknowledge();
-    // The peer is charged for what it asked for, not for this app's own calls.
-    this.#outbox.push(id, bytes, { settle, ...how, free: how.serves && this.account.holdMessage(bytes) });
-  }
-
-  /** Sends what is answered by a response. `sent` is called with its id before it goes. */
-  #call(type, meta, { payload, timeout, job, sent, signal }) {
-    return new Promise((resolve, reject) => {
-      const message = this.#message(type, meta, payload);
-      const { id } = message;
-      const over = (done) => (outcome) => {
-        clearTimeout(call.timer);
-        call.unwatch?.();
-        this.#calls.delete(id);
-        done(outcome);
-      };
-      const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject) };
-      // Nobody will answer it.
-      call.lose = (reason) => {
-        if (this.#calls.has(id)) job?.lose(reason);
-        call.reject(new RequestError(reason));
-      };
-      if (signal) call.unwatch = onAbort(signal, () => this.#dropCall(id, call, signal.reason));
-      this.#calls.set(id, call);
-      job?.requested(id);
-      if (job) this.#scheduleProbe(job.probeInterval);
-      sent?.(id);
-      if (timeout !== undefined) {
-        call.timer = setTimeout(() => {
-          this.#outbox.giveUp(id);
-          call.reject(new RequestError("timeout"));
-        }, timeout);
-      }
-      const settle = (reason, sentTo) => {
-        call.isAcked = true;
-        if (sentTo) job?.transmitted(id, sentTo);
-        if (reason) call.lose(reason);
-        else if (!meta.key) job?.stands({});
-      };
-      this.#send(message, { settle });
     });
   }
 
-  /** Stops waiting for a call. The peer is told only if it may have the request. */
-  #dropCall(id, call, error) {
-    const wasSent = call.isAcked || this.#outbox.wasSent(id);
-    call.reject(error);
-    this.#outbox.giveUp(id);
-    if (wasSent && this.peer.wire >= 2) this.#notices.add(id);
-  }
-
-  /** One ACK for all that has come since the last; one for each to a foreign app. */
-  #acknowledge() {
-    const [parentId, ...more] = this.#acks.splice(0);
-    if (parentId === undefined) return;
-    if (this.isNative) {
-      this.control("ack", more.length > 0 ? { parentId, more } : { parentId });
-    } else {
-      for (const id of [parentId, ...more]) this.control("ack", { parentId: id });
-    }
-  }
-
-  /** Whether the connection answers within so many milliseconds. One that does not is lost. */
-  async isAlive(limit) {
-    const channel = this.#channel;
-    const { answered, answer } = this.#heartbeat ?? this.#sendHeartbeat();
-    setTimeout(answer, limit, false);
-    if (await answered) return true;
-    if (this.#channel === channel) this.lose("takeover");
-    return false;
-  }
-
-  /** The other side must have answered the last heartbeat when the next one is due, unless a transfer holds the answer up. */
-  #beat = () => {
-    if (this.#heartbeat && this.#outbox.isDelayed(this.#heartbeat.sentAt)) return void (this.#timers.heartbeat = setTimeout(this.#beat, 1000));
-    if (this.#heartbeat) return this.lose("heartbeat-timeout");
-    this.#sendHeartbeat();
-    if (this.via && !this.isNative) this.#renewSentinel();
-  };
-
-  /** The shortest interval at which an unfinished job wants its hub probed, or `Infinity`. */
-  get #probeInterval() {
-    let shortest = Infinity;
-    for (const { job } of this.#calls.values()) shortest = Math.min(shortest, job?.probeInterval ?? Infinity);
-    return shortest;
-  }
-
-  /** A frozen hub keeps its connection open, so only an unacknowledged message reveals it to a caller that waits. */
-  #scheduleProbe(interval) {
-    if (interval === Infinity || !this.#channel || this.#timers.probe) return;
-    this.#timers.probe = backgroundTimer(() => {
-      this.#timers.probe = undefined;
-      const next = this.#probeInterval;
-      if (next !== Infinity) this.probe();
-      this.#scheduleProbe(next);
-    }, interval);
-  }
-
-  #sendHeartbeat() {
-    clearTimeout(this.#timers.heartbeat);
-    this.#timers.heartbeat = setTimeout(this.#beat, this.#napp.options.heartbeatInterval);
-    const heartbeat = { sentAt: performance.now() };
-    heartbeat.answered = new Promise((resolve) => (heartbeat.answer = resolve));
-    heartbeat.id = this.control(...this.#heartbeatRequest);
-    this.#outbox.expectAck(heartbeat.id);
-    return (this.#heartbeat = heartbeat);
-  }
-
-  #answered(meta, payload) {
-    if (meta.parentId === this.#heartbeat?.id) {
-      this.roundTrip = performance.now() - this.#heartbeat.sentAt;
-      this.#heartbeat.answer(true);
-      this.#heartbeat = undefined;
-      return this.#outbox.take(meta.parentId);
-    }
-    if (meta.parentId === this.#sentinel?.check?.id) return this.#sentinel.answered(meta.isOk);
-    this.#statuses.get(meta.parentId)?.();
-    this.#statuses.delete(meta.parentId);
-    const call = this.#calls.get(meta.parentId);
-    if (!call) return this.#notices.answered(meta.parentId);
-    this.#outbox.take(meta.parentId);
-    call.job?.answered(meta);
-    if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
-    else call.reject(new RequestError(meta.whyNotOk ?? "rejected", payload));
-  }
-
-  #notified({ parentId, hitSubName: name, seq, joined }, payload, size) {
-    const stream = this.#streams.get(parentId) ?? this.#calls.get(parentId)?.job;
-    if (!stream) return;
-    const items = joined === undefined ? [payload] : payload;
-    items.forEach((item, index) => {
-      const value = stream instanceof Subscription ? { name, payload: item } : item;
-      const dropped = stream.take(value, seq === undefined ? undefined : seq + index, Math.ceil(size / items.length));
-      for (let n = 0; n < dropped; n++) this.#warn("napp:internal:notify:warning", "stream-overflow");
+  #renewSentinel() {
+    if (!this.via || this.isNative) return;
+    this.#sentinel.renew((served) => {
+      this.resumed = false;
+      this.#startAnew(true, served);
     });
-  }
-
-  async #subscribe(subscription, timeout) {
-    const payload = { targetSubName: subscription.pattern };
-    // Events may come before the answer.
-    const sent = (id) => this.#streams.set((subscription.id = id), subscription);
-    for (;;) {
-      try {
-        return await this.#call("subscribe", {}, { payload, timeout, sent });
-      } catch (error) {
-        this.#streams.delete(subscription.id);
-        if (error.reason === "timeout") this.#unsubscribe(subscription.id);
-        if (error.reason !== "session-lost" || subscription.hasEnded) throw error;
-      }
-    }
-  }
-
-  async unsubscribe(subscription) {
-    subscription.end();
-    if (this.#streams.delete(subscription.id)) await this.#unsubscribe(subscription.id);
-  }
-
-  /** Completes when the other side has done it, or is forgotten: there is no end to events that nobody has ended. */
-  #unsubscribe(targetSubId) {
-    return this.#call("unsubscribe", {}, { payload: { targetSubId } }).catch(() => {});
-  }
-
-  #subscribed(id, payload) {
-    const refusal = this.#listeners.add(id, payload?.targetSubName, this.account);
-    if (refusal) return this.refuse(id, refusal);
-    this.respond(id, { payload: { targetSubId: id } });
-  }
-
-  #unsubscribed(id, payload) {
-    const isKnown = this.#listeners.delete(payload?.targetSubId);
-    this.respond(id, isKnown ? {} : { isOk: false, whyNotOk: "unknown-subscription" });
-  }
-
-  #requested(id, meta, payload, size) {
-    const { kind, target, parentId } = meta;
-    if (target === "NApp.heartbeat") return this.control("response", { parentId: id, isOk: true, kind }, true);
-    // A duplicate that is older than the dedup window.
-    if (this.#runs.has(id) || this.#parts.has(id)) return;
-    // It precedes the limits, because it is how a caller at a limit gets below it.
-    if (target === ABANDON && kind === "ability") return this.#abandoned(id, parseNotice(payload));
-    const open = this.#runs.size + this.#parts.size + this.#outbox.responses;
-    if (open >= this.#napp.limits.maxRequests) return this.refuse(id, { kind, reason: "processor-rejected", limit: "maxRequests" });
-    if (!this.account.hasCapacity(size)) return this.refuse(id, { kind, reason: "processor-rejected", limit: "memoryMax" });
-    const job = this.#calls.get(parentId)?.job;
-    const answer = (result) => this.respond(id, { kind, payload: result });
-    switch (target) {
-      case "NApp.introduce":
-        return answer(this.#napp.decl);
-      case "NApp.declare": {
-        const { peer, refusal } = parsePeer({ decl: payload }, this.#napp.limits.maxDeclBytes);
-        if (refusal) return this.refuse(id, { kind, reason: refusal });
-        this.decl = peer.decl;
-        this.account.set("declaration", size);
-        return answer({});
-      }
-      case "NApp.part":
-      case "NApp.state": {
-        if (!job) return this.respond(id, { kind, isOk: false, whyNotOk: "has-no-consumer" });
-        if (target === "NApp.part") return job.takePart(payload, this.#holdPart(id, size));
-        const state = parsePayload(target, payload);
-        if (!state) return this.refuse(id, { kind, reason: "malformed" });
-        answer({});
-        job.stands(state);
-        return this.#scheduleProbe(job.probeInterval);
-      }
-    }
-    return this.#napp.handlers.serve(this, { ...meta, id, payload, size });
-  }
-
-  #abandoned(id, requests) {
-    if (!requests) return this.refuse(id, { kind: "ability", reason: "malformed" });
-    this.respond(id, { kind: "ability" });
-    for (const request of requests) this.#runs.get(request)?.abandon();
-  }
-
-  /** Counts a partial result as an open request. The returned function answers it, unless its session has ended. */
-  #holdPart(id, size) {
-    const free = this.account.hold(size);
-    this.#parts.set(id, free);
-    return () => {
-      if (this.#parts.get(id) !== free) return;
-      this.#parts.delete(id);
-      free();
-      this.respond(id, { kind: "ability" });
-    };
-  }
-
-  #catchUp() {
-    if (this.#behind.size === 0) return;
-    const behind = [...this.#behind];
-    this.#behind.clear();
-    for (const run of behind) run.catchUp(this);
   }
 }

@@ -137,7 +137,11 @@ export class Outbox {
     if (!this.#waiting.has(record)) this.#remove(record);
   }
 
-  /** Takes out whatever `isOver` says, for this reason. */
+  /**
+   * Takes out whatever `isOver` says, for this reason.
+   * @param {string} reason
+   * @param {(record: { id: string, message: Uint8Array, serves?: string, steers?: string }) => unknown} isOver
+   */
   takeAll(reason, isOver = () => true) {
     for (const record of [...this.#records.values()].filter(isOver)) this.take(record.id, reason);
   }
