@@ -1,21 +1,22 @@
 // NACP for browsers and Node: calls, long jobs and events between apps that survive broken connections.
 // The protocol: docs/protocol.md in the repository.
 
-import { isLocal, normalizeAddress, parseTarget } from "./address.js";
+import { normalizeAddress } from "./address.js";
 import { Throttle, Unregistered } from "./admission.js";
 import { call } from "./callback.js";
 import { decode, encodeMessage } from "./cbor.js";
 import { DedupWindow } from "./collections.js";
+import { Dialler } from "./dialler.js";
 import { RequestError } from "./error.js";
 import { Handlers } from "./handlers.js";
 import { PROTOCOL, resolveLimits } from "./limits.js";
 import { Link } from "./link.js";
 import { Memory } from "./memory.js";
-import { accept, bind, register } from "./registering.js";
+import { accept } from "./registering.js";
 import { Router } from "./router.js";
-import { checkHttpHeaders, dial, listen } from "./sockets.js";
+import { dial, listen } from "./sockets.js";
 import { MAX_TIMER } from "./timer.js";
-import { fits, parsePeer } from "./validation.js";
+import { fits } from "./validation.js";
 
 export { Tagged } from "./cbor.js";
 export { RequestError } from "./error.js";
@@ -31,21 +32,7 @@ const DEFAULTS = {
   handshakeTimeout: 5_000,
 };
 
-/** What another try does not change: answers, and that this app does not want it any more. */
-const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway", "expect-mismatch", "malformed", "no-route", "terminated"]);
-/** How long one try to register may take. */
-const LONGEST_TRY = 10_000;
-/** The same, if another address remains to be tried. */
-const FALLBACK_AFTER = 4000;
-/** Milliseconds before a lost app is dialled again: at most the first, doubling up to the last. */
-const [FIRST_WAIT, LONGEST_WAIT] = [100, 4000];
-/** The longest wait while somebody waits for the first connection. */
-const IMPATIENT_WAIT = 1000;
 const DRAIN_TIMEOUT = 30_000;
-
-const sleep = (time) => new Promise((resolve) => setTimeout(resolve, time));
-const isPrivate = (address) => /^(wss|tls):\/\//.test(address) || isLocal(address);
-const canHeal = (error) => error instanceof RequestError && !FINAL.has(error.reason);
 
 /** Resolves like `promise`, or with `false` after `limit` milliseconds. */
 function within(limit, promise) {
@@ -54,27 +41,10 @@ function within(limit, promise) {
   return Promise.race([promise, deadline]).finally(() => clearTimeout(timer));
 }
 
-const rotate = (addresses) => addresses.push(addresses.shift());
-
-/** Tries each address once, within `limit` milliseconds in all. The one that succeeds is left at the front. */
-async function tryEach(addresses, limit, attempt) {
-  const until = Date.now() + limit;
-  for (let left = addresses.length; ; left--) {
-    const time = until - Date.now();
-    try {
-      return await attempt(addresses[0], left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
-    } catch (error) {
-      rotate(addresses);
-      if (left === 1 || !canHeal(error)) throw error;
-    }
-  }
-}
-
 /** An app: it calls others, and is called. */
 export class NApp {
   #links = new Map();
-  /** The apps that are to be online: `link`, `place` once one was online there, and how many `calls` are getting it online. */
-  #wishes = new Map();
+  #dialler = new Dialler(this);
   #servers = [];
   #isAnnouncing = false;
   /** Another at each start: by it the others know that this app has forgotten everything. */
@@ -85,8 +55,6 @@ export class NApp {
   throttle = new Throttle();
   /** Who waits for a link to change. */
   waiting = new Set();
-  /** The apps that a register of ours is on its way to. */
-  dialling = new Set();
   isClosed = false;
   /** Called with a link whenever its state has changed: also of an app that has come by itself. */
   onlink;
@@ -144,34 +112,8 @@ export class NApp {
   }
 
   /** Gets an app online, and keeps it so: `[APP@]ADDRESS`. Resolves with its `Link`. */
-  async connect(target, { httpHeaders } = {}) {
-    const { app: named, addresses } = parseTarget(target);
-    const headers = checkHttpHeaders(httpHeaders);
-    if (headers && addresses.some((address) => address.startsWith("ws://") && !isPrivate(address))) throw new RequestError("exposed");
-    // Whoever answers at an address alone has only said who it is.
-    const auth = named === undefined ? undefined : this.auth;
-    if (auth !== undefined && !addresses.every(isPrivate)) throw new RequestError("exposed");
-    const until = Date.now() + this.options.connectTimeout;
-    const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share));
-    const app = named ?? (await this.#try(until, ask));
-    const place = { addresses, auth, headers };
-    const wish = this.#wishes.get(app) ?? { link: this.link(app), calls: 0 };
-    this.#wishes.set(app, wish);
-    wish.calls += 1;
-    try {
-      const isThere = await this.#try(until, (limit) => this.#attempt(wish.link, place, limit));
-      const isFirst = !wish.place;
-      if (isThere || isFirst) wish.place = place;
-      if (isFirst) this.keep(wish);
-      // A gateway that has dialled this app is trusted from now on.
-      if (!isThere) this.router.update(wish.link);
-      return wish.link;
-    } catch (error) {
-      if (wish.calls === 1 && !wish.place) this.#stopDialling(wish.link, error.reason);
-      throw error;
-    } finally {
-      wish.calls -= 1;
-    }
+  connect(target, options) {
+    return this.#dialler.connect(target, options);
   }
 
   /** Gets an app online through the connected gateways, and keeps it so. Resolves with its `Link`. */
@@ -286,7 +228,11 @@ export class NApp {
 
   /** Whether the app is dialled again whenever it is lost. */
   redials(link) {
-    return this.#wishes.get(link.app)?.link === link;
+    return this.#dialler.redials(link);
+  }
+
+  isDialling(app) {
+    return this.#dialler.isDialling(app);
   }
 
   /** Whether the link is restored whenever it is lost, directly or through a gateway. */
@@ -294,15 +240,9 @@ export class NApp {
     return this.redials(link) || this.router.wants(link);
   }
 
-  /** A link that a gateway carries outlives the failure to connect directly. */
-  #stopDialling(link, reason) {
-    if (!link.channel?.gateway && !this.router.wants(link)) link.giveUp(reason);
-    else if (this.redials(link)) this.#wishes.delete(link.app);
-  }
-
   /** The link will not be restored. Stops the attempts of the hubs that were reached only by it. */
   cancelAttempts(lost, reason) {
-    const hasGateway = [...this.#wishes.values()].some(({ link }) => link !== lost && this.router.wasGateway(link));
+    const hasGateway = this.#dialler.links.some((link) => link !== lost && this.router.wasGateway(link));
     const wasBehind = (hub) => hub.via !== undefined && !hasGateway && this.router.wasGateway(lost) && !this.redials(hub);
     const reportDiscarded = this.handlers.cancel((hub) => hub === lost || wasBehind(hub), reason);
     reportDiscarded();
@@ -310,7 +250,7 @@ export class NApp {
 
   /** The app is not wanted any more. */
   forget(link) {
-    if (this.redials(link)) this.#wishes.delete(link.app);
+    this.#dialler.forget(link);
     this.router.forget(link);
     this.#tidy(link);
   }
@@ -325,78 +265,8 @@ export class NApp {
   }
 
   /** Dials again whenever the app is lost. */
-  async keep(wish) {
-    let wait = FIRST_WAIT;
-    while (this.#wishes.get(wish.link.app) === wish) {
-      if (wish.link.isDirect) {
-        const since = Date.now();
-        await new Promise((resolve) => this.waiting.add(resolve));
-        if (Date.now() - since > wait) wait = FIRST_WAIT;
-        if (!wish.link.isDirect) rotate(wish.place.addresses);
-        continue;
-      }
-      await sleep(Math.random() * wait);
-      wait = Math.min(2 * wait, LONGEST_WAIT);
-      await this.#attempt(wish.link, wish.place, LONGEST_TRY).catch((error) => {
-        if (canHeal(error) || this.#wishes.get(wish.link.app) !== wish) return;
-        this.#stopDialling(wish.link, error.reason);
-        if (wish.link.state !== "online") this.cancelAttempts(wish.link, error.reason ?? "no-route");
-      });
-    }
-  }
-
-  /** Tries until it succeeds, or cannot, or the time is over. */
-  async #try(until, attempt) {
-    for (let wait = FIRST_WAIT; ; wait = Math.min(2 * wait, IMPATIENT_WAIT)) {
-      try {
-        if (this.isClosed) throw new RequestError("terminated");
-        return await attempt(Math.min(until - Date.now(), LONGEST_TRY));
-      } catch (error) {
-        if (!canHeal(error) || Date.now() + wait >= until) throw error;
-      }
-      await sleep(wait);
-    }
-  }
-
-  /** Who answers at an address. */
-  async #ask({ address, headers }, limit) {
-    const payload = { isGateway: false, decl: this.decl };
-    const { answer, channel } = await register(this, { address, headers, to: "*", payload, limit });
-    channel.close();
-    return answer.from;
-  }
-
-  #attempt(link, { addresses, auth, headers }, limit) {
-    return tryEach(addresses, limit, (address, share) => this.#register(link, { address, auth, headers }, share));
-  }
-
-  /** Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another. */
-  async #register(link, { address, auth, headers }, limit) {
-    if (link.isDirect) return false;
-    if (!this.redials(link)) throw new RequestError(this.isClosed ? "terminated" : "no-route");
-    const { id, app } = link;
-    // Version 0.1 of the Rust crates ends a session unless the register names it.
-    const { session } = link.peer;
-    const payload = { ...this.describe(link), auth, ...(session && { holds: [session] }) };
-    const sent = () => this.dialling.add(app);
-    try {
-      const { answer, early, channel } = await register(this, { address, headers, to: app, payload, limit, sent });
-      const { isOk, whyNotOk } = answer.meta;
-      const { peer, refusal } = parsePeer(answer.payload ?? {}, this.limits.maxDeclBytes);
-      // It may have come by itself meanwhile, or this side has forgotten what it has told there.
-      if (isOk && peer && this.redials(link) && !link.isDirect && link.id === id && !link.dropIfDisplaced(peer)) {
-        bind(this, channel, link, { ...peer, size: answer.size }, early);
-        return true;
-      }
-      channel.close();
-      if (isOk) throw new RequestError(refusal ?? "session-lost");
-      throw new RequestError(typeof whyNotOk === "string" ? whyNotOk : "refused");
-    } catch (error) {
-      if (link.isDirect) return false;
-      throw error;
-    } finally {
-      this.dialling.delete(app);
-    }
+  keep(wish) {
+    return this.#dialler.keep(wish);
   }
 
   /** A new connection to an address. The signal ends the attempt. */

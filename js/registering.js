@@ -150,7 +150,7 @@ async function decide(napp, channel, register, answer) {
   if (refusal) return answer(refusal);
   for (;;) {
     // Both dial each other, and one of the two connections is enough.
-    if (payload.link && napp.dialling.has(from) && napp.app < from) return answer("appId-in-use");
+    if (payload.link && napp.isDialling(from) && napp.app < from) return answer("appId-in-use");
     const link = napp.links.get(from);
     if (!link?.isDirect) return answer();
     if (await link.isAlive(TAKEOVER_PROBE)) return answer("appId-in-use");

@@ -33,6 +33,7 @@ files! {
     "channel.js": "text/javascript; charset=utf-8",
     "collections.js": "text/javascript; charset=utf-8",
     "console.js": "text/javascript; charset=utf-8",
+    "dialler.js": "text/javascript; charset=utf-8",
     "digest.js": "text/javascript; charset=utf-8",
     "dom.mjs": "text/javascript; charset=utf-8",
     "error.js": "text/javascript; charset=utf-8",
