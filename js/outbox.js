@@ -1,8 +1,9 @@
 // What is on its way to one app (specification, section 5): each message is encoded once, stays until it is acknowledged, and
 // goes out again, in order, over the next connection.
 
+import { FULL } from "./channel.js";
+import { MIB, flowOf } from "./flow.js";
 import { frames } from "./frames.js";
-import { FULL, MIB, flowOf } from "./sockets.js";
 
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
 const RELAY_WINDOW = 4 * MIB;
@@ -136,7 +137,11 @@ export class Outbox {
     if (!this.#waiting.has(record)) this.#remove(record);
   }
 
-  /** Takes out whatever `isOver` says, for this reason. */
+  /**
+   * Takes out whatever `isOver` says, for this reason.
+   * @param {string} reason
+   * @param {(record: { id: string, message: Uint8Array, serves?: string, steers?: string }) => unknown} isOver
+   */
   takeAll(reason, isOver = () => true) {
     for (const record of [...this.#records.values()].filter(isOver)) this.take(record.id, reason);
   }

@@ -1,12 +1,13 @@
 // How two apps meet (specification, sections 4.1 and 4.2).
 
+import { isLocal } from "./address.js";
 import { DecodeBudget } from "./budget.js";
 import { covers } from "./names.js";
 import { ofLargestSource } from "./collections.js";
 import { RequestError } from "./error.js";
+import { flowOf } from "./flow.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "./frames.js";
 import { LimitError } from "./limits.js";
-import { flowOf, isLocal } from "./sockets.js";
 import { hasEnvelope, parsePeer } from "./validation.js";
 
 /** How long an old connection may take to prove that it lives when its app comes by another. */
@@ -149,7 +150,7 @@ async function decide(napp, channel, register, answer) {
   if (refusal) return answer(refusal);
   for (;;) {
     // Both dial each other, and one of the two connections is enough.
-    if (payload.link && napp.dialling.has(from) && napp.app < from) return answer("appId-in-use");
+    if (payload.link && napp.isDialling(from) && napp.app < from) return answer("appId-in-use");
     const link = napp.links.get(from);
     if (!link?.isDirect) return answer();
     if (await link.isAlive(TAKEOVER_PROBE)) return answer("appId-in-use");
