@@ -131,8 +131,8 @@ pub(super) struct Catalog {
     /// The latest submission date so far.
     latest: u64,
     by_key: KeyIndex,
-    /// The keys up to this job were indexed at the start.
-    last_stored: Option<JobId>,
+    /// The keys up to this job number were indexed at the start.
+    last_stored: Option<u64>,
     by_id: HashMap<MessageId, JobId>,
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, JobSet>,
@@ -155,7 +155,7 @@ impl Catalog {
             jobs: HashMap::with_capacity(stored.len()),
             by_key: KeyIndex::of(stored.iter().map(|(id, job)| (job.record.job_key(), *id))),
             by_id: HashMap::with_capacity(stored.len()),
-            last_stored: stored.last().map(|(id, _)| *id),
+            last_stored: stored.last().map(|(id, _)| id.0),
             ..Self::default()
         };
         for job in policies {
@@ -281,7 +281,7 @@ impl Catalog {
 
     /// Adds a job that is newer than all others.
     pub(super) fn insert(&mut self, io: &Io, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
-        if Some(id) > self.last_stored {
+        if Some(id.0) > self.last_stored {
             self.by_key.insert(&job.record.job_key(), id);
         }
         self.by_id.insert(job.record.id.clone(), id);

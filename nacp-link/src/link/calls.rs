@@ -14,9 +14,15 @@ const MAX_UNSORTED: usize = 256;
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
-    /// Most calls end long before their limit, so they are only sorted in here once `unsorted` has come.
-    limits: BTreeSet<(Instant, MessageId)>,
-    /// No limit that is missing from `limits` is earlier.
+    /// `None` until a call has a limit, which keeps an idle link small.
+    limits: Option<Box<Limits>>,
+}
+
+/// Most calls end long before their limit, so limits are only sorted when the earliest comes.
+#[derive(Debug, Default)]
+struct Limits {
+    sorted: BTreeSet<(Instant, MessageId)>,
+    /// No limit that is missing from `sorted` is earlier.
     unsorted: Option<Instant>,
 }
 
@@ -43,24 +49,30 @@ pub(crate) enum Called {
 
 impl Calls {
     pub(crate) fn insert(&mut self, id: MessageId, call: Call) {
-        match call.limit {
-            Some(limit) if self.waiting.len() >= MAX_UNSORTED => {
-                _ = self.limits.insert((limit, id.clone()))
+        if let Some(limit) = call.limit {
+            let limits = self.limits.get_or_insert_default();
+            if self.waiting.len() < MAX_UNSORTED {
+                limits.unsorted = earlier(limits.unsorted, Some(limit));
+            } else {
+                limits.sorted.insert((limit, id.clone()));
             }
-            limit => self.unsorted = earlier(self.unsorted, limit),
         }
         self.waiting.insert(id, call);
     }
 
     pub(crate) fn remove(&mut self, id: &MessageId) -> Option<Call> {
         let call = self.waiting.remove(id)?;
-        if let Some(limit) = call.limit.filter(|_| !self.limits.is_empty()) {
-            self.limits.remove(&(limit, id.clone()));
-        }
-        if self.waiting.is_empty() {
-            self.unsorted = None;
-        }
+        self.forget_limit(call.limit, id);
         Some(call)
+    }
+
+    fn forget_limit(&mut self, limit: Option<Instant>, id: &MessageId) {
+        if let Some((limit, limits)) = limit.zip(self.limits.as_mut()) {
+            if !limits.sorted.is_empty() {
+                limits.sorted.remove(&(limit, id.clone()));
+            }
+            limits.unsorted.take_if(|_| self.waiting.is_empty());
+        }
     }
 
     /// Detaches the waiter of a timed-out unsubscribe, which stays pending. Returns `None` for any
@@ -70,10 +82,9 @@ impl Calls {
         if !matches!(call.what, Called::Unsubscribe(_)) {
             return None;
         }
-        if let Some(limit) = call.limit.take() {
-            self.limits.remove(&(limit, id.clone()));
-        }
-        Some(call.token.take())
+        let (limit, token) = (call.limit.take(), call.token.take());
+        self.forget_limit(limit, id);
+        Some(token)
     }
 
     pub(crate) fn is_unregister(&self, id: &MessageId) -> bool {
@@ -95,18 +106,20 @@ impl Calls {
     }
 
     pub(crate) fn next_limit(&self) -> Option<Instant> {
-        earlier(self.limits.first().map(|(at, _)| *at), self.unsorted)
+        let limits = self.limits.as_ref()?;
+        earlier(limits.sorted.first().map(|(at, _)| *at), limits.unsorted)
     }
 
     /// Returns the call whose limit is the [next](Self::next_limit), unless it has ended.
     pub(crate) fn first_limited(&mut self) -> Option<MessageId> {
         let next = self.next_limit()?;
-        if self.unsorted.take_if(|at| *at == next).is_some() {
+        let Limits { sorted, unsorted } = &mut **self.limits.as_mut()?;
+        if unsorted.take_if(|at| *at == next).is_some() {
             let calls = self.waiting.iter();
             let limits = calls.filter_map(|(id, call)| Some((call.limit?, id.clone())));
-            self.limits.extend(limits);
+            sorted.extend(limits);
         }
-        let (_, id) = self.limits.first().filter(|(at, _)| *at == next)?;
+        let (_, id) = sorted.first().filter(|(at, _)| *at == next)?;
         Some(id.clone())
     }
 
