@@ -168,7 +168,7 @@ impl Plan {
                 .has_fabric(has_fabric)
                 .queue_max_count(cap)
                 // One in four stays at `wire` 3.
-                .queue_max_bytes(if (seed + host as u64) % 4 == 0 {
+                .queue_max_bytes(if (seed + host as u64).is_multiple_of(4) {
                     128 << 20
                 } else {
                     4 << 30
