@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
+from collections.abc import Awaitable
 from functools import cached_property
-from typing import Any, NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol, TypeVar
 
 from . import _native
-from ._errors import Closed
+from ._errors import Closed, Interrupted
 from ._values import check_text, decode, encode, printable
 from ._waiting import Operation, Reader, deadline_of, ignore
+
+T = TypeVar("T")
 
 
 class About(NamedTuple):
@@ -34,6 +38,8 @@ class Backend(Protocol):
 class NativeBackend:
     def __init__(self, call: _native.Call) -> None:
         self.call = call
+        #: Set once the task of an `async def` handler has been cancelled, or has ended.
+        self.cancelled = asyncio.Event()
         self.inputs: Reader[bytes] = Reader(call.receive, bytes)
 
     def check_input(self, cbor: bytes | None) -> bytes | None:
@@ -132,23 +138,32 @@ class AsyncJobContext(_JobBase):
         super().__init__(about, backend)
         self._native = backend
 
+    async def _wait(self, operation: Awaitable[T]) -> T:
+        try:
+            return await operation
+        except Interrupted:
+            # The operation has noticed first. The handler expects its cancellation, which is on its way.
+            await self._native.cancelled.wait()
+            raise
+
     async def pause_point(self) -> None:
         """Waits while the job is paused."""
-        await Operation(self._native.call.pause_point(), ignore)
+        await self._wait(Operation(self._native.call.pause_point(), ignore))
 
     async def checkpoint(self, state: object) -> None:
         """Records the state to resume from, and returns once it is durable."""
-        await Operation(self._native.call.checkpoint(encode(state, "checkpoint")), ignore)
+        await self._wait(Operation(self._native.call.checkpoint(encode(state, "checkpoint")), ignore))
 
     async def part(self, value: object) -> None:
         """Sends a partial result, and waits until a caller has read it."""
-        await Operation(self._native.call.part(encode(value, "part")), ignore)
+        await self._wait(Operation(self._native.call.part(encode(value, "part")), ignore))
 
     async def receive(self, timeout: float | None = None) -> Any:
         """Returns the next input from `Job.send`, or raises `Timeout`. Cancelling it loses no input."""
         deadline = deadline_of(timeout)
         while True:
             await self.pause_point()
-            cbor = self._native.check_input(await self._native.inputs.take_async(deadline - time.monotonic()))
+            taken = await self._wait(self._native.inputs.take_async(deadline - time.monotonic()))
+            cbor = self._native.check_input(taken)
             if cbor is not None:
                 return decode(cbor)

@@ -104,6 +104,7 @@ async def _serve(app: App, call: _native.Call, has_ended: asyncio.Event) -> None
             await Operation(call.interrupted(), ignore)
         if own:
             own.cancel()
+        backend.cancelled.set()
 
     watcher = asyncio.create_task(cancel_when_interrupted())
     try:
@@ -119,4 +120,5 @@ async def _serve(app: App, call: _native.Call, has_ended: asyncio.Event) -> None
             finish(call, ending)
     finally:
         watcher.cancel()
+        backend.cancelled.set()
         backend.inputs.close()

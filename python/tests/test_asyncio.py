@@ -71,8 +71,9 @@ def test_async_handlers_share_the_loop_and_are_cancelled_by_an_abort(hub):
     async def steps(ctx: nacp.AsyncJobContext, name: str):
         loops.append(asyncio.get_running_loop())
         logging.warning("%s has begun", name)
-        await ctx.part(name)
         try:
+            # The abort can arrive before this has returned.
+            await ctx.part(name)
             return await ctx.receive() if name == "a" else await asyncio.Event().wait()
         except asyncio.CancelledError:
             await ctx.checkpoint("last")
