@@ -5,10 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use nacp_proto::{
-    Account, Body, Decoded, EnvelopeRef, FrameDecoder, FrameError, Inbound, Message,
-    ReassemblyLimits,
-};
+use nacp_proto::{Account, FrameDecoder, FrameError, Inbound, Message, ReassemblyLimits};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::budget::{Budget, Share};
@@ -37,8 +34,6 @@ pub struct Receiver {
     quickack: bool,
     share: Option<Share>,
     activity: Activity,
-    /// The apps of an earlier message on a busy connection, which the next one probably repeats.
-    usual: Option<Box<Decoded>>,
 }
 
 /// How the peer's stream ended.
@@ -79,7 +74,6 @@ impl Receiver {
             away_since: None,
             quickack: false,
             activity: Activity::default(),
-            usual: None,
             share: options.budget.clone().map(Budget::share),
         }
     }
@@ -170,7 +164,6 @@ impl Receiver {
         }
         self.decoder.rest();
         self.batch.messages = Vec::new();
-        self.usual = None;
     }
 
     /// What can be handed on now, if it is worth it.
@@ -267,13 +260,8 @@ impl Receiver {
 
     fn take_in(&mut self, bytes: Bytes) {
         let previous = self.batch.messages.last().map(|last| &last.decoded);
-        match Message::decode_after(&bytes, previous.or(self.usual.as_deref())) {
-            Ok(decoded) => {
-                if self.usual.is_none() && self.activity.busy_until().is_some() {
-                    self.usual = Some(envelope_of(&decoded));
-                }
-                self.batch.messages.push(Inbound { bytes, decoded });
-            }
+        match Message::decode_after(&bytes, previous) {
+            Ok(decoded) => self.batch.messages.push(Inbound { bytes, decoded }),
             Err(error) => self.end = Some(End::Fault(Fault::Decode(error))),
         }
     }
@@ -315,14 +303,6 @@ impl Receiver {
             End::Fault(fault) => Err(fault),
         }
     }
-}
-
-/// Copies a message without its body, which would keep the read buffer alive.
-#[cold]
-fn envelope_of(decoded: &Decoded) -> Box<Decoded> {
-    let EnvelopeRef { id, from, to, .. } = decoded.envelope();
-    let message = Message::new(id.clone(), from.clone(), to.clone(), Body::Unregister);
-    Box::new(Decoded::Message(message))
 }
 
 impl Drop for Receiver {

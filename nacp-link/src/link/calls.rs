@@ -7,23 +7,11 @@ use nacp_proto::MessageId;
 use crate::Token;
 use crate::link::items::Items;
 
-/// Beyond this many calls, limits are sorted at once, so that a short one never causes repeated passes over all of them.
-const MAX_UNSORTED: usize = 256;
-
 /// Who waits for an answer of the app.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
-    /// `None` until a call has a limit, which keeps an idle link small.
-    limits: Option<Box<Limits>>,
-}
-
-/// Most calls end long before their limit, so limits are only sorted when the earliest comes.
-#[derive(Debug, Default)]
-struct Limits {
-    sorted: BTreeSet<(Instant, MessageId)>,
-    /// No limit that is missing from `sorted` is earlier.
-    unsorted: Option<Instant>,
+    limits: BTreeSet<(Instant, MessageId)>,
 }
 
 #[derive(Debug)]
@@ -50,29 +38,17 @@ pub(crate) enum Called {
 impl Calls {
     pub(crate) fn insert(&mut self, id: MessageId, call: Call) {
         if let Some(limit) = call.limit {
-            let limits = self.limits.get_or_insert_default();
-            if self.waiting.len() < MAX_UNSORTED {
-                limits.unsorted = earlier(limits.unsorted, Some(limit));
-            } else {
-                limits.sorted.insert((limit, id.clone()));
-            }
+            self.limits.insert((limit, id.clone()));
         }
         self.waiting.insert(id, call);
     }
 
     pub(crate) fn remove(&mut self, id: &MessageId) -> Option<Call> {
         let call = self.waiting.remove(id)?;
-        self.forget_limit(call.limit, id);
-        Some(call)
-    }
-
-    fn forget_limit(&mut self, limit: Option<Instant>, id: &MessageId) {
-        if let Some((limit, limits)) = limit.zip(self.limits.as_mut()) {
-            if !limits.sorted.is_empty() {
-                limits.sorted.remove(&(limit, id.clone()));
-            }
-            limits.unsorted.take_if(|_| self.waiting.is_empty());
+        if let Some(limit) = call.limit {
+            self.limits.remove(&(limit, id.clone()));
         }
+        Some(call)
     }
 
     /// Detaches the waiter of a timed-out unsubscribe, which stays pending. Returns `None` for any
@@ -82,9 +58,10 @@ impl Calls {
         if !matches!(call.what, Called::Unsubscribe(_)) {
             return None;
         }
-        let (limit, token) = (call.limit.take(), call.token.take());
-        self.forget_limit(limit, id);
-        Some(token)
+        if let Some(limit) = call.limit.take() {
+            self.limits.remove(&(limit, id.clone()));
+        }
+        Some(call.token.take())
     }
 
     pub(crate) fn is_unregister(&self, id: &MessageId) -> bool {
@@ -106,21 +83,12 @@ impl Calls {
     }
 
     pub(crate) fn next_limit(&self) -> Option<Instant> {
-        let limits = self.limits.as_ref()?;
-        earlier(limits.sorted.first().map(|(at, _)| *at), limits.unsorted)
+        self.limits.first().map(|(at, _)| *at)
     }
 
-    /// Returns the call whose limit is the [next](Self::next_limit), unless it has ended.
-    pub(crate) fn first_limited(&mut self) -> Option<MessageId> {
-        let next = self.next_limit()?;
-        let Limits { sorted, unsorted } = &mut **self.limits.as_mut()?;
-        if unsorted.take_if(|at| *at == next).is_some() {
-            let calls = self.waiting.iter();
-            let limits = calls.filter_map(|(id, call)| Some((call.limit?, id.clone())));
-            sorted.extend(limits);
-        }
-        let (_, id) = sorted.first().filter(|(at, _)| *at == next)?;
-        Some(id.clone())
+    /// The call whose limit comes first.
+    pub(crate) fn first_limited(&self) -> Option<MessageId> {
+        self.limits.first().map(|(_, id)| id.clone())
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -134,8 +102,4 @@ impl Calls {
         ids.sort_unstable();
         ids
     }
-}
-
-fn earlier(a: Option<Instant>, b: Option<Instant>) -> Option<Instant> {
-    a.zip(b).map(|(a, b)| a.min(b)).or(a).or(b)
 }
