@@ -11,7 +11,8 @@ use crate::link::items::Items;
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
-    limits: BTreeSet<(Instant, MessageId)>,
+    #[expect(clippy::box_collection, reason = "it keeps an idle link within 2 KiB")]
+    limits: Option<Box<BTreeSet<(Instant, MessageId)>>>,
 }
 
 #[derive(Debug)]
@@ -38,15 +39,17 @@ pub(crate) enum Called {
 impl Calls {
     pub(crate) fn insert(&mut self, id: MessageId, call: Call) {
         if let Some(limit) = call.limit {
-            self.limits.insert((limit, id.clone()));
+            self.limits
+                .get_or_insert_default()
+                .insert((limit, id.clone()));
         }
         self.waiting.insert(id, call);
     }
 
     pub(crate) fn remove(&mut self, id: &MessageId) -> Option<Call> {
         let call = self.waiting.remove(id)?;
-        if let Some(limit) = call.limit {
-            self.limits.remove(&(limit, id.clone()));
+        if let Some((limit, limits)) = call.limit.zip(self.limits.as_mut()) {
+            limits.remove(&(limit, id.clone()));
         }
         Some(call)
     }
@@ -58,8 +61,8 @@ impl Calls {
         if !matches!(call.what, Called::Unsubscribe(_)) {
             return None;
         }
-        if let Some(limit) = call.limit.take() {
-            self.limits.remove(&(limit, id.clone()));
+        if let Some((limit, limits)) = call.limit.take().zip(self.limits.as_mut()) {
+            limits.remove(&(limit, id.clone()));
         }
         Some(call.token.take())
     }
@@ -83,12 +86,12 @@ impl Calls {
     }
 
     pub(crate) fn next_limit(&self) -> Option<Instant> {
-        self.limits.first().map(|(at, _)| *at)
+        self.limits.as_ref()?.first().map(|(at, _)| *at)
     }
 
     /// The call whose limit comes first.
     pub(crate) fn first_limited(&self) -> Option<MessageId> {
-        self.limits.first().map(|(_, id)| id.clone())
+        self.limits.as_ref()?.first().map(|(_, id)| id.clone())
     }
 
     pub(crate) fn len(&self) -> usize {
