@@ -15,8 +15,10 @@ const TURNS: usize = 5;
 pub(crate) async fn run(depth: usize) -> Outcome {
     let mut queues = [Queue::fill(1000).await?, Queue::fill(depth).await?];
     compare(&mut queues, depth, "at first").await?;
-    // A hub defers some work for as many jobs as a quarter of its queue.
-    queues[1].cycle(depth / 4).await?;
+    // A hub defers some work for as many jobs as a quarter of its queue. Both run them, so that both retain as many outcomes.
+    for queue in &mut queues {
+        queue.cycle(depth / 4).await?;
+    }
     compare(&mut queues, depth, "a quarter later").await
 }
 

@@ -258,7 +258,7 @@ impl Hub {
         record.set_submission(keyed.submission.clone());
         record.plan = self.plan(io, &record, &keyed.options, batches);
         let early = record.plan.as_ref().filter(|plan| plan.is_early);
-        let due = early.and_then(|plan| plan.due);
+        let due = early.and_then(|plan| plan.due());
         if early.is_some() {
             (record.stage, record.at) = (JobStage::Delayed, record.start_at());
         }
@@ -276,6 +276,7 @@ impl Hub {
         self.store.after_commit(Commit::Accept(id));
         let mut job = Job::new(record);
         job.is_accepted = false;
+        self.catalog.index_key(&keyed.key, id);
         self.insert(io, id, job, due);
         id
     }

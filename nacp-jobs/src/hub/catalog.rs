@@ -1,6 +1,7 @@
 //! A hub's jobs in memory, and the indexes over them.
 
 mod batches;
+mod ids;
 mod merge;
 mod select;
 
@@ -23,8 +24,10 @@ use crate::owner::shares::Shares;
 use crate::set::JobSet;
 use crate::wire::Status;
 use batches::Batches;
+use ids::IdIndex;
 pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order};
 
+/// A million of these must fit in memory, so their fields are narrow.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) record: Record,
@@ -35,16 +38,15 @@ pub(super) struct Job {
     deadline: Option<u64>,
     /// The bytes counted against a limit, and whose share an outcome uses.
     bytes: u64,
-    share: Option<AppId>,
-    place: u64,
+    share: Option<Box<AppId>>,
+    place: u32,
     /// The latest submission date up to this job. The clock may have been set back since an earlier one.
     latest: u64,
 }
 
 impl Job {
     /// Wraps a committed record.
-    pub(super) fn new(mut record: Record) -> Box<Self> {
-        record.attempts.shrink_to_fit();
+    pub(super) fn new(record: Record) -> Box<Self> {
         let is_early = record.plan.as_ref().is_some_and(|plan| plan.is_early);
         Box::new(Self {
             is_accepted: true,
@@ -68,7 +70,7 @@ impl Job {
     }
 
     pub(super) fn place(&self) -> Option<u64> {
-        (self.stage() == JobStage::Queued).then_some(self.place)
+        (self.stage() == JobStage::Queued).then_some(self.place.into())
     }
 
     pub(super) fn status(&self) -> Status {
@@ -78,7 +80,7 @@ impl Job {
             is_stored: true,
             is_aborted: self.is_abort_committed,
             is_paused: self.stage() == JobStage::Paused,
-            place: waits.then(|| self.place.max(1)),
+            place: waits.then(|| self.place.max(1).into()),
             ..Status::default()
         }
     }
@@ -97,6 +99,10 @@ impl Job {
     fn age(&self, id: JobId) -> (u64, JobId) {
         (self.deadline.unwrap_or(0), id)
     }
+}
+
+fn narrow(place: u64) -> u32 {
+    place.try_into().unwrap_or(u32::MAX)
 }
 
 /// Orders jobs by priority and submission.
@@ -131,9 +137,7 @@ pub(super) struct Catalog {
     /// The latest submission date so far.
     latest: u64,
     by_key: KeyIndex,
-    /// The keys up to this job number were indexed at the start.
-    last_stored: Option<u64>,
-    by_id: HashMap<MessageId, JobId>,
+    by_id: IdIndex,
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, JobSet>,
     deadlines: BTreeSet<(u64, JobId)>,
@@ -149,13 +153,12 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
-    /// The `stored` jobs must then be [inserted](Self::insert).
+    /// Indexes the keys of the `stored` jobs, which must then be [inserted](Self::insert).
     pub(super) fn new(policies: &[HubJob], stored: &[(JobId, Box<Job>)]) -> Self {
         let mut catalog = Self {
             jobs: HashMap::with_capacity(stored.len()),
             by_key: KeyIndex::of(stored.iter().map(|(id, job)| (job.record.job_key(), *id))),
-            by_id: HashMap::with_capacity(stored.len()),
-            last_stored: stored.last().map(|(id, _)| id.0),
+            by_id: IdIndex::with_capacity(stored.len()),
             ..Self::default()
         };
         for job in policies {
@@ -188,7 +191,8 @@ impl Catalog {
     }
 
     pub(super) fn find_id(&self, id: &MessageId) -> Option<(JobId, &Job)> {
-        let id = *self.by_id.get(id)?;
+        let has_id = |job| self.get(job).is_some_and(|job| job.record.id == *id);
+        let id = self.by_id.find(id, has_id)?;
         Some((id, self.get(id)?))
     }
 
@@ -266,7 +270,7 @@ impl Catalog {
         let queued = &mut self.queues.get_mut(&name)?.queued;
         let places = queued.refresh_throttled(io, || Timer::Hub(HubTimer::Positions(name)));
         let jobs = places.into_iter().filter_map(|((_, id), place)| {
-            self.jobs.get_mut(&id)?.place = place;
+            self.jobs.get_mut(&id)?.place = narrow(place);
             Some(id)
         });
         Some(jobs.collect())
@@ -279,12 +283,14 @@ impl Catalog {
         }
     }
 
+    /// Indexes the key of a new job, which must then be [inserted](Self::insert).
+    pub(super) fn index_key(&mut self, key: &JobKey, id: JobId) {
+        self.by_key.insert(key, id);
+    }
+
     /// Adds a job that is newer than all others.
     pub(super) fn insert(&mut self, io: &Io, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
-        if Some(id.0) > self.last_stored {
-            self.by_key.insert(&job.record.job_key(), id);
-        }
-        self.by_id.insert(job.record.id.clone(), id);
+        self.by_id.insert(&job.record.id, id);
         self.latest = self.latest.max(job.record.since);
         job.latest = self.latest;
         let state = job.state;
@@ -296,7 +302,7 @@ impl Catalog {
         self.shift(io, id, Some(self.get(id)?.stage()), None);
         let job = self.jobs.remove(&id)?;
         self.by_key.remove(&job.record.job_key(), id);
-        self.by_id.remove(&job.record.id);
+        self.by_id.remove(&job.record.id, id);
         Some(job)
     }
 
@@ -337,7 +343,7 @@ impl Catalog {
         job.start(id).map(|start| self.starts.remove(&start));
         if from.is_some_and(JobStage::is_finished) {
             self.outcomes
-                .remove(job.share.as_ref(), job.age(id), job.bytes);
+                .remove(job.share.as_deref(), job.age(id), job.bytes);
         }
         (job.state, job.deadline) = to.unwrap_or((job.state, None));
         self.deadlines.extend(job.deadline.map(|at| (at, id)));
@@ -355,7 +361,7 @@ impl Catalog {
             if from == Some(JobStage::Queued) {
                 queue.queued.remove(rank);
             } else if to == Some(JobStage::Queued) {
-                job.place = queue.queued.push(rank);
+                job.place = narrow(queue.queued.push(rank));
             }
             if [from, to].contains(&Some(JobStage::Queued)) {
                 self.moved.insert(record.name.clone());
@@ -383,9 +389,10 @@ impl Catalog {
             _ => {}
         }
         if to.is_some_and(JobStage::is_finished) {
-            (job.bytes, job.share) = (record.bytes(), access::principal(io, &record.from));
+            job.bytes = record.bytes();
+            job.share = access::principal(io, &record.from).map(Box::new);
             self.outcomes
-                .insert(job.share.as_ref(), job.age(id), job.bytes);
+                .insert(job.share.as_deref(), job.age(id), job.bytes);
         }
     }
 }

@@ -161,7 +161,7 @@ impl Hub {
             .get(id)
             .is_some_and(|job| job.record.pause == Some(true));
         let blocked_until = self.lingering.until(id, self.clock.now(io));
-        let early = self.early_plan(io, id).map(|plan| plan.due);
+        let early = self.early_plan(io, id).map(|plan| plan.due());
         let (input, deadline) = match (delay.filter(|delay| !delay.is_zero()), blocked_until) {
             _ if is_paused => (Input::Hold, None),
             _ if early.is_some() => (Input::Schedule, early.flatten()),

@@ -1,5 +1,6 @@
 //! Applies a job's options: its priority, its start time and its batches (specification, 16.7 and 16.8.1).
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use nacp_link::Answer;
@@ -79,7 +80,7 @@ impl Hub {
             // A date is rounded down.
             start_at: delay.map(|delay| now + delay + 1).or(options.start_at),
             is_early: delay.is_some() || options.start_at > Some(self.clock.certain_date(io.now)),
-            due,
+            due: due.and_then(NonZeroU64::new),
             concurrency_key: options.concurrency_key.as_deref().map(Text::new),
             batches: options
                 .batch
@@ -92,7 +93,7 @@ impl Hub {
     /// Returns the plan of a job that must not start yet. Once its time has come, no step of the clock holds it back again.
     pub(super) fn early_plan(&mut self, io: &Io, id: JobId) -> Option<&Plan> {
         let plan = self.catalog.record_mut(id)?.plan.as_deref_mut()?;
-        plan.is_early &= match plan.due {
+        plan.is_early &= match plan.due() {
             Some(due) => due > self.clock.now(io),
             None => plan.start_at > Some(self.clock.certain_date(io.now)),
         };

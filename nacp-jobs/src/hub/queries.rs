@@ -298,7 +298,7 @@ pub(super) fn describe(job: &Job) -> JobRecord {
             .as_ref()
             .filter(|_| stage.is_finished())
             .map(|error| error.text.clone()),
-        attempts: record.attempts.clone(),
+        attempts: record.attempts.to_vec(),
         aborted_by: operators.aborted_by,
         retried_by: operators.retried_by,
         is_created: None,

@@ -75,11 +75,17 @@ pub(super) struct Plan {
     pub(super) is_early: bool,
     /// The end of a delay that this run of the hub has begun, on the monotonic clock.
     #[serde(skip)]
-    pub(super) due: Option<u64>,
+    pub(super) due: Option<NonZeroU64>,
     #[serde(skip_serializing_if = "is_default")]
     pub(super) concurrency_key: Option<Text>,
     #[serde(skip_serializing_if = "is_default")]
     pub(super) batches: Box<[Text]>,
+}
+
+impl Plan {
+    pub(super) fn due(&self) -> Option<u64> {
+        self.due.map(NonZeroU64::get)
+    }
 }
 
 impl Meta {
@@ -158,7 +164,7 @@ pub(super) struct Record {
     #[serde(skip)]
     pub(super) position: Option<NonZeroU64>,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(super) attempts: Vec<AttemptInfo>,
+    pub(super) attempts: Box<[AttemptInfo]>,
     /// The run of the hub that made the last attempt; `None` before 0.2.2.
     #[serde(default, skip_serializing_if = "is_default")]
     run: Option<u64>,
@@ -239,7 +245,7 @@ impl Record {
             sizes: [0; 5],
             is_fresh: [false; 5],
             position: None,
-            attempts: Vec::new(),
+            attempts: Box::default(),
             failures: 0,
             losses: 0,
             run: None,
@@ -343,13 +349,14 @@ impl Record {
         let previous = self.run.replace(run);
         let last = self.attempts.last().filter(|_| previous != self.run);
         let ended = last.map(|last| (last.number, previous));
-        self.attempts
-            .drain(..self.attempts.len().saturating_sub(HISTORY - 1));
-        let oldest = self.attempts.first().map_or(0, |first| first.number);
+        let mut attempts = Vec::from(std::mem::take(&mut self.attempts));
+        attempts.drain(..attempts.len().saturating_sub(HISTORY - 1));
+        let oldest = attempts.first().map_or(0, |first| first.number);
         let runs = self.earlier_runs.iter().copied().chain(ended);
         self.earlier_runs = runs.filter(|(last, _)| *last >= oldest).collect();
-        self.attempts.reserve_exact(1);
-        self.attempts.push(attempt);
+        attempts.reserve_exact(1);
+        attempts.push(attempt);
+        self.attempts = attempts.into();
     }
 
     /// Returns the run of the hub that made an attempt.

@@ -50,10 +50,13 @@ struct Entry {
 
 impl Entry {
     fn of(id: JobId, record: &Record, field: Field) -> Self {
-        Self {
-            key: Location::of(id, record).value_key(field),
-            size: record.size(field),
-            is_fresh: record.is_fresh[field as usize],
+        match record.size(field) {
+            0 => Self::default(),
+            size => Self {
+                key: Location::of(id, record).value_key(field),
+                size,
+                is_fresh: record.is_fresh[field as usize],
+            },
         }
     }
 }

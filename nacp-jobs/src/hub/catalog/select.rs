@@ -39,7 +39,7 @@ impl Catalog {
         };
         let (mut few, mut sets) = (BTreeSet::new(), Vec::new());
         if let Some(id) = &query.id {
-            few.extend(self.by_id.get(id));
+            few.extend(self.find_id(id).map(|(id, _)| id));
         } else if let Some(key) = &query.key {
             few.extend(self.by_key.candidates(key));
         } else if let Some(batch) = &query.batch {
