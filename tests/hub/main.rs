@@ -29,6 +29,7 @@ mod history;
 mod isolation;
 mod leases;
 mod limits;
+mod loading;
 mod logging;
 mod operations;
 mod outages;

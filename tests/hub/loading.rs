@@ -1,0 +1,56 @@
+//! A store whose records fill several pages, which are decoded in parallel.
+
+use ciborium::Value;
+use nacp::JobStorage as _;
+
+use crate::cluster::{Cluster, Outcome};
+
+/// More pages of 16,384 than are decoded at once, and part of another.
+const JOBS: u64 = 82_000;
+
+fn with(entry: &Value, field: &str, value: impl Into<Value>) -> Value {
+    let mut entry = entry.clone();
+    let mut fields = entry.as_map_mut().unwrap().iter_mut();
+    let (_, old) = fields.find(|it| it.0.as_text() == Some(field)).unwrap();
+    *old = value.into();
+    entry
+}
+
+fn change(key: Vec<u8>, entry: &Value) -> nacp::Change {
+    let mut bytes = Vec::new();
+    ciborium::into_writer(entry, &mut bytes).unwrap();
+    (key, Some(bytes))
+}
+
+fn record_key(number: u64) -> Vec<u8> {
+    [b"HR", &number.to_be_bytes()[..]].concat()
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_job_of_a_large_store_is_loaded_once_and_in_order() -> Outcome {
+    Cluster::test(false, async |cluster| {
+        let caller = cluster.start().await;
+        caller.enqueue("hub", "work", "1", "1").await?;
+        cluster.crash("hub").await;
+        // Copies of a record are much quicker than submissions.
+        let [record, meta]: [Value; 2] = [record_key(1), b"HM".to_vec()]
+            .map(|key| ciborium::from_reader(&*cluster.database.get(&key).unwrap()).unwrap());
+        let copies = (2..=JOBS).map(|number| {
+            let copy = with(&record, "key", number.to_string());
+            change(record_key(number), &with(&copy, "id", number.to_string()))
+        });
+        let meta = change(b"HM".to_vec(), &with(&meta, "lastJob", JOBS));
+        let changes = copies.chain([meta]).collect();
+        cluster.database.open().write(changes).await.unwrap();
+
+        let hub = cluster.hub().await;
+        let queues = hub.queues("hub").await?;
+        assert_eq!(queues.iter().map(|it| it.queued).sum::<u64>(), JOBS);
+        for number in [1, 16_383, 16_384, 65_536, 81_920, JOBS] {
+            let record = cluster.record(&number.to_string()).await;
+            assert_eq!(record.place, Some(number));
+        }
+        Ok(())
+    })
+    .await
+}
