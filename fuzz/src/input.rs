@@ -20,6 +20,14 @@ impl<'a> Input<'a> {
         usize::from(self.byte()) % end
     }
 
+    /// A number of bytes, and up to that many.
+    pub(crate) fn bytes(&mut self) -> &'a [u8] {
+        let len = u16::from_be_bytes([self.byte(), self.byte()]);
+        let (bytes, rest) = self.0.split_at(self.0.len().min(len.into()));
+        self.0 = rest;
+        bytes
+    }
+
     pub(crate) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.0)
     }

@@ -8,13 +8,24 @@
     reason = "a check picks the variants that it looks for"
 )]
 
+mod addresses;
+mod batch_input;
 mod compact;
 mod frames;
 mod input;
 mod messages;
 mod node;
+mod records;
+mod store_urls;
+mod templates;
+mod value;
 
+pub use addresses::addresses;
+pub use batch_input::batch_input;
 pub use compact::compact;
 pub use frames::frames;
 pub use messages::messages;
 pub use node::node;
+pub use records::records;
+pub use store_urls::store_urls;
+pub use templates::templates;

@@ -49,3 +49,28 @@ fn compact_messages_survive_any_truncation_or_changed_byte() {
         }
     });
 }
+
+#[test]
+fn addresses_survive_being_printed() {
+    run("addresses", nacp_fuzz::addresses);
+}
+
+#[test]
+fn batch_input_may_be_split_anywhere() {
+    run("batch_input", nacp_fuzz::batch_input);
+}
+
+#[test]
+fn any_store_is_served_or_refused() {
+    run("records", nacp_fuzz::records);
+}
+
+#[test]
+fn no_error_shows_a_password() {
+    run("store_urls", nacp_fuzz::store_urls);
+}
+
+#[test]
+fn no_argument_becomes_an_option() {
+    run("templates", nacp_fuzz::templates);
+}

@@ -21,41 +21,8 @@ pub(crate) mod template;
 mod to_json;
 pub(crate) mod toml_text;
 
-use nacp::proto::{Payload, PayloadError};
-use thiserror::Error;
-
-use syntax::SyntaxError;
+pub(crate) use from_json::{ValueError, payload};
 pub(crate) use to_json::{Json, shown, to_json};
-
-/// Why a text is no payload.
-#[derive(Debug, Error)]
-pub(crate) enum ValueError {
-    #[error("not JSON: {0}")]
-    NotJson(SyntaxError),
-    #[error("{0}")]
-    NotSendable(#[from] PayloadError),
-    #[error("nested more than {} levels deep", from_json::MAX_DEPTH)]
-    TooDeep,
-    #[error("`{key}` does not hold {expected}")]
-    BadForm {
-        key: &'static str,
-        expected: &'static str,
-    },
-}
-
-impl From<serde_json::Error> for ValueError {
-    fn from(error: serde_json::Error) -> Self {
-        Self::NotJson(SyntaxError::of_part(&error))
-    }
-}
-
-/// Reads JSON as a payload. A text of nothing but white space is the empty map.
-pub(crate) fn payload(json: &str) -> Result<Payload, ValueError> {
-    if json.trim().is_empty() {
-        return Ok(Payload::empty());
-    }
-    Ok(Payload::from_cbor(from_json::from_json(json)?)?)
-}
 
 #[cfg(test)]
 mod tests {

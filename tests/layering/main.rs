@@ -53,7 +53,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("nacp-fabric-nats", &["nacp"]),
     ("nacp-cli", &["nacp", "nacp-fabric-nats"]),
-    ("nacp-fuzz", &["nacp-link", "nacp-proto"]),
+    (
+        "nacp-fuzz",
+        &["nacp", "nacp-jobs", "nacp-link", "nacp-proto"],
+    ),
     ("nacp-guide", &["nacp"]),
     (
         "nacp-call-path",

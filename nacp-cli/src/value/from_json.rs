@@ -8,21 +8,54 @@ use std::fmt;
 
 use ciborium_ll::tag::BIGPOS;
 use ciborium_ll::{Encoder, Header, simple};
+use nacp::proto::{Payload, PayloadError};
 use serde::de::{Deserializer as _, MapAccess, SeqAccess, Visitor};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
+use thiserror::Error;
 
-use super::{SyntaxError, ValueError, bigint};
+use super::bigint;
+use super::syntax::SyntaxError;
 
 type Result<T = ()> = std::result::Result<T, ValueError>;
 
 /// The limit of a payload, which also bounds the recursion here.
-pub(super) const MAX_DEPTH: usize = 126;
+const MAX_DEPTH: usize = 126;
 
 /// The initial byte of a 64-bit float.
 const DOUBLE: u8 = 0xfb;
 
-pub(super) fn from_json(json: &str) -> Result<Vec<u8>> {
+/// Why a text is no payload.
+#[derive(Debug, Error)]
+pub(crate) enum ValueError {
+    #[error("not JSON: {0}")]
+    NotJson(SyntaxError),
+    #[error("{0}")]
+    NotSendable(#[from] PayloadError),
+    #[error("nested more than {} levels deep", MAX_DEPTH)]
+    TooDeep,
+    #[error("`{key}` does not hold {expected}")]
+    BadForm {
+        key: &'static str,
+        expected: &'static str,
+    },
+}
+
+impl From<serde_json::Error> for ValueError {
+    fn from(error: serde_json::Error) -> Self {
+        Self::NotJson(SyntaxError::of_part(&error))
+    }
+}
+
+/// Reads JSON as a payload. A text of nothing but white space is the empty map.
+pub(crate) fn payload(json: &str) -> Result<Payload> {
+    if json.trim().is_empty() {
+        return Ok(Payload::empty());
+    }
+    Ok(Payload::from_cbor(from_json(json)?)?)
+}
+
+fn from_json(json: &str) -> Result<Vec<u8>> {
     let mut writer = Writer::default();
     let invalid = |error| ValueError::NotJson(SyntaxError::new(json, &error));
     writer.value(serde_json::from_str(json).map_err(invalid)?)?;

@@ -1,0 +1,33 @@
+use std::fmt::{Debug, Display};
+
+use nacp::Target;
+use nacp::net::{IpRange, SocketUrl};
+use nacp::transport::Address;
+
+/// An address prints as text that parses to an equal one, and no address that asks for TLS loses it.
+pub fn addresses(data: &[u8]) {
+    let Ok(text) = str::from_utf8(data) else {
+        return;
+    };
+    round_trip(text, str::parse::<Address>);
+    round_trip(text, Address::to_listen_on);
+    round_trip(text, str::parse::<SocketUrl>);
+    round_trip(text, SocketUrl::to_listen_on);
+    drop(text.parse::<IpRange>());
+    if let Ok(target) = text.parse::<Target>() {
+        assert!(target.addresses().iter().all(|it| !it.is_empty()));
+        if let Ok(url) = target.address().parse::<SocketUrl>() {
+            let asks_for_tls = ["tls://", "wss://"].map(|it| text.starts_with(it));
+            assert!(url.is_encrypted() || asks_for_tls == [false; 2]);
+        }
+    }
+}
+
+fn round_trip<T: Debug + Display + PartialEq, E: Debug>(
+    text: &str,
+    parse: impl Fn(&str) -> Result<T, E>,
+) {
+    if let Ok(parsed) = parse(text) {
+        assert_eq!(parse(&parsed.to_string()).unwrap(), parsed);
+    }
+}

@@ -1,0 +1,153 @@
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use nacp_jobs::{
+    BulkAction, Change, Config, Effect, Endpoint, HubConfig, HubIndex, JobPage, JobQuery,
+    JobSelection, wire,
+};
+use nacp_link::{Answer, Node, Token};
+use nacp_proto::{AppId, Payload};
+
+use crate::input::Input;
+
+/// The names of the jobs in the corpus.
+const NAMES: [&str; 3] = ["render", "retried", "work"];
+
+/// Shortly after the corpus was recorded.
+const DATE: Duration = Duration::from_secs(1_798_230_000);
+
+/// More effects than this from one input are a loop.
+const MAX_EFFECTS: usize = 1_000_000;
+
+type Store = BTreeMap<Vec<u8>, Vec<u8>>;
+
+/// A worker starts with any store. A hub refuses a store or serves it, and then finds the same jobs after a restart. The input
+/// is keys and values in turn, each after its length in two bytes.
+pub fn records(data: &[u8]) {
+    let (mut input, mut store) = (Input::new(data), Store::new());
+    while !input.is_empty() {
+        store.insert(input.bytes().to_vec(), input.bytes().to_vec());
+    }
+    work(store.clone());
+    let Some(mut hub) = App::hub(store) else {
+        return;
+    };
+    let query = Payload::new(&JobQuery::default()).unwrap();
+    for action in [
+        BulkAction::Retry,
+        BulkAction::Prioritize(1),
+        BulkAction::Abort,
+        BulkAction::RetryFromStart,
+    ] {
+        hub.call(wire::RESULTS, &query);
+        hub.call(wire::QUEUES, &Payload::null());
+        hub.call(wire::BATCHES, &Payload::null());
+        let selection = JobSelection::new(&JobQuery::default(), action);
+        hub.call(wire::SELECT, &selection.next_request().unwrap());
+        hub.wait(Duration::from_secs(40));
+    }
+    let mut restarted = App::hub(hub.store.clone()).unwrap();
+    assert_eq!(restarted.keys(), hub.keys());
+    restarted.wait(Duration::from_secs(8 * 86_400));
+}
+
+fn work(store: Store) {
+    let mut app = App::new(store);
+    for name in NAMES {
+        app.endpoint.add_handler(app.now, name.into(), Some(1));
+    }
+    let entries = app.store.clone().into_iter().collect();
+    app.endpoint.restore(app.now, entries);
+    for seconds in [0, 60, 8 * 86_400] {
+        app.endpoint.jobs(app.now);
+        app.wait(Duration::from_secs(seconds));
+    }
+}
+
+struct App {
+    endpoint: Endpoint,
+    store: Store,
+    now: Instant,
+}
+
+impl App {
+    #[expect(clippy::disallowed_methods, reason = "an instant has no other source")]
+    fn new(store: Store) -> Self {
+        let now = Instant::now();
+        let config = nacp_link::Config::new(AppId::new("app").unwrap());
+        let node = Node::new(config, now, 0.0, [0; 32]).unwrap();
+        Self {
+            endpoint: Endpoint::new(node, Config::default(), now, DATE),
+            store,
+            now,
+        }
+    }
+
+    fn hub(store: Store) -> Option<Self> {
+        let mut index = HubIndex::default();
+        let entries = store.range(index.remaining());
+        let entries = entries.map(|(key, value)| (key.clone(), value.clone()));
+        index.extend(entries.collect()).ok()?;
+        let mut app = Self::new(store);
+        let config = HubConfig::new(NAMES);
+        app.endpoint.start_hub(app.now, DATE, config, index);
+        app.run();
+        Some(app)
+    }
+
+    fn call(&mut self, ability: &str, argument: &Payload) -> Answer {
+        (self.endpoint).call_hub(self.now, ability, argument, Token(1));
+        self.run().unwrap()
+    }
+
+    /// Returns the idempotency keys of a hub's jobs.
+    fn keys(&mut self) -> Vec<Option<String>> {
+        let answer = self.call(wire::HISTORY, &Payload::null());
+        let page: JobPage = answer.result().unwrap().decode().unwrap();
+        page.jobs.into_iter().map(|job| job.key).collect()
+    }
+
+    fn wait(&mut self, time: Duration) {
+        self.now += time;
+        self.endpoint.handle_timeout(self.now);
+        self.run();
+    }
+
+    /// Executes all effects, and returns the answer to a call.
+    fn run(&mut self) -> Option<Answer> {
+        let (now, mut answered) = (self.now, None);
+        for _ in 0..MAX_EFFECTS {
+            match self.endpoint.poll_effect(now) {
+                None => return answered,
+                Some(Effect::Write(changes)) => {
+                    self.write(changes);
+                    self.endpoint.handle_written(now, Ok(()));
+                }
+                Some(Effect::HubWrite(changes)) => {
+                    self.write(changes);
+                    self.endpoint.handle_hub_written(now, Ok(()));
+                }
+                Some(Effect::HubRead(keys)) => {
+                    let values = keys.iter().map(|key| self.store.get(key).cloned());
+                    self.endpoint.handle_hub_read(now, Ok(values.collect()));
+                }
+                Some(Effect::HubRewound) => panic!("the store has lost no write"),
+                Some(Effect::Start(start)) => {
+                    (self.endpoint).handle_returned(now, start.run, Answer::ok(start.argument));
+                }
+                Some(Effect::Controlled { answer, .. }) => answered = Some(answer),
+                Some(_) => {}
+            }
+        }
+        panic!("the endpoint never comes to rest");
+    }
+
+    fn write(&mut self, changes: Vec<Change>) {
+        for (key, value) in changes {
+            match value {
+                Some(value) => self.store.insert(key, value.as_cbor().to_vec()),
+                None => self.store.remove(&key),
+            };
+        }
+    }
+}
