@@ -64,12 +64,12 @@ const JOBS: &[(&str, PeerId)] = &[
     ("nacp hub, file", PeerId::NacpHub),
     ("nacp hub, Postgres", PeerId::NacpHubPostgres),
     ("BullMQ²", PeerId::Bullmq),
-    ("BullMQ, Postgres", PeerId::BullmqPostgres),
+    ("BullMQ, Postgres²", PeerId::BullmqPostgres),
 ];
 
 const NOTES: [&str; 3] = [
     "¹ An echo loop without handlers, timeouts or replay. Bare TCP has no envelope either.",
-    "² Node.js, on Redis with appendfsync always.",
+    "² Node.js. Redis has appendfsync always. On Postgres, missed completion events slow the caller.",
     "³ JetStream does more work: a third process stores each message, and it is acknowledged twice.",
 ];
 
