@@ -54,7 +54,7 @@ pub fn records(data: &[u8]) {
 fn work(store: Store) {
     let mut app = App::new(store);
     for name in NAMES {
-        app.endpoint.add_handler(app.now, name.into(), Some(1));
+        app.endpoint.add_handler(app.now, name.into(), Some(2));
     }
     let entries = app.store.clone().into_iter().collect();
     app.endpoint.restore(app.now, entries);
