@@ -42,6 +42,8 @@ mod offers;
 mod parts;
 mod patience;
 mod patterns;
+#[path = "../../nacp-transport-tcp/tests/it/port.rs"]
+mod port;
 mod presence;
 mod proxy;
 mod registering;

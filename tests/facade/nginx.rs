@@ -4,7 +4,7 @@
 use std::fs;
 use std::future::IntoFuture as _;
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -48,7 +48,7 @@ impl Site {
             .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
             .start()
             .await?;
-        let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        let address = crate::port::closed_port();
         let folder = TempDir::new()?;
         fs::write(
             folder.path().join("nginx.conf"),

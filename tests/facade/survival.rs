@@ -2,7 +2,6 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -117,11 +116,7 @@ async fn a_job_survives_its_caller_and_its_worker_however_often_they_are_killed(
     let mut frames = shoot(&mut random);
     drop(File::create(path("transcoder_worker")).unwrap());
 
-    // A port that is free now stays so: nobody else asks for it by number.
-    let address = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    let address = crate::port::closed_port();
     let worker_args = vec![address.to_string(), path("jobs.redb")];
     let target = format!("transcoder@{address}");
     let client_args = vec![target, path("input"), path("output")];

@@ -1,5 +1,8 @@
 //! A PostgreSQL server in a temporary folder. The `nacp` role, which owns the `nacp` database, is not a superuser.
 
+#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
+mod port;
+
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
@@ -204,12 +207,8 @@ impl Server {
     /// Restarts with these options and a loopback port, which TLS needs. Returns the port.
     pub(crate) async fn listen(&mut self, options: &[&str]) -> u16 {
         self.stop();
-        // PostgreSQL cannot bind port 0. It fails to start if the port is taken in between.
-        self.port = std::net::TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .port();
+        // PostgreSQL cannot bind port 0.
+        self.port = port::closed_port().port();
         self.options = options
             .iter()
             .chain(&["-h127.0.0.1"])

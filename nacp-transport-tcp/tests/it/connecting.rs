@@ -1,7 +1,6 @@
 //! Dialling and listening.
 
 use std::io;
-use std::net::SocketAddr;
 #[cfg(target_os = "linux")]
 use std::time::Duration;
 
@@ -10,13 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 #[cfg(target_os = "linux")]
 use tokio::{net::TcpSocket, time::Instant};
 
+use crate::port::closed_port;
 use crate::support::{End, encoded, listen, soon};
-
-/// An address of loopback that nobody listens on.
-async fn closed_port() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    listener.local_addr().unwrap()
-}
 
 /// A listener whose queue is full, so that the next connection gets no answer; and what fills it.
 #[cfg(target_os = "linux")]
@@ -35,7 +29,7 @@ async fn silent_listener() -> (TcpListener, [TcpStream; 2]) {
 
 #[tokio::test]
 async fn refused_connection_says_where_and_why() {
-    let addr = closed_port().await;
+    let addr = closed_port();
     let error = soon(connect(&addr.into(), &Options::default()))
         .await
         .unwrap_err();
@@ -201,7 +195,7 @@ async fn an_unresponsive_first_address_does_not_hold_up_the_next() {
 #[tokio::test]
 async fn failed_attempts_are_listed_in_the_order_of_the_addresses() {
     let (silent, _queued) = silent_listener().await;
-    let addrs = [silent.local_addr().unwrap(), closed_port().await];
+    let addrs = [silent.local_addr().unwrap(), closed_port()];
     let options = Options::default().connect_timeout(Duration::from_millis(600));
     let error = soon(nacp_transport_tcp::connect_to_any(&addrs, &options)).await;
     let Err(ConnectError::Unreachable { attempts }) = error else {

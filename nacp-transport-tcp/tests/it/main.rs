@@ -8,6 +8,7 @@ mod closing;
 mod connecting;
 mod faults;
 mod lanes;
+mod port;
 mod streams;
 mod support;
 mod time;

@@ -4,6 +4,8 @@ pub(crate) mod fake_peer;
 pub(crate) mod farm;
 pub(crate) mod native;
 pub(crate) mod picture;
+#[path = "../../../../nacp-transport-tcp/tests/it/port.rs"]
+mod port;
 pub(crate) mod relay;
 pub(crate) mod terminal;
 
@@ -16,6 +18,8 @@ use std::time::{Duration, Instant};
 use assert_cmd::cargo::cargo_bin_cmd;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use serde_json::Value;
+
+pub(crate) use self::port::closed_port;
 
 /// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
 pub(crate) const NEVER_SLOW: &str = "--warn=1h";
@@ -271,12 +275,4 @@ pub(crate) fn server(treat: impl Fn(TcpStream) + Send + Sync + 'static) -> Socke
 /// Reads until the other side ends, and says nothing.
 pub(crate) fn stay_silent(mut stream: TcpStream) {
     let _ = std::io::copy(&mut stream, &mut std::io::sink());
-}
-
-/// A port with nothing behind it.
-pub(crate) fn closed_port() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
 }
