@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use metrics::{Gauge, describe_gauge, gauge};
 use nacp::{AppId, JobStore};
 use tokio::time::{Instant, sleep};
 
+use super::store::has_data;
 use crate::error::failure::Failure;
 use crate::ui::output::Notes;
 
@@ -76,9 +78,17 @@ impl Backups {
             since: Instant::now(),
             before: self.previous_age().unwrap_or_default(),
         };
+        let mut must_keep = self.predates_store();
         loop {
             let started = Instant::now();
-            let pause = match age.during(store.backup(&self.path)).await {
+            let backup = async {
+                if must_keep {
+                    self.keep()?;
+                    must_keep = false;
+                }
+                store.backup(&self.path).await
+            };
+            let pause = match age.during(backup).await {
                 Ok(()) => {
                     (age.since, age.before) = (Instant::now(), Duration::ZERO);
                     tracing::info!(path = %self.path.display(), took = ?started.elapsed(), "wrote a backup");
@@ -92,6 +102,30 @@ impl Backups {
             };
             age.during(sleep(pause)).await;
         }
+    }
+
+    /// Returns whether the store's file was created after the backup, whose jobs it may then lack.
+    fn predates_store(&self) -> bool {
+        let created = fs::metadata(&self.store).and_then(|file| file.created());
+        let written = fs::metadata(&self.path).and_then(|file| file.modified());
+        has_data(&self.path)
+            && matches!((written, created), (Ok(written), Ok(created)) if written < created)
+    }
+
+    /// Gives the backup a second name, which later backups leave alone.
+    fn keep(&self) -> io::Result<()> {
+        let path = match fs::canonicalize(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            path => path?,
+        };
+        let previous = path.with_added_extension("previous");
+        let _ = fs::remove_file(&previous);
+        // With a link there is a backup at all times, but not every file system has links.
+        let kept = fs::hard_link(&path, &previous).or_else(|_| fs::rename(&path, &previous));
+        let previous = previous.display();
+        kept.map_err(|error| io::Error::other(format!("cannot create {previous}: {error}")))?;
+        tracing::warn!(path = %previous, "the store is new or restored; kept the backup from before");
+        Ok(())
     }
 
     /// Returns the age of an earlier process's backup, so that restarts do not hide failing backups.
@@ -127,10 +161,6 @@ impl Age {
             sleep(AGE_INTERVAL).await;
         }
     }
-}
-
-fn has_data(path: &Path) -> bool {
-    fs::metadata(path).is_ok_and(|file| file.len() > 0)
 }
 
 /// Neither file need exist. A backup also refuses the store under any name that this misses.

@@ -44,6 +44,13 @@ impl Location {
         match self {
             Self::File(path) if path.exists() => match JobStore::verify(path) {
                 Err(error) if error.kind != OpenErrorKind::Locked => Err(failure(error)),
+                Ok(()) if !has_data(path) => {
+                    let path = path.display();
+                    notes.warning(format_args!(
+                        "{path} is empty, so the hub will start without jobs"
+                    ));
+                    Ok(())
+                }
                 Ok(()) | Err(_) => Ok(()),
             },
             // The file is not created, because the check may run as another user than the hub.
@@ -145,6 +152,10 @@ impl fmt::Debug for Location {
             Self::Postgres(_) => f.write_str("Postgres(..)"),
         }
     }
+}
+
+pub(super) fn has_data(path: &Path) -> bool {
+    path.metadata().is_ok_and(|file| file.len() > 0)
 }
 
 fn failure(error: impl ToString) -> Failure {

@@ -36,7 +36,7 @@ fn documented(folder: &Folder, heading: &str) -> Command {
     let (_, section) = PAGE.split_once(&format!("# {heading}\n")).unwrap();
     let block = section.split("```").nth(1).unwrap();
     let script = block.strip_prefix("sh\n").unwrap().trim_end();
-    if script.contains("--backup") {
+    if script.contains("--backup-every") {
         return shell(folder, &format!("exec {script} \"$@\""));
     }
     shell(folder, script)
@@ -111,6 +111,32 @@ async fn a_backup_is_restored_under_running_workers() {
     }
     assert_eq!(folder.read("starts"), "kept:null\nlost:null\nnew:null\n");
     assert_eq!(keys(&hub).await, ["new", "kept"]);
+}
+
+#[tokio::test]
+async fn a_store_that_was_created_by_mistake_does_not_destroy_the_backup() {
+    let folder = Folder::new();
+    let start = |args: &str| folder.spawn(&mut folder.command(&format!("{HUB}{args}")));
+    let back_up = async || {
+        start(" --backup copy -v")
+            .wait_for_log("wrote a backup")
+            .await
+    };
+    let hub = start("");
+    submit(&hub.admit(app("caller")).await.unwrap(), "k", "")
+        .await
+        .unwrap();
+    drop(hub);
+    back_up().await;
+    back_up().await;
+    assert!(!folder.path("copy.previous").exists());
+
+    fs::remove_file(folder.path("jobs.redb")).unwrap();
+    drop(start(""));
+    back_up().await;
+    back_up().await;
+    let hub = folder.spawn(&mut folder.command(&HUB.replace("jobs.redb", "copy.previous")));
+    assert_eq!(keys(&hub).await, ["k"]);
 }
 
 #[tokio::test]
@@ -262,14 +288,14 @@ fn a_backup_that_cannot_work_or_would_destroy_data_is_refused() {
 fn a_check_leaves_an_empty_or_killed_store_as_it_is() {
     let folder = Folder::new();
     let store = folder.path("jobs.redb");
-    let check = || {
+    let check = |warning: &str| {
         let before = fs::read(&store).unwrap();
-        assert_eq!(folder.run(&format!("{HUB} --check")), (0, String::new()));
+        assert_eq!(folder.run(&format!("{HUB} --check")), (0, warning.into()));
         assert!(fs::read(&store).unwrap() == before);
     };
     folder.write("jobs.redb", "");
-    check();
+    check("warning: jobs.redb is empty, so the hub will start without jobs\n");
     let hub = folder.spawn(&mut folder.command(HUB));
     drop(hub);
-    check();
+    check("");
 }
