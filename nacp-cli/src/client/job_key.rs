@@ -26,10 +26,13 @@ pub(crate) async fn is_needed(node: &NApp, app: &AppId, deadline: Instant) -> bo
     }
 }
 
-/// Returns whether the error of a submission that was never accepted proves that there is no job.
+/// Returns whether the error of a submission proves that there is no job.
 ///
 /// A failing store does not: the write may have taken effect.
-pub(crate) fn rules_out_job(error: &RequestError) -> bool {
+pub(crate) fn rules_out_job(error: &RequestError, was_accepted: bool) -> bool {
+    if was_accepted {
+        return matches!(error, RequestError::Expired(_));
+    }
     let Some(rejection) = error.rejection() else {
         return error
             .undelivered()

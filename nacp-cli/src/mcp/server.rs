@@ -113,10 +113,10 @@ impl Server {
                 Some(Err(error)) => error,
                 None => return failed("cancelled"),
             };
-            let is_refused = job.accepted().await.is_err() && job_key::rules_out_job(&error);
+            let has_no_job = job_key::rules_out_job(&error, job.accepted().await.is_ok());
             match key.take() {
-                Some(_) if is_refused && job_key::is_forbidden(&error) => {}
-                Some(key) if !is_refused => {
+                Some(_) if has_no_job && job_key::is_forbidden(&error) => {}
+                Some(key) if !has_no_job => {
                     return failed(format!("{error}\n{}", job_key::reminder(&key)));
                 }
                 Some(_) | None => return failed(error),

@@ -137,7 +137,7 @@ impl Tasks {
             }
         };
         if !is_accepted && let Err(error) = job.response::<Value>().await {
-            return Err(if job_key::rules_out_job(&error) {
+            return Err(if job_key::rules_out_job(&error, false) {
                 error.to_string()
             } else {
                 format!("{error}\n{}", job_key::reminder(&id.key))

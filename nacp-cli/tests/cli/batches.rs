@@ -248,7 +248,7 @@ fn waiting_survives_a_restart_and_notices_a_deleted_outcome() {
     assert_eq!(farm.ok("delete --batch b -y"), "deleted 1 job\n");
     farm.restart();
     farm.open_gate("go");
-    let message = "the outcome of 1 job has expired or was deleted";
+    let message = "the hub no longer has 1 job: expired, deleted or lost in a restore";
     assert_eq!(error(&finish(child)), (1, message));
 }
 

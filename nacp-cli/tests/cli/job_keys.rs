@@ -46,6 +46,28 @@ fn a_call_without_a_key_survives_a_restart_of_the_hub() {
 }
 
 #[test]
+fn a_call_does_not_name_the_key_of_a_job_that_the_hub_has_lost() {
+    let mut farm = Farm::new();
+    let mut call = queued(&farm, "");
+    let _worker = farm.worker(
+        "",
+        r#"echo '{"progress":"started"}' >"$NACP_FIFO"; gate go"#,
+    );
+    // Progress proves that the caller knows of the acceptance. Otherwise it would submit the job again.
+    let mut lines = BufReader::new(call.stdout.as_mut().unwrap()).lines();
+    lines
+        .find(|line| line.as_ref().unwrap().contains("started"))
+        .unwrap()
+        .unwrap();
+    std::fs::remove_file(farm.path("jobs.redb")).unwrap();
+    farm.restart();
+    let call = finish(call);
+    assert_eq!(call.code, 1, "{call:?}");
+    assert!(call.stderr.contains("no longer has this job"), "{call:?}");
+    assert!(!call.stderr.contains("nacp-cli result"), "{call:?}");
+}
+
+#[test]
 fn a_call_without_a_key_survives_a_restart_of_a_hub_behind_a_gateway() {
     let (gateway, folder) = (Served::gateway("gateway"), TempDir::new().unwrap());
     let start = || {

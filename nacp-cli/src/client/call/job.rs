@@ -77,14 +77,15 @@ pub(super) async fn run(
     }
     // Dropping the stream before the disconnect would consume a part that a later reader should get.
     let (_stream, mut response) = running.job.split();
-    let mut is_refused = false;
+    let mut has_no_job = false;
     let answered = match can_detach {
         Ok(true) => Ok(Payload::empty()),
         Ok(false) => {
             let answer = async {
                 let answer = response.response_raw().await;
                 let is_accepted = response.accepted().now_or_never() == Some(Ok(()));
-                is_refused = !is_accepted && answer.as_ref().is_err_and(job_key::rules_out_job);
+                let error = answer.as_ref().err();
+                has_no_job = error.is_some_and(|error| job_key::rules_out_job(error, is_accepted));
                 answer
             };
             let answering = session.answer("call", plan.deadline(), answer);
@@ -95,7 +96,7 @@ pub(super) async fn run(
     if call.mode != Mode::Detach {
         items.finish(response.missed_parts(), output.notes());
     }
-    if is_refused && !is_key_given {
+    if has_no_job && !is_key_given {
         called.set_new_key(None);
     }
     if running.is_aborted {

@@ -81,7 +81,10 @@ impl Awaited<'_> {
         let batch = escaped(self.batch);
         let (lost, errors) = (self.expected - counts.total(), counts.errors());
         if lost > 0 {
-            let message = format!("the outcome of {} has expired or was deleted", jobs(lost));
+            let message = format!(
+                "the hub no longer has {}: expired, deleted or lost in a restore",
+                jobs(lost)
+            );
             return Err(Failure::new(Exit::SaidNo, "submit", OUTCOME_LOST, message)
                 .hint("repeating the command runs those jobs again"));
         }
