@@ -81,6 +81,11 @@ fn every_shell_command_has_a_runner() {
             assert!(played.contains("docs/guide/batches.md"));
             continue;
         }
+        if page.ends_with("systemd.md") {
+            // A release step runs every block.
+            assert!(read(".ci/systemd").contains("docs/guide/systemd.md"));
+            continue;
+        }
         if page.ends_with("operations.md") {
             // Its tests run the first block under a heading.
             let tests = read("nacp-cli/tests/service/backup.rs");
