@@ -225,19 +225,24 @@ class Client(Peer):
 
     def retry(self, *, from_start: bool = False, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Queues the selected failed and aborted jobs again, by default from their last checkpoints."""
-        return self._core.select("restart" if from_start else "retry", query, dry_run).wait()
+        return self._select("restart" if from_start else "retry", query, dry_run)
 
     def abort(self, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Aborts the selected unfinished jobs, without waiting for their handlers to stop."""
-        return self._core.select("abort", query, dry_run).wait()
+        return self._select("abort", query, dry_run)
 
     def delete(self, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Deletes the selected finished jobs, so that their keys can run again."""
-        return self._core.select("delete", query, dry_run).wait()
+        return self._select("delete", query, dry_run)
 
     def prioritize(self, priority: int, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Sets the priority of the selected jobs that are queued, delayed or paused."""
-        return self._core.select("prioritize", query, dry_run, priority).wait()
+        return self._select("prioritize", query, dry_run, priority)
+
+    def _select(self, action: str, query: Query, dry_run: bool, priority: int = 0) -> Selected:
+        if check := self._core.check_batch(query):
+            check.wait()
+        return self._core.select(action, query, dry_run, priority).wait()
 
     def pause(self, job: JobRecord | str) -> None:
         """Pauses one job of a hub or, given a job name, its whole queue, whose running jobs continue."""
@@ -275,6 +280,8 @@ class Client(Peer):
 
 
 def _items(pages: Pages[T]) -> Iterator[T]:
+    if check := pages.check():
+        check.wait()
     while page := pages.next():
         yield from page.wait()
 

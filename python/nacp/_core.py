@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Generic, TypeVar
 
 from . import _logs, _native
-from ._errors import CLASSES, Aborted, BadArgument, Error, Expired, Failed, Refused, StartError
+from ._errors import CLASSES, Aborted, BadArgument, Error, Expired, Failed, NotFound, Refused, StartError
 from ._options import Duration, JobOptions, Query, job_options, millis, query
 from ._records import (
     BatchInfo,
@@ -149,7 +149,17 @@ class Core:
             page, errors = decode(cbor)
             return list(map(_stored_outcome, page["jobs"], errors)), page.get("next"), page["denied"]
 
-        return Pages(self._hub().results, query(selector), read)
+        return Pages(self._hub().results, query(selector), read, lambda: self.check_batch(selector))
+
+    def check_batch(self, selector: Query) -> Operation[None] | None:
+        """Fails if the selected batch has no jobs, since it is then probably mistyped."""
+
+        def read(cbor: bytes) -> None:
+            if not decode(cbor):
+                raise NotFound(f"no batch {batch!r} is visible at {self.to}", "no-such-batch")
+
+        batch = selector.get("batch")
+        return Operation(self._hub().batches(batch), read) if isinstance(batch, str) else None
 
     def queues(self) -> Operation[list[QueueInfo]]:
         return Operation(self._hub().queues(), lambda cbor: list(map(_queue, decode(cbor))))
@@ -223,8 +233,11 @@ class Pages(Generic[T]):
         fetch: Callable[[bytes], _native.Pending],
         fields: dict[str, object],
         read: Callable[[bytes], tuple[list[T], int | None, int]],
+        check: Callable[[], Operation[None] | None] = lambda: None,
     ) -> None:
         self._fetch, self._fields, self._read = fetch, fields, read
+        #: Starts the operation that must succeed before the first page.
+        self.check = check
         self._is_done, self._denied = False, 0
 
     def next(self) -> Operation[list[T]] | None:

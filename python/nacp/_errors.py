@@ -38,7 +38,7 @@ class Undelivered(Error):
 
 
 class NotFound(Error):
-    """The peer has no such ability or job."""
+    """The peer has no such ability, job or batch."""
 
 
 class Refused(Error):

@@ -105,6 +105,8 @@ async def _each(items: Iterable[A] | AsyncIterable[A]) -> AsyncIterator[A]:
 
 
 async def _items(pages: Pages[T]) -> AsyncIterator[T]:
+    if check := pages.check():
+        await check
     while page := pages.next():
         for item in await page:
             yield item
@@ -207,19 +209,24 @@ class Client(Peer):
 
     async def retry(self, *, from_start: bool = False, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Queues the selected failed and aborted jobs again."""
-        return await self._core.select("restart" if from_start else "retry", query, dry_run)
+        return await self._select("restart" if from_start else "retry", query, dry_run)
 
     async def abort(self, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Aborts the selected unfinished jobs."""
-        return await self._core.select("abort", query, dry_run)
+        return await self._select("abort", query, dry_run)
 
     async def delete(self, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Deletes the selected finished jobs."""
-        return await self._core.select("delete", query, dry_run)
+        return await self._select("delete", query, dry_run)
 
     async def prioritize(self, priority: int, *, dry_run: bool = False, **query: Unpack[Query]) -> Selected:
         """Sets the priority of the selected jobs that are queued, delayed or paused."""
-        return await self._core.select("prioritize", query, dry_run, priority)
+        return await self._select("prioritize", query, dry_run, priority)
+
+    async def _select(self, action: str, query: Query, dry_run: bool, priority: int = 0) -> Selected:
+        if check := self._core.check_batch(query):
+            await check
+        return await self._core.select(action, query, dry_run, priority)
 
     async def pause(self, job: JobRecord | str) -> None:
         """Pauses one job of a hub or, given a job name, its whole queue."""

@@ -41,6 +41,9 @@ def test_a_client_outlives_its_event_loop(hub):
         await client.submit("echo", numbers(), key=str, batch="june")
         results = [await job.result(), *[it.result async for it in client.map("echo", numbers(), key=str)]]
         stored = [it.result async for it in client.results(batch="june")]
+        for mistyped in [anext(client.results(batch="jun")), client.delete(batch="jun")]:
+            with pytest.raises(nacp.NotFound, match="no batch 'jun'"):
+                await mistyped
         await client.close()
         return results, stored
 

@@ -143,6 +143,15 @@ def test_a_batch_is_submitted_once_then_retried_read_and_deleted(hub, farm):
     assert [hub.abort(name="fails").applied, hub.delete(stage=["aborted", "failed"]).applied] == [3, 3]
 
 
+def test_a_mistyped_batch_is_not_found(hub):
+    hub.submit("echo", [1], batch="june")
+    for use in [lambda: list(hub.results(batch="jun")), lambda: hub.retry(batch="jun"), lambda: hub.abort(batch="jun")]:
+        with pytest.raises(nacp.NotFound, match="no batch 'jun' is visible at hub"):
+            use()
+    assert list(hub.results(batch="june", stage="failed")) == []
+    assert hub.retry(batch="june") == nacp.Selected(0, 0, 0)
+
+
 def test_jobs_start_by_priority_and_never_early(hub):
     soon = datetime.now(timezone.utc) + timedelta(seconds=1)
     jobs = [
