@@ -1,4 +1,5 @@
 use std::env;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::{HandlerError, NApp};
@@ -22,6 +23,7 @@ async fn main() -> anyhow::Result<()> {
     println!("greeter listens on {}", greeter.listen_addresses()[0]);
 
     tokio::signal::ctrl_c().await?;
-    greeter.terminate().await;
+    // Unlike `terminate`, this lets running calls finish.
+    greeter.drain(Duration::from_secs(5)).await;
     Ok(())
 }
