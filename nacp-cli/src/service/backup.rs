@@ -1,13 +1,16 @@
 //! Periodic backups of a hub's file.
 
 use std::convert::Infallible;
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
+use humantime::format_rfc3339_millis;
 use metrics::{Gauge, describe_gauge, gauge};
 use nacp::{AppId, JobStore};
+use tempfile::NamedTempFile;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use super::store::has_data;
@@ -78,18 +81,19 @@ impl Backups {
             since: Instant::now(),
             before: self.previous_age().unwrap_or_default(),
         };
-        let mut must_keep = self.predates_store();
+        let mut is_first = true;
         loop {
             let started = Instant::now();
             let backup = async {
-                if must_keep {
-                    self.keep()?;
-                    must_keep = false;
+                if is_first {
+                    let (backup, store) = (self.path.clone(), self.store.clone());
+                    spawn_blocking(move || keep_if_older(&backup, &store)).await??;
                 }
                 store.backup(&self.path).await
             };
             let pause = match age.during(backup).await {
                 Ok(()) => {
+                    is_first = false;
                     (age.since, age.before) = (Instant::now(), Duration::ZERO);
                     tracing::info!(path = %self.path.display(), took = ?started.elapsed(), "wrote a backup");
                     self.interval.saturating_sub(started.elapsed())
@@ -102,30 +106,6 @@ impl Backups {
             };
             age.during(sleep(pause)).await;
         }
-    }
-
-    /// Returns whether the store's file was created after the backup, whose jobs it may then lack.
-    fn predates_store(&self) -> bool {
-        let created = fs::metadata(&self.store).and_then(|file| file.created());
-        let written = fs::metadata(&self.path).and_then(|file| file.modified());
-        has_data(&self.path)
-            && matches!((written, created), (Ok(written), Ok(created)) if written < created)
-    }
-
-    /// Gives the backup a second name, which later backups leave alone.
-    fn keep(&self) -> io::Result<()> {
-        let path = match fs::canonicalize(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            path => path?,
-        };
-        let previous = path.with_added_extension("previous");
-        let _ = fs::remove_file(&previous);
-        // With a link there is a backup at all times, but not every file system has links.
-        let kept = fs::hard_link(&path, &previous).or_else(|_| fs::rename(&path, &previous));
-        let previous = previous.display();
-        kept.map_err(|error| io::Error::other(format!("cannot create {previous}: {error}")))?;
-        tracing::warn!(path = %previous, "the store is new or restored; kept the backup from before");
-        Ok(())
     }
 
     /// Returns the age of an earlier process's backup, so that restarts do not hide failing backups.
@@ -161,6 +141,36 @@ impl Age {
             sleep(AGE_INTERVAL).await;
         }
     }
+}
+
+/// Gives the backup a second, dated name if the store's file was created after it, and may therefore lack its jobs.
+fn keep_if_older(backup: &Path, store: &Path) -> io::Result<()> {
+    let written = fs::metadata(backup).and_then(|file| file.modified());
+    let created = fs::metadata(store).and_then(|file| file.created());
+    let (Ok(written), Ok(created)) = (written, created) else {
+        return Ok(());
+    };
+    if written >= created || !has_data(backup) {
+        return Ok(());
+    }
+    let date = format_rfc3339_millis(written.max(UNIX_EPOCH)).to_string();
+    let backup = fs::canonicalize(backup)?;
+    let kept = backup.with_added_extension(date.replace(['-', ':', '.'], ""));
+    if kept.exists() {
+        return Ok(());
+    }
+    // Not every file system has links.
+    let copy = |_| {
+        let mut copy = NamedTempFile::new_in(backup.with_file_name("."))?;
+        io::copy(&mut File::open(&backup)?, &mut copy)?;
+        copy.as_file().sync_all()?;
+        copy.persist(&kept).map(drop).map_err(io::Error::from)
+    };
+    fs::hard_link(&backup, &kept)
+        .or_else(copy)
+        .map_err(|error| io::Error::other(format!("cannot create {}: {error}", kept.display())))?;
+    tracing::warn!(path = %kept.display(), "the store is new or restored; kept the earlier backup");
+    Ok(())
 }
 
 /// Neither file need exist. A backup also refuses the store under any name that this misses.

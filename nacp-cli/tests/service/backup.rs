@@ -122,6 +122,17 @@ async fn a_store_that_was_created_by_mistake_does_not_destroy_the_backup() {
             .wait_for_log("wrote a backup")
             .await
     };
+    let kept = || {
+        let files = fs::read_dir(folder.path("")).unwrap();
+        let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        let mut names: Vec<_> = names.filter(|name| name.starts_with("copy.2")).collect();
+        names.sort();
+        names
+    };
+    if folder.path("").metadata().unwrap().created().is_err() {
+        // The rule needs a file system that records when a file was created.
+        return;
+    }
     let hub = start("");
     submit(&hub.admit(app("caller")).await.unwrap(), "k", "")
         .await
@@ -129,13 +140,27 @@ async fn a_store_that_was_created_by_mistake_does_not_destroy_the_backup() {
     drop(hub);
     back_up().await;
     back_up().await;
-    assert!(!folder.path("copy.previous").exists());
+    assert_eq!(kept(), [""; 0]);
 
     fs::remove_file(folder.path("jobs.redb")).unwrap();
     drop(start(""));
     back_up().await;
     back_up().await;
-    let hub = folder.spawn(&mut folder.command(&HUB.replace("jobs.redb", "copy.previous")));
+    assert_eq!(kept().len(), 1);
+
+    // The operator restores the backup of the empty store.
+    // File times are coarse, so the copy is repeated until it is newer.
+    until("a newer store", || {
+        let (backup, store) = (folder.path("copy"), folder.path("jobs.redb"));
+        fs::remove_file(&store).unwrap();
+        fs::copy(&backup, &store).unwrap();
+        store.metadata().unwrap().created().unwrap()
+            > backup.metadata().unwrap().modified().unwrap()
+    })
+    .await;
+    back_up().await;
+    let [oldest, _] = kept().try_into().unwrap();
+    let hub = folder.spawn(&mut folder.command(&HUB.replace("jobs.redb", &oldest)));
     assert_eq!(keys(&hub).await, ["k"]);
 }
 
