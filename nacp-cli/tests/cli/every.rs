@@ -470,7 +470,7 @@ fn commands() -> impl Iterator<Item = String> {
 }
 
 /// What differs from run to run, made alike.
-pub(crate) const FILTERS: [(&str, &str); 19] = [
+pub(crate) const FILTERS: [(&str, &str); 20] = [
     (r#"("resumed": ?true,\s*"replayed": ?)\d+"#, "${1}NUMBER"),
     (r#"/[^ "]*nacp-cli-folder-[0-9A-Za-z]+"#, "FOLDER"),
     (r#"("id": ?)"[0-9a-f-]{36}""#, r#"$1"ID""#),
@@ -480,6 +480,8 @@ pub(crate) const FILTERS: [(&str, &str); 19] = [
     (r"\d\d\d\d-\d\d-\d\dT[0-9:.]+Z", "TIME"),
     (r"median \d+\.\d+", "median TIME"),
     (r"\d+\.\d+ ?(ms|µs)\b", "TIME ms"),
+    // A whole number has no fraction.
+    (r"took \d+ ms", "took TIME ms"),
     (r"took \d+(\.\d+)?(ns|µs|ms|s)", "took TIME"),
     (r#"("(?:[a-z0-9]+_)*ms": ?)\d+(\.\d+)?(e-\d+)?"#, "${1}TIME"),
     (
