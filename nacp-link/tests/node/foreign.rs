@@ -145,6 +145,7 @@ fn the_question_counts_neither_as_company_nor_by_its_ack() {
     world.run();
     let mut connections = 1;
     while world.outcome(0, token) == "pending" {
+        assert!(connections < 100, "the signal never settles");
         hand.hang_up(&mut world);
         world.run();
         if world.outcome(0, token) != "pending" {

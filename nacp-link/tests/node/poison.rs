@@ -55,6 +55,7 @@ fn connections(labels: &[&str], reader: Reader) -> (usize, Vec<String>) {
     let s2 = labels.iter().position(|label| *label == "s2").unwrap();
     let mut count = 0;
     while world.outcome(0, tokens[s2]) == "pending" {
+        assert!(count < 100, "the signal never settles");
         let acks = if count == 0 { &["signal s1"][..] } else { &[] };
         read(&mut world, &mut hand, reader, acks);
         count += 1;

@@ -94,6 +94,7 @@ fn a_cut_in_the_middle_of_subscribing_again_doubles_and_loses_nothing() {
         said.join(", ")
     };
     while subscribes(&world) != "subscribe x:*, subscribe x:y" {
+        assert!(world.at() < secs(122), "sent: {}", subscribes(&world));
         world.advance(ms(1));
         world.accept(half, DIALLER, 1);
     }
