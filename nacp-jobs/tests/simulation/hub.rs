@@ -117,12 +117,23 @@ fn ends(fact: &Fact, end: AttemptEnd) -> bool {
     matches!(fact, Fact::HubStored(_, Some(job)) if job.attempts.iter().any(|attempt| attempt.end == Some(end)))
 }
 
-/// Beyond the default seeds: a plain worker's lost attempt outlives two hubs, and a worker meets the standby, the frozen hub
-/// and the standby again.
+/// Situations beyond the default seeds.
 #[test]
 fn rare_seeds_keep_the_invariants_of_a_hub() {
-    for seed in [44_085, 66_478] {
-        assert_eq!(crate::simulate(scenario(seed)).1, None, "seed {seed}");
+    for (seed, situation) in [
+        (
+            38_753,
+            "a start, a handover and a new priority in one commit",
+        ),
+        (44_085, "a plain worker's lost attempt outlives two hubs"),
+        (59_555, "a rewind revives a job whose caller has retried"),
+        (
+            66_478,
+            "a worker meets the standby, the frozen hub, the standby",
+        ),
+        (77_759, "a success that an abort has missed joins a batch"),
+    ] {
+        assert_eq!(crate::simulate(scenario(seed)).1, None, "{situation}");
     }
 }
 

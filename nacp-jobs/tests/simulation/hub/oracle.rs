@@ -170,8 +170,17 @@ impl<'a> Oracle<'a> {
         }
         self.checkpoints.extend(checkpoint);
         self.results.extend(result);
+        // An abort that arrives during the commit of a success leaves a mark, which the next write of the record stores.
+        // No caller sees it, because a finished job has no status.
+        let is_same = |before: &Stored| {
+            let is_aborted = before.is_aborted || job.is_aborted;
+            *job == Stored {
+                is_aborted,
+                ..before.clone()
+            }
+        };
         require(
-            before.is_none_or(|before| before.stage != JobStage::Succeeded || before == job),
+            before.is_none_or(|before| before.stage != JobStage::Succeeded || is_same(before)),
             "16.6.2 a result changes",
             entry,
         );

@@ -147,6 +147,9 @@ impl<'a> Oracle<'a> {
 
     /// Compares a first attempt with the jobs that have waited throughout this commit, and certainly had room.
     fn check_order(&self, entry: &Entry, id: u64, job: &Stored, started: &[(&u64, &&Stored)]) {
+        // If the attempt has also ended within this commit, an operator may have lowered the priority after its start.
+        let earlier = self.before.get(&id).filter(|_| job.current().is_none());
+        let priority = earlier.unwrap_or(&job).plan.priority.max(job.plan.priority);
         let rivals = self
             .waiting
             .iter()
@@ -166,11 +169,11 @@ impl<'a> Oracle<'a> {
                 continue;
             }
             require(
-                rival.plan.priority <= job.plan.priority,
+                rival.plan.priority <= priority,
                 "16.7.4 a job overtakes one of a higher priority",
                 entry,
             );
-            if rival.plan.priority < job.plan.priority {
+            if rival.plan.priority < priority {
                 continue;
             }
             require(
