@@ -2,6 +2,7 @@
 
 import json
 import os
+import socket
 import subprocess
 import sys
 import time
@@ -85,6 +86,18 @@ def farm(tmp_path):
     farm = Farm(tmp_path)
     yield farm
     farm.close()
+
+
+@pytest.fixture
+def reserved_address():
+    """An address that no concurrent test takes while its listener restarts. Only Linux lets a listener share a bound port."""
+    with socket.socket() as holder:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port = holder.getsockname()[1]
+        if sys.platform != "linux":
+            holder.close()
+        yield f"127.0.0.1:{port}"
 
 
 @pytest.fixture

@@ -109,9 +109,9 @@ def test_map_keeps_the_input_order_and_reads_only_a_window_ahead(hub, farm, mode
         next(hub.map("typo", [1]))
 
 
-def test_map_continues_across_a_restart_of_the_hub(farm):
+def test_map_continues_across_a_restart_of_the_hub(farm, reserved_address):
     flags = ["hub", "--store", "jobs.redb", "--job", "gated", "--listen"]
-    process, address = farm.service(*flags, "127.0.0.1:0")
+    process, address = farm.service(*flags, reserved_address)
     farm.worker(address)
     (farm.folder / "first").touch()
     with nacp.connect(address) as hub:

@@ -93,13 +93,13 @@ def test_a_hub_with_certificates_and_secrets_accepts_either(farm):
         assert raised.value.reason == "unauthorized"
 
 
-def test_a_workers_own_store_resumes_a_job_after_a_kill(farm):
+def test_a_workers_own_store_resumes_a_job_after_a_kill(farm, reserved_address):
     def start(address):
         flags = ["--listen", address, "--store", "worker.redb"]
         process = farm.start(sys.executable, "-m", "nacp", "work", "tasks:app", *flags, stderr=-1)
         return process, next(line for line in process.stderr if "listening on" in line).split("@")[-1].strip()
 
-    process, address = start("127.0.0.1:0")
+    process, address = start(reserved_address)
     with nacp.connect(address) as worker:
         job = worker.run("steps", key="k")
         job.send("saved")
