@@ -7,7 +7,7 @@ use std::os::unix::net::UnixDatagram;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::support::{DEADLINE, Folder, OPEN, Service, app};
+use crate::support::{DEADLINE, Folder, OPEN, Service, app, until};
 
 const WEB: &str = "listen = 'WS://127.0.0.1:0/'\neverybody = true\n";
 
@@ -121,6 +121,8 @@ async fn refused_origins_obey_the_log_rate_limit() {
     gateway
         .wait_for_metric("nacp_reports_total{app=\"gateway\",reason=\"handshake-failed\"} 30")
         .await;
+    // Another thread writes the log.
+    until("four warnings", || gateway.log().lines().count() >= 4).await;
     assert_eq!(gateway.log().lines().count(), 4);
 }
 
