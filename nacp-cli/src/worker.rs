@@ -26,6 +26,7 @@ mod update;
 use std::future::pending;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use nacp::{AppId, Builder, LinkState, NApp};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -91,10 +92,9 @@ async fn work(
             let Some(session) = session else {
                 return pending().await;
             };
-            tokio::select! {
-                never = session.tell_cuts(notes) => match never {},
-                Err(failure) = connection::maintain(session, &plan, options, events, notes) => failure,
-            }
+            let maintaining = connection::maintain(session, &plan, options, events, notes);
+            let Err(failure) = session.tell_cuts_during(notes, maintaining).await;
+            failure
         };
         let served = tokio::select! {
             () = signalled(node, options.finish_within, notes, interrupt) => Ok(()),
@@ -171,6 +171,8 @@ async fn signalled(
         return notes.note("draining; a second signal kills running commands");
     };
     interrupt.notice().await;
+    // The first poll stops new jobs, which must not start after the note.
+    node.finish_jobs(limit).now_or_never();
     let limit_text = humantime::format_duration(limit);
     notes.note(format_args!(
         "draining; running commands have {limit_text} to finish, and a second signal stops them"

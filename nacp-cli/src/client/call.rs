@@ -199,11 +199,8 @@ pub(crate) async fn run(
     };
     let notes = output.notes();
     let mut called = call.document(notes);
-    let mut answered = tokio::select! {
-        biased;
-        never = session.tell_cuts(notes) => match never {},
-        answered = carry_out(&mut call, &mut called, &session, plan, output, interrupt) => answered,
-    };
+    let calling = carry_out(&mut call, &mut called, &session, plan, output, interrupt);
+    let mut answered = session.tell_cuts_during(notes, calling).await;
     if let Err(Stop::Failed(failure)) = &mut answered
         && !has_argument
         && is_of_argument(failure)

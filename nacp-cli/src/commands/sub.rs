@@ -153,12 +153,8 @@ pub(crate) async fn run(
             ));
         }
     }
-    let ended = tokio::select! {
-        biased;
-        // First, because it says why events end.
-        never = session.tell_cuts(notes) => match never {},
-        ended = interrupt.guard("sub", listening.go(&session, &plan, output)) => ended,
-    };
+    let working = interrupt.guard("sub", listening.go(&session, &plan, output));
+    let ended = session.tell_cuts_during(notes, working).await;
     listening.sum_up(output.notes());
     session.close(interrupt).await;
     ended

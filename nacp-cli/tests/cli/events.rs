@@ -319,6 +319,65 @@ fn sub_survives_a_restart_of_the_peer_and_says_so() {
 }
 
 #[test]
+fn sub_reports_a_cut_that_ends_it_while_its_output_is_blocked() {
+    // With another name, a slow answer would make the CLI probe for a gateway on a second connection.
+    let (address, next) = FakePeer::listen("gateway");
+    let args = ["sub", "-t", &format!("gateway@{address}"), "a:b", "--json"];
+    let mut child = command().args(args).spawn().unwrap();
+    let info = |link| PeerInfo {
+        native: Some(Native {
+            instance: Instance([7; 16]),
+            link: LinkId([link; 16]),
+            wire: 1,
+            max_message_bytes: 1 << 20,
+        }),
+        ..PeerInfo::default()
+    };
+    let mut peer = next();
+    let own = peer.accept_as(&info(0)).unwrap();
+    let subscribe = peer.expect(MessageType::Subscribe);
+    peer.answer(&subscribe, Outcome::Ok, Payload::empty());
+    let larger_than_a_pipe = Body::Notify {
+        parent_id: subscribe.id,
+        target_sub_name: "a:b".into(),
+        hit_sub_name: "a:b".into(),
+        payload: Payload::new(&"x".repeat(1 << 19)).unwrap(),
+        seq: None,
+        joined: None,
+    };
+    peer.send(&own, larger_than_a_pipe);
+    let stdout = child.stdout.as_mut().unwrap();
+    stdout.read_exact(&mut [0]).unwrap();
+    drop(peer);
+
+    let mut peer = next();
+    peer.accept_as(&info(1));
+    let subscribe = peer.expect(MessageType::Subscribe);
+    let why = Some("limit-reached".into());
+    peer.answer(&subscribe, Outcome::NotOk { why }, Payload::empty());
+    peer.expect(MessageType::Ack);
+    std::thread::spawn(move || peer.serve(|_| None));
+    let run = finish(child);
+    let notes: Vec<_> = run
+        .stderr
+        .lines()
+        .filter(|line| line.starts_with("gateway is"))
+        .collect();
+    assert_eq!(
+        (run.code, &*notes),
+        (
+            1,
+            &[
+                "gateway is offline; reconnecting",
+                "gateway is online again, with a new session"
+            ][..]
+        ),
+        "{}",
+        run.stderr
+    );
+}
+
+#[test]
 fn sub_says_that_it_is_forgotten_where_the_peer_is_the_same_instance() {
     let connections = AtomicU8::new(0);
     let address = server(move |stream| {

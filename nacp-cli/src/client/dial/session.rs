@@ -3,15 +3,18 @@ mod route;
 use std::convert::Infallible;
 use std::future::{Future, pending};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use nacp::proto::AppId;
 use nacp::{
     Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, RequestHeaders, SubscribeError,
     Undelivered,
 };
 use tokio::sync::watch;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{Plan, Seen, diagnosis, stranger};
@@ -301,8 +304,27 @@ impl Session {
         }
     }
 
-    /// Prints a note for each disconnect and reconnect. Never returns.
-    pub(crate) async fn tell_cuts(&self, notes: Notes) -> Infallible {
+    /// Runs `work`, and prints a note for each disconnect and reconnect.
+    pub(crate) async fn tell_cuts_during<T, E>(
+        &self,
+        notes: Notes,
+        work: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        let mut telling = pin!(self.tell_cuts(notes));
+        let result = tokio::select! {
+            biased;
+            // First, because a cut explains what follows it.
+            never = &mut telling => match never {},
+            result = work => result,
+        };
+        if result.is_err() {
+            // The cause may be a cut that happened during the last poll of `work`, which blocked output can prolong.
+            unconstrained(telling).now_or_never();
+        }
+        result
+    }
+
+    async fn tell_cuts(&self, notes: Notes) -> Infallible {
         let mut changes = self.node.watch_links();
         let mut is_cut = false;
         while let Some(change) = changes.next().await {

@@ -66,11 +66,7 @@ impl History<'_> {
             })
             .await
         });
-        let result = tokio::select! {
-            biased;
-            never = session.tell_cuts(notes) => match never {},
-            result = working => result,
-        };
+        let result = session.tell_cuts_during(notes, working).await;
         session.close(interrupt).await;
         result
     }

@@ -1,15 +1,18 @@
 //! A peer that does what a test says, message by message.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::sync::mpsc::channel;
+use std::time::{Duration, Instant};
 
 use bytes::BufMut;
 use nacp::proto::{
-    AppId, Body, ChunkSize, Chunker, Decoded, FrameDecoder, Message, MessageId, MsgId, Outcome,
-    Payload, PeerInfo, ReassemblyLimits, Response,
+    AppId, Body, ChunkSize, Chunker, Decoded, FrameDecoder, Message, MessageId, MessageType, MsgId,
+    Outcome, Payload, PeerInfo, ReassemblyLimits, Response,
 };
+
+use super::server;
 
 /// Messages of all fake peers, so that each has an id of its own, whatever connection it takes.
 static SENT: AtomicU64 = AtomicU64::new(0);
@@ -31,6 +34,32 @@ impl FakePeer {
             decoder: FrameDecoder::new(ReassemblyLimits::default()),
             app: AppId::new(app).unwrap(),
             subscriptions: Outcome::Ok,
+        }
+    }
+
+    /// Listens, and returns the address and a function that waits for the next connection. Each wait is bounded.
+    pub(crate) fn listen(app: &str) -> (SocketAddr, impl Fn() -> Self) {
+        const TIMEOUT: Duration = Duration::from_secs(60);
+        let (sender, streams) = channel();
+        let address = server(move |stream| drop(sender.send(stream)));
+        let next = move || {
+            let stream = streams.recv_timeout(TIMEOUT).unwrap();
+            stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+            Self::new(stream, app)
+        };
+        (address, next)
+    }
+
+    /// Acknowledges messages until one is of this type, and returns it.
+    pub(crate) fn expect(&mut self, wanted: MessageType) -> Message {
+        loop {
+            let message = self.recv().unwrap();
+            if !matches!(message.body, Body::Ack { .. } | Body::Notify { .. }) {
+                self.ack(&message);
+            }
+            if message.body.message_type() == wanted {
+                return message;
+            }
         }
     }
 

@@ -2,7 +2,14 @@
 
 use std::fs;
 
+use nacp::proto::{
+    Body, Decl, Entry, Instance, LinkId, Message, MessageType, Native, Outcome, Payload, PeerInfo,
+    RequestKind,
+};
+
 use super::state;
+use crate::support::command;
+use crate::support::fake_peer::FakePeer;
 use crate::support::farm::{Daemon, Farm};
 
 /// Starts a second hub in the farm's directory. `config` continues its `[hub]` table.
@@ -58,6 +65,71 @@ fn stored_jobs_of_a_name_that_left_the_configuration_can_be_worked_off() {
     let (_second, target) = hub(&farm, "[hub.jobs.renamed]");
     let _worker = farm.worker(&target, "cat");
     assert_eq!(farm.ok(&format!("result k {target}")), "5\n");
+}
+
+/// Returns a worker that has run a job while checking its connection, its peer, and the unanswered request of that check.
+fn worker_with_an_early_job() -> (Daemon, FakePeer, Message) {
+    let (address, next) = FakePeer::listen("eager");
+    let args = format!("work train -t eager@{address} --as w --timeout 1h -- cat");
+    let worker = Daemon::start(command().args(args.split(' ')));
+    let mut peer = next();
+    // The worker asks for the queues of a peer that declares only other jobs.
+    let info = PeerInfo {
+        decl: Decl {
+            events: vec![Entry {
+                name: "other".into(),
+                ..Entry::default()
+            }],
+            ..Decl::default()
+        },
+        native: Some(Native {
+            instance: Instance([7; 16]),
+            link: LinkId([7; 16]),
+            wire: 1,
+            max_message_bytes: 1 << 20,
+        }),
+        ..PeerInfo::default()
+    };
+    let own = peer.accept_as(&info).unwrap();
+    let queues = loop {
+        let request = peer.expect(MessageType::Request);
+        if matches!(&request.body, Body::Request { target: Some(name), .. } if *name != "NApp.heartbeat")
+        {
+            break request;
+        }
+    };
+    let job = Body::Request {
+        kind: RequestKind::Event,
+        target: Some("train".into()),
+        payload: Payload::new(&5).unwrap(),
+        options: None,
+    };
+    peer.send(&own, job);
+    peer.expect(MessageType::Response);
+    (worker, peer, queues)
+}
+
+#[test]
+fn a_worker_reports_its_connection_before_a_job_that_was_waiting() {
+    let (worker, mut peer, queues) = worker_with_an_early_job();
+    peer.answer(&queues, Outcome::NotOk { why: None }, Payload::empty());
+    assert_eq!(
+        [worker.line(), worker.line(), worker.line()],
+        [
+            "w is connected to eager",
+            "train: attempt 1 started",
+            "train: attempt 1 succeeded"
+        ]
+    );
+}
+
+#[test]
+fn a_worker_reports_its_jobs_even_if_its_connection_is_never_confirmed() {
+    let (worker, _peer, _) = worker_with_an_early_job();
+    assert_eq!(
+        [worker.line(), worker.line()],
+        ["train: attempt 1 started", "train: attempt 1 succeeded"]
+    );
 }
 
 #[test]
