@@ -45,6 +45,8 @@ export class Dialler {
   #wishes = new Map();
   /** @type {Set<string>} The apps that a register of ours is on its way to. */
   #dialling = new Set();
+  /** @type {Set<{ link: Link, id: string, controller: AbortController }>} The unfinished registers, with the link id that each names. */
+  #pending = new Set();
   #napp;
 
   /** @param {import("./internal.js").App & Host} napp */
@@ -109,6 +111,14 @@ export class Dialler {
   }
 
   /**
+   * Abandons the registers for a session that the link has dropped. The peer would resume it, and replay its messages in vain.
+   * @param {Link} link
+   */
+  update(link) {
+    for (const pending of this.#pending) if (pending.link === link && pending.id !== link.id) pending.controller.abort();
+  }
+
+  /**
    * Dials again whenever the app is lost.
    * @param {Wish} wish One that has a `place`.
    */
@@ -159,7 +169,7 @@ export class Dialler {
    */
   async #ask({ address, headers }, limit) {
     const payload = { isGateway: false, decl: this.#napp.decl };
-    const { answer, channel } = await register(this.#napp, { address, headers, to: "*", payload, limit, sent: undefined });
+    const { answer, channel } = await register(this.#napp, { address, headers, to: "*", payload, limit, sent: undefined, signal: undefined });
     channel.close();
     return answer.from;
   }
@@ -187,8 +197,11 @@ export class Dialler {
     const { session } = link.peer;
     const payload = { ...this.#napp.describe(link), auth, ...(session && { holds: [session] }) };
     const sent = () => this.#dialling.add(app);
+    const pending = { link, id, controller: new AbortController() };
+    const { signal } = pending.controller;
+    this.#pending.add(pending);
     try {
-      const { answer, early, channel } = await register(this.#napp, { address, headers, to: app, payload, limit, sent });
+      const { answer, early, channel } = await register(this.#napp, { address, headers, to: app, payload, limit, sent, signal });
       const { isOk, whyNotOk } = answer.meta;
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
@@ -204,6 +217,7 @@ export class Dialler {
       throw error;
     } finally {
       this.#dialling.delete(app);
+      this.#pending.delete(pending);
     }
   }
 

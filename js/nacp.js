@@ -221,6 +221,7 @@ export class NApp {
   }
 
   changed(link) {
+    this.#dialler.update(link);
     this.router.update(link);
     this.#tidy(link);
     call(this.onlink, link);

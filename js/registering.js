@@ -82,9 +82,9 @@ function buffer(early, max) {
 
 /**
  * Dials, sends a register, and waits for its answer. Resolves also with what came beside that. `sent` is called when the register is
- * on its way.
+ * on its way. `signal` closes the connection and rejects with `session-lost`.
  */
-export function register(napp, { address, headers, to, payload, limit, sent }) {
+export function register(napp, { address, headers, to, payload, limit, sent, signal }) {
   return new Promise((resolve, reject) => {
     const opening = new AbortController();
     let channel;
@@ -100,6 +100,7 @@ export function register(napp, { address, headers, to, payload, limit, sent }) {
       channel?.close();
     };
     const timer = setTimeout(fail, limit, "response-timeout");
+    signal?.addEventListener("abort", () => fail("session-lost"));
     napp.open(address, opening.signal, { tls: napp.tls, app: to, headers }).then((opened) => {
       // It may have taken too long.
       if (isOver) return opened.close();

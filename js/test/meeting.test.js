@@ -182,13 +182,27 @@ test("an answer to a register that was forgotten meanwhile makes nobody online",
   assert.equal(await own.register(caller, native("1")), undefined);
   own.say("unregister");
   assert.equal(caller.links.get("a").state, "dropped");
+  assert.equal(first.closed, "closed");
   first.answer(register, native("1"));
-  assert.equal(await first.closes(), "closed");
   const second = await caller.dials();
   const again = await second.hearsType("register");
   assert.notEqual(again.payload.link, register.payload.link);
   second.answer(again, native("2"));
   assert.equal((await connecting).state, "online");
+});
+
+test("a link that is dropped while it dials does not register its old session", async () => {
+  const { caller, wire, link } = await dialled();
+  const slow = new Wire("worker", "caller");
+  const opening = new Promise((resolve) => (caller.open = () => new Promise(resolve)));
+  wire.cut();
+  const finishOpening = await opening;
+  delete caller.open;
+  link.drop("peer-gone");
+  finishOpening(slow);
+  assert.equal(await Promise.race([slow.closes(), slow.hearsType("register")]), "closed");
+  await (await caller.dials()).admit(native("2"));
+  assert.equal(await link.online(), link);
 });
 
 test("who is only about to be dialled may come by himself", async () => {

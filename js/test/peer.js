@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import { NApp } from "../nacp.js";
 import { FieldApp } from "./field.js";
 
-const { name, connect, reach, listen, isForeign, printsDrops, ...options } = JSON.parse(process.argv[2]);
+const { name, connect, reach, listen, isForeign, printsStates, ...options } = JSON.parse(process.argv[2]);
 
 /** How often each number was handled. */
 const handled = [];
@@ -139,6 +139,6 @@ const jobs = {
 
 const App = isForeign ? FieldApp : NApp;
 const app = new App(name, { abilities, jobs, ...options });
-if (printsDrops) app.onlink = (link) => link.state === "dropped" && console.log(`dropped ${link.app}`);
 console.log(listen ? await app.listen(listen) : await app.connect(connect).then(() => reach && app.reach(reach)).then(() => "online"));
+if (printsStates) app.onlink = (link) => console.log(`${link.state} ${link.app}`);
 process.stdin.on("end", () => process.exit()).resume();

@@ -368,7 +368,7 @@ with_each! {
     }
 
     async fn beyond_the_grace_all_that_waits_ends(kind: Kind) -> Outcome {
-        let grace = json!({"grace": 200, "printsDrops": true});
+        let grace = json!({"grace": 200, "printsStates": true});
         let short = |builder: Builder| builder.reconnect_grace(Duration::from_millis(200));
         let mut pair = Pair::with(kind, grace, short).await;
         let mut job = pair.rust.run(JS, "sum", &()).await?;
@@ -380,9 +380,10 @@ with_each! {
         let gone = within("the end", job.response::<u32>()).await.unwrap_err();
         assert!(matches!(gone, RequestError::Gone(Undelivered::PeerGone)), "{gone:?}");
         assert!(asked.await?.is_err());
-        // If its own grace period ended during a register, it would close that connection, which we would have seen online.
         while pair.child.next_line().await != "dropped rust" {}
         pair.proxy.refuse(false);
+        // A register that it sent before the drop may still arrive, and take only our side online.
+        while pair.child.next_line().await != "online rust" {}
         sees(&pair.rust, JS, LinkState::Online).await;
         assert_eq!(pair.call::<u64>("add", json!({"a": 1, "b": 2})).await?, 3);
         Ok(())
