@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use nacp::proto::{Body, Instance, LinkId, MessageType, Native, Outcome, Payload, PeerInfo};
+use nacp::proto::{Body, MessageType, Native, Outcome, Payload};
 use nacp::{HandlerError, JobContext};
 
-use crate::support::fake_peer::FakePeer;
+use crate::support::fake_peer::{FakePeer, native};
 use crate::support::native::NativePeer;
 use crate::support::relay::Relay;
 use crate::support::terminal::Terminal;
@@ -324,15 +324,7 @@ fn sub_reports_a_cut_that_ends_it_while_its_output_is_blocked() {
     let (address, next) = FakePeer::listen("gateway");
     let args = ["sub", "-t", &format!("gateway@{address}"), "a:b", "--json"];
     let mut child = command().args(args).spawn().unwrap();
-    let info = |link| PeerInfo {
-        native: Some(Native {
-            instance: Instance([7; 16]),
-            link: LinkId([link; 16]),
-            wire: 1,
-            max_message_bytes: 1 << 20,
-        }),
-        ..PeerInfo::default()
-    };
+    let info = |link| native(link, 1);
     let mut peer = next();
     let own = peer.accept_as(&info(0)).unwrap();
     let subscribe = peer.expect(MessageType::Subscribe);
@@ -383,15 +375,7 @@ fn sub_says_that_it_is_forgotten_where_the_peer_is_the_same_instance() {
     let address = server(move |stream| {
         let nth = connections.fetch_add(1, Ordering::SeqCst);
         let mut peer = FakePeer::new(stream, "forgetful");
-        peer.accept_as(&PeerInfo {
-            native: Some(Native {
-                instance: Instance([7; 16]),
-                link: LinkId([nth; 16]),
-                wire: Native::WIRE,
-                max_message_bytes: 1 << 20,
-            }),
-            ..PeerInfo::default()
-        });
+        peer.accept_as(&native(nth, Native::WIRE));
         if nth > 0 {
             peer.refuse_subscriptions("limit-reached");
             return peer.serve(|_| None);

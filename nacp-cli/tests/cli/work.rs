@@ -42,10 +42,15 @@ fn stat(pid: &str, field: usize) -> Option<String> {
 
 /// Returns a worker for `script`, started through another program such as `env`.
 fn wrapped(farm: &Farm, wrapper: &[&str], script: &str) -> Daemon {
-    let inner = farm.command("work train -- sh -c");
+    let mut inner = farm.command("work train -- sh -c");
+    start_through(farm, wrapper, inner.arg(script))
+}
+
+/// Starts `inner` in the farm's directory, as the arguments of `wrapper`.
+fn start_through(farm: &Farm, wrapper: &[&str], inner: &Command) -> Daemon {
     let mut command = Command::new(wrapper[0]);
     command.args(&wrapper[1..]).arg(inner.get_program());
-    command.args(inner.get_args()).arg(script);
+    command.args(inner.get_args());
     for (name, value) in inner.get_envs() {
         match value {
             Some(value) => command.env(name, value),
@@ -394,6 +399,23 @@ fn without_a_hub_certificates_authenticate_callers() {
     let call = format!("call {} echo 5 --as client", worker.line());
     assert_eq!(farm.ok(&format!("{call} --keys .")), "5\n");
     assert_eq!(farm.run(&format!("{call} --ca ca.pem")).code, 4);
+}
+
+#[test]
+fn a_new_caller_is_not_reported_as_the_return_of_another() {
+    let (farm, gateway) = (Farm::new(), Served::gateway("gateway"));
+    let work = farm.command(&format!("work echo -t {} --as w -- cat", gateway.target));
+    let mut worker = start_through(&farm, &["sh", "-c", r#"exec "$0" "$@" 2>notes"#], &work);
+    assert_eq!(worker.line(), "w is connected to gateway");
+    let target = format!("w@{}", gateway.address());
+    for caller in ["a", "b"] {
+        let called = run(&["call", &target, "echo", "5", "--as", caller]);
+        assert_eq!(called.stdout, "5\n");
+    }
+    worker.signal("TERM");
+    assert_eq!(worker.exit_code(), 0);
+    let notes = fs::read_to_string(farm.path("notes")).unwrap();
+    assert_eq!(notes, "draining; a second signal kills running commands\n");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 mod route;
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::future::{Future, pending};
 use std::net::SocketAddr;
@@ -326,15 +327,18 @@ impl Session {
 
     async fn tell_cuts(&self, notes: Notes) -> Infallible {
         let mut changes = self.node.watch_links();
-        let mut is_cut = false;
+        // Behind a gateway, any number of callers come and go, so only the last dropped app is remembered.
+        let (mut offline, mut dropped) = (HashSet::new(), None);
         while let Some(change) = changes.next().await {
             let app = &change.app;
             if change.is_gateway && self.target.app.as_ref().is_some_and(|meant| meant != app) {
                 // The gateway on the way to it.
                 continue;
             }
+            let is_cut = offline.remove(app) || dropped.take_if(|last| last == app).is_some();
             match (change.state, change.resumed) {
                 (LinkState::Offline, _) => {
+                    offline.insert(app.clone());
                     notes.note(format_args!("{app} is offline; reconnecting"));
                 }
                 (LinkState::Online, Some(false)) if is_cut => {
@@ -343,10 +347,10 @@ impl Session {
                 (LinkState::Online, _) if is_cut => {
                     notes.note(format_args!("{app} is online again"));
                 }
-                // The first connection is nothing to tell, and the end of the command tells that of the link.
-                (LinkState::Online | LinkState::Dropped, _) => {}
+                (LinkState::Online, _) => {}
+                // No note, because a command that depends on the link ends with its own error.
+                (LinkState::Dropped, _) => dropped = Some(app.clone()),
             }
-            is_cut = change.state != LinkState::Online;
         }
         pending().await
     }

@@ -3,13 +3,12 @@
 use std::fs;
 
 use nacp::proto::{
-    Body, Decl, Entry, Instance, LinkId, Message, MessageType, Native, Outcome, Payload, PeerInfo,
-    RequestKind,
+    Body, Decl, Entry, Message, MessageType, Outcome, Payload, PeerInfo, RequestKind,
 };
 
 use super::state;
 use crate::support::command;
-use crate::support::fake_peer::FakePeer;
+use crate::support::fake_peer::{FakePeer, native};
 use crate::support::farm::{Daemon, Farm};
 
 /// Starts a second hub in the farm's directory. `config` continues its `[hub]` table.
@@ -82,13 +81,7 @@ fn worker_with_an_early_job() -> (Daemon, FakePeer, Message) {
             }],
             ..Decl::default()
         },
-        native: Some(Native {
-            instance: Instance([7; 16]),
-            link: LinkId([7; 16]),
-            wire: 1,
-            max_message_bytes: 1 << 20,
-        }),
-        ..PeerInfo::default()
+        ..native(7, 1)
     };
     let own = peer.accept_as(&info).unwrap();
     let queues = loop {
