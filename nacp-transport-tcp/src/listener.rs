@@ -1,7 +1,8 @@
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
 
+use socket2::SockRef;
 use tokio::net::{TcpListener, lookup_host};
 use tokio::time::sleep;
 use tracing::{debug, warn};
@@ -85,6 +86,13 @@ impl Listener {
     }
 }
 
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // A forked child has a copy of the descriptor until its `exec`, which would keep the port listening. Only Linux allows this.
+        let _ = SockRef::from(&self.listener).shutdown(Shutdown::Read);
+    }
+}
+
 /// Whether an error says something of a connection that was to be accepted, not of the listener.
 fn is_of_one_connection(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
@@ -98,4 +106,21 @@ fn is_of_one_connection(error: &io::Error) -> bool {
             | Kind::BrokenPipe
             | Kind::Interrupted
     )
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_dropped_listener_frees_its_port_although_a_child_process_has_its_descriptor() {
+        let bind =
+            async |address: SocketAddr| Listener::bind(&address.into(), Options::default()).await;
+        let listener = bind(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let address = listener.local_addr();
+        let _inherited = SockRef::from(&listener.listener).try_clone().unwrap();
+        drop(listener);
+        let again = bind(address).await.unwrap();
+        assert_eq!(again.local_addr(), address);
+    }
 }
