@@ -29,7 +29,9 @@ class Channel:
             self._unsent += _LENGTH.pack(len(body)) + body
             while self._unsent:
                 try:
-                    del self._unsent[: self._socket.send(self._unsent, socket.MSG_DONTWAIT)]
+                    # Signal handlers run between Python's own calls, so one call must both send and record it.
+                    sent = map(self._socket.send, [self._unsent], [socket.MSG_DONTWAIT])
+                    next(map(self._unsent.__delitem__, map(slice, sent)))
                 except BlockingIOError:
                     self._room.poll()
 
@@ -43,10 +45,11 @@ class Channel:
                 return message
             if not self._poll.poll(None if timeout is None else timeout * 1000):
                 return None
-            received = self._socket.recv(1 << 16)
-            if not received:
+            before = len(self._buffer)
+            # One call, as in `send`.
+            next(map(self._buffer.extend, map(self._socket.recv, [1 << 16])))
+            if len(self._buffer) == before:
                 raise ConnectionResetError
-            self._buffer += received
 
     def close(self) -> None:
         self._socket.close()
