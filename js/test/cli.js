@@ -1,6 +1,7 @@
 // Starts `nacp-cli`, from where NACP_CLI says or where `cargo build` puts it.
 
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
@@ -17,6 +18,11 @@ export async function start(...args) {
     child.once("close", (code) => reject(new Error(`\`nacp-cli ${args.join(" ")}\` exited with code ${code}`)));
   });
   return { child, line };
+}
+
+/** Resolves when the process has exited, and so released its port. */
+export function kill(child) {
+  return Promise.all([once(child, "exit"), child.kill("SIGKILL")]);
 }
 
 export function killAll() {

@@ -6,7 +6,7 @@ import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";
 
 import { NApp } from "../nacp.js";
-import { killAll, start } from "./cli.js";
+import { kill, killAll, start } from "./cli.js";
 import { FieldApp } from "./field.js";
 
 const executablePath = process.env.CHROMIUM ?? "/usr/bin/chromium";
@@ -72,8 +72,7 @@ test("a job shows its progress, is paused, goes on, and is aborted", async () =>
 });
 
 test("ten thousand events between two frames cost one render of 100 rows", async (t) => {
-  await page.getByLabel("Pattern").fill("flood:*");
-  await page.getByRole("button", { name: "Subscribe" }).click();
+  // The default pattern that shows the ticks also matches the flood.
   await page.locator("#events li", { hasText: "clock:tick" }).first().waitFor();
   const app = new NApp("flooder");
   t.after(() => app.close());
@@ -107,7 +106,7 @@ test("ten thousand events between two frames cost one render of 100 rows", async
 
 test("a lost app is told, and found again", async () => {
   const address = studio.line.split("@")[1];
-  studio.child.kill("SIGKILL");
+  await kill(studio.child);
   await shows(page.locator("#state"), /offline for .* reconnecting/);
   studio = await start("serve", address, "--as", "studio");
   await shows(page.locator("#state"), /online/);

@@ -8,7 +8,7 @@ import { TasksClientExtension } from "@modelcontextprotocol/client/ext/tasks";
 import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
 
 import { NApp } from "../nacp.js";
-import { cli, killAll, start } from "./cli.js";
+import { cli, kill, killAll, start } from "./cli.js";
 
 const app = new NApp("owner");
 let studio;
@@ -79,19 +79,24 @@ test("a job tells its progress, and is aborted when the call is cancelled", asyn
 test("to a client that knows tasks a job is one, and survives its restart", async () => {
   let tasks = new TasksClientExtension();
   let client = await assistant([tasks]);
-  const { kind, task } = await tasks.callTool({ name: "countdown", arguments: { from: 100, ms: 10 } });
+  const { kind, task } = await tasks.callTool({ name: "countdown", arguments: { from: 1e6, ms: 10 } });
   assert.equal(kind, "task");
   await client.close();
-  assert.equal((await jobs()).length, 1);
+  const running = await jobs();
+  assert.equal(running.length, 1);
 
   tasks = new TasksClientExtension();
   client = await assistant([tasks]);
-  const messages = new Set();
-  const onUpdate = ({ statusMessage }) => void messages.add(statusMessage);
+  const reports = new Set();
+  let ending;
+  const onUpdate = ({ statusMessage }) => {
+    if (statusMessage?.includes("left")) reports.add(statusMessage);
+    if (reports.size === 3) ending ??= owner.join("countdown", running[0].key).signal(0);
+  };
   const done = await tasks.waitFor(task.taskId, { onUpdate, pollIntervalMs: 50 });
   assert.equal(done.status, "completed");
-  assert.deepEqual(done.result.structuredContent, { counted: 100 });
-  assert.ok(messages.size > 2, [...messages].join());
+  await ending;
+  assert.deepEqual(done.result.structuredContent, await owner.join("countdown", running[0].key).response());
 
   const { task: other } = await tasks.callTool({ name: "countdown", arguments: { from: 10_000, ms: 10 } });
   await tasks.cancel(other.taskId);
@@ -106,7 +111,7 @@ test("a task that its app has forgotten is none, and does not start again", asyn
   let client = await assistant([tasks]);
   const { task } = await tasks.callTool({ name: "countdown", arguments: { from: 10_000, ms: 10 } });
   await client.close();
-  studio.child.kill("SIGKILL");
+  await kill(studio.child);
 
   const later = new TasksClientExtension();
   client = await assistant([later]);

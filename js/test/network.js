@@ -1,14 +1,13 @@
 // Real `nacp-cli` processes and JavaScript apps on loopback, which end with their test.
 
 import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { NApp } from "../nacp.js";
-import { cli, start } from "./cli.js";
+import { cli, kill, start } from "./cli.js";
 
 /** Runs a command to its end, and returns its standard output. */
 export async function run(...args) {
@@ -30,7 +29,7 @@ export async function server(t, command, scheme = "ws://") {
   return {
     address,
     target: first.line,
-    kill: () => Promise.all([once(child, "exit"), child.kill("SIGKILL")]),
+    kill: () => kill(child),
     restart: async () => ({ child } = await start(...(await command(address)))),
   };
 }

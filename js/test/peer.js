@@ -79,6 +79,8 @@ const abilities = {
       reports.push(report);
       const [kind, value] = signals.shift() ?? [];
       if (kind) await run[kind](value);
+      // A paused job may send no further report.
+      if (kind === "pause") await run.resume();
     }
     const answer = await run.response().then((result) => ({ result }), ({ reason, payload }) => ({ reason, payload }));
     return { reports, ...answer, missed: run.missed, isJoined: run.isJoined };

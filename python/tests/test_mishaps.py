@@ -13,7 +13,9 @@ import nacp
 
 @pytest.mark.parametrize("flags", [[], ["--finish-within", "1h"]])
 def test_a_signal_that_ends_a_handlers_child_first_costs_the_job_nothing(hub, farm, mode, flags):
-    worker = farm.worker(hub.target, *mode, *flags)
+    # This process may stall between the two signals for longer than a service manager does.
+    code = "from nacp import __main__, _signals; _signals._SPREAD = 60; __main__.main()"
+    worker = farm.python(code, "work", "tasks:app", "-t", hub.target, *mode, *flags)
     helper = next(iter(hub.run("shells", key="k"))).value
     # The wait for the signal is in proportion to the run.
     until(lambda: int(subprocess.check_output(["ps", "-o", "etime=", "-p", str(helper)])[-3:]) >= 1)

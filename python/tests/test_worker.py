@@ -1,5 +1,6 @@
 """`python -m nacp work`: leases, crashes and drains."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -73,7 +74,7 @@ def test_sigterm_hands_a_job_over_with_its_checkpoint(hub, farm, mode):
     job.send(1)
     next(items)
     # As a service manager does, signal every process.
-    for each in {pid, first.pid}:
+    for each in dict.fromkeys([pid, first.pid]):
         os.kill(each, signal.SIGTERM)
     assert (first.wait(PATIENCE), is_running(pid)) == (0, False)
     farm.worker(hub.target, *mode)
@@ -101,7 +102,7 @@ def test_a_further_signal_ends_a_drain(hub, farm, mode):
         next(line for line in worker.stderr if note in line)
     worker.send_signal(signal.SIGINT)
     assert worker.wait(PATIENCE) == 130
-    if is_running(helper):
+    with contextlib.suppress(ProcessLookupError):
         os.kill(helper, signal.SIGKILL)
 
 

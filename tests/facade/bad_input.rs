@@ -13,18 +13,14 @@ use crate::hand::{Hand, fresh_id, request};
 use crate::isolation::passed_in_own_process;
 use crate::support::{Outcome, reason_of, resident_bytes, seeded, target, until, within};
 
+/// Longer than any of these tests.
+const LONG: Duration = Duration::from_secs(600);
+
 /// A node that serves one healthy app while strangers come.
 async fn besieged() -> Result<(NApp, NApp, SocketAddr), Box<dyn std::error::Error>> {
-    besieged_by_patient_ones(Duration::from_millis(300)).await
-}
-
-/// The same, with this time to register.
-async fn besieged_by_patient_ones(
-    handshake: Duration,
-) -> Result<(NApp, NApp, SocketAddr), Box<dyn std::error::Error>> {
     let server = NApp::builder("server")
         .listen("127.0.0.1:0")
-        .handshake_timeout(handshake)
+        .handshake_timeout(LONG)
         .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
         .start()
         .await?;
@@ -59,7 +55,7 @@ async fn each_fault_closes_its_peer_with_its_one_reason() -> Outcome {
     // The header of one frame says nothing of what the next is.
     let mut longer = frame(10, 37, &[0; 5]);
     longer.extend(frame(11, 37, &[0; 5]));
-    let attacks: [(&str, Vec<u8>); 15] = [
+    let attacks: [(&str, Vec<u8>); 14] = [
         ("bad-magic", wrong_magic),
         ("frame-out-of-bounds", frame(10, 43, &[0; 11])),
         ("total-size-changed", longer),
@@ -80,7 +76,6 @@ async fn each_fault_closes_its_peer_with_its_one_reason() -> Outcome {
         ("decode-failed", whole(&[0xbb, 0, 0, 0, 1, 0, 0, 0, 0])),
         ("decode-failed", whole(&[0x7b, 0, 0, 0, 1, 0, 0, 0, 0])),
         ("decode-failed", whole(&[0x5b, 0, 0, 0, 1, 0, 0, 0, 0])),
-        ("handshake-timeout", Vec::new()),
     ];
     for (expected, attack) in attacks {
         let mut stream = TcpStream::connect(addr).await?;
@@ -92,6 +87,22 @@ async fn each_fault_closes_its_peer_with_its_one_reason() -> Outcome {
         assert_eq!(healthy.request::<u32>("server", "echo", &1).await?, 1);
         assert_eq!(server.links().len(), 1);
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_peer_that_stays_silent_is_closed_at_the_handshake_timeout() -> Outcome {
+    let server = NApp::builder("server")
+        .listen("127.0.0.1:0")
+        .handshake_timeout(Duration::from_millis(50))
+        .start()
+        .await?;
+    let mut events = server.events();
+    let mut stream = TcpStream::connect(server.listen_addrs()[0]).await?;
+    let reason = within("the timeout", peer_error(&mut events)).await;
+    assert_eq!(reason, "handshake-timeout");
+    // The close may be a reset.
+    let _ = within("the close", stream.read_to_end(&mut Vec::new())).await;
     Ok(())
 }
 
@@ -190,16 +201,13 @@ async fn a_payload_that_is_nested_too_deep_is_refused_with_one_report() -> Outco
     Ok(())
 }
 
-/// Longer than any of these tests.
-const LONG: Duration = Duration::from_secs(600);
-
 #[tokio::test]
 async fn as_many_silent_connections_as_there_may_be_lock_nobody_out() -> Outcome {
     if passed_in_own_process() {
         return Ok(());
     }
     const LIMIT: usize = 256;
-    let (server, healthy, addr) = besieged_by_patient_ones(LONG).await?;
+    let (server, healthy, addr) = besieged().await?;
     let mut events = server.events();
     let mut silent = Vec::new();
     for _ in 0..LIMIT {
@@ -221,7 +229,7 @@ async fn declared_sizes_take_no_memory_before_their_bytes_come() -> Outcome {
         return Ok(());
     }
     // 1 GiB each on a hundred connections and in 63 messages of a registered app.
-    let (server, healthy, addr) = besieged_by_patient_ones(LONG).await?;
+    let (server, healthy, addr) = besieged().await?;
     let mut registered = TcpStream::connect(addr).await?;
     registered
         .write_all(&whole(&registering("registered", "server")))

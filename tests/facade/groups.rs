@@ -132,7 +132,7 @@ over_both! {
         let nobody = hub.run_any::<u32>("render", &1).now_or_never().await;
         assert_eq!(nobody, Err(RequestError::NoWorker));
         let waiting = tokio::spawn(hub.run_any::<u32>("render", &2).into_future());
-        crate::support::until("a second refusal", || heard.len() == 3).await;
+        crate::support::until("a second refusal", || heard.len() >= 3).await;
         is_busy.store(false, Ordering::SeqCst);
         assert_eq!(within("a result", waiting).await??, 4);
         Ok(())

@@ -96,10 +96,8 @@ impl Pair {
             .extend(options.as_object().unwrap().clone());
         if kind == Kind::Field {
             arguments["isForeign"] = true.into();
-            arguments["listen"] = "127.0.0.1:0".into();
+            arguments["listen"] = crate::port::closed_port().to_string().into();
             let (child, address) = start(&arguments).await;
-            // Where it is after a restart.
-            arguments["listen"] = address.as_str().into();
             let proxy = Proxy::to(address.parse().unwrap()).await;
             let target = format!("{JS}@{}", proxy.addr());
             rust.connect(target).await.unwrap();
@@ -305,7 +303,7 @@ with_each! {
         assert!(matches!(aborted, RequestError::Aborted(_)), "{aborted:?}");
 
         // The other way round.
-        let done = pair.call::<Value>("run", json!({"job": "count", "argument": 5, "signals": [["pause"], ["resume"]]})).await?;
+        let done = pair.call::<Value>("run", json!({"job": "count", "argument": 5, "signals": [["pause"]]})).await?;
         assert_eq!((&done["reports"], &done["result"]), (&json!([1, 2, 3, 4, 5]), &json!(5)));
         let signals = json!([["signal", 3], ["signal", 4], ["signal", 0]]);
         let done = pair.call::<Value>("run", json!({"job": "sum", "argument": null, "signals": signals})).await?;
@@ -368,8 +366,9 @@ with_each! {
     }
 
     async fn beyond_the_grace_all_that_waits_ends(kind: Kind) -> Outcome {
-        let grace = json!({"grace": 200, "printsStates": true});
-        let short = |builder: Builder| builder.reconnect_grace(Duration::from_millis(200));
+        // Through a gateway, each introduction must also be answered within the grace period.
+        let grace = json!({"grace": 2000, "printsStates": true});
+        let short = |builder: Builder| builder.reconnect_grace(Duration::from_secs(2));
         let mut pair = Pair::with(kind, grace, short).await;
         let mut job = pair.rust.run(JS, "sum", &()).await?;
         within("the start", job.next()).await;
@@ -542,6 +541,7 @@ async fn goes_on_after_a_restart(kind: Kind) -> Outcome {
     let address = pair.rust.listen_addresses()[0].clone();
     pair.rust.terminate_now();
     assert!(asking.await?.is_err());
+    pair.rust.terminate().await;
     let again = abilities("rust")
         .listen(address)
         .job("film", film(&started, true));

@@ -139,7 +139,10 @@ over_both! {
         fails.add_permits(2);
         let client = net.node("client").start().await?;
         client.connect(target(&worker)).await?;
-        until("the failure", || fails.available_permits() == 1).await;
+        let failure = async {
+            while !client.jobs("worker").await.unwrap().is_empty() {}
+        };
+        within("the failure", failure).await;
         let mut job = client.run("worker", "picky", &2).key("a").await?;
         assert_eq!(within("the answer", job.response::<u32>()).await?, 2);
         Ok(())

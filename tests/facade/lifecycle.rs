@@ -29,13 +29,13 @@ over_lines! {
             .ability("never", async |ctx: nacp::AbilityContext, (): ()| {
                 Err::<(), HandlerError>(ctx.interrupted().await.into())
             })
-            .reconnect_grace(Duration::from_millis(300))
+            .reconnect_grace(Duration::from_secs(2))
             .start()
             .await?;
         let line = net.line_to(&b).await;
         let a = net
             .node("a")
-            .reconnect_grace(Duration::from_millis(300))
+            .reconnect_grace(Duration::from_secs(2))
             .reconnect(Reconnect::OFF)
             .start()
             .await?;

@@ -12,17 +12,37 @@ use async_trait::async_trait;
 use nacp::transport::Options;
 use nacp::websocket::WebSocket;
 use nacp::{
-    Applicant, Channel, Decision, HandlerError, Listener, NApp, Stages, Target, Transport,
-    TransportError,
+    Applicant, Channel, Decision, HandlerError, Listener, NApp, RegisterPolicy, Stages, Target,
+    Transport, TransportError,
 };
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::process::{Child, Command};
-use tokio::sync::mpsc;
+use tokio::sync::{Barrier, mpsc};
 use tokio::time::{interval, timeout};
 
 const DEADLINE: Duration = Duration::from_secs(30);
+
+const STALE_CLIENTS: usize = 25;
+
+struct OnlyGood {
+    seen: mpsc::UnboundedSender<Applicant>,
+    /// Holds the refusals until all stale clients have arrived, because a late one would queue behind them.
+    stale: Barrier,
+}
+
+#[async_trait]
+impl RegisterPolicy for OnlyGood {
+    async fn decide(&self, applicant: &Applicant) -> Decision {
+        let _ = self.seen.send(applicant.clone());
+        if applicant.app.as_str() == "good" {
+            return Decision::Admit;
+        }
+        self.stale.wait().await;
+        Decision::Refuse
+    }
+}
 
 /// A server that admits only the app `good`, and an nginx in front of it.
 struct Site {
@@ -37,13 +57,9 @@ impl Site {
         let server = NApp::builder("server")
             .listen("ws://127.0.0.1:0")
             .trusted_proxies([trusted.parse()?])
-            .policy(move |applicant: &Applicant| {
-                let _ = seen.send(applicant.clone());
-                if applicant.app.as_str() == "good" {
-                    Decision::Admit
-                } else {
-                    Decision::Refuse
-                }
+            .policy(OnlyGood {
+                seen,
+                stale: Barrier::new(STALE_CLIENTS),
             })
             .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
             .start()
@@ -151,7 +167,7 @@ async fn a_policy_sees_the_headers_and_the_client_of_a_trusted_proxy() -> Result
 async fn refused_clients_do_not_delay_a_client_at_another_address() -> Result<()> {
     let mut site = Site::start("127.0.0.1").await?;
     let mut stale = Vec::new();
-    for n in 0..25 {
+    for n in 0..STALE_CLIENTS {
         let client = site.client(&format!("stale{n}"), 2).await?;
         stale.push((tokio::spawn(client.connect(TARGET).into_future()), client));
     }

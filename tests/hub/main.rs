@@ -11,6 +11,9 @@ mod faults;
 mod logs;
 #[path = "../jobs/network.rs"]
 mod network;
+#[cfg(target_os = "linux")]
+#[path = "../../nacp-transport-tcp/tests/it/port.rs"]
+mod port;
 #[path = "../facade/wire.rs"]
 #[expect(dead_code, reason = "shared with the facade tests")]
 mod wire;

@@ -29,6 +29,8 @@ mod operating;
 mod others;
 mod passwords;
 mod pipes;
+#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
+mod port;
 mod proxy;
 mod scheduling;
 mod screens;

@@ -65,7 +65,7 @@ async fn nothing_delivered_is_lost_or_done_twice_whatever_ends() -> Outcome {
     let mut server = Server::start().await;
     let mut gateways = Vec::new();
     for _ in 0..3 {
-        gateways.push(Gateway::start(&server.url(), "127.0.0.1:0").await);
+        gateways.push(Gateway::start(&server.url()).await);
     }
     let mut addresses: Vec<_> = gateways
         .iter()

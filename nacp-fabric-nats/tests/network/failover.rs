@@ -37,7 +37,7 @@ async fn an_app_can_be_reached_again_soon_after_its_gateway_is_gone() -> Outcome
     let server = Server::start().await;
     let mut gateways = Vec::new();
     for _ in 0..3 {
-        gateways.push(Gateway::start(&server.url(), "127.0.0.1:0").await);
+        gateways.push(Gateway::start(&server.url()).await);
     }
     let (worker, caller) = start(&gateways).await?;
     let mut away = Vec::new();

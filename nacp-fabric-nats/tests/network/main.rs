@@ -9,6 +9,8 @@ mod chaos;
 #[expect(dead_code, reason = "the simulation uses the rest")]
 mod dice;
 mod failover;
+#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
+mod port;
 mod process;
 mod server;
 mod sharing;

@@ -74,7 +74,11 @@ pub(crate) struct Gateway {
 }
 
 impl Gateway {
-    pub(crate) async fn start(nats: &str, listen: &str) -> Self {
+    pub(crate) async fn start(nats: &str) -> Self {
+        Self::start_at(nats, &crate::port::closed_port().to_string()).await
+    }
+
+    async fn start_at(nats: &str, listen: &str) -> Self {
         let mut process = Process::start(&format!("gateway {nats} {listen}"));
         let listen = process.hear("listens").await.unwrap();
         let nats = nats.to_owned();
@@ -95,7 +99,7 @@ impl Gateway {
 
     /// Starts it again where it was.
     pub(crate) async fn restart(&mut self) {
-        *self = Self::start(&self.nats, &self.listen).await;
+        *self = Self::start_at(&self.nats, &self.listen).await;
     }
 }
 

@@ -31,8 +31,7 @@ impl Server {
             format!("debug: false\n{config}\n"),
         )
         .unwrap();
-        // -1 is a free port.
-        let process = run("-1", &folder);
+        let process = run(&crate::port::closed_port().port().to_string(), &folder);
         let ports = folder.join(format!("nats-server_{}.ports", process.id()));
         let port = timeout(Duration::from_secs(20), read_port(&ports)).await;
         Self {

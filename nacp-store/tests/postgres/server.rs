@@ -1,8 +1,5 @@
 //! A PostgreSQL server in a temporary folder. The `nacp` role, which owns the `nacp` database, is not a superuser.
 
-#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
-
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
@@ -208,7 +205,7 @@ impl Server {
     pub(crate) async fn listen(&mut self, options: &[&str]) -> u16 {
         self.stop();
         // PostgreSQL cannot bind port 0.
-        self.port = port::closed_port().port();
+        self.port = crate::port::closed_port().port();
         self.options = options
             .iter()
             .chain(&["-h127.0.0.1"])

@@ -4,8 +4,6 @@ pub(crate) mod fake_peer;
 pub(crate) mod farm;
 pub(crate) mod native;
 pub(crate) mod picture;
-#[path = "../../../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
 pub(crate) mod relay;
 pub(crate) mod terminal;
 
@@ -19,7 +17,7 @@ use assert_cmd::cargo::cargo_bin_cmd;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use serde_json::Value;
 
-pub(crate) use self::port::closed_port;
+pub(crate) use crate::port::closed_port;
 
 /// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
 pub(crate) const NEVER_SLOW: &str = "--warn=1h";
