@@ -1,5 +1,6 @@
 use std::io;
 use std::net::{Shutdown, SocketAddr};
+use std::process;
 use std::time::Duration;
 
 use socket2::SockRef;
@@ -15,6 +16,8 @@ pub struct Listener {
     listener: TcpListener,
     local_addr: SocketAddr,
     options: Options,
+    /// The process that has bound it.
+    owner: u32,
 }
 
 /// How long to wait before accepting again when the operating system lacks descriptors or memory;
@@ -49,6 +52,7 @@ impl Listener {
             listener,
             local_addr,
             options,
+            owner: process::id(),
         })
     }
 
@@ -88,8 +92,11 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // A forked child has a copy of the descriptor until its `exec`, which would keep the port listening. Only Linux allows this.
-        let _ = SockRef::from(&self.listener).shutdown(Shutdown::Read);
+        // A forked child shares the socket until its `exec`. Its copy must neither keep the port listening nor close it.
+        if self.owner == process::id() {
+            // Only Linux can shut a listening socket down.
+            let _ = SockRef::from(&self.listener).shutdown(Shutdown::Read);
+        }
     }
 }
 
@@ -110,17 +117,31 @@ fn is_of_one_connection(error: &io::Error) -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::net::{Ipv4Addr, SocketAddrV4};
+
     use super::*;
+
+    const ANY_PORT: SocketAddr = SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0));
+
+    async fn bind(address: SocketAddr) -> io::Result<Listener> {
+        Listener::bind(&address.into(), Options::default()).await
+    }
 
     #[tokio::test]
     async fn a_dropped_listener_frees_its_port_although_a_child_process_has_its_descriptor() {
-        let bind =
-            async |address: SocketAddr| Listener::bind(&address.into(), Options::default()).await;
-        let listener = bind(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let listener = bind(ANY_PORT).await.unwrap();
         let address = listener.local_addr();
         let _inherited = SockRef::from(&listener.listener).try_clone().unwrap();
         drop(listener);
-        let again = bind(address).await.unwrap();
-        assert_eq!(again.local_addr(), address);
+        assert_eq!(bind(address).await.unwrap().local_addr(), address);
+    }
+
+    #[tokio::test]
+    async fn a_child_process_that_drops_a_listener_leaves_it_to_its_parent() {
+        let mut inherited = bind(ANY_PORT).await.unwrap();
+        inherited.owner += 1;
+        let original = SockRef::from(&inherited.listener).try_clone().unwrap();
+        drop(inherited);
+        assert!(original.is_listener().unwrap());
     }
 }
