@@ -402,13 +402,13 @@ fn without_a_hub_certificates_authenticate_callers() {
 }
 
 #[test]
-fn a_new_caller_is_not_reported_as_the_return_of_another() {
+fn callers_that_come_and_go_are_not_reported_as_reconnects() {
     let (farm, gateway) = (Farm::new(), Served::gateway("gateway"));
     let work = farm.command(&format!("work echo -t {} --as w -- cat", gateway.target));
     let mut worker = start_through(&farm, &["sh", "-c", r#"exec "$0" "$@" 2>notes"#], &work);
     assert_eq!(worker.line(), "w is connected to gateway");
     let target = format!("w@{}", gateway.address());
-    for caller in ["a", "b"] {
+    for caller in ["a", "b", "b"] {
         let called = run(&["call", &target, "echo", "5", "--as", caller]);
         assert_eq!(called.stdout, "5\n");
     }

@@ -327,18 +327,19 @@ impl Session {
 
     async fn tell_cuts(&self, notes: Notes) -> Infallible {
         let mut changes = self.node.watch_links();
-        // Behind a gateway, any number of callers come and go, so only the last dropped app is remembered.
-        let (mut offline, mut dropped) = (HashSet::new(), None);
+        let (mut cut, mut target) = (HashSet::new(), self.target.app.clone());
         while let Some(change) = changes.next().await {
             let app = &change.app;
             if change.is_gateway && self.target.app.as_ref().is_some_and(|meant| meant != app) {
                 // The gateway on the way to it.
                 continue;
             }
-            let is_cut = offline.remove(app) || dropped.take_if(|last| last == app).is_some();
+            // A target without a name is the first app, because callers can come only through it.
+            let is_target = target.get_or_insert_with(|| app.clone()) == app;
+            let is_cut = cut.remove(app);
             match (change.state, change.resumed) {
                 (LinkState::Offline, _) => {
-                    offline.insert(app.clone());
+                    cut.insert(app.clone());
                     notes.note(format_args!("{app} is offline; reconnecting"));
                 }
                 (LinkState::Online, Some(false)) if is_cut => {
@@ -347,9 +348,12 @@ impl Session {
                 (LinkState::Online, _) if is_cut => {
                     notes.note(format_args!("{app} is online again"));
                 }
-                (LinkState::Online, _) => {}
                 // No note, because a command that depends on the link ends with its own error.
-                (LinkState::Dropped, _) => dropped = Some(app.clone()),
+                (LinkState::Dropped, _) if is_target => {
+                    cut.insert(app.clone());
+                }
+                // A first connection, or a caller behind a gateway that has left.
+                (LinkState::Online | LinkState::Dropped, _) => {}
             }
         }
         pending().await
