@@ -13,10 +13,10 @@ jobs:
     container: rust:1.95-bookworm
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 20
       - uses: Swatinem/rust-cache@v2
@@ -26,14 +26,18 @@ jobs:
   compatibility:
     runs-on: ubuntu-24.04
     container: rust:1.95-bookworm
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: Swatinem/rust-cache@v2
-      - run: .ci/release semver programs interop
+      - run: .ci/release semver
+      - run: .ci/release programs
+        if: ${{ !cancelled() }}
+      - run: .ci/release interop
+        if: ${{ !cancelled() }}
 
   # Tests the lower crates and compiles the rest.
   systems:
@@ -49,7 +53,7 @@ jobs:
     steps:
       # Tests compare files byte by byte.
       - run: git config --global core.autocrlf false
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install 1.95 --profile minimal
       - run: rustup default 1.95
       - uses: Swatinem/rust-cache@v2
