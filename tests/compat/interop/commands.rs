@@ -1,4 +1,4 @@
-//! `nacp-cli hub`, `work` and `call` of 0.2.1 and of the current code, in every mixture.
+//! `nacp-cli hub`, `work` and `call` of each release since 0.2.1 and of the current code, in every mixture.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::process::Version::{Current, V0_2_1};
+use crate::process::Version::{Current, V0_2_1, V0_2_2};
 use crate::process::{REPLY_TIMEOUT, Version};
 
 /// The first attempt commits a checkpoint and reports that as progress. It then fails, or waits for the file `finish`.
@@ -170,31 +170,10 @@ async fn a_job_moves_fails_and_is_aborted(
     second.drain().await
 }
 
-#[tokio::test]
-async fn old_apps_at_a_current_hub() -> Result<()> {
-    a_job_moves_fails_and_is_aborted(V0_2_1, Current, [V0_2_1; 2]).await
-}
-
-#[tokio::test]
-async fn current_apps_at_an_old_hub() -> Result<()> {
-    a_job_moves_fails_and_is_aborted(Current, V0_2_1, [Current; 2]).await
-}
-
-#[tokio::test]
-async fn mixed_apps_at_a_current_hub() -> Result<()> {
-    a_job_moves_fails_and_is_aborted(Current, Current, [Current, V0_2_1]).await
-}
-
-#[tokio::test]
-async fn mixed_apps_at_an_old_hub() -> Result<()> {
-    a_job_moves_fails_and_is_aborted(V0_2_1, V0_2_1, [V0_2_1, Current]).await
-}
-
-#[tokio::test]
-async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
-    let mut cluster = Cluster::new(V0_2_1)?;
-    let mut old_hub = cluster.hub(V0_2_1).await?;
-    let worker = cluster.worker(V0_2_1)?;
+async fn upgrade_hub(old: Version) -> Result<()> {
+    let mut cluster = Cluster::new(old)?;
+    let mut old_hub = cluster.hub(old).await?;
+    let worker = cluster.worker(old)?;
     let mut call = cluster.checkpointed("running").await?;
     cluster
         .run(r#"call work {"then":"wait"} --job-key queued --detach"#, 0)
@@ -208,8 +187,77 @@ async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
     worker.drain().await
 }
 
+macro_rules! against {
+    ($release:ident, $old:expr) => {
+        mod $release {
+            use super::*;
+
+            #[tokio::test]
+            async fn old_apps_at_a_current_hub() -> Result<()> {
+                a_job_moves_fails_and_is_aborted($old, Current, [$old; 2]).await
+            }
+
+            #[tokio::test]
+            async fn current_apps_at_an_old_hub() -> Result<()> {
+                a_job_moves_fails_and_is_aborted(Current, $old, [Current; 2]).await
+            }
+
+            #[tokio::test]
+            async fn mixed_apps_at_a_current_hub() -> Result<()> {
+                a_job_moves_fails_and_is_aborted(Current, Current, [Current, $old]).await
+            }
+
+            #[tokio::test]
+            async fn mixed_apps_at_an_old_hub() -> Result<()> {
+                a_job_moves_fails_and_is_aborted($old, $old, [$old, Current]).await
+            }
+
+            #[tokio::test]
+            async fn a_hub_is_upgraded_under_a_running_and_a_queued_job() -> Result<()> {
+                upgrade_hub($old).await
+            }
+        }
+    };
+}
+
+against!(v0_2_1, V0_2_1);
+against!(v0_2_2, V0_2_2);
+
+async fn a_batch_is_submitted_changed_and_deleted(caller: Version, hub: Version) -> Result<()> {
+    let mut cluster = Cluster::new(caller)?;
+    let _hub = cluster.hub(hub).await?;
+    std::fs::write(cluster.folder.path().join("jobs.jsonl"), "1\n2\n")?;
+    let submit = "submit work jobs.jsonl --batch june --delay 1h --concurrency-key north";
+    assert_eq!(cluster.run(submit, 0).await?["created"], 2);
+    assert_eq!(cluster.run(submit, 0).await?["existing"], 2);
+    cluster.run("priority 7 --batch june --yes", 0).await?;
+    let job = &cluster.run("jobs --batch june", 0).await?["jobs"][0];
+    let options = json!([job["stage"], job["priority"], job["concurrency_key"]]);
+    assert_eq!(options, json!(["delayed", 7, "north"]));
+
+    cluster.run("abort --batch june --yes", 0).await?;
+    let last = cluster.run("results --batch june", 0).await?;
+    assert_eq!(
+        json!([last["argument"], last["stage"]]),
+        json!([2, "aborted"])
+    );
+    cluster.run("delete --batch june --yes", 0).await?;
+    assert_eq!(cluster.run("jobs --all", 0).await?["jobs"], json!([]));
+    Ok(())
+}
+
 #[tokio::test]
-async fn an_old_hub_refuses_scheduling_and_a_store_that_uses_it() -> Result<()> {
+async fn an_old_caller_manages_a_batch_at_a_current_hub() -> Result<()> {
+    a_batch_is_submitted_changed_and_deleted(V0_2_2, Current).await
+}
+
+#[tokio::test]
+async fn a_current_caller_manages_a_batch_at_an_old_hub() -> Result<()> {
+    a_batch_is_submitted_changed_and_deleted(Current, V0_2_2).await
+}
+
+#[tokio::test]
+async fn a_0_2_1_hub_refuses_scheduling_and_a_store_that_uses_it() -> Result<()> {
     let mut cluster = Cluster::new(Current)?;
     let hub = cluster.hub(V0_2_1).await?;
     for command in [

@@ -18,6 +18,7 @@ pub(crate) enum Version {
     V0_1,
     V0_2,
     V0_2_1,
+    V0_2_2,
     Current,
 }
 
@@ -30,6 +31,7 @@ impl Version {
             Self::V0_1 => cache.join("compat/0.1.0/target"),
             Self::V0_2 => cache.join("compat/0.2.0/target"),
             Self::V0_2_1 => cache.join("compat/0.2.1/target"),
+            Self::V0_2_2 => cache.join("compat/0.2.2/target"),
             Self::Current => target,
         };
         let path = target.join("debug").join(program);
