@@ -1,10 +1,11 @@
-//! Hub stores written by 0.2.1 open with all their jobs. `programs/write_hub.rs` defines the contents.
+//! Hub stores written by each release open with all their jobs. `programs/write_hub.rs` defines the contents.
 
 #[cfg(target_os = "linux")]
 #[path = "../../nacp-store/tests/postgres/server.rs"]
 #[expect(dead_code, reason = "shared with the tests of nacp-store")]
 mod server;
 
+use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -12,10 +13,14 @@ use nacp::{
     AttemptEnd, HandlerError, HubConfig, HubStorage, JobContext, JobQuery, JobRecord, JobStore,
     NApp, RequestError, Signal,
 };
+use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
 use super::store::StoreFile;
 
+mod plans;
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/store");
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// Returns everything that was restored for the job.
@@ -31,25 +36,21 @@ struct Apps {
 }
 
 impl Apps {
-    /// Runs `check` at a hub. A stored delay is cut to `retry_delay`.
-    async fn serve(
-        store: impl HubStorage,
-        retry_delay: Duration,
-        check: impl AsyncFnOnce(&Self) -> Result<()>,
-    ) -> Result<()> {
-        let mut config = HubConfig::new(["render", "retried"]);
+    async fn start(store: impl HubStorage, mut config: HubConfig) -> Result<Self> {
         (config.keep_results, config.lease) = (CENTURY, Duration::from_secs(3600));
-        (config.jobs[1].retries, config.jobs[1].retry_delay) = (1, retry_delay);
         let builder = NApp::builder("hub").listen("127.0.0.1:0");
         let hub = builder.hub(store, config).start().await?;
         let caller = NApp::builder("caller").start().await?;
         caller.connect(hub.listen_addrs()[0]).await?;
+        Ok(Self { hub, caller })
+    }
 
-        let apps = Self { hub, caller };
-        timeout(Duration::from_secs(60), check(&apps)).await??;
-        apps.caller.terminate().await;
-        apps.hub.terminate().await;
-        Ok(())
+    /// Starts a worker with the recorded worker's name, so that the hub learns at once that its attempts are lost.
+    async fn worker(&self) -> Result<NApp> {
+        let builder = NApp::builder("worker").job("render", render);
+        let worker = builder.job("retried", render).start().await?;
+        worker.connect(self.hub.listen_addrs()[0]).await?;
+        Ok(worker)
     }
 
     async fn history(&self) -> Result<Vec<JobRecord>> {
@@ -133,18 +134,12 @@ async fn nothing_has_changed(apps: &Apps) -> Result<()> {
 }
 
 async fn every_job_continues(apps: &Apps) -> Result<()> {
-    let Apps { hub, caller } = apps;
+    let caller = &apps.caller;
     for key in ["failed", "aborted"] {
         let job = apps.record(key).await?;
         caller.retry_job("hub", &job, false).await?;
     }
-    // With the recorded worker's name, so that the hub learns at once that its attempts are lost.
-    let worker = NApp::builder("worker")
-        .job("render", render)
-        .job("retried", render)
-        .start()
-        .await?;
-    worker.connect(hub.listen_addrs()[0]).await?;
+    let worker = apps.worker().await?;
     for (name, key, result) in [
         ("render", "failed", "10..20 attempt 2 north"),
         ("render", "aborted", "15..30 attempt 2 north"),
@@ -165,39 +160,93 @@ async fn every_job_continues(apps: &Apps) -> Result<()> {
     Ok(())
 }
 
-/// Starts three hubs in turn. The first may migrate the store. Dropping each runtime closes it, as a process exit would.
-fn check<S: HubStorage>(open: impl AsyncFn() -> Result<S>) -> Result<()> {
-    let runtime = tokio::runtime::Runtime::new;
-    let unchanged = async || Apps::serve(open().await?, CENTURY, nothing_has_changed).await;
-    runtime()?.block_on(unchanged())?;
-    runtime()?.block_on(unchanged())?;
-    let delay = Duration::from_millis(1);
-    runtime()?.block_on(async { Apps::serve(open().await?, delay, every_job_continues).await })
+/// A stored delay is cut to `retry_delay`.
+fn config(retry_delay: Duration) -> HubConfig {
+    let mut config = HubConfig::new(["render", "retried"]);
+    (config.jobs[1].retries, config.jobs[1].retry_delay) = (1, retry_delay);
+    config
 }
 
-fn check_file(fixture: &[u8], name: &str) -> Result<()> {
-    let file = StoreFile::unpack(fixture, name)?;
-    check(async || Ok(JobStore::open(file.path())?))
+/// A private copy of a fixture.
+enum Store {
+    File(StoreFile),
+    #[cfg(target_os = "linux")]
+    Database(server::Server),
+}
+
+impl Store {
+    fn file(release: &str, name: &str) -> Result<Self> {
+        let fixture = fs::read(format!("{FIXTURES}/{release}/{name}.redb.gz"))?;
+        StoreFile::unpack(&fixture, &format!("{name}-{release}")).map(Self::File)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn database(release: &str, name: &str) -> Result<Self> {
+        let dump = fs::read_to_string(format!("{FIXTURES}/{release}/{name}.sql"))?;
+        let server = Runtime::new()?.block_on(server::Server::new());
+        server.sql(&format!("SET ROLE nacp; {dump}"));
+        Ok(Self::Database(server))
+    }
+
+    async fn start(&self, config: HubConfig) -> Result<Apps> {
+        match self {
+            Self::File(file) => Apps::start(JobStore::open(file.path())?, config).await,
+            #[cfg(target_os = "linux")]
+            Self::Database(server) => {
+                Apps::start(nacp::PostgresStore::connect(&server.url()).await?, config).await
+            }
+        }
+    }
+
+    /// Runs `check` at a new hub. Dropping the runtime closes the store, as a process exit would.
+    fn serve(&self, config: HubConfig, check: impl AsyncFnOnce(&Apps) -> Result<()>) -> Result<()> {
+        Runtime::new()?.block_on(async {
+            let apps = self.start(config).await?;
+            timeout(Duration::from_secs(60), check(&apps)).await??;
+            apps.caller.terminate().await;
+            apps.hub.terminate().await;
+            Ok(())
+        })
+    }
+}
+
+/// Starts three hubs in turn. The first may migrate the store.
+fn check(store: &Store) -> Result<()> {
+    store.serve(config(CENTURY), nothing_has_changed)?;
+    store.serve(config(CENTURY), nothing_has_changed)?;
+    store.serve(config(Duration::from_millis(1)), every_job_continues)
 }
 
 #[test]
-fn the_file_of_a_killed_hub_opens_whole() -> Result<()> {
-    let fixture = include_bytes!("store/0.2.1/hub-killed.redb.gz");
-    check_file(fixture, "hub-killed")
+fn the_file_of_a_killed_0_2_1_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.1", "hub-killed")?)
 }
 
 #[test]
-fn the_file_of_a_drained_hub_opens_whole() -> Result<()> {
-    let fixture = include_bytes!("store/0.2.1/hub-drained.redb.gz");
-    check_file(fixture, "hub-drained")
+fn the_file_of_a_drained_0_2_1_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.1", "hub-drained")?)
 }
 
 #[cfg(target_os = "linux")]
 #[test]
 #[ignore = "needs PostgreSQL"]
-fn the_database_of_a_killed_hub_opens_whole() -> Result<()> {
-    let server = tokio::runtime::Runtime::new()?.block_on(server::Server::new());
-    let dump = include_str!("store/0.2.1/hub.sql");
-    server.sql(&format!("SET ROLE nacp; {dump}"));
-    check(async || Ok(nacp::PostgresStore::connect(&server.url()).await?))
+fn the_database_of_a_killed_0_2_1_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.1", "hub")?)
+}
+
+#[test]
+fn the_file_of_a_killed_0_2_2_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.2", "hub-killed")?)
+}
+
+#[test]
+fn the_file_of_a_drained_0_2_2_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.2", "hub-drained")?)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_0_2_2_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.2", "hub")?)
 }
