@@ -3,11 +3,11 @@
 //! In the recording, `$ ARGS` runs to its end. `& NAME ARGS` runs in the background once it has printed a line, and `$NAME` is
 //! then its address. The indented lines below a command are facts about its output. A later version may only add facts.
 //!
-//! The newest recording contains the command lines of all others, so only it is run.
+//! Recording fails if it would lose a fact, so the one file holds those of every release.
 #![cfg(test)]
 #![cfg(unix)]
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -19,8 +19,6 @@ use serde_json::{Deserializer, Value};
 use tokio::net::TcpSocket;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compat/cli");
-/// Newest first.
-const RELEASES: [&str; 2] = ["0.2.1", "0.2.0"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Fields whose values scripts branch on. For all others only the type is recorded.
@@ -80,7 +78,7 @@ fn output_facts(args: &str, output: &str) -> Facts {
                 .enumerate()
                 .map(|(nth, name)| format!("column {nth} {name}")),
         );
-    } else if args.ends_with("json") {
+    } else if args.ends_with("json") || args.ends_with("-o jsonl") {
         for document in Deserializer::from_str(output).into_iter() {
             json_facts("", &document.expect(args), &mut facts);
         }
@@ -156,27 +154,14 @@ impl Drop for Shell {
     }
 }
 
-fn recording(release: &str) -> PathBuf {
-    Path::new(FOLDER).join(format!("{release}.txt"))
-}
-
-/// Returns the command lines of a release, in order, with their facts.
-fn entries(release: &str) -> Vec<(String, Facts)> {
-    let text = fs::read_to_string(recording(release)).unwrap();
+/// Returns the command lines of a recording, in order, with their facts.
+fn entries(recording: &Path) -> Vec<(String, Facts)> {
+    let text = fs::read_to_string(recording).unwrap();
     let entries = text.split("\n\n").map(|entry| {
         let mut lines = entry.lines().map(|line| line.trim().to_owned());
         (lines.next().unwrap(), lines.collect())
     });
     entries.collect()
-}
-
-fn lost_facts(release: &str, observed: &HashMap<String, Facts>) -> Vec<String> {
-    let mut lost = Vec::new();
-    for (command, facts) in entries(release) {
-        let missing = facts.difference(observed.get(&command).expect(&command));
-        lost.extend(missing.map(|fact| format!("{release}: {command}: {fact}")));
-    }
-    lost
 }
 
 #[test]
@@ -197,7 +182,9 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
     fs::write(directory.join("gateway.toml"), gateway).unwrap();
     let config =
         format!("default = 'closed'\n[context.closed]\ntarget = '{closed}'\ntimeout = '30s'\n");
-    fs::write(directory.join("config.toml"), config).unwrap();
+    let web =
+        format!("[context.web]\ntarget = 'ws://{closed}'\nhttp-headers-file = 'headers.secret'\n");
+    fs::write(directory.join("config.toml"), config + &web).unwrap();
 
     let record_with = env::var("NACP_RECORD_WITH").ok();
     let mut shell = Shell {
@@ -210,19 +197,17 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
         background: Vec::new(),
     };
 
-    let (mut observed, mut text) = (HashMap::new(), Vec::new());
-    for (command, _) in entries(RELEASES[0]) {
+    let recording = Path::new(FOLDER).join("recording.txt");
+    let (mut lost, mut text) = (Vec::new(), Vec::new());
+    for (command, recorded) in entries(&recording) {
         let facts = shell.run(&command);
-        let lines = Vec::from_iter(facts.iter().map(String::as_str)).join("\n  ");
+        let missing = recorded.difference(&facts);
+        lost.extend(missing.map(|fact| format!("{command}: {fact}")));
+        let lines = Vec::from_iter(facts).join("\n  ");
         text.push(format!("{command}\n  {lines}\n"));
-        let earlier = observed.insert(command, facts);
-        assert_eq!(earlier, None, "a command line is recorded twice");
     }
-    if record_with.is_some() {
-        fs::write(recording(RELEASES[0]), text.join("\n")).unwrap();
-    }
-    let lost = RELEASES
-        .map(|release| lost_facts(release, &observed))
-        .concat();
     assert!(lost.is_empty(), "no longer true:\n{}", lost.join("\n"));
+    if record_with.is_some() {
+        fs::write(recording, text.join("\n")).unwrap();
+    }
 }
