@@ -11,7 +11,9 @@ import ts from "typescript";
 import { pair } from "./apps.js";
 import { parse, programUsing, publicMembers } from "./declarations.js";
 
-const RELEASES = ["0.2.1"];
+const RELEASES = ["0.2.1", "0.2.2"];
+/** Its exports, members and typed programs include those of the others. Its signatures differ. */
+const LATEST = RELEASES.at(-1);
 
 /** With forward slashes, as the compiler passes them to its host. */
 const path = (relative) => fileURLToPath(new URL(relative, import.meta.url)).replaceAll("\\", "/");
@@ -47,31 +49,25 @@ async function instances() {
   };
 }
 
-for (const release of RELEASES) {
-  const declarations = parse(recorded(release, "nacp.d.ts"));
+test(`the classes that ${LATEST} exports are exported`, () => {
+  for (const name of recorded(LATEST, "exports.txt").trim().split("\n")) assert.equal(typeof nacp[name], "function", name);
+});
 
-  test(`the classes that ${release} exports are exported`, () => {
-    for (const name of recorded(release, "exports.txt").trim().split("\n")) assert.equal(typeof nacp[name], "function", name);
-  });
-
-  test(`objects have the methods and required properties that ${release} declares`, async () => {
-    const objects = await instances();
-    for (const declaration of declarations.filter((each) => ts.isClassDeclaration(each) || each.name.text in objects)) {
-      const object = objects[declaration.name.text];
-      for (const member of publicMembers(declaration).filter(({ name, questionToken }) => name && !questionToken)) {
-        const key = member.name.text ?? Symbol[member.name.expression.name.text];
-        const isPresent = member.parameters ? typeof object[key] === "function" : object[key] !== undefined;
-        assert.ok(isPresent, `${declaration.name.text}.${String(key)}`);
-      }
+test(`objects have the methods and required properties that ${LATEST} declares`, async () => {
+  const declarations = parse(recorded(LATEST, "nacp.d.ts"));
+  const objects = await instances();
+  for (const declaration of declarations.filter((each) => ts.isClassDeclaration(each) || each.name.text in objects)) {
+    const object = objects[declaration.name.text];
+    for (const member of publicMembers(declaration).filter(({ name, questionToken }) => name && !questionToken)) {
+      const key = member.name.text ?? Symbol[member.name.expression.name.text];
+      const isPresent = member.parameters ? typeof object[key] === "function" : object[key] !== undefined;
+      assert.ok(isPresent, `${declaration.name.text}.${String(key)}`);
     }
-  });
+  }
+});
 
-  test(`the declarations accept every signature and the typed programs of ${release}`, () => {
-    const errors = compile({
-      "released-signatures.ts": programUsing(declarations),
-      "released-types.ts": recorded(release, "types.ts"),
-      "released-typed-api.ts": recorded(release, "typed-api.ts"),
-    });
-    assert.deepEqual(errors, []);
-  });
-}
+test("the declarations accept every released signature and typed program", () => {
+  const signatures = RELEASES.map((release) => [`released-${release}.ts`, programUsing(parse(recorded(release, "nacp.d.ts")))]);
+  const programs = ["types.ts", "typed-api.ts"].map((name) => [`released-${name}`, recorded(LATEST, name)]);
+  assert.deepEqual(compile(Object.fromEntries([...signatures, ...programs])), []);
+});

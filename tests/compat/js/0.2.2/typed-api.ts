@@ -25,6 +25,9 @@ worker.job("train", async function* () { yield 1; return "model"; });
 const lab = await new NApp().reach<Lab>("worker");
 (await lab.request("add", [1, 2])) satisfies number;
 (await lab.request("ping")) satisfies "pong";
+(await lab.request("add", [1, 2], { signal: AbortSignal.timeout(1) })) satisfies number;
+// @ts-expect-error A job is ended with `abort`.
+lab.run("train", { epochs: 1 }, { signal: AbortSignal.timeout(1) });
 for await (const { done } of lab.run("train", { epochs: 1 }, { key: "k" })) done satisfies number;
 // @ts-expect-error The result is a string.
 (await lab.join("train", "k").response()) satisfies number;
@@ -36,6 +39,13 @@ lab.run("train", { epochs: "1" });
 lab.run("train");
 // @ts-expect-error Misspelt property.
 lab.enqueue("train", { epoch: 1 }, { key: "k" });
+lab.run("train", { epochs: 1 }, { priority: 1, startAt: new Date(), concurrencyKey: "a", batch: "june" });
+(await lab.add("train", [{ key: "k", argument: { epochs: 1 } }], { batch: "june" })).conflicts satisfies string[];
+// @ts-expect-error Wrong argument.
+lab.add<{ epochs: number }>("train", [{ key: "k", argument: { epochs: "1" } }]);
+for await (const { result } of lab.results<string>({ batch: "june" })) result satisfies string | undefined;
+// @ts-expect-error Misspelt filter.
+lab.select({ bach: "june" }, "delete");
 // @ts-expect-error A job is not an ability.
 lab.request("train", { epochs: 1 });
 
@@ -44,4 +54,6 @@ const options: Options = { jobs: { one: ({ anything }) => anything }, admit: (ap
 const untyped = new NApp("untyped", { ...options, abilities: { two: (value) => value } });
 untyped.job("three", ({ anything }, { progress }) => progress(anything), "a description");
 untyped.ability("four", ({ anything }) => anything);
+// @ts-expect-error Only jobs can be limited.
+untyped.ability("five", () => 5, { atMost: 2 });
 (await untyped.connect("worker@127.0.0.1:7420")) satisfies Link;

@@ -16,6 +16,10 @@ const app = new NApp("page", {
 
 async function main() {
   const worker: Link = await app.connect("ws://127.0.0.1:7420");
+  app.ability("download", (url: string, { givenUp }) => fetch(url, { signal: givenUp }));
+  await worker.request("download", "https://example.org", { signal: new AbortController().signal });
+  // @ts-expect-error The option is the signal, not its controller.
+  await worker.request("download", "https://example.org", { signal: new AbortController() });
   const job = worker.run<string, { done: number }>("render", { frames: 24 }, { key: "film", skipRepeats: true });
   job.onresume = ({ expected, next }) => console.log(next - expected, job.missedParts, worker.resumed, worker.waiting);
   app.onwarning = ({ reason, limit }) => console.log(reason, limit);
