@@ -1,10 +1,7 @@
 //! The cost of one job, from submission to response, behind a queue of constant depth.
 
-#[path = "../nacp-jobs/tests/support/mod.rs"]
-mod support;
-
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
-use support::{CASES, Pair};
+use nacp_test_support::job_pair::{CASES, Pair};
 
 fn queues(criterion: &mut Criterion) {
     for (name, queue, has_keys) in CASES {

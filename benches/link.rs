@@ -5,35 +5,13 @@
 //! after a bind. `link/heartbeats`: one virtual second of 10 000 idle links.
 #![expect(clippy::unwrap_used, reason = "a bench ends where it cannot go on")]
 
-mod pair;
-
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use nacp_link::{Config, Node, PeerId, Token, Transmit};
+use nacp_link::{Config, Node, PeerId, Transmit};
 use nacp_proto::{Accepted, Inbound, Lane, Message, MessageId, Payload, Signal};
-
-use pair::{End, Pair, app, epoch, node};
-
-impl Pair {
-    fn cut(&mut self) {
-        for end in [&mut self.a, &mut self.b] {
-            end.node.handle_disconnected(self.now, end.peer, None);
-            end.drain_events();
-        }
-    }
-
-    fn reconnect(&mut self) {
-        self.a.dial(self.now, &mut self.b);
-    }
-
-    fn signal(&mut self, request: &MessageId, signal: &Signal, token: u64) {
-        let (to, token) = (self.b.node.app_id(), Some(Token(token)));
-        let sent = self.a.node.signal(self.now, to, request, signal, token);
-        sent.unwrap();
-    }
-}
+use nacp_test_support::node_pair::{End, Pair, app, epoch, node};
 
 fn messages(c: &mut Criterion) {
     let mut group = c.benchmark_group("link/message");

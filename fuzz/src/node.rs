@@ -1,22 +1,15 @@
 mod pair;
 mod strangers;
-#[path = "../../nacp-link/tests/support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the node's own tests use the rest"
-)]
-mod support;
 
 use std::sync::LazyLock;
 
 use nacp_link::NodeInfo;
+use nacp_test_support::link::secs;
 
 use crate::input::Input;
 
 use self::pair::Pair;
 use self::strangers::Strangers;
-use self::support::secs;
 
 /// Checks that hostile peers cannot affect two honest apps or their gateway: the apps observe the
 /// same events, every call completes, and no state remains once the peers have expired. The peers

@@ -1,11 +1,9 @@
 //! The memory and the timers that queued jobs take. The allocator is global, so this is one test.
 #![expect(clippy::print_stdout, reason = "`--nocapture` shows the figures")]
 
-mod support;
-
 use std::time::Duration;
 
-use support::{ARGUMENT_BYTES, CASES, Pair, Queue};
+use nacp_test_support::job_pair::{ARGUMENT_BYTES, CASES, Pair, Queue};
 
 #[global_allocator]
 static HEAP: dhat::Alloc = dhat::Alloc;

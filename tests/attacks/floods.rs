@@ -9,10 +9,10 @@ use nacp::proto::{
     Body, ChunkSize, Chunker, Decl, Entry, FrameHeader, Message, MessageId, MsgId, Payload,
     PeerInfo, Register, Version,
 };
+use nacp_test_support::hand::{fresh_id, request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::hand::{fresh_id, request};
 use crate::support::app;
 use crate::victim::{Door, Victim, secret};
 

@@ -11,9 +11,6 @@
 )]
 
 mod floods;
-#[expect(dead_code, reason = "other tests use the rest")]
-#[path = "../facade/hand.rs"]
-mod hand;
 mod names;
 mod support;
 mod victim;

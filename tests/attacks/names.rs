@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use nacp::proto::{Body, Message, Payload};
 use nacp::{NApp, RequestKind};
+use nacp_test_support::hand::{Hand, fresh_id, request};
 use tokio::time::Instant;
 
-use crate::hand::{Hand, fresh_id, request};
 use crate::support::app;
 use crate::victim::{Door, Victim, secret};
 

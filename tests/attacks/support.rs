@@ -3,11 +3,11 @@ use std::time::Duration;
 
 use nacp::proto::Payload;
 use nacp::{AppId, NApp};
+use nacp_test_support::hand::Hand;
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use crate::hand::Hand;
 use crate::victim::{MEMORY, Victim, secret};
 
 /// How long an honest app waits for anything, as a rule.
@@ -15,12 +15,6 @@ const PATIENCE: Duration = Duration::from_millis(100);
 
 pub(crate) fn app(name: &str) -> AppId {
     AppId::new(name).unwrap()
-}
-
-/// Waits for what must happen, with a deadline.
-pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    let waited = timeout(Duration::from_secs(20), future).await;
-    waited.unwrap_or_else(|_| panic!("waited in vain for {what}"))
 }
 
 impl Victim {

@@ -1,10 +1,5 @@
 //! Hub stores written by each release open with all their jobs. `programs/write_hub.rs` defines the contents.
 
-#[cfg(target_os = "linux")]
-#[path = "../../nacp-store/tests/postgres/server.rs"]
-#[expect(dead_code, reason = "shared with the tests of nacp-store")]
-mod server;
-
 use std::fs;
 use std::time::Duration;
 
@@ -13,6 +8,8 @@ use nacp::{
     AttemptEnd, HandlerError, HubConfig, HubStorage, JobContext, JobQuery, JobRecord, JobStore,
     NApp, RequestError, Signal,
 };
+#[cfg(target_os = "linux")]
+use nacp_test_support::postgres::Server;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -171,7 +168,7 @@ fn config(retry_delay: Duration) -> HubConfig {
 enum Store {
     File(StoreFile),
     #[cfg(target_os = "linux")]
-    Database(server::Server),
+    Database(Server),
 }
 
 impl Store {
@@ -183,7 +180,7 @@ impl Store {
     #[cfg(target_os = "linux")]
     fn database(release: &str, name: &str) -> Result<Self> {
         let dump = fs::read_to_string(format!("{FIXTURES}/{release}/{name}.sql"))?;
-        let server = Runtime::new()?.block_on(server::Server::new());
+        let server = Runtime::new()?.block_on(Server::new());
         server.sql(&format!("SET ROLE nacp; {dump}"));
         Ok(Self::Database(server))
     }

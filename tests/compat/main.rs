@@ -2,7 +2,4 @@
 #![cfg(test)]
 
 mod hub;
-#[cfg(target_os = "linux")]
-#[path = "../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
 mod store;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use nacp::proto::{Body, Message, MessageId, PeerInfo, Register, Version};
 use nacp::transport::{Lane, Options, connect_to};
 use nacp::{AppId, HandlerError, NApp, NodeEvent};
+use nacp_test_support::hand::{Hand, fresh_id, request};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::hand::{Hand, fresh_id, request};
 use crate::isolation::passed_in_own_process;
 use crate::support::{Outcome, reason_of, resident_bytes, seeded, target, until, within};
 

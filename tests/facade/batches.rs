@@ -7,9 +7,9 @@ use std::sync::{Arc, Barrier, Mutex};
 use std::time::Duration;
 
 use nacp::{HandlerError, NApp, RequestError};
+use nacp_test_support::faults::Flow;
 use tokio::runtime::Runtime;
 
-use crate::faults::Flow;
 use crate::support::{Line, Net, Outcome, quick, within};
 
 type Answer = Pin<Box<dyn Future<Output = Result<u32, RequestError>>>>;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use nacp::{HandlerError, JobContext, LinkState, OverflowPolicy};
+use nacp_test_support::faults::Flow;
+use nacp_test_support::hand::{Hand, fresh_id};
+use nacp_test_support::wire::Wire;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 
-use crate::faults::Flow;
-use crate::hand::{Hand, fresh_id};
 use crate::support::{Clock, Heard, Net, Outcome, app, quick, sees, target, until, within};
-use crate::wire::Wire;
 
 #[tokio::test(start_paused = true)]
 async fn all_progress_arrives_across_a_disconnect() -> Outcome {

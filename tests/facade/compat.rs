@@ -17,12 +17,12 @@ use nacp::{
     Request, RequestError, SendError, SharedSecret, Signal, Stages, StartError, Target,
     TargetError, TcpTransport, Transport, TransportError, Undelivered,
 };
+use nacp_test_support::faults::Flow;
+use nacp_test_support::wire::Wire;
 use tokio::io::AsyncWriteExt as _;
 use tokio::sync::mpsc;
 
-use crate::faults::Flow;
 use crate::support::{Clock, Net, Outcome, app, sees, target, under_way, within};
-use crate::wire::Wire;
 
 fn memory() -> Net {
     Net::Memory(MemoryTransport::new())

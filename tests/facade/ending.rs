@@ -244,7 +244,7 @@ async fn terminate_beside_a_disconnect_takes_no_longer_than_one_limit() -> Outco
         let connecting = client.connect(format!("b@{}", silent.local_addr()?));
         let connecting = tokio::spawn(connecting.into_future());
         let (stream, _) = within("the connection", silent.accept()).await?;
-        let mut b = crate::hand::Hand::over("b", "client", stream);
+        let mut b = nacp_test_support::hand::Hand::over("b", "client", stream);
         b.admit().await;
         connecting.await??;
         let large = nacp::Payload::byte_string(vec![7; 32 << 20]);

@@ -5,9 +5,9 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use nacp::proto::MessageType;
 use nacp::{Builder, LinkState, NApp, SubscribeError, Subscription};
+use nacp_test_support::wire::Wire;
 
 use crate::support::{Net, Outcome, sees, target, within};
-use crate::wire::Wire;
 
 fn quiet(builder: Builder) -> Builder {
     builder.heartbeat_interval(None)

@@ -5,13 +5,13 @@ use std::future::IntoFuture as _;
 use nacp::proto::{Body, ChunkSize, FrameHeader};
 use nacp::websocket::WebSocket;
 use nacp::{NApp, Payload};
+use nacp_test_support::hand::Hand;
 use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, copy, duplex, split,
 };
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
-use crate::hand::Hand;
 use crate::support::{Outcome, under_way, within};
 
 const MESSAGE: usize = 300 << 10;

@@ -7,10 +7,10 @@ use nacp::{
     AbilityContext, Allowlist, Applicant, ConnectError, Decision, DialError, HandlerError, Headers,
     JobContext, LinkState, NApp, Reconnect, RegisterPolicy, RequestError, Secrets,
 };
+use nacp_test_support::wire::Wire;
 
 use crate::proxy::Proxy;
 use crate::support::{Clock, Net, Outcome, app, sees, target, within};
-use crate::wire::Wire;
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
     for n in 1..=up_to {

@@ -9,14 +9,14 @@ use nacp::{
     HandlerError, JobContext, LinkState, MemoryTransport, NApp, Payload, Reconnect, RequestKind,
     SendError, Undelivered,
 };
+use nacp_test_support::hand::{Hand, fresh_id};
+use nacp_test_support::wire::Wire;
 use tokio::sync::Semaphore;
 
-use crate::hand::{Hand, fresh_id};
 use crate::isolation::passed_in_own_process;
 use crate::support::{
     Clock, Line, Net, Outcome, app, quick, reported, resident_bytes, sees, target, until, within,
 };
-use crate::wire::Wire;
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
     for n in 1..=up_to {

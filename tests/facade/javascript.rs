@@ -96,7 +96,7 @@ impl Pair {
             .extend(options.as_object().unwrap().clone());
         if kind == Kind::Field {
             arguments["isForeign"] = true.into();
-            arguments["listen"] = crate::port::closed_port().to_string().into();
+            arguments["listen"] = nacp_test_support::port::closed_port().to_string().into();
             let (child, address) = start(&arguments).await;
             let proxy = Proxy::to(address.parse().unwrap()).await;
             let target = format!("{JS}@{}", proxy.addr());

@@ -8,8 +8,8 @@ use nacp::{
     ConnectError, DialError, HandlerError, LinkState, LinkWatch, Reconnect, RequestError,
     SendError, StreamEnd, Undelivered,
 };
+use nacp_test_support::faults::Flow;
 
-use crate::faults::Flow;
 use crate::support::{
     Heard, Net, Outcome, app, hearing, sees, send_number, start_hearing, under_way, until, within,
 };

@@ -6,13 +6,13 @@ use nacp::{
     ConnectError, DialError, HandlerError, JobContext, LinkState, NApp, Reconnect, StreamEnd,
     Undelivered,
 };
+use nacp_test_support::faults::Flow;
+use nacp_test_support::wire::{VOID, Wire};
 
-use crate::faults::Flow;
 use crate::proxy::Proxy;
 use crate::support::{
     Clock, Net, Outcome, app, quick, reported, sees, target, under_way, until, within,
 };
-use crate::wire::{VOID, Wire};
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
     for n in 1..=up_to {

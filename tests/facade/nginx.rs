@@ -64,7 +64,7 @@ impl Site {
             .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
             .start()
             .await?;
-        let address = crate::port::closed_port();
+        let address = nacp_test_support::port::closed_port();
         let folder = TempDir::new()?;
         fs::write(
             folder.path().join("nginx.conf"),

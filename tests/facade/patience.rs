@@ -7,11 +7,11 @@ use nacp::{
     HandlerError, Interrupted, JobContext, LinkState, MemoryTransport, NApp, RequestError,
     Undelivered,
 };
+use nacp_test_support::faults::Flow;
+use nacp_test_support::wire::Wire;
 use tokio::sync::Semaphore;
 
-use crate::faults::Flow;
 use crate::support::{Clock, Heard, Net, Outcome, quick, sees, target, under_way, until, within};
-use crate::wire::Wire;
 
 const PAUSE: Duration = Duration::from_secs(30);
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use nacp::{HandlerError, JobContext, NApp, RequestError, Undelivered};
+use nacp_test_support::wire::Wire;
 
 use crate::support::{Clock, Net, Outcome, target, within};
-use crate::wire::Wire;
 
 async fn join(net: &Net, name: &str, gateway: &NApp) -> NApp {
     let hang = |_: JobContext, (): ()| std::future::pending::<Result<(), HandlerError>>();

@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
+use nacp_test_support::faults::Faults;
 use tokio::net::{TcpListener, TcpStream};
-
-use crate::faults::Faults;
 
 /// Stands between a dialling node and a listening one.
 pub(crate) struct Proxy {

@@ -10,10 +10,10 @@ use nacp::{
     Applicant, Channel, Decision, HandlerError, JobContext, LinkState, MemoryTransport, NApp,
     Payload, Reconnect, RegisterPolicy, RequestKind,
 };
+use nacp_test_support::hand::{Hand, ack_of, fresh_id, request, response_to, signal_to};
+use nacp_test_support::wire::Wire;
 
-use crate::hand::{Hand, ack_of, fresh_id, request, response_to, signal_to};
 use crate::support::{Clock, Heard, Net, Outcome, app, target, until, within};
-use crate::wire::Wire;
 
 const SIGNALS: u32 = 100;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use nacp::{HandlerError, JobContext, LinkState, OverflowPolicy, RequestError, Undelivered};
+use nacp_test_support::faults::Flow;
+use nacp_test_support::wire::Wire;
 
-use crate::faults::Flow;
 use crate::support::{Clock, Net, Outcome, app, sees, target, under_way, within};
-use crate::wire::Wire;
 
 over_both! {
     async fn five_thousand_calls_at_once_are_all_answered(net: Net) -> Outcome {

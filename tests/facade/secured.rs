@@ -276,7 +276,7 @@ async fn apps_on_one_machine_know_each_other_by_their_users() -> Outcome {
 #[tokio::test]
 async fn a_credential_goes_only_where_nobody_else_can_read_it() -> Outcome {
     // The wire of the tests does not say that it is private.
-    let net = Net::Wire(crate::wire::Wire::public());
+    let net = Net::Wire(nacp_test_support::wire::Wire::public());
     let server = net
         .server("server")
         .policy(Secrets::new([(app("client"), "sesame")]));

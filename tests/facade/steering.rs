@@ -147,7 +147,7 @@ async fn a_pause_that_is_not_waited_for_ends_all_the_same() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn however_often_a_job_stands_otherwise_one_message_waits_for_its_caller() -> Outcome {
-    let net = Net::Wire(crate::wire::Wire::default());
+    let net = Net::Wire(nacp_test_support::wire::Wire::default());
     let brief = async |_: JobContext, n: u32| {
         tokio::time::sleep(Duration::from_secs(1)).await;
         Ok::<_, HandlerError>(n)

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use nacp::{HandlerError, NApp, Reconnect};
+use nacp_test_support::faults::Flow;
 
-use crate::faults::Flow;
 use crate::support::{Net, Outcome, until};
 
 const LIMIT: Duration = Duration::from_secs(1);

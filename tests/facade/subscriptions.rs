@@ -1,9 +1,9 @@
 //! Events of another app's bus: subscribe, emit, notify.
 
 use nacp::{NotifyError, StreamEnd, SubscribeError, Undelivered};
+use nacp_test_support::wire::Wire;
 
 use crate::support::{Net, Outcome, target, within};
-use crate::wire::Wire;
 
 over_both! {
     async fn a_subscription_hears_what_its_pattern_matches(net: Net) -> Outcome {

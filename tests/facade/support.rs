@@ -9,25 +9,15 @@ use nacp::{
     AppId, Builder, Events, HandlerError, Job, JobContext, LinkState, MemoryTransport, NApp,
     NodeEvent, Reconnect, Signal,
 };
+pub(crate) use nacp_test_support::deadline::within;
+use nacp_test_support::faults::Faults;
+use nacp_test_support::hand::Hand;
+use nacp_test_support::wire::Wire;
 use tokio::time::Instant;
 
-use crate::faults::Faults;
-use crate::hand::Hand;
 use crate::proxy::Proxy;
-use crate::wire::Wire;
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
-
-/// How long a test waits for what must happen.
-const DEADLINE: Duration = Duration::from_secs(20);
-
-/// Waits for what must happen, with a deadline.
-pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(DEADLINE, future).await {
-        Ok(result) => result,
-        Err(_) => panic!("waited {DEADLINE:?} in vain for {what}"),
-    }
-}
 
 /// Waits until something is so that no event tells of: looks again whenever the others have run, and
 /// lets a paused clock go on.
@@ -415,6 +405,6 @@ macro_rules! over_both {
 /// Runs a test over both kinds of lines that break.
 macro_rules! over_lines {
     ($($test:tt)+) => {
-        over_tcp_and! { Net::Wire(crate::wire::Wire::default()); $($test)+ }
+        over_tcp_and! { Net::Wire(nacp_test_support::wire::Wire::default()); $($test)+ }
     };
 }

@@ -116,7 +116,7 @@ async fn a_job_survives_its_caller_and_its_worker_however_often_they_are_killed(
     let mut frames = shoot(&mut random);
     drop(File::create(path("transcoder_worker")).unwrap());
 
-    let address = crate::port::closed_port();
+    let address = nacp_test_support::port::closed_port();
     let worker_args = vec![address.to_string(), path("jobs.redb")];
     let target = format!("transcoder@{address}");
     let client_args = vec![target, path("input"), path("output")];

@@ -8,10 +8,10 @@ use nacp::{
     Channel, HandlerError, JobContext, LinkState, Listener, MemoryTransport, NApp, Reconnect,
     Stages, Target, Transport, TransportError,
 };
+use nacp_test_support::wire::{VOID, Wire};
 use tokio::time::Instant;
 
 use crate::support::{Net, Outcome, sees, target};
-use crate::wire::{VOID, Wire};
 
 const MINUTE: Duration = Duration::from_secs(60);
 

@@ -6,18 +6,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use nacp::{HandlerError, LinkState, NApp, Payload, Reconnect};
+use nacp_test_support::hand::request;
+use nacp_test_support::wire::Wire;
 
 use nacp::link::Cause;
 use nacp::proto::{Body, ChunkSize, Response};
 use nacp::{LinkWatch, Report, RequestKind};
 
-use crate::hand::request;
 use crate::proxy::Proxy;
 use crate::support::{
     Clock, Heard, Net, Outcome, app, hearing, quick, sees, send_number, start_hearing, target,
     under_way, within,
 };
-use crate::wire::Wire;
 
 /// The length of a byte string, and whether its bytes are those of [`patterned`].
 fn examine(payload: &Payload) -> Result<(usize, bool), HandlerError> {

@@ -11,11 +11,11 @@ use nacp::{
     OverflowPolicy, Payload, RequestError, SendError, Signal, StreamEnd, SubscribeError,
     Undelivered,
 };
+use nacp_test_support::hand::{Hand, id};
+use nacp_test_support::wire::{VOID, Wire};
 use tokio::task::JoinHandle;
 
-use crate::hand::{Hand, id};
 use crate::support::{Clock, Net, Outcome, app, sees, target, under_way, until, within};
-use crate::wire::{VOID, Wire};
 
 /// Why a wait has ended; `None` if it went well.
 trait Reason {

@@ -10,12 +10,11 @@ use nacp::{
     HandlerError, Job, JobContext, NApp, Payload, Reconnect, RequestError, SendError, Signal,
     StreamEnd, Subscription,
 };
+use nacp_test_support::faults::{Faults, Flow};
+use nacp_test_support::wire::Wire;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
-
-use crate::faults::{Faults, Flow};
-use crate::wire::Wire;
 
 const BEYOND_GRACE: Duration = Duration::from_secs(121);
 

@@ -3,9 +3,3 @@
 
 mod configuration;
 mod delivery;
-#[path = "../facade/faults.rs"]
-#[expect(dead_code, reason = "shared with the facade tests")]
-mod faults;
-#[path = "../facade/wire.rs"]
-#[expect(dead_code, reason = "shared with the facade tests")]
-mod wire;

@@ -7,15 +7,7 @@
 mod database;
 mod history;
 mod oracle;
-#[path = "../jobs/chaos/process.rs"]
-#[expect(dead_code, reason = "shared with the job tests")]
-mod process;
-#[path = "../jobs/chaos/recorder.rs"]
-mod recorder;
 mod roles;
-#[path = "../../nacp-store/tests/postgres/server.rs"]
-#[expect(dead_code, reason = "shared with the tests of nacp-store")]
-mod server;
 mod slow_link;
 mod supervisor;
 
@@ -25,6 +17,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use nacp::{JobQuery, JobRecord, NApp, RequestError};
+use nacp_test_support::chaos::History;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, interval, sleep};
@@ -32,7 +25,6 @@ use tokio::time::{Instant, interval, sleep};
 use self::database::Database;
 use self::history::Trail;
 use self::oracle::Oracle;
-use self::recorder::History;
 use self::roles::Pace;
 use self::supervisor::{Fault, Supervisor};
 use crate::cluster::{Outcome, secs, within};

@@ -9,11 +9,11 @@ use nacp::{
     Allowed, AttemptEnd, Builder, Grants, HandlerError, HubConfig, Job, JobContext, JobQuery,
     JobRecord, NApp, Reconnect, RequestError,
 };
+use nacp_test_support::network::{Interface, Network};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use crate::database::Database;
-use crate::network::{Interface, Network};
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
 

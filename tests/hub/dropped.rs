@@ -1,10 +1,10 @@
 //! Jobs whose handles are dropped are queued, or their loss is logged.
 
 use nacp::NApp;
+use nacp_test_support::logs::{assert_logged, capture, count_logged};
 
 use crate::cluster::{Cluster, Outcome, pass, send, waits, within};
 use crate::database::Mode;
-use crate::logs::{assert_logged, capture, count_logged};
 
 in_each_topology! {
     each_job_that_a_full_queue_refuses_is_logged,

@@ -4,19 +4,6 @@
 #[macro_use]
 mod cluster;
 mod database;
-#[path = "../facade/faults.rs"]
-#[expect(dead_code, reason = "shared with the facade tests")]
-mod faults;
-#[path = "../jobs/logs.rs"]
-mod logs;
-#[path = "../jobs/network.rs"]
-mod network;
-#[cfg(target_os = "linux")]
-#[path = "../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
-#[path = "../facade/wire.rs"]
-#[expect(dead_code, reason = "shared with the facade tests")]
-mod wire;
 
 mod answers;
 mod batches;

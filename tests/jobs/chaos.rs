@@ -5,8 +5,6 @@
 
 mod history;
 mod oracle;
-mod process;
-mod recorder;
 mod roles;
 mod supervisor;
 
@@ -14,13 +12,13 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::time::Duration;
 
+use nacp_test_support::chaos::History;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 use self::history::{CALLERS, WORKERS};
 use self::oracle::Oracle;
-use self::recorder::History;
 use self::roles::FAILOVER_DELAY;
 use self::supervisor::{Fault, Supervisor};
 use crate::cluster::{Outcome, secs};

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nacp::{Builder, HandlerError, Job, JobContext, NApp, Reconnect, RequestError};
+use nacp_test_support::network::{Interface, Network};
 use tokio_util::sync::CancellationToken;
 
 use crate::disk::{Disk, Mount};
-use crate::network::{Interface, Network};
 use crate::work::{Runs, Work, key};
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -43,7 +43,7 @@ impl Cluster {
         topology: Topology,
         test: impl AsyncFnOnce(&mut Self) -> Outcome,
     ) -> Outcome {
-        crate::logs::capture();
+        nacp_test_support::logs::capture();
         let mut cluster = Self {
             network: Arc::default(),
             runs: Runs::default(),

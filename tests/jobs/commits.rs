@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use nacp_test_support::logs::assert_logged;
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, results, secs, submit};
-use crate::logs::assert_logged;
 use crate::work::{Work, work};
 
 in_each_topology! {

@@ -1,10 +1,10 @@
 //! Invariant 1: a job whose handle is dropped is not lost silently.
 
 use nacp::{RequestError, Undelivered};
+use nacp_test_support::logs::{assert_logged, count_logged};
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Outcome, dispatch, pass, result, secs, submit};
-use crate::logs::{assert_logged, count_logged};
 use crate::work::{key, work};
 
 in_each_topology! {

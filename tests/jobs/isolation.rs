@@ -1,10 +1,10 @@
 //! Invariant 12: one job or caller does not harm another.
 
 use nacp::{Allowed, Builder, Grants, HandlerError, JobContext, NApp, Payload};
+use nacp_test_support::logs::{assert_logged, count_logged};
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, results, secs, submit};
-use crate::logs::{assert_logged, count_logged};
 use crate::work::{key, work};
 
 in_each_topology! {

@@ -10,15 +10,6 @@
 #[macro_use]
 mod cluster;
 mod disk;
-#[path = "../facade/faults.rs"]
-#[expect(dead_code, reason = "shared with the facade tests")]
-mod faults;
-mod logs;
-#[expect(dead_code, reason = "shared with the hub tests")]
-mod network;
-#[path = "../facade/wire.rs"]
-#[expect(dead_code, reason = "shared with the facade tests")]
-mod wire;
 mod work;
 
 mod aborts;

@@ -1,9 +1,9 @@
 //! Invariants 6 and 8: every outcome is retained, and resubmission never repeats finished work.
 
 use nacp::Job;
+use nacp_test_support::logs::assert_logged;
 
 use crate::cluster::{Cluster, Outcome, dispatch, join, pass, result, secs, submit};
-use crate::logs::assert_logged;
 use crate::work::{key, work};
 
 in_each_topology! {

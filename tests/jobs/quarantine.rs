@@ -1,9 +1,9 @@
 //! Invariants 1 and 10: an accepted job is never lost silently, and a bad record does not block the others.
 
 use nacp::{Builder, HandlerError, JobContext, NApp, Payload};
+use nacp_test_support::logs::assert_logged;
 
 use crate::cluster::{Cluster, Outcome, join, pass, submit};
-use crate::logs::assert_logged;
 use crate::work::{Work, key, work};
 
 in_each_topology! {

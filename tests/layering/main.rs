@@ -55,17 +55,44 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-cli", &["nacp", "nacp-fabric-nats"]),
     (
         "nacp-fuzz",
-        &["nacp", "nacp-jobs", "nacp-link", "nacp-proto"],
+        &[
+            "nacp",
+            "nacp-jobs",
+            "nacp-link",
+            "nacp-proto",
+            "nacp-test-support",
+        ],
+    ),
+    (
+        "nacp-test-support",
+        &[
+            "nacp-jobs",
+            "nacp-link",
+            "nacp-net",
+            "nacp-proto",
+            "nacp-transport-tcp",
+        ],
     ),
     ("nacp-guide", &["nacp"]),
     (
         "nacp-call-path",
-        &["nacp", "nacp-link", "nacp-proto", "nacp-queue"],
+        &[
+            "nacp",
+            "nacp-link",
+            "nacp-proto",
+            "nacp-queue",
+            "nacp-test-support",
+        ],
     ),
 ];
 
-/// Workspace members that hold only benchmarks, fuzz targets and examples.
-const UNPUBLISHED: &[&str] = &["nacp-call-path", "nacp-fuzz", "nacp-guide"];
+/// Workspace members that hold only benchmarks, fuzz targets, examples and fixtures.
+const UNPUBLISHED: &[&str] = &[
+    "nacp-call-path",
+    "nacp-fuzz",
+    "nacp-guide",
+    "nacp-test-support",
+];
 
 /// Crates that spawn no task and arm no timer.
 const PASSIVE: &[&str] = &[

@@ -1,17 +1,13 @@
 //! Workloads for single layers, without I/O and with the map envelope.
 #![expect(clippy::unwrap_used, reason = "a bench ends where it cannot go on")]
 
-#[path = "../../pair.rs"]
-mod pair;
-
 use std::hint::black_box;
 
 use bytes::Bytes;
 use nacp_link::{Answer, Event, Request, Token};
 use nacp_proto::{Body, Headers, Message, MessageId, Payload, RequestKind};
 use nacp_queue::{Caps, Outbox, Rank, Record};
-
-use pair::{Pair, app, carry};
+use nacp_test_support::node_pair::{Pair, app, carry};
 
 /// A name, and a function that runs the workload a given number of times.
 type Path = (&'static str, fn(u64));

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use nacp_link::{Answer, Config, Event, RunningId, Token};
 use nacp_proto::AppId;
-
-use super::support::{World, app, payload, secs, text_of};
+use nacp_test_support::link::{World, app, payload, secs, text_of};
 
 /// The places of the nodes in the world.
 const ONE: usize = 0;

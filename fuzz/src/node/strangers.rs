@@ -8,12 +8,14 @@ use nacp_proto::{
     AppId, Body, Decoded, Headers, Message, MessageId, Outcome, Payload, RequestKind,
     RequestOptions, Response, Signal, Text, Version,
 };
+use nacp_test_support::link::{
+    CLOSES, DIALLER, End, Hand, Intake, KILLS, World, ack, app, ms, payload,
+};
 use serde_json::json;
 
 use crate::input::Input;
 
 use super::pair::{GATEWAY, NAMES, is_ours};
-use super::support::{CLOSES, DIALLER, End, Hand, Intake, KILLS, World, ack, app, ms, payload};
 
 const STRANGERS: [&str; 3] = ["x", "y", "z"];
 

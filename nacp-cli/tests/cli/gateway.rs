@@ -7,15 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Stdio};
 
+use nacp_test_support::nats::Server;
 use serde_json::Value;
 
 use crate::support::{Run, command, run, signal};
-
-#[expect(dead_code, reason = "only the crate's own tests stop it")]
-#[path = "../../../nacp-fabric-nats/tests/network/server.rs"]
-mod server;
-
-use server::Server;
 
 struct Gateway {
     child: Child,

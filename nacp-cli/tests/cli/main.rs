@@ -29,8 +29,6 @@ mod operating;
 mod others;
 mod passwords;
 mod pipes;
-#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
 mod proxy;
 mod scheduling;
 mod screens;

@@ -7,10 +7,10 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use nacp::JobQuery;
+use nacp_test_support::postgres::Server;
 use rustix::process::Signal;
 
 use crate::hub::{result, submit};
-use crate::standby::server::Server;
 use crate::support::{Folder, Service, app, until};
 
 const PAGE: &str = include_str!("../../../docs/guide/operations.md");

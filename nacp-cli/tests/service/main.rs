@@ -8,8 +8,6 @@ mod certificates;
 mod check;
 mod hub;
 mod nats;
-#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
 mod prometheus;
 mod scheduling;
 mod settings;

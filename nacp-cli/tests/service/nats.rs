@@ -1,14 +1,11 @@
 //! The `[nats]` table, against a real server.
 
-#[expect(dead_code, reason = "the fabric's own tests use the rest")]
-#[path = "../../../nacp-fabric-nats/tests/network/server.rs"]
-mod server;
-
 use std::io;
 use std::time::Duration;
 
 use data_encoding::BASE64URL_NOPAD;
 use nacp::{HandlerError, Payload};
+use nacp_test_support::nats::Server;
 use nkeys::KeyPair;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,7 +13,6 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use self::server::Server;
 use crate::support::{DEADLINE, Folder, OPEN, Service, app, until, utf16};
 
 const UP: &str = "nacp_nats_up{app=\"gateway\"} 1";

@@ -1,12 +1,12 @@
 //! Schedules, concurrency limits and priority caps in the configuration file.
 
 use nacp::{HubConfig, JobOptions, JobQuery, JobStore, NApp, QueueInfo};
+use nacp_test_support::postgres::Server;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::hub::{history_until, worker};
-use crate::standby::server::Server;
 use crate::support::{DEADLINE, Folder, OPEN, Service, app};
 
 /// The settings begin on line 6.

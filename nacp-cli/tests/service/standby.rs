@@ -1,13 +1,9 @@
 //! Two hubs on a real PostgreSQL server.
 
-#[expect(dead_code, reason = "the store's own tests use the rest")]
-#[path = "../../../nacp-store/tests/postgres/server.rs"]
-pub(crate) mod server;
-
+use nacp_test_support::postgres::Server;
 use rustix::process::Signal;
 use serde_json::json;
 
-use self::server::Server;
 use crate::hub::{result, submit, worker};
 use crate::support::{Folder, OPEN, app};
 

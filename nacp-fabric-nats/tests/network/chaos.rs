@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nacp_test_support::dice::Dice;
+use nacp_test_support::nats::Server;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::dice::Dice;
 use crate::process::{Gateway, Process, stop};
-use crate::server::Server;
 use crate::support::{Outcome, seeded};
 
 const WORKERS: usize = 60;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use nacp::{HandlerError, NApp};
+use nacp_test_support::nats::Server;
 use tokio::time::{Instant, sleep};
 
 use crate::process::{Gateway, signal};
-use crate::server::Server;
 use crate::support::{Outcome, node, within};
 
 /// A worker that may use the first two gateways, and a caller at the third.

@@ -5,13 +5,7 @@
 )]
 
 mod chaos;
-#[path = "../../../nacp-link/tests/support/dice.rs"]
-#[expect(dead_code, reason = "the simulation uses the rest")]
-mod dice;
 mod failover;
-#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
 mod process;
-mod server;
 mod sharing;
 mod support;

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use nacp::{HandlerError, JobContext, NApp, RequestError, Signal};
 use nacp_fabric_nats::{Nats, Servers};
+use nacp_test_support::dice::Dice;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::{Instant, sleep};
 
-use crate::dice::Dice;
 use crate::support::{Outcome, node};
 
 /// A process that a test has started; it ends with the test.
@@ -75,7 +75,7 @@ pub(crate) struct Gateway {
 
 impl Gateway {
     pub(crate) async fn start(nats: &str) -> Self {
-        Self::start_at(nats, &crate::port::closed_port().to_string()).await
+        Self::start_at(nats, &nacp_test_support::port::closed_port().to_string()).await
     }
 
     async fn start_at(nats: &str, listen: &str) -> Self {

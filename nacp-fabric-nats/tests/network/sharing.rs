@@ -1,8 +1,8 @@
 use std::time::Duration;
 
 use nacp::{HandlerError, JobContext, LinkState, NApp, Payload};
+use nacp_test_support::nats::Server;
 
-use crate::server::Server;
 use crate::support::{Outcome, gateway, node, target, until, within};
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {

@@ -2,8 +2,7 @@ use std::time::Duration;
 
 use nacp::{Builder, NApp, Reconnect};
 use nacp_fabric_nats::{Nats, Servers};
-
-use crate::server::Server;
+use nacp_test_support::nats::Server;
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
 

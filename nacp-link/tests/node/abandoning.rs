@@ -2,8 +2,7 @@
 
 use nacp_link::{Event, OverflowPolicy, Token};
 use nacp_proto::{Body, MessageId, Payload, RequestKind, Response};
-
-use crate::support::{End, World, app, id, ms, quiet};
+use nacp_test_support::link::{End, World, app, id, ms, quiet};
 
 fn drop_call(world: &mut World, to: &str, token: Token) -> MessageId {
     let (now, call) = (world.now(), world.sites[0].requests[&token].clone());

@@ -3,9 +3,10 @@
 use nacp_link::{LinkState, MessageReport};
 use nacp_proto::Lane;
 use nacp_proto::{Body, RequestKind, Signal};
+use nacp_test_support::link::{
+    ACCEPTOR, DIALLER, Intake, World, ack, id, ms, payload, quiet, secs,
+};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, DIALLER, Intake, World, ack, id, ms, payload, quiet, secs};
 
 #[test]
 fn every_reliable_message_is_acked_before_it_is_handled_and_a_notify_is_not() {

@@ -2,8 +2,7 @@
 
 use nacp_link::{Admittance, LinkState, MessageReport, Verdict};
 use nacp_proto::{Body, Message, Native, PeerInfo, RequestOptions, Response, Signal};
-
-use crate::support::{
+use nacp_test_support::link::{
     ACCEPTOR, DIALLER, Hand, Intake, Serve, World, ack, app, id, ms, payload, quiet, secs,
 };
 

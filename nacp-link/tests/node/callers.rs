@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use nacp_link::{AuthorizeId, LinkState, Verdict};
 use nacp_proto::{Accepted, RequestKind, Signal};
-
-use crate::support::{ACCEPTOR, Intake, World, app, id, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Intake, World, app, id, ms, quiet, secs};
 
 #[test]
 fn a_request_with_a_limit_of_zero_times_out_at_once() {

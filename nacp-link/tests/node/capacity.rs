@@ -2,8 +2,7 @@
 
 use nacp_link::{Config, Event, MessageReport, Reason, Request};
 use nacp_proto::{Decl, Entry, Headers, Payload, RequestKind};
-
-use crate::support::{ACCEPTOR, Intake, World, app, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Intake, World, app, quiet, secs};
 
 #[test]
 fn a_large_call_evicts_one_record_when_only_the_count_cap_is_exceeded() {

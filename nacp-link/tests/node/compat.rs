@@ -6,8 +6,7 @@ use nacp_link::{
     OverflowPolicy, Table, Verdict,
 };
 use nacp_proto::{Body, Signal};
-
-use crate::support::{ACCEPTOR, Hand, Intake, World, app, id, ms, payload, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, app, id, ms, payload, quiet, secs};
 
 fn linked(config: Config) -> (World, Hand) {
     let mut world = World::with([config]);

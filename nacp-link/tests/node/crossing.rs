@@ -1,8 +1,7 @@
 //! Two nodes that dial each other at once (specification, section 4.2).
 
 use nacp_link::LinkState;
-
-use crate::support::{ACCEPTOR, DIALLER, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, World, ms, quiet, secs};
 
 #[test]
 fn the_smaller_app_refuses_the_other_accepts_and_both_attempts_succeed() {

@@ -1,8 +1,7 @@
 //! Deduplication (specification, sections 6 and 8).
 
 use nacp_proto::{Body, Signal};
-
-use crate::support::{ACCEPTOR, Hand, World, app, id, ms, payload, quiet};
+use nacp_test_support::link::{ACCEPTOR, Hand, World, app, id, ms, payload, quiet};
 
 fn say(world: &mut World, hand: &Hand, from: &str, message: &str, label: &str) {
     let signal = Signal::Normal(payload(label));

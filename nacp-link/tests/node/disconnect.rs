@@ -2,8 +2,7 @@
 
 use nacp_link::{Cause, LinkState};
 use nacp_proto::{Body, Close};
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, Intake, World, ms, quiet, secs};
 
 fn start() -> (World, Hand) {
     let mut world = World::with([quiet("b")]);

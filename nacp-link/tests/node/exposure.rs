@@ -1,8 +1,7 @@
 //! What a remote app may listen to (specification, sections 8 and 10).
 
 use nacp_link::MessageReport;
-
-use crate::support::{Hand, World, quiet};
+use nacp_test_support::link::{Hand, World, quiet};
 
 fn start() -> (World, Hand) {
     let mut world = World::with([quiet("b")]);

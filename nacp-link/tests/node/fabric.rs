@@ -1,8 +1,7 @@
 //! Gateways that share their apps (specification, section 9).
 
 use nacp_link::LinkState;
-
-use crate::support::{Serve, Stop, World, app, ms, quiet, secs};
+use nacp_test_support::link::{Serve, Stop, World, app, ms, quiet, secs};
 
 /// Two gateways, and `a` and `b`, each at one of them: their wires.
 fn start() -> (World, usize, usize) {

@@ -3,8 +3,9 @@
 use bytes::{Bytes, BytesMut};
 use nacp_link::{Answer, Config, MessageReport, OverflowPolicy};
 use nacp_proto::{Body, Compact, Inbound, Message, MessageId, RequestKind};
-
-use crate::support::{ACCEPTOR, DIALLER, Intake, Serve, World, app, ms, payload, quiet, secs};
+use nacp_test_support::link::{
+    ACCEPTOR, DIALLER, Intake, Serve, World, app, ms, payload, quiet, secs,
+};
 
 fn fast<const N: usize>(configs: [Config; N]) -> World {
     let mut world = World::with(configs);

@@ -4,8 +4,7 @@ use std::net::IpAddr;
 
 use nacp_link::{Answer, Config, Source};
 use nacp_proto::{Body, Payload, RequestKind};
-
-use crate::support::{ACCEPTOR, Hand, Intake, World, app, ms, payload, quiet};
+use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, app, ms, payload, quiet};
 
 const MIB: u64 = 1 << 20;
 

@@ -2,9 +2,9 @@
 
 use nacp_link::{Event, LinkState, Token};
 use nacp_proto::{Body, MessageId, Response};
+use nacp_test_support::link::{Hand, World, app, payload, quiet, secs};
 
 use crate::streams::ask;
-use crate::support::{Hand, World, app, payload, quiet, secs};
 
 /// The last message of the node that asks for a sentinel, or whether one is still known.
 fn sentinel(world: &World, hand: &Hand) -> Option<MessageId> {

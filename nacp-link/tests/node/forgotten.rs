@@ -2,8 +2,7 @@
 
 use nacp_link::{Event, Undelivered};
 use nacp_proto::{Body, RequestKind};
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, Intake, World, payload, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, Intake, World, payload, quiet, secs};
 
 /// `b` with a native `a` that ACKs everything, and with everything that can wait for it: labels and
 /// tokens. Of what `a` has not ACKed, the first half was accepted by a transport.

@@ -2,9 +2,8 @@
 
 use nacp_link::{LinkState, MessageReport};
 use nacp_proto::{AppId, Body, Lane, Message, MessageId, RequestKind, Signal};
+use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, ack, app, id, payload, quiet, secs};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, Hand, Intake, World, ack, app, id, payload, quiet, secs};
 
 /// A gateway `g` with `a` and `c` online.
 fn start() -> (World, Hand, Hand) {

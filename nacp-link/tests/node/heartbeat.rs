@@ -2,9 +2,8 @@
 
 use nacp_link::{Cause, Config, LinkState, MessageReport};
 use nacp_proto::{Body, Lane, Payload, RequestKind, Response};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, Intake, World, app, ms, quiet, secs};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, Intake, World, app, ms, quiet, secs};
 
 fn heartbeating(name: &str) -> Config {
     Config::new(app(name)).heartbeat_interval(Some(secs(60)))

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use nacp_link::{Admittance, Event, LinkState, MessageReport, OverflowPolicy, Verdict};
 use nacp_proto::{Body, Decl, Entry, MessageId, Native, PeerInfo, RequestKind, Response, Signal};
-
-use crate::support::{
+use nacp_test_support::link::{
     ACCEPTOR, DIALLER, Hand, Intake, Serve, World, ack, app, id, ms, payload, quiet, secs,
 };
 

@@ -1,8 +1,7 @@
 //! A large message among small ones (specification, sections 4.3, 4.6 and 7).
 
 use nacp_link::{Config, LinkState};
-
-use crate::support::{ACCEPTOR, DIALLER, Intake, World, app, ms, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, World, app, ms, secs};
 
 fn heartbeating(name: &str) -> Config {
     Config::new(app(name)).heartbeat_interval(Some(secs(5)))

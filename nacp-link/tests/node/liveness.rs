@@ -2,8 +2,7 @@
 
 use nacp_link::{Admittance, Config, LinkState, MessageReport};
 use nacp_proto::Lane;
-
-use crate::support::{ACCEPTOR, DIALLER, Serve, World, app, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Serve, World, app, ms, quiet, secs};
 
 fn activity(world: &mut World, site: usize, of: &str) -> Option<u64> {
     world.node(site).activity(&app(of))

@@ -6,10 +6,6 @@
 )]
 #![expect(clippy::unwrap_used, reason = "whatever cannot go on fails its test")]
 
-#[expect(dead_code, unused_imports, reason = "the simulation uses the rest")]
-#[path = "../support/mod.rs"]
-mod support;
-
 mod abandoning;
 mod acks;
 mod behind;

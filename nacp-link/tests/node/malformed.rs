@@ -2,9 +2,8 @@
 
 use nacp_link::{LinkState, MessageReport};
 use nacp_proto::{Body, Signal};
+use nacp_test_support::link::{ACCEPTOR, Hand, World, app, id, ms, payload, quiet};
 use serde_json::{Value, json};
-
-use crate::support::{ACCEPTOR, Hand, World, app, id, ms, payload, quiet};
 
 fn start() -> (World, Hand) {
     let mut world = World::with([quiet("b")]);

@@ -4,8 +4,7 @@ use std::net::IpAddr;
 
 use nacp_link::{Admittance, Config, LinkState, MessageReport, Source, Verdict};
 use nacp_proto::{Body, Charge, RequestKind};
-
-use crate::support::{Hand, Intake, World, app, payload, quiet, secs};
+use nacp_test_support::link::{Hand, Intake, World, app, payload, quiet, secs};
 
 const MIB: u64 = 1 << 20;
 

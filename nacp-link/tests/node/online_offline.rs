@@ -2,8 +2,7 @@
 
 use nacp_link::{Cause, Event, LinkState};
 use nacp_proto::Close;
-
-use crate::support::{ACCEPTOR, DIALLER, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, World, ms, quiet, secs};
 
 fn causes(world: &World, site: usize) -> Vec<(LinkState, Cause)> {
     world.sites[site]
@@ -324,10 +323,10 @@ fn the_dedup_window_goes_with_the_link() {
     for _ in 0..2 {
         let hand = world.native(0, "a");
         let signal = nacp_proto::Signal::Pause;
-        let parent_id = crate::support::id("run");
+        let parent_id = nacp_test_support::link::id("run");
         hand.say_with(
             &mut world,
-            crate::support::id("one"),
+            nacp_test_support::link::id("one"),
             nacp_proto::Body::Signal { parent_id, signal },
         );
         world.run();

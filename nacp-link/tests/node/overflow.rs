@@ -2,8 +2,7 @@
 
 use nacp_link::{Config, Interest, MessageReport, OverflowPolicy, Token};
 use nacp_proto::{Body, RequestKind};
-
-use crate::support::{Hand, World, payload, quiet, secs};
+use nacp_test_support::link::{Hand, World, payload, quiet, secs};
 
 /// A node with these apps offline, each with a subscription for its own name.
 fn offline(config: Config, names: &[&str]) -> (World, Vec<Hand>) {

@@ -2,8 +2,7 @@
 
 use nacp_link::{MessageReport, Token};
 use nacp_proto::Body;
-
-use crate::support::{ACCEPTOR, Hand, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, ms, quiet, secs};
 
 /// How `a` behaves on each connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

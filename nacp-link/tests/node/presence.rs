@@ -2,9 +2,8 @@
 
 use nacp_link::LinkState;
 use nacp_proto::{Body, RequestKind};
+use nacp_test_support::link::{ACCEPTOR, Stop, World, app, ms, quiet, secs};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, Stop, World, app, ms, quiet, secs};
 
 /// The caller `a` is at gateway 2; the worker `b` is at gateway 2, or at gateway 3 of the same fabric.
 fn start(gateway_of_b: usize) -> (World, usize) {

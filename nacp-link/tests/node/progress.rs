@@ -1,9 +1,9 @@
 //! Progress updates never block, and the newest is delivered (specification, section 8).
 
 use nacp_link::{MessageReport, Settlement, Token};
+use nacp_test_support::link::{ACCEPTOR, Intake, World, quiet};
 
 use crate::streams::items;
-use crate::support::{ACCEPTOR, Intake, World, quiet};
 
 /// `b` runs a job for `a`.
 fn at_work() -> (World, usize, Token) {

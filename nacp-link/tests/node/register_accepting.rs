@@ -2,9 +2,8 @@
 
 use nacp_link::{Admittance, LinkState, MessageReport, Report, Verdict};
 use nacp_proto::{AppId, Body, Close, Decl, Entry, Outcome, Payload, Register, Version};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, World, app, ms, quiet, secs};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, World, app, ms, quiet, secs};
 
 fn say_register(world: &mut World, hand: &Hand, edit: impl FnOnce(&mut Register)) {
     let Body::Register(mut register) = hand.register_body() else {
@@ -158,7 +157,7 @@ fn a_register_is_never_deduplicated() {
     let hand = world.hand(0, "a");
     for _ in 0..3 {
         let body = hand.register_body();
-        hand.say_with(&mut world, crate::support::id("same"), body);
+        hand.say_with(&mut world, nacp_test_support::link::id("same"), body);
         world.run();
     }
     assert_eq!(
@@ -173,7 +172,7 @@ fn a_register_with_the_id_of_one_answered_on_an_older_connection_is_answered_aga
     for _ in 0..2 {
         let hand = world.hand(0, "a");
         let body = hand.register_body();
-        hand.say_with(&mut world, crate::support::id("same"), body);
+        hand.say_with(&mut world, nacp_test_support::link::id("same"), body);
         world.run();
         assert_eq!(hand.heard(&world), ["ack register", "answer register"]);
         hand.hang_up(&mut world);

@@ -2,8 +2,7 @@
 
 use nacp_link::{DialError, LinkState, MessageReport, Settlement};
 use nacp_proto::{AppId, Body, Close, Register, Response, Version};
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, World, app, ms, payload, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, World, app, ms, payload, quiet, secs};
 
 fn register_of(world: &World, hand: &Hand) -> Register {
     match &hand.last(world, "register").body {

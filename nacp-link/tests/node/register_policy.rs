@@ -2,8 +2,7 @@
 
 use nacp_link::{Admittance, Authorize, Event, MessageReport, Report, Verdict};
 use nacp_proto::{Body, Close, Register, Version};
-
-use crate::support::{ACCEPTOR, Hand, World, app, ms, payload, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Hand, World, app, ms, payload, quiet, secs};
 
 fn say_register(world: &mut World, hand: &Hand, edit: impl FnOnce(&mut Register)) {
     let Body::Register(mut register) = hand.register_body() else {

@@ -2,9 +2,8 @@
 
 use nacp_link::LinkState;
 use nacp_proto::{Body, MessageId, Payload, RequestKind, Response, Signal};
+use nacp_test_support::link::{Hand, World, app, payload, quiet};
 use serde_json::{Value, json};
-
-use crate::support::{Hand, World, app, payload, quiet};
 
 const INSTANCE: &str = "0123456789abcdef0123456789abcdef";
 

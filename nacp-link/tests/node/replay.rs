@@ -1,8 +1,7 @@
 //! Replay after a return (specification, section 4.4).
 
 use nacp_proto::MessageId;
-
-use crate::support::{ACCEPTOR, DIALLER, Dice, Hand, Intake, World, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Dice, Hand, Intake, World, quiet, secs};
 
 fn names(numbers: impl IntoIterator<Item = u32>) -> Vec<String> {
     numbers
@@ -270,7 +269,10 @@ fn replays_are_counted_per_link() {
     back(&mut world, &hand).ack_all(&mut world, true);
     world.run();
     assert_eq!(world.node(0).totals().replayed(), 3);
-    let link = world.sites[0].node.link(&crate::support::app("a")).unwrap();
+    let link = world.sites[0]
+        .node
+        .link(&nacp_test_support::link::app("a"))
+        .unwrap();
     assert_eq!(link.replayed, 3);
 }
 

@@ -2,8 +2,7 @@
 
 use nacp_link::{Cause, Interest, MessageReport, Reason, Report};
 use nacp_proto::MessageType;
-
-use crate::support::{ACCEPTOR, Hand, World, app, id, quiet};
+use nacp_test_support::link::{ACCEPTOR, Hand, World, app, id, quiet};
 
 fn traffic(world: &World, site: usize) -> Vec<String> {
     world.sites[site]
@@ -253,7 +252,7 @@ fn the_info_tells_what_a_node_and_its_links_hold() {
         nacp_proto::Body::Request {
             kind: nacp_proto::RequestKind::Ability,
             target: None,
-            payload: crate::support::payload("r1"),
+            payload: nacp_test_support::link::payload("r1"),
             options: None,
         },
     );

@@ -2,9 +2,8 @@
 
 use nacp_link::{Answer, Event, MessageReport};
 use nacp_proto::{Body, Payload, RequestKind, Signal};
+use nacp_test_support::link::{ACCEPTOR, Hand, Serve, World, app, id, ms, payload, quiet};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, Hand, Serve, World, app, id, ms, payload, quiet};
 
 fn ask(world: &mut World, hand: &Hand, kind: RequestKind, message: &str, label: &str) {
     let body = Body::Request {

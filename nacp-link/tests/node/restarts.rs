@@ -2,9 +2,9 @@
 
 use nacp_link::Answer;
 use nacp_proto::{Body, PeerInfo, Response, Signal};
+use nacp_test_support::link::{World, app, id, payload, quiet, secs};
 
 use crate::streams::ask;
-use crate::support::{World, app, id, payload, quiet, secs};
 
 #[test]
 fn only_a_link_that_was_kept_is_resumed() {

@@ -2,8 +2,7 @@
 
 use nacp_link::{Event, LinkState, StreamEnd};
 use nacp_proto::Body;
-
-use crate::support::{ACCEPTOR, DIALLER, World, app, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, World, app, ms, quiet, secs};
 
 #[test]
 fn what_our_user_listens_to_is_subscribed_again_after_a_lost_session() {
@@ -87,7 +86,7 @@ fn a_cut_in_the_middle_of_subscribing_again_doubles_and_loses_nothing() {
     world.notice(wire, DIALLER, None);
     world.advance_to(secs(121));
     let (half, _) = world.dial(0, 1);
-    world.set_intake(half, DIALLER, crate::support::Intake::Stalled);
+    world.set_intake(half, DIALLER, nacp_test_support::link::Intake::Stalled);
     let subscribes = |world: &World| {
         let mut said = world.said(half, DIALLER);
         said.retain(|line| line.starts_with("subscribe"));

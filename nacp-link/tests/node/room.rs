@@ -2,8 +2,9 @@
 
 use nacp_link::{Config, Interest, MessageReport, OverflowPolicy, Token};
 use nacp_proto::{Body, RequestKind};
-
-use crate::support::{ACCEPTOR, Dice, Hand, Intake, Serve, World, ms, payload, quiet, secs};
+use nacp_test_support::link::{
+    ACCEPTOR, Dice, Hand, Intake, Serve, World, ms, payload, quiet, secs,
+};
 
 /// A hand that ACKs nothing, at a node whose link has this much room.
 fn full(config: Config) -> (World, Hand) {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use nacp_link::{Config, ConfigError, Node};
 use nacp_proto::AppId;
-
-use crate::support::{World, app, ms, quiet, secs};
+use nacp_test_support::link::{World, app, ms, quiet, secs};
 
 fn refusal(config: Config) -> Option<ConfigError> {
     let world = World::with([]);

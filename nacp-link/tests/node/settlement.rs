@@ -2,8 +2,9 @@
 
 use nacp_link::{Answer, LinkState, MessageReport, Undelivered};
 use nacp_proto::{Body, RequestKind};
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, Intake, World, app, ms, payload, quiet, secs};
+use nacp_test_support::link::{
+    ACCEPTOR, DIALLER, Hand, Intake, World, app, ms, payload, quiet, secs,
+};
 
 fn pair() -> (World, usize) {
     let mut world = World::with([quiet("a"), quiet("b")]);
@@ -325,7 +326,10 @@ fn messages_are_encoded_once_with_our_version_and_a_time() {
     world.signal(0, "a", "m1");
     world.run();
     let message = hand.last(&world, "signal m1").clone();
-    assert_eq!(message.time, Some(crate::support::UNIX_MS + 2000.0));
+    assert_eq!(
+        message.time,
+        Some(nacp_test_support::link::UNIX_MS + 2000.0)
+    );
     assert_eq!(message.from, app("b"));
     assert_eq!(message.to, app("a"));
 }

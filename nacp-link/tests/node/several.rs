@@ -1,8 +1,7 @@
 //! Many links at one node (specification, sections 1, 5 and 8).
 
 use nacp_link::{Config, LinkState};
-
-use crate::support::{DIALLER, Intake, World, app, quiet, secs};
+use nacp_test_support::link::{DIALLER, Intake, World, app, quiet, secs};
 
 #[test]
 fn a_thousand_links_that_come_and_go_leave_nothing_behind() {
@@ -71,7 +70,7 @@ fn a_hundred_links_send_heartbeats_each_on_its_own_clock() {
 }
 
 /// Answers every heartbeat that was said at this instant.
-fn answer_heartbeats(world: &mut World, hands: &[crate::support::Hand]) {
+fn answer_heartbeats(world: &mut World, hands: &[nacp_test_support::link::Hand]) {
     for hand in hands {
         let now = world.at();
         let due = world

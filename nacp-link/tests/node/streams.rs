@@ -2,8 +2,9 @@
 
 use nacp_link::{Event, MessageReport, Settlement};
 use nacp_proto::{Body, MessageId, RequestKind, Response};
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, Intake, World, app, id, ms, payload, quiet, secs};
+use nacp_test_support::link::{
+    ACCEPTOR, DIALLER, Hand, Intake, World, app, id, ms, payload, quiet, secs,
+};
 
 fn pair() -> (World, usize) {
     let mut world = World::with([quiet("a"), quiet("b")]);
@@ -19,7 +20,7 @@ pub(crate) fn items(world: &World) -> Vec<(String, Option<u64>)> {
         .filter_map(|(_, event)| match event {
             Event::Process {
                 payload, missed, ..
-            } => Some((crate::support::text_of(payload), *missed)),
+            } => Some((nacp_test_support::link::text_of(payload), *missed)),
             _ => None,
         })
         .collect()

@@ -1,8 +1,7 @@
 //! `OverflowPolicy::Strict`: the lifecycle's queue rules, literally (specification, section 6).
 
 use nacp_link::{MessageReport, OverflowPolicy};
-
-use crate::support::{DIALLER, Intake, Serve, World, ms, quiet};
+use nacp_test_support::link::{DIALLER, Intake, Serve, World, ms, quiet};
 
 fn pair(cap: usize) -> (World, usize) {
     let config = |name| {

@@ -2,9 +2,10 @@
 
 use nacp_link::{Event, MessageReport};
 use nacp_proto::{Body, MessageId};
+use nacp_test_support::link::{
+    ACCEPTOR, DIALLER, Hand, World, app, id, ms, payload, quiet, text_of,
+};
 use serde_json::json;
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, World, app, id, ms, payload, quiet, text_of};
 
 fn start() -> (World, Hand) {
     let mut world = World::with([quiet("b")]);

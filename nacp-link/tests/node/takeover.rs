@@ -2,8 +2,7 @@
 
 use nacp_link::{LinkState, MessageReport};
 use nacp_proto::Close;
-
-use crate::support::{ACCEPTOR, DIALLER, Hand, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, World, ms, quiet, secs};
 
 const IN_USE: [&str; 2] = ["ack register", "answer register: appId-in-use"];
 

@@ -2,9 +2,9 @@
 
 use nacp_link::{Answer, Event, RunningId, Tell};
 use nacp_proto::{Body, RequestKind, RequestOptions};
+use nacp_test_support::link::{ACCEPTOR, World, id, payload, quiet, text_of};
 
 use crate::streams::ask;
-use crate::support::{ACCEPTOR, World, id, payload, quiet, text_of};
 
 /// `b` runs the job `e1` for `a`.
 fn at_work() -> (World, usize) {

@@ -1,8 +1,7 @@
 //! The end of a node (specification, section 12).
 
 use nacp_link::{Event, OverflowPolicy, Token};
-
-use crate::support::{ACCEPTOR, DIALLER, Intake, World, app, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, World, app, ms, quiet, secs};
 
 fn terminated_events(world: &World, site: usize) -> usize {
     world.sites[site]

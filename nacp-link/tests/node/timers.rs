@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use nacp_link::{Cause, LinkState, MessageReport};
 use nacp_proto::Close;
-
-use crate::support::{ACCEPTOR, DIALLER, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, World, ms, quiet, secs};
 
 #[test]
 fn the_first_limit_puts_the_link_offline_at_its_instant_and_the_others_do_nothing() {

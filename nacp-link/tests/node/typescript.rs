@@ -5,8 +5,7 @@ use std::collections::HashSet;
 use nacp_link::{Config, LinkState, Token};
 use nacp_proto::{Body, Message, MessageId, Payload, RequestKind, Response};
 use nacp_queue::Received;
-
-use crate::support::{Hand, World, ack, app, ms, quiet, secs};
+use nacp_test_support::link::{Hand, World, ack, app, ms, quiet, secs};
 
 /// An app that answers abilities at once, never finishes a job, and announces no restart.
 struct Model {

@@ -2,8 +2,7 @@
 
 use nacp_link::{Cause, LinkState, MessageReport};
 use nacp_proto::{Body, Close};
-
-use crate::support::{ACCEPTOR, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Intake, World, ms, quiet, secs};
 
 fn causes(world: &World, site: usize) -> Vec<(LinkState, Cause)> {
     world.sites[site]

@@ -2,8 +2,7 @@
 
 use nacp_link::{LinkState, MessageReport};
 use nacp_proto::{Body, RequestKind, Response};
-
-use crate::support::{ACCEPTOR, Hand, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, ms, quiet, secs};
 
 fn with_hand() -> (World, Hand) {
     let mut world = World::with([quiet("b")]);

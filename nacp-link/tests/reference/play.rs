@@ -5,11 +5,11 @@ use std::collections::{HashMap, HashSet};
 use bytes::Bytes;
 use nacp_link::{Event, Node, RunningId, StreamId, SubscriptionId};
 use nacp_proto::{Body, Decoded, Message, MessageId, Outcome, Payload, PeerInfo, Response};
+use nacp_test_support::link::{Crossing, Hand, World, ack, ms};
 
 use crate::recording::{Case, Conn, Moment, Recording, Side, What};
 use crate::roles::{Options, Role};
 use crate::shape::{decode, is_beat, is_question, replace, shape, show};
-use crate::support::{Crossing, Hand, World, ack, ms};
 
 /// How long a beat may come later than it was recorded.
 const JITTER_MS: u64 = 100;

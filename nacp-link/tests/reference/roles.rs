@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use nacp_link::Config;
-
-use crate::support::quiet;
+use nacp_test_support::link::quiet;
 
 /// One app of one recording.
 #[derive(Debug, Clone, Copy)]

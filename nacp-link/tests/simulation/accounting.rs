@@ -2,10 +2,10 @@
 
 use nacp_link::{Answer, LinkInfo, LinkState, Reason, RunningId, SubscriptionId};
 use nacp_proto::AppId;
+use nacp_test_support::link::payload;
 
 use super::plan::{Host, name};
 use super::run::Run;
-use crate::support::payload;
 
 impl Run {
     fn offline_link(&self, host: Host, to: &AppId) -> Option<LinkInfo> {

@@ -22,13 +22,6 @@ mod neighbour;
 mod plan;
 mod run;
 mod settle;
-#[path = "../support/mod.rs"]
-#[expect(
-    dead_code,
-    unused_imports,
-    reason = "the node's own tests use the rest"
-)]
-mod support;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use nacp_proto::{Body, MessageId, RequestKind, Response, Signal};
+use nacp_test_support::link::{Dice, Hand, World, app, id, ms, payload};
 use serde_json::json;
 
 use super::plan::{Host, name};
-use crate::support::{Dice, Hand, World, app, id, ms, payload};
 
 #[derive(Debug)]
 pub(crate) struct Neighbour {

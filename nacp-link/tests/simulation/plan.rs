@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use nacp_link::{Admittance, Config};
-
-use crate::support::{Dice, Stop, app, ms, secs};
+use nacp_test_support::link::{Dice, Stop, app, ms, secs};
 
 /// A number of a host: its place in the plan, and of its node in the world.
 pub(crate) type Host = usize;

@@ -8,11 +8,13 @@ use nacp_link::{
     RunningId, Settlement, SubscriptionId, Token, Verdict,
 };
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
+use nacp_test_support::link::{
+    CLOSES, DIALLER, Dice, KILLS, World, app, ms, payload, secs, text_of,
+};
 
 use super::checks::{Checks, Kind, Life, Sent, Stream};
 use super::neighbour::Neighbour;
 use super::plan::{Host, MAX_REQUESTS, MAX_SUBSCRIPTIONS, Plan, Step, name};
-use crate::support::{CLOSES, DIALLER, Dice, KILLS, World, app, ms, payload, secs, text_of};
 
 /// Something that is to happen.
 #[derive(Debug)]

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use nacp_link::{LinkInfo, LinkState, Load};
 use nacp_proto::Decoded;
+use nacp_test_support::link::{Crossing, End, Stop, app, ms, secs};
 
 use super::plan::{HEARTBEAT, Host, Step, name};
 use super::run::Run;
-use crate::support::{Crossing, End, Stop, app, ms, secs};
 
 impl Run {
     /// Everything that the plan holds, and what must be true afterwards: both sides agree soon, every

@@ -7,12 +7,12 @@ use nacp_store::ConnectStoreErrorKind::{
     self, InvalidSettings, Refused, Unavailable, UnsupportedVersion,
 };
 use nacp_store::{HubStorage as _, PostgresStore};
+use nacp_test_support::postgres::Server;
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
 };
 
-use crate::server::Server;
 use crate::{connect, get, put};
 
 async fn refusal(url: &str) -> Option<ConnectStoreErrorKind> {

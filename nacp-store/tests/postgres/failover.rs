@@ -1,7 +1,7 @@
 use nacp_store::{HubStorage as _, PostgresStore, WriteError};
+use nacp_test_support::postgres::Server;
 
 use crate::relay::Relay;
-use crate::server::Server;
 use crate::{connect, get, put, within};
 
 /// The modes of the granted lease locks: the active hub's is exclusive, and a standby's is shared.

@@ -7,11 +7,8 @@ mod failover;
 mod log;
 mod maintenance;
 mod pooling;
-#[path = "../../../nacp-transport-tcp/tests/it/port.rs"]
-mod port;
 mod relay;
 mod rewinding;
-mod server;
 mod takeover;
 mod writing;
 

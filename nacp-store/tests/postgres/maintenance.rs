@@ -1,7 +1,7 @@
 use nacp_store::ConnectStoreErrorKind::Refused;
 use nacp_store::{HubStorage as _, JobStorage as _, PostgresStore};
+use nacp_test_support::postgres::Server;
 
-use crate::server::Server;
 use crate::{client, connect, get, put};
 
 #[tokio::test]

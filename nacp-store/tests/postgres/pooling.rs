@@ -2,10 +2,10 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use nacp_store::{ConnectStoreErrorKind, HubStorage as _, PostgresStore};
+use nacp_test_support::postgres::Server;
 use tokio::time::sleep;
 use tokio_postgres::SimpleQueryMessage;
 
-use crate::server::Server;
 use crate::{client, connect, get, put, within};
 
 /// PgBouncer, on a socket in the server's folder.

@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
+use nacp_test_support::postgres::Server;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
 use tokio::sync::mpsc;
-
-use crate::server::Server;
 
 /// Writes that contain this value are intercepted.
 pub(crate) const MARK: &str = "intercept";

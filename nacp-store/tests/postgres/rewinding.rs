@@ -1,9 +1,9 @@
 use nacp_store::{HubStorage as _, JobStorage as _, WriteError, conformance};
+use nacp_test_support::postgres::Server;
 use tokio::sync::Mutex;
 
 use crate::log::Log;
 use crate::relay::{MARK, Relay};
-use crate::server::Server;
 use crate::{connect, get, put, within};
 
 const WENT_BACK: &str = "the store went back in time";

@@ -1,10 +1,10 @@
 use std::time::Duration;
 
 use nacp_store::{HubStorage as _, JobStorage as _, WriteError};
+use nacp_test_support::postgres::Server;
 use tokio::time::timeout;
 
 use crate::relay::Relay;
-use crate::server::Server;
 use crate::writing::cancelled_write;
 use crate::{connect, get, put, within};
 

@@ -1,8 +1,8 @@
 use nacp_store::{HubStorage as _, JobStorage as _, PostgresStore, WriteError, conformance};
+use nacp_test_support::postgres::Server;
 
 use crate::log::Log;
 use crate::relay::{MARK, Relay, Write};
-use crate::server::Server;
 use crate::{connect, get, put, within};
 
 /// Starts a write, and cancels it once the relay has it.

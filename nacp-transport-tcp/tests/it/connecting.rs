@@ -4,12 +4,12 @@ use std::io;
 #[cfg(target_os = "linux")]
 use std::time::Duration;
 
+use nacp_test_support::port::closed_port;
 use nacp_transport_tcp::{Address, ConnectError, Listener, Options, connect, connect_to};
 use tokio::net::{TcpListener, TcpStream};
 #[cfg(target_os = "linux")]
 use tokio::{net::TcpSocket, time::Instant};
 
-use crate::port::closed_port;
 use crate::support::{End, encoded, listen, soon};
 
 /// A listener whose queue is full, so that the next connection gets no answer; and what fills it.

@@ -8,7 +8,6 @@ mod closing;
 mod connecting;
 mod faults;
 mod lanes;
-mod port;
 mod streams;
 mod support;
 mod time;

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
+use nacp_test_support::postgres::Server;
 use tokio::time::sleep;
-
-use super::server::Server;
 
 pub(super) struct Database {
     pub(super) primary: Server,

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nacp::{Builder, HandlerError, HubConfig, JobContext, JobStore, NApp, PostgresStore};
+use nacp_test_support::chaos::{FOLDER, NAME, write_event};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -13,8 +14,6 @@ use super::history::{BROKEN, Event, Position, SLOW, STEPS, Trail, fails, is_larg
 use super::slow_link;
 use crate::cluster::{Outcome, secs, within};
 
-pub(super) const NAME: &str = "NACP_CHAOS_NAME";
-pub(super) const FOLDER: &str = "NACP_CHAOS_FOLDER";
 pub(super) const HUBS: [&str; 2] = ["hub-a", "hub-b"];
 
 /// The line on a child's standard input that gives it its role.
@@ -112,7 +111,7 @@ async fn subprocess_main() -> Outcome {
         }
     };
     if HUBS.contains(&&*name) {
-        Event::Active(name).write(stdout());
+        write_event(&Event::Active(name), stdout());
     }
     tokio::select! {
         () = app.fenced() => {}
@@ -143,14 +142,14 @@ async fn work(ctx: JobContext, job: usize) -> Result<Trail, HandlerError> {
         worker: ctx.napp().app_id().as_str().to_owned(),
         trail: ctx.last_checkpoint()?.unwrap_or_default(),
     };
-    Event::Started(at.clone()).write(stdout());
+    write_event(&Event::Started(at.clone()), stdout());
     while at.trail.len() < STEPS {
         ctx.check()?;
         // An attempt that is superseded during this step still tries to checkpoint.
         sleep(Pace::from_environment().step).await;
         at.trail.push(at.attempt);
         ctx.checkpoint(&at.trail).await?;
-        Event::Checkpointed(at.clone()).write(stdout());
+        write_event(&Event::Checkpointed(at.clone()), stdout());
     }
     if at.worker == SLOW && is_large(job) {
         // The result waits behind it.

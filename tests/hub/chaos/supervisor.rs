@@ -5,13 +5,12 @@ use std::io::PipeWriter;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use nacp_test_support::chaos::{History, Process, write_event};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep};
 
 use super::database::Database;
 use super::history::{BROKEN, Event, SLOW};
-use super::process::Process;
-use super::recorder::History;
 use super::roles::{HUBS, Order, Pace};
 use crate::cluster::within;
 
@@ -36,7 +35,7 @@ pub(super) enum Fault {
 pub(super) struct Supervisor {
     folder: PathBuf,
     log: PipeWriter,
-    history: History,
+    history: History<Event>,
     hubs: BTreeMap<String, Process>,
     /// The first is the next to suffer a fault.
     workers: VecDeque<(String, Process)>,
@@ -65,7 +64,7 @@ impl Supervisor {
     pub(super) async fn start(
         folder: PathBuf,
         log: PipeWriter,
-        history: History,
+        history: History<Event>,
         database: Option<Database>,
     ) -> Self {
         let mut this = Self {
@@ -128,17 +127,17 @@ impl Supervisor {
 
     pub(super) async fn inject(&mut self, fault: Fault, duration: Duration) {
         self.replace_hubs();
-        Event::Fault(format!("{fault:?} {duration:?}")).write(&self.log);
+        write_event(&Event::Fault(format!("{fault:?} {duration:?}")), &self.log);
         let beyond_lease = Pace::from_environment().lease * 5 / 4 + duration;
         let (hub, seen) = self.active_hub();
         match fault {
             Fault::KillWorker => {
                 let (name, _killed) = self.workers.pop_front().unwrap();
-                Event::Absent(name).write(&self.log);
+                write_event(&Event::Absent(name), &self.log);
             }
             Fault::FreezeWorker => {
                 let (name, worker) = &self.workers[0];
-                Event::Absent(name.clone()).write(&self.log);
+                write_event(&Event::Absent(name.clone()), &self.log);
                 freeze(worker, sleep(beyond_lease)).await;
                 self.workers.rotate_left(1);
             }

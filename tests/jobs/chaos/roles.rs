@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nacp::{Builder, HandlerError, Job, JobContext, JobStore, NApp, RequestError};
+use nacp_test_support::chaos::{FOLDER, NAME, write_event};
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -14,8 +15,6 @@ use tokio::time::sleep;
 use super::history::{Event, Id, Kind, Run, SLOTS, STEPS, Step, Verdict, WORKERS};
 use crate::cluster::{Outcome, secs};
 
-pub(super) const NAME: &str = "NACP_CHAOS_NAME";
-pub(super) const FOLDER: &str = "NACP_CHAOS_FOLDER";
 pub(super) const FAILOVER_DELAY: Duration = secs(3);
 const STEP: Duration = Duration::from_millis(200);
 
@@ -49,7 +48,7 @@ pub(super) fn connect(app: &NApp, folder: &Path, name: &str) {
 }
 
 fn log(id: Id, step: Step) {
-    Event::Job(id, step).write(std::io::stdout());
+    write_event(&Event::Job(id, step), std::io::stdout());
 }
 
 /// Runs until standard input is closed, and then drains.

@@ -7,12 +7,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nacp::NApp;
+use nacp_test_support::chaos::{History, Process, write_event};
 use rustix::process::Signal;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::history::{CALLERS, Event, Id, Kind, Step, Verdict, WORKERS};
-use super::process::Process;
-use super::recorder::History;
 use super::roles::{self, FAILOVER_DELAY, Order};
 use crate::cluster::secs;
 
@@ -33,7 +32,7 @@ pub(super) enum Fault {
 pub(super) struct Supervisor {
     folder: PathBuf,
     log: PipeWriter,
-    history: History,
+    history: History<Event>,
     observer: NApp,
     processes: RefCell<BTreeMap<&'static str, Process>>,
     submitted: Cell<usize>,
@@ -54,7 +53,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 }
 
 impl Supervisor {
-    pub(super) async fn start(folder: PathBuf, log: PipeWriter, history: History) -> Self {
+    pub(super) async fn start(folder: PathBuf, log: PipeWriter, history: History<Event>) -> Self {
         let observer = roles::builder("observer").start().await.unwrap();
         roles::connect(&observer, &folder, "gateway");
         let supervisor = Self {
@@ -160,7 +159,10 @@ impl Supervisor {
     }
 
     pub(super) async fn inject(&self, fault: Fault, name: &'static str, duration: Duration) {
-        Event::Fault(format!("{fault:?} {name} {duration:?}")).write(&self.log);
+        write_event(
+            &Event::Fault(format!("{fault:?} {name} {duration:?}")),
+            &self.log,
+        );
         let start = Instant::now();
         match fault {
             Fault::Deploy => {
@@ -197,10 +199,10 @@ impl Supervisor {
         let absent = WORKERS
             .into_iter()
             .filter(|&worker| is_long && [worker, "gateway"].contains(&name));
-        Event::Recovered {
+        let event = Event::Recovered {
             absent: absent.map(String::from).collect(),
-        }
-        .write(&self.log);
+        };
+        write_event(&event, &self.log);
     }
 
     /// Waits for all jobs, kills the workers, and reads every reported outcome from their stores. Returns how many.

@@ -17,7 +17,7 @@ use assert_cmd::cargo::cargo_bin_cmd;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use serde_json::Value;
 
-pub(crate) use crate::port::closed_port;
+pub(crate) use nacp_test_support::port::closed_port;
 
 /// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
 pub(crate) const NEVER_SLOW: &str = "--warn=1h";

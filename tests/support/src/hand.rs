@@ -3,41 +3,40 @@
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use nacp::proto::{
-    Body, Instance, LinkId, Message, MessageId, Native, Outcome, Payload, PeerInfo, Register,
-    Response, Signal, Version,
+use nacp_proto::{
+    AppId, Body, Instance, LinkId, Message, MessageId, Native, Outcome, Payload, PeerInfo,
+    Register, RequestKind, Response, Signal, Version,
 };
-use nacp::transport::{Close, Connection, Lane, Options, Receiver, Sender};
-use nacp::{AppId, RequestKind};
+use nacp_transport_tcp::{Close, Connection, Lane, Options, Receiver, Sender};
 
-use crate::support::{app, within};
+use crate::deadline::within;
 
 /// A peer that says and does nothing by itself.
-pub(crate) struct Hand {
+pub struct Hand {
     /// Who it says that it is.
-    pub(crate) app: AppId,
+    pub app: AppId,
     /// The node at the other end.
-    pub(crate) node: AppId,
-    pub(crate) info: PeerInfo,
-    pub(crate) auth: Option<Payload>,
-    pub(crate) sender: Sender,
+    pub node: AppId,
+    pub info: PeerInfo,
+    pub auth: Option<Payload>,
+    pub sender: Sender,
     receiver: Receiver,
     heard: VecDeque<Message>,
 }
 
 /// Ids that no other message of this process has.
-pub(crate) fn fresh_id() -> MessageId {
+pub fn fresh_id() -> MessageId {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let next = NEXT.fetch_add(1, Ordering::SeqCst);
     MessageId::new(&format!("by-hand-{next}")).unwrap()
 }
 
-pub(crate) fn id(text: &str) -> MessageId {
+pub fn id(text: &str) -> MessageId {
     MessageId::new(text).unwrap()
 }
 
 impl Hand {
-    pub(crate) fn new(name: &str, node: &str, connection: Connection) -> Self {
+    pub fn new(name: &str, node: &str, connection: Connection) -> Self {
         let (sender, mut receiver, writer) = connection.split();
         receiver.registered();
         tokio::spawn(writer.run(|_| ()));
@@ -51,8 +50,8 @@ impl Hand {
             ..PeerInfo::default()
         };
         Self {
-            app: app(name),
-            node: app(node),
+            app: AppId::new(name).unwrap(),
+            node: AppId::new(node).unwrap(),
             info,
             auth: None,
             sender,
@@ -61,7 +60,7 @@ impl Hand {
         }
     }
 
-    pub(crate) fn over(
+    pub fn over(
         name: &str,
         node: &str,
         stream: impl tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + 'static,
@@ -70,12 +69,12 @@ impl Hand {
     }
 
     /// A message to the node.
-    pub(crate) fn message(&self, id: MessageId, body: Body) -> Message {
+    pub fn message(&self, id: MessageId, body: Body) -> Message {
         Message::new(id, self.app.clone(), self.node.clone(), body)
     }
 
     /// Says all of it in one write, in this order.
-    pub(crate) fn say(&self, messages: impl IntoIterator<Item = Message>) {
+    pub fn say(&self, messages: impl IntoIterator<Item = Message>) {
         for message in messages {
             // The node may have closed.
             let _ = self.sender.queue(Lane::Bulk, message.encode());
@@ -84,18 +83,18 @@ impl Hand {
     }
 
     /// Says one thing under a fresh id.
-    pub(crate) fn tell(&self, body: Body) -> MessageId {
+    pub fn tell(&self, body: Body) -> MessageId {
         let id = fresh_id();
         self.say([self.message(id.clone(), body)]);
         id
     }
 
-    pub(crate) fn ack(&self, parent_id: MessageId) {
+    pub fn ack(&self, parent_id: MessageId) {
         self.tell(ack_of(&parent_id));
     }
 
     /// Acknowledges a message, and answers it.
-    pub(crate) fn answer(&self, parent_id: &MessageId, response: Response) {
+    pub fn answer(&self, parent_id: &MessageId, response: Response) {
         self.say([
             self.message(fresh_id(), ack_of(parent_id)),
             self.message(fresh_id(), Body::Response(response)),
@@ -103,7 +102,7 @@ impl Hand {
     }
 
     /// The next message, without a deadline; `None` at the end.
-    pub(crate) async fn listen(&mut self) -> Option<Message> {
+    pub async fn listen(&mut self) -> Option<Message> {
         while self.heard.is_empty() {
             let batch = self.receiver.recv().await.ok()??;
             let messages = batch.messages.drain(..);
@@ -114,14 +113,14 @@ impl Hand {
     }
 
     /// The next message.
-    pub(crate) async fn hear(&mut self) -> Message {
+    pub async fn hear(&mut self) -> Message {
         within("a message", self.listen())
             .await
             .expect("the node closed")
     }
 
     /// The next message that `pick` takes; what comes before it is passed over.
-    pub(crate) async fn hear_that<T>(&mut self, mut pick: impl FnMut(&Message) -> Option<T>) -> T {
+    pub async fn hear_that<T>(&mut self, mut pick: impl FnMut(&Message) -> Option<T>) -> T {
         loop {
             if let Some(picked) = pick(&self.hear().await) {
                 return picked;
@@ -130,7 +129,7 @@ impl Hand {
     }
 
     /// The next response to this id, acknowledged.
-    pub(crate) async fn answer_to(&mut self, id: &MessageId) -> Response {
+    pub async fn answer_to(&mut self, id: &MessageId) -> Response {
         let (own, response) = self
             .hear_that(|message| {
                 let response = response_to(message, id)?;
@@ -142,14 +141,14 @@ impl Hand {
     }
 
     /// Waits until the node has read and answered what was said until now.
-    pub(crate) async fn is_answered(&mut self) -> bool {
+    pub async fn is_answered(&mut self) -> bool {
         let heartbeat = request(RequestKind::Ability, "NApp.heartbeat", Payload::empty());
         let heartbeat = self.tell(heartbeat);
         self.answer_to(&heartbeat).await.outcome.is_ok()
     }
 
     /// Reads to the end of the connection; what came of it.
-    pub(crate) async fn rest(&mut self) -> Vec<Message> {
+    pub async fn rest(&mut self) -> Vec<Message> {
         let mut rest = Vec::new();
         while let Some(message) = within("the end", self.listen()).await {
             rest.push(message);
@@ -157,7 +156,7 @@ impl Hand {
         rest
     }
 
-    pub(crate) fn register_message(&self, id: MessageId) -> Message {
+    pub fn register_message(&self, id: MessageId) -> Message {
         let register = Register {
             version: Version::CURRENT,
             info: self.info.clone(),
@@ -167,14 +166,14 @@ impl Hand {
     }
 
     /// Registers, and acknowledges the answer; `Err` is `whyNotOk`.
-    pub(crate) async fn register(&mut self) -> Result<PeerInfo, String> {
+    pub async fn register(&mut self) -> Result<PeerInfo, String> {
         let id = fresh_id();
         self.say([self.register_message(id.clone())]);
         self.registered(&id).await
     }
 
     /// The answer to a register.
-    pub(crate) async fn registered(&mut self, id: &MessageId) -> Result<PeerInfo, String> {
+    pub async fn registered(&mut self, id: &MessageId) -> Result<PeerInfo, String> {
         let response = self.answer_to(id).await;
         match response.outcome {
             Outcome::Ok => Ok(PeerInfo::from_payload(&response.payload).unwrap()),
@@ -183,7 +182,7 @@ impl Hand {
     }
 
     /// The register of a node that has dialled.
-    pub(crate) async fn asked(&mut self) -> (MessageId, Register) {
+    pub async fn asked(&mut self) -> (MessageId, Register) {
         let (id, from, register) = self
             .hear_that(|message| {
                 let Body::Register(register) = &message.body else {
@@ -201,47 +200,47 @@ impl Hand {
     }
 
     /// The answer that lets a node in.
-    pub(crate) fn admission(&self, register: &MessageId) -> Message {
+    pub fn admission(&self, register: &MessageId) -> Message {
         let response = Response::ok(register.clone(), self.info.to_payload());
         self.message(fresh_id(), Body::Response(response))
     }
 
     /// Lets a node in that has dialled.
-    pub(crate) async fn admit(&mut self) -> Register {
+    pub async fn admit(&mut self) -> Register {
         let (id, register) = self.asked().await;
         self.say([self.message(fresh_id(), ack_of(&id)), self.admission(&id)]);
         register
     }
 
     /// Ends the connection so that the node notices.
-    pub(crate) fn cut(self) {
+    pub fn cut(self) {
         self.sender.close(Close::Abort);
     }
 }
 
 /// The response to this id, if the message is it.
-pub(crate) fn response_to<'a>(message: &'a Message, id: &MessageId) -> Option<&'a Response> {
+pub fn response_to<'a>(message: &'a Message, id: &MessageId) -> Option<&'a Response> {
     let Body::Response(response) = &message.body else {
         return None;
     };
     (response.parent_id == *id).then_some(response)
 }
 
-pub(crate) fn ack_of(parent_id: &MessageId) -> Body {
+pub fn ack_of(parent_id: &MessageId) -> Body {
     Body::Ack {
         parent_id: parent_id.clone(),
         more: Vec::new(),
     }
 }
 
-pub(crate) fn signal_to(event: &MessageId, value: u32) -> Body {
+pub fn signal_to(event: &MessageId, value: u32) -> Body {
     Body::Signal {
         parent_id: event.clone(),
         signal: Signal::Normal(Payload::new(&value).unwrap()),
     }
 }
 
-pub(crate) fn request(kind: RequestKind, target: &str, payload: Payload) -> Body {
+pub fn request(kind: RequestKind, target: &str, payload: Payload) -> Body {
     Body::Request {
         kind,
         target: Some(target.into()),

@@ -13,20 +13,12 @@
     reason = "a recording that cannot be read fails its test"
 )]
 
-#[path = "reference/act.rs"]
 mod act;
-#[path = "reference/differences.rs"]
 mod differences;
-#[path = "reference/play.rs"]
 mod play;
-#[path = "reference/recording.rs"]
 mod recording;
-#[path = "reference/roles.rs"]
 mod roles;
-#[path = "reference/shape.rs"]
 mod shape;
-#[expect(dead_code, unused_imports, reason = "the scenarios use the rest")]
-mod support;
 
 use differences::{DIFFERENCES, HAND_MADE};
 use play::Play;

@@ -3,7 +3,6 @@
 //! Ids read `queue/operation/variant/resident`. Time is per iteration: one record in and one out,
 //! unless the throughput says otherwise.
 
-#[path = "queue/floors.rs"]
 mod floors;
 
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! Loopback ports for tests that need an address before, or without, a listener. Shared by the tests of several crates.
+//! Loopback ports for tests that need an address before, or without, a listener.
 
 use std::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use tokio::net::TcpSocket;
 ///
 /// On Linux the port stays bound until the process exits, so that a concurrent test that binds port 0 cannot get it. Other systems
 /// would neither refuse connections to a bound port nor let a listener share it.
-pub(crate) fn closed_port() -> SocketAddr {
+pub fn closed_port() -> SocketAddr {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use nacp::transport::Options;
-use nacp::{Channel, Listener, Stages, Target, Transport, TransportError};
+use nacp_net::{Channel, Listener, Stages, Target, Transport, TransportError};
+use nacp_transport_tcp::Options;
 use tokio::sync::Notify;
 
 use crate::faults::{Faults, Flow};
 use crate::wire::Wire;
 
 #[derive(Debug, Default)]
-pub(crate) struct Network {
+pub struct Network {
     wire: Wire,
     isolated: Mutex<BTreeSet<String>>,
     /// The bytes a second of each throttled app.
@@ -24,7 +24,7 @@ pub(crate) struct Network {
 
 impl Network {
     /// Closes an app's connections and prevents new ones.
-    pub(crate) fn isolate(&self, app: &str) {
+    pub fn isolate(&self, app: &str) {
         self.isolated.lock().unwrap().insert(app.to_owned());
         for (from, to, faults) in &*self.connections.lock().unwrap() {
             if from == app || to == app {
@@ -33,13 +33,13 @@ impl Network {
         }
     }
 
-    pub(crate) fn heal(&self, app: &str) {
+    pub fn heal(&self, app: &str) {
         self.isolated.lock().unwrap().remove(app);
         self.changed.notify_waiters();
     }
 
     /// Discards what an app writes to its current connections.
-    pub(crate) fn mute(&self, app: &str) {
+    pub fn mute(&self, app: &str) {
         for (from, to, faults) in &*self.connections.lock().unwrap() {
             if from == app {
                 faults.up(Flow::Swallow);
@@ -50,7 +50,7 @@ impl Network {
     }
 
     /// Limits an app's current and later connections to so many bytes a second in each direction.
-    pub(crate) fn throttle(&self, app: &str, speed: u64) {
+    pub fn throttle(&self, app: &str, speed: u64) {
         self.speeds.lock().unwrap().insert(app.to_owned(), speed);
         for (from, to, faults) in &*self.connections.lock().unwrap() {
             if from == app || to == app {
@@ -80,9 +80,9 @@ impl Network {
 
 /// One app's access to the network.
 #[derive(Debug)]
-pub(crate) struct Interface {
-    pub(crate) network: Arc<Network>,
-    pub(crate) app: String,
+pub struct Interface {
+    pub network: Arc<Network>,
+    pub app: String,
 }
 
 #[async_trait]

@@ -5,7 +5,6 @@
 //! [`World::run`] and [`World::advance_to`]. A deadline that is due at an instant precedes what
 //! arrives at that instant; a driver that is late reads before it looks at the clock.
 
-mod dice;
 mod fabric;
 mod hand;
 mod site;
@@ -22,40 +21,40 @@ use bytes::Bytes;
 use nacp_link::{Config, Interest, Node, Token};
 use nacp_proto::{AppId, Instance, MessageId};
 
-pub(crate) use dice::Dice;
-pub(crate) use hand::{Hand, ack};
-pub(crate) use site::{Serve, Site};
-pub(crate) use text::{app, id, payload, text_of};
-pub(crate) use way::{CLOSES, Crossing, Intake, KILLS, Way};
-pub(crate) use wire::{End, Stop, Wire};
+pub use crate::dice::Dice;
+pub use hand::{Hand, ack};
+pub use site::{Serve, Site};
+pub use text::{app, id, payload, text_of};
+pub use way::{CLOSES, Crossing, Intake, KILLS, Way};
+pub use wire::{End, Stop, Wire};
 
 /// The wall clock at the start of every world, in milliseconds since 1970.
-pub(crate) const UNIX_MS: f64 = 1_700_000_000_000.0;
+pub const UNIX_MS: f64 = 1_700_000_000_000.0;
 
 /// The dialling end of a wire.
-pub(crate) const DIALLER: usize = 0;
+pub const DIALLER: usize = 0;
 /// The accepting end of a wire.
-pub(crate) const ACCEPTOR: usize = 1;
+pub const ACCEPTOR: usize = 1;
 
 /// Nodes, the wires between them, and one clock.
 #[derive(Debug)]
-pub(crate) struct World {
+pub struct World {
     epoch: Instant,
     now: Instant,
     /// The nodes, in the order in which they were added.
-    pub(crate) sites: Vec<Site>,
+    pub sites: Vec<Site>,
     /// The wires, in the order in which they were laid.
-    pub(crate) wires: Vec<Wire>,
+    pub wires: Vec<Wire>,
     /// Wires that somebody still holds an end of.
     open: Vec<usize>,
     /// What gateways have given to the fabric, and who has.
     carried: VecDeque<(usize, Option<Instance>, Bytes)>,
     /// Gateways whose messages the fabric loses, in both directions.
-    pub(crate) cut_off: HashSet<usize>,
+    pub cut_off: HashSet<usize>,
     /// What crossed a wire, in the order in which it left its node.
-    pub(crate) log: Vec<Crossing>,
+    pub log: Vec<Crossing>,
     /// Whether the log is kept.
-    pub(crate) is_logged: bool,
+    pub is_logged: bool,
     labels: HashMap<MessageId, String>,
     launched: u64,
     tokens: u64,
@@ -70,23 +69,23 @@ fn some_instant() -> Instant {
 }
 
 /// The defaults without heartbeats.
-pub(crate) fn quiet(name: &str) -> Config {
+pub fn quiet(name: &str) -> Config {
     Config::new(app(name)).heartbeat_interval(None)
 }
 
 /// So many milliseconds.
-pub(crate) const fn ms(millis: u64) -> Duration {
+pub const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
 /// So many seconds.
-pub(crate) const fn secs(seconds: u64) -> Duration {
+pub const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
 impl World {
     /// A world with a node for each configuration. Every report of theirs is collected.
-    pub(crate) fn with(configs: impl IntoIterator<Item = Config>) -> Self {
+    pub fn with(configs: impl IntoIterator<Item = Config>) -> Self {
         let epoch = some_instant();
         let mut world = Self {
             epoch,
@@ -117,41 +116,41 @@ impl World {
     }
 
     /// A new process in the place of one that was stopped.
-    pub(crate) fn boot(&mut self, site: usize, config: Config, seed: [u8; 32]) {
+    pub fn boot(&mut self, site: usize, config: Config, seed: [u8; 32]) {
         let node = self.build(config, seed);
         self.sites[site].reborn(node);
     }
 
     /// The process of a node dies without a word, and starts again: its wires end, its memory goes.
-    pub(crate) fn restart(&mut self, site: usize, config: Config, seed: [u8; 32]) {
+    pub fn restart(&mut self, site: usize, config: Config, seed: [u8; 32]) {
         self.stop(site, Stop::Reset);
         self.boot(site, config, seed);
     }
 
-    pub(crate) fn now(&self) -> Instant {
+    pub fn now(&self) -> Instant {
         self.now
     }
 
     /// Time since the world began.
-    pub(crate) fn at(&self) -> Duration {
+    pub fn at(&self) -> Duration {
         self.now - self.epoch
     }
 
-    pub(crate) fn node(&mut self, site: usize) -> &mut Node {
+    pub fn node(&mut self, site: usize) -> &mut Node {
         self.sites[site].node()
     }
 
-    pub(crate) fn app_of(&self, site: usize) -> AppId {
+    pub fn app_of(&self, site: usize) -> AppId {
         self.sites[site].node.app_id().clone()
     }
 
-    pub(crate) fn token(&mut self) -> Token {
+    pub fn token(&mut self) -> Token {
         self.tokens += 1;
         Token(self.tokens)
     }
 
     /// Everything that is due at this instant.
-    pub(crate) fn run(&mut self) {
+    pub fn run(&mut self) {
         for turn in 0.. {
             assert!(turn < 1_000_000, "the world does not come to rest");
             self.drain();
@@ -167,7 +166,7 @@ impl World {
 
     /// Goes to the next instant at which something is due, but no further than `at`, and runs it.
     /// Whether there may be more on the way.
-    pub(crate) fn tick_to(&mut self, at: Duration) -> bool {
+    pub fn tick_to(&mut self, at: Duration) -> bool {
         let target = self.epoch + at;
         let next = self.next_due().map_or(target, |next| next.min(target));
         self.now = next.max(self.now);
@@ -176,18 +175,18 @@ impl World {
     }
 
     /// Goes to a time since the world began, and runs everything on the way and at it.
-    pub(crate) fn advance_to(&mut self, at: Duration) {
+    pub fn advance_to(&mut self, at: Duration) {
         assert!(at >= self.at(), "time does not go back");
         self.run();
         while self.tick_to(at) {}
     }
 
-    pub(crate) fn advance(&mut self, by: Duration) {
+    pub fn advance(&mut self, by: Duration) {
         self.advance_to(self.at() + by);
     }
 
     /// Goes to a time without running anything on the way: every driver is late.
-    pub(crate) fn oversleep_to(&mut self, at: Duration) {
+    pub fn oversleep_to(&mut self, at: Duration) {
         self.now = self.epoch + at;
     }
 

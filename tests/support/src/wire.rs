@@ -5,8 +5,8 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use nacp::transport::Options;
-use nacp::{Channel, Listener, Stages, Target, Transport, TransportError};
+use nacp_net::{Channel, Listener, Stages, Target, Transport, TransportError};
+use nacp_transport_tcp::Options;
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 
@@ -14,7 +14,7 @@ use crate::faults::Faults;
 
 /// A network in memory. Clones are the same.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Wire(Arc<Mutex<Network>>);
+pub struct Wire(Arc<Mutex<Network>>);
 
 #[derive(Debug, Default)]
 struct Network {
@@ -26,13 +26,13 @@ struct Network {
 }
 
 /// Where every dial waits without end.
-pub(crate) const VOID: &str = "void";
+pub const VOID: &str = "void";
 
 /// Bytes in flight in each of the two halves of a connection: a small buffer.
 const CAPACITY: usize = 16 << 10;
 
 impl Wire {
-    pub(crate) fn public() -> Self {
+    pub fn public() -> Self {
         let network = Network {
             is_public: true,
             ..Network::default()
@@ -41,7 +41,7 @@ impl Wire {
     }
 
     /// A line to an address with faults of its own, and the address to dial for it.
-    pub(crate) fn line_to(&self, address: &str) -> (String, Arc<Faults>) {
+    pub fn line_to(&self, address: &str) -> (String, Arc<Faults>) {
         let mut network = self.0.lock().unwrap();
         let alias = format!("{address}#{}", network.lines.len());
         let faults = Arc::new(Faults::default());
@@ -51,7 +51,7 @@ impl Wire {
     }
 
     /// The near end of a new connection.
-    pub(crate) fn connect(&self, address: &str) -> io::Result<DuplexStream> {
+    pub fn connect(&self, address: &str) -> io::Result<DuplexStream> {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let network = self.0.lock().unwrap();
         let line = network.lines.get(address);
@@ -72,7 +72,7 @@ impl Wire {
     }
 
     /// The far ends of connections to an address.
-    pub(crate) fn accept_at(&self, address: &str) -> mpsc::UnboundedReceiver<DuplexStream> {
+    pub fn accept_at(&self, address: &str) -> mpsc::UnboundedReceiver<DuplexStream> {
         let (sender, receiver) = mpsc::unbounded_channel();
         let listeners = &mut self.0.lock().unwrap().listeners;
         listeners.insert(address.to_owned(), sender);

@@ -76,7 +76,7 @@ impl Site {
 
 impl World {
     /// Wants an app online. The attempt, whose first connection is still to be made.
-    pub(crate) fn connect(&mut self, site: usize, target: Option<AppId>) -> (DialId, Token) {
+    pub fn connect(&mut self, site: usize, target: Option<AppId>) -> (DialId, Token) {
         let (now, token) = (self.now(), self.token());
         let attempt = self.node(site).connect(now, target, None, Some(token));
         let dial = self.next_dial(site);
@@ -85,7 +85,7 @@ impl World {
     }
 
     /// The next connection that a node asks for.
-    pub(crate) fn next_dial(&mut self, site: usize) -> Option<DialId> {
+    pub fn next_dial(&mut self, site: usize) -> Option<DialId> {
         self.drain_site(site);
         self.sites[site].dials.pop_front()
     }
@@ -97,13 +97,13 @@ impl World {
     }
 
     /// Sends a signal called by its text.
-    pub(crate) fn signal(&mut self, site: usize, to: &str, label: &str) -> Token {
+    pub fn signal(&mut self, site: usize, to: &str, label: &str) -> Token {
         let signal = Signal::Normal(payload(label));
         self.send(site, &app(to), Send::Signal(id("some-run"), signal))
     }
 
     /// Sends several signals, called by a letter and a number.
-    pub(crate) fn signals(
+    pub fn signals(
         &mut self,
         site: usize,
         to: &str,
@@ -116,17 +116,17 @@ impl World {
     }
 
     /// Calls an ability with a text.
-    pub(crate) fn request(&mut self, site: usize, to: &str, label: &str) -> Token {
+    pub fn request(&mut self, site: usize, to: &str, label: &str) -> Token {
         self.ask(site, to, label, RequestKind::Ability, None)
     }
 
     /// Starts an event with a text.
-    pub(crate) fn start(&mut self, site: usize, to: &str, label: &str) -> (Token, MessageId) {
+    pub fn start(&mut self, site: usize, to: &str, label: &str) -> (Token, MessageId) {
         let token = self.ask(site, to, label, RequestKind::Event, None);
         (token, self.sites[site].requests[&token].clone())
     }
 
-    pub(crate) fn ask(
+    pub fn ask(
         &mut self,
         site: usize,
         to: &str,
@@ -146,30 +146,25 @@ impl World {
         self.call(site, request)
     }
 
-    pub(crate) fn call(&mut self, site: usize, request: Request) -> Token {
+    pub fn call(&mut self, site: usize, request: Request) -> Token {
         let to = request.to.clone();
         self.send(site, &to, Send::Request(request))
     }
 
     /// The stream is there as soon as there is room for the subscribe.
-    pub(crate) fn subscribe(
-        &mut self,
-        site: usize,
-        to: &str,
-        pattern: &str,
-    ) -> (Token, Option<StreamId>) {
+    pub fn subscribe(&mut self, site: usize, to: &str, pattern: &str) -> (Token, Option<StreamId>) {
         let token = self.send(site, &app(to), Send::Subscribe(Text::new(pattern)));
         (token, self.sites[site].streams.get(&token).copied())
     }
 
-    pub(crate) fn unsubscribe(&mut self, site: usize, stream: StreamId) -> Token {
+    pub fn unsubscribe(&mut self, site: usize, stream: StreamId) -> Token {
         let (now, token) = (self.now(), self.token());
         self.node(site).unsubscribe(now, stream, Some(token));
         token
     }
 
     /// An event on a node's bus: every remote subscription that it hits gets a notify.
-    pub(crate) fn emit(&mut self, site: usize, name: &str, label: &str) -> Vec<Token> {
+    pub fn emit(&mut self, site: usize, name: &str, label: &str) -> Vec<Token> {
         let hit: Vec<_> = self.sites[site]
             .listeners
             .iter()
@@ -181,7 +176,7 @@ impl World {
             .collect()
     }
 
-    pub(crate) fn notify(
+    pub fn notify(
         &mut self,
         site: usize,
         subscription: &SubscriptionId,
@@ -206,11 +201,11 @@ impl World {
     }
 
     /// Answers the request of this label well, with the label.
-    pub(crate) fn answer(&mut self, site: usize, label: &str) -> Token {
+    pub fn answer(&mut self, site: usize, label: &str) -> Token {
         self.answer_with(site, label, Answer::ok(payload(label)))
     }
 
-    pub(crate) fn answer_with(&mut self, site: usize, label: &str, answer: Answer) -> Token {
+    pub fn answer_with(&mut self, site: usize, label: &str, answer: Answer) -> Token {
         let (now, token) = (self.now(), self.token());
         let (_, running) = self.sites[site].running[label].clone();
         self.node(site).respond(now, &running, answer, Some(token));
@@ -218,20 +213,20 @@ impl World {
     }
 
     /// Sends one process item of the event of this label.
-    pub(crate) fn process(&mut self, site: usize, event: &str, label: &str) -> Token {
+    pub fn process(&mut self, site: usize, event: &str, label: &str) -> Token {
         let (to, running) = self.sites[site].running[event].clone();
         self.process_for(site, &to, running, label)
     }
 
     /// Reports how far a job is, and waits for nothing.
-    pub(crate) fn progress(&mut self, site: usize, event: &str, label: &str) {
+    pub fn progress(&mut self, site: usize, event: &str, label: &str) {
         let (now, (_, running)) = (self.now(), self.sites[site].running[event].clone());
         let taken = self.node(site).progress(now, &running, &payload(label));
         assert_eq!(taken, Ok(()));
     }
 
     /// A job tells whoever has asked for it a part of its result.
-    pub(crate) fn part(&mut self, site: usize, event: &str, label: &str) -> Token {
+    pub fn part(&mut self, site: usize, event: &str, label: &str) -> Token {
         let (now, token) = (self.now(), self.token());
         let (_, running) = self.sites[site].running[event].clone();
         let (what, node) = ((Tell::Part, &payload(label)), self.node(site));
@@ -239,7 +234,7 @@ impl World {
         token
     }
 
-    pub(crate) fn process_for(
+    pub fn process_for(
         &mut self,
         site: usize,
         to: &AppId,
@@ -249,26 +244,26 @@ impl World {
         self.send(site, to, Send::Process(running, payload(label)))
     }
 
-    pub(crate) fn disconnect(&mut self, site: usize, from: &str) -> Token {
+    pub fn disconnect(&mut self, site: usize, from: &str) -> Token {
         let (now, token) = (self.now(), self.token());
         self.node(site).disconnect(now, &app(from), Some(token));
         token
     }
 
-    pub(crate) fn terminate(&mut self, site: usize) -> Token {
+    pub fn terminate(&mut self, site: usize) -> Token {
         let (now, token) = (self.now(), self.token());
         self.node(site).terminate(now, Some(token));
         token
     }
 
     /// Whether this caller waits for room.
-    pub(crate) fn is_waiting(&self, site: usize, token: Token) -> bool {
+    pub fn is_waiting(&self, site: usize, token: Token) -> bool {
         let mut callers = self.sites[site].callers.values().flatten();
         callers.any(|(waiting, _)| *waiting == token)
     }
 
     /// How many callers of a node wait for room.
-    pub(crate) fn callers(&self, site: usize) -> usize {
+    pub fn callers(&self, site: usize) -> usize {
         self.sites[site]
             .callers
             .values()

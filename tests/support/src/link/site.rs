@@ -14,7 +14,7 @@ use super::{ACCEPTOR, DIALLER, World, text_of};
 
 /// What a node does with the requests that come in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Serve {
+pub enum Serve {
     /// Keeps them: the test answers.
     Keep,
     /// Answers each at once with its own payload.
@@ -23,42 +23,42 @@ pub(crate) enum Serve {
 
 /// A node and everything that it has told.
 #[derive(Debug)]
-pub(crate) struct Site {
-    pub(crate) node: Node,
+pub struct Site {
+    pub node: Node,
     /// Whether its process runs. One that does not reads nothing and has no clock.
-    pub(crate) is_running: bool,
+    pub is_running: bool,
     /// Whether it has ended, and with it all that the node knew.
-    pub(crate) is_dead: bool,
+    pub is_dead: bool,
     /// Whether it stands for a release before `wire` 3, which must never be sent a compact message.
-    pub(crate) is_older: bool,
-    pub(crate) serve: Serve,
+    pub is_older: bool,
+    pub serve: Serve,
     /// What the policy says to each register; `None` leaves that to the test.
-    pub(crate) verdict: Option<Verdict>,
+    pub verdict: Option<Verdict>,
     /// Every event but settlements and reports, with its time.
-    pub(crate) events: Vec<(Duration, Event)>,
+    pub events: Vec<(Duration, Event)>,
     /// Every report, with its time.
-    pub(crate) reports: Vec<(Duration, Report)>,
+    pub reports: Vec<(Duration, Report)>,
     /// How each token ended; a second settlement of one fails at once.
-    pub(crate) settled: HashMap<Token, (Duration, Settlement)>,
+    pub settled: HashMap<Token, (Duration, Settlement)>,
     /// Tokens in the order in which they settled.
-    pub(crate) order: Vec<Token>,
+    pub order: Vec<Token>,
     /// Requests, signals and process items for the user, by their labels, in order.
-    pub(crate) handled: Vec<String>,
+    pub handled: Vec<String>,
     /// Requests not yet answered by the test, by their labels.
-    pub(crate) running: HashMap<String, (AppId, RunningId)>,
+    pub running: HashMap<String, (AppId, RunningId)>,
     /// Remote subscriptions on this node's bus, with their patterns, in the order they were made.
-    pub(crate) listeners: Vec<(SubscriptionId, Text)>,
+    pub listeners: Vec<(SubscriptionId, Text)>,
     /// Hits of own subscriptions, by their labels.
-    pub(crate) hits: Vec<(StreamId, String)>,
+    pub hits: Vec<(StreamId, String)>,
     /// Link changes, one each.
-    pub(crate) links: Vec<(Duration, LinkChange)>,
-    pub(crate) closes: Vec<(Duration, usize, Close)>,
-    pub(crate) registered: Vec<(Duration, PeerId, bool)>,
+    pub links: Vec<(Duration, LinkChange)>,
+    pub closes: Vec<(Duration, usize, Close)>,
+    pub registered: Vec<(Duration, PeerId, bool)>,
     /// Connections that were asked for and not made.
-    pub(crate) dials: VecDeque<DialId>,
+    pub dials: VecDeque<DialId>,
     /// What became of requests, signals and subscribes that the node has taken.
-    pub(crate) requests: HashMap<Token, MessageId>,
-    pub(crate) streams: HashMap<Token, StreamId>,
+    pub requests: HashMap<Token, MessageId>,
+    pub streams: HashMap<Token, StreamId>,
     /// Callers that wait for room, in the order of their calls.
     pub(super) callers: BTreeMap<AppId, VecDeque<(Token, Send)>>,
     pub(super) peers: HashMap<PeerId, (usize, usize)>,
@@ -115,7 +115,7 @@ impl Site {
     }
 
     /// Its process was stopped for a while, and goes on.
-    pub(crate) fn wake(&mut self) {
+    pub fn wake(&mut self) {
         (self.is_running, self.has_work) = (true, true);
     }
 

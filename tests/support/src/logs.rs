@@ -21,7 +21,7 @@ impl Write for Capture {
     }
 }
 
-pub(crate) fn capture() {
+pub fn capture() {
     // Thread-local subscribers of parallel tests would race on tracing's global callsite cache.
     static INSTALL: Once = Once::new();
     INSTALL.call_once(|| {
@@ -35,7 +35,7 @@ pub(crate) fn capture() {
 }
 
 #[track_caller]
-pub(crate) fn assert_logged(words: &[&str]) {
+pub fn assert_logged(words: &[&str]) {
     let lines = LINES.with_borrow(Clone::clone);
     assert!(
         lines
@@ -45,6 +45,6 @@ pub(crate) fn assert_logged(words: &[&str]) {
     );
 }
 
-pub(crate) fn count_logged(text: &str) -> usize {
+pub fn count_logged(text: &str) -> usize {
     LINES.with_borrow(|lines| lines.iter().filter(|line| line.contains(text)).count())
 }

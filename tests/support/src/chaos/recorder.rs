@@ -4,22 +4,34 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, PipeReader, Write};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::history::Event;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-impl Event {
-    pub(super) fn write(&self, mut pipe: impl Write) {
-        // One write below PIPE_BUF is atomic. The first newline ends the test harness's own output.
-        let line = format!("\n{}\n", serde_json::to_string(self).unwrap());
-        pipe.write_all(line.as_bytes()).unwrap();
+/// Appends an event to the log.
+pub fn write_event(event: &impl Serialize, mut pipe: impl Write) {
+    // One write below PIPE_BUF is atomic. The first newline ends the test harness's own output.
+    let line = format!("\n{}\n", serde_json::to_string(event).unwrap());
+    pipe.write_all(line.as_bytes()).unwrap();
+}
+
+/// The events so far. Clones share them.
+pub struct History<E>(Arc<Mutex<Vec<E>>>);
+
+impl<E> Default for History<E> {
+    fn default() -> Self {
+        Self(Arc::default())
     }
 }
 
-#[derive(Clone, Default)]
-pub(super) struct History(Arc<Mutex<Vec<Event>>>);
+impl<E> Clone for History<E> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
 
-impl History {
+impl<E: DeserializeOwned> History<E> {
     /// Reads events until all writers have closed the pipe, and copies them and all other output to a file.
-    pub(super) fn record(&self, pipe: PipeReader, mut file: File) {
+    pub fn record(&self, pipe: PipeReader, mut file: File) {
         let start = tokio::time::Instant::now();
         let mut panics = Vec::new();
         for line in BufReader::new(pipe)
@@ -37,7 +49,7 @@ impl History {
         assert!(panics.is_empty(), "{panics:#?}");
     }
 
-    pub(super) fn events(&self) -> MutexGuard<'_, Vec<Event>> {
+    pub fn events(&self) -> MutexGuard<'_, Vec<E>> {
         self.0.lock().unwrap()
     }
 }

@@ -4,29 +4,29 @@ use nacp_link::Settlement;
 use nacp_proto::{AppId, Body, Decoded, Message, MessageId, Outcome, Payload, Response, Signal};
 
 /// An AppId.
-pub(crate) fn app(name: &str) -> AppId {
+pub fn app(name: &str) -> AppId {
     AppId::new(name).unwrap()
 }
 
 /// A message id.
-pub(crate) fn id(text: &str) -> MessageId {
+pub fn id(text: &str) -> MessageId {
     MessageId::new(text).unwrap()
 }
 
 /// A payload that is a text.
-pub(crate) fn payload(text: &str) -> Payload {
+pub fn payload(text: &str) -> Payload {
     Payload::new(text).unwrap()
 }
 
 /// The text that a payload is, or its bytes.
-pub(crate) fn text_of(payload: &Payload) -> String {
+pub fn text_of(payload: &Payload) -> String {
     payload
         .decode::<String>()
         .unwrap_or_else(|_| format!("{:02x?}", payload.as_cbor()))
 }
 
 /// How a send or call ended, in a few words.
-pub(crate) fn settlement(settlement: &Settlement) -> String {
+pub(super) fn settlement(settlement: &Settlement) -> String {
     match settlement {
         Settlement::Delivered => "delivered".to_owned(),
         Settlement::Undelivered(reason) | Settlement::Unanswered(reason) => {
@@ -56,7 +56,7 @@ fn label(payload: &Payload, otherwise: &str) -> String {
 
 /// One line for a message. Messages with a text as payload are called by it, and so are their
 /// ACKs and answers.
-pub(crate) fn describe(labels: &mut HashMap<MessageId, String>, decoded: &Decoded) -> String {
+pub(super) fn describe(labels: &mut HashMap<MessageId, String>, decoded: &Decoded) -> String {
     match decoded {
         Decoded::Message(message) => describe_message(labels, message),
         Decoded::Malformed(malformed) => {

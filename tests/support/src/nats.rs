@@ -6,21 +6,23 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::time::{interval, timeout};
+use tokio::time::interval;
+
+use crate::deadline::within;
 
 /// One server, which ends with this.
-pub(crate) struct Server {
+pub struct Server {
     folder: PathBuf,
     port: u16,
     process: Child,
 }
 
 impl Server {
-    pub(crate) async fn start() -> Self {
+    pub async fn start() -> Self {
         Self::with_config("").await
     }
 
-    pub(crate) async fn with_config(config: &str) -> Self {
+    pub async fn with_config(config: &str) -> Self {
         static STARTED: AtomicUsize = AtomicUsize::new(0);
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let name = format!("nacp-nats-{}-{number}", std::process::id());
@@ -31,32 +33,35 @@ impl Server {
             format!("debug: false\n{config}\n"),
         )
         .unwrap();
-        let process = run(&crate::port::closed_port().port().to_string(), &folder);
-        let ports = folder.join(format!("nats-server_{}.ports", process.id()));
-        let port = timeout(Duration::from_secs(20), read_port(&ports)).await;
-        Self {
+        let port = crate::port::closed_port().port();
+        let process = run(port, &folder);
+        // The server writes this file once it listens.
+        let ready = folder.join(format!("nats-server_{}.ports", process.id()));
+        let server = Self {
             folder,
-            port: port.expect("the server tells its port"),
+            port,
             process,
-        }
+        };
+        within("nats-server to listen", created(&ready)).await;
+        server
     }
 
-    pub(crate) fn url(&self) -> String {
+    pub fn url(&self) -> String {
         format!("nats://127.0.0.1:{}", self.port)
     }
 
-    pub(crate) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.process.id()
     }
 
-    pub(crate) fn kill(&mut self) {
+    pub fn kill(&mut self) {
         self.process.kill().unwrap();
         self.process.wait().unwrap();
     }
 
     /// Starts it again at its old port.
-    pub(crate) fn restart(&mut self) {
-        self.process = run(&self.port.to_string(), &self.folder);
+    pub fn restart(&mut self) {
+        self.process = run(self.port, &self.folder);
     }
 }
 
@@ -68,26 +73,25 @@ impl Drop for Server {
     }
 }
 
-/// Nothing tells when the file is there.
-async fn read_port(ports: &Path) -> u16 {
-    let mut looking = interval(Duration::from_millis(5));
-    loop {
-        looking.tick().await;
-        let text = fs::read_to_string(ports).unwrap_or_default();
-        let rest = text.split_once("://127.0.0.1:");
-        let port = rest.and_then(|(_, rest)| rest.split('"').next()?.parse().ok());
-        if let Some(port) = port {
-            return port;
-        }
+async fn created(file: &Path) {
+    let mut ticks = interval(Duration::from_millis(5));
+    while !file.exists() {
+        ticks.tick().await;
     }
 }
 
-fn run(port: &str, folder: &Path) -> Child {
+fn run(port: u16, folder: &Path) -> Child {
     let path = std::env::var("PATH").unwrap_or_default();
     Command::new("nats-server")
         // Debian has it where only root looks.
         .env("PATH", format!("{path}:/usr/sbin"))
-        .args(["-a", "127.0.0.1", "-p", port, "--ports_file_dir"])
+        .args([
+            "-a",
+            "127.0.0.1",
+            "-p",
+            &port.to_string(),
+            "--ports_file_dir",
+        ])
         .arg(folder)
         .arg("-c")
         .arg(folder.join("nats.conf"))

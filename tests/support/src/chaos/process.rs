@@ -5,14 +5,18 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, prlimit};
+use serde::Serialize;
 
-use super::roles::{FOLDER, NAME, Order};
+/// The environment variable with a child's app name.
+pub const NAME: &str = "NACP_CHAOS_NAME";
+/// The environment variable with the folder of the run.
+pub const FOLDER: &str = "NACP_CHAOS_FOLDER";
 
 /// Killed with SIGKILL when dropped.
-pub(super) struct Process(Child);
+pub struct Process(Child);
 
 impl Process {
-    pub(super) fn spawn(name: &str, folder: &Path, log: &PipeWriter) -> Self {
+    pub fn spawn(name: &str, folder: &Path, log: &PipeWriter) -> Self {
         let child = Command::new(std::env::current_exe().unwrap())
             .args([
                 "--ignored",
@@ -29,7 +33,7 @@ impl Process {
         Self(child.unwrap())
     }
 
-    pub(super) fn send(&self, order: &Order) {
+    pub fn send(&self, order: &impl Serialize) {
         writeln!(
             self.0.stdin.as_ref().unwrap(),
             "{}",
@@ -38,22 +42,22 @@ impl Process {
         .unwrap();
     }
 
-    pub(super) fn signal(&self, signal: Signal) {
+    pub fn signal(&self, signal: Signal) {
         kill_process(Pid::from_child(&self.0), signal).unwrap();
     }
 
     /// Fails all writes to files beyond an offset. `None` restores the inherited limit.
-    pub(super) fn limit_file_size(&self, bytes: Option<u64>) {
+    pub fn limit_file_size(&self, bytes: Option<u64>) {
         let mut limit = getrlimit(Resource::Fsize);
         limit.current = bytes.or(limit.current);
         prlimit(Some(Pid::from_child(&self.0)), Resource::Fsize, limit).unwrap();
     }
 
-    pub(super) fn begin_drain(&mut self) {
+    pub fn begin_drain(&mut self) {
         self.0.stdin = None;
     }
 
-    pub(super) fn exit_status(&mut self) -> Option<ExitStatus> {
+    pub fn exit_status(&mut self) -> Option<ExitStatus> {
         self.0.try_wait().unwrap()
     }
 }

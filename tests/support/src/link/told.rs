@@ -9,14 +9,14 @@ use super::{Crossing, World, app, text};
 
 impl World {
     /// How a send or call ended, in a few words; `pending` if it did not.
-    pub(crate) fn outcome(&self, site: usize, token: Token) -> String {
+    pub fn outcome(&self, site: usize, token: Token) -> String {
         match self.sites[site].settled.get(&token) {
             Some((_, settlement)) => text::settlement(settlement),
             None => "pending".to_owned(),
         }
     }
 
-    pub(crate) fn outcomes(&self, site: usize, tokens: &[Token]) -> Vec<String> {
+    pub fn outcomes(&self, site: usize, tokens: &[Token]) -> Vec<String> {
         tokens
             .iter()
             .map(|token| self.outcome(site, *token))
@@ -24,12 +24,12 @@ impl World {
     }
 
     /// When a send or call ended.
-    pub(crate) fn settled_at(&self, site: usize, token: Token) -> Option<Duration> {
+    pub fn settled_at(&self, site: usize, token: Token) -> Option<Duration> {
         self.sites[site].settled.get(&token).map(|(at, _)| *at)
     }
 
     /// The labels of what the user of a node was given, in order.
-    pub(crate) fn handled(&self, site: usize) -> Vec<&str> {
+    pub fn handled(&self, site: usize) -> Vec<&str> {
         self.sites[site]
             .handled
             .iter()
@@ -38,12 +38,12 @@ impl World {
     }
 
     /// The state of a link; `None` if there is no record of the app.
-    pub(crate) fn state(&self, site: usize, to: &str) -> Option<LinkState> {
+    pub fn state(&self, site: usize, to: &str) -> Option<LinkState> {
         self.sites[site].node.link(&app(to)).map(|link| link.state)
     }
 
     /// The changes of a link, in the specification's words.
-    pub(crate) fn changes(&self, site: usize, of: &str) -> Vec<(u128, &'static str)> {
+    pub fn changes(&self, site: usize, of: &str) -> Vec<(u128, &'static str)> {
         self.sites[site]
             .links
             .iter()
@@ -65,7 +65,7 @@ impl World {
     }
 
     /// The reasons of the reports about messages.
-    pub(crate) fn reported(&self, site: usize, kind: MessageReport) -> Vec<(u128, &'static str)> {
+    pub fn reported(&self, site: usize, kind: MessageReport) -> Vec<(u128, &'static str)> {
         self.reports(site, |report| match report {
             Report::Message {
                 kind: found,
@@ -77,7 +77,7 @@ impl World {
     }
 
     /// The reasons of the reports about messages, each with the label or type of the message.
-    pub(crate) fn reported_of(&self, site: usize, kind: MessageReport) -> Vec<String> {
+    pub fn reported_of(&self, site: usize, kind: MessageReport) -> Vec<String> {
         let reports = self.reports(site, |report| match report {
             Report::Message {
                 kind: found,
@@ -95,7 +95,7 @@ impl World {
     }
 
     /// Why peers were closed for a fault.
-    pub(crate) fn peer_errors(&self, site: usize) -> Vec<(u128, &'static str)> {
+    pub fn peer_errors(&self, site: usize) -> Vec<(u128, &'static str)> {
         self.reports(site, |report| match report {
             Report::PeerError { reason, .. } => Some(*reason),
             _ => None,
@@ -103,7 +103,7 @@ impl World {
     }
 
     /// Reasons of `nacp:internal:register:error`.
-    pub(crate) fn register_errors(&self, site: usize) -> Vec<(u128, String)> {
+    pub fn register_errors(&self, site: usize) -> Vec<(u128, String)> {
         self.reports(site, |report| match report {
             Report::RegisterError { reason, .. } => Some(reason.as_str().to_owned()),
             _ => None,
@@ -111,7 +111,7 @@ impl World {
     }
 
     /// Reasons of `nacp:internal:register:warning`.
-    pub(crate) fn register_warnings(&self, site: usize) -> Vec<(u128, &'static str)> {
+    pub fn register_warnings(&self, site: usize) -> Vec<(u128, &'static str)> {
         self.reports(site, |report| match report {
             Report::RegisterWarning { reason, .. } => Some(reason.as_str()),
             _ => None,
@@ -119,11 +119,7 @@ impl World {
     }
 
     /// `nacp:internal:napp:success` of an app: its reason, and whether the link was resumed.
-    pub(crate) fn app_reports(
-        &self,
-        site: usize,
-        of: &str,
-    ) -> Vec<(u128, &'static str, Option<bool>)> {
+    pub fn app_reports(&self, site: usize, of: &str) -> Vec<(u128, &'static str, Option<bool>)> {
         let reports = self.reports(site, |report| match report {
             Report::App {
                 app,
@@ -139,7 +135,7 @@ impl World {
     }
 
     /// How a node closed a wire.
-    pub(crate) fn closed(&self, site: usize, wire: usize) -> Vec<(u128, Close)> {
+    pub fn closed(&self, site: usize, wire: usize) -> Vec<(u128, Close)> {
         self.sites[site]
             .closes
             .iter()
@@ -149,7 +145,7 @@ impl World {
     }
 
     /// Nothing waits anywhere in a node.
-    pub(crate) fn assert_at_rest(&self, site: usize) {
+    pub fn assert_at_rest(&self, site: usize) {
         let info = self.sites[site].node.info();
         let outbox = [info.backlog, info.in_flight, info.ack_pending];
         let held = outbox.map(|part| (part.count, part.bytes));
@@ -159,22 +155,22 @@ impl World {
     }
 
     /// What left an end of a wire, in order.
-    pub(crate) fn said(&self, wire: usize, from: usize) -> Vec<&str> {
+    pub fn said(&self, wire: usize, from: usize) -> Vec<&str> {
         self.said_since(0, wire, from)
     }
 
     /// Where the log ends now, for the `_since` methods.
-    pub(crate) fn mark(&self) -> usize {
+    pub fn mark(&self) -> usize {
         self.log.len()
     }
 
-    pub(crate) fn said_since(&self, mark: usize, wire: usize, from: usize) -> Vec<&str> {
+    pub fn said_since(&self, mark: usize, wire: usize, from: usize) -> Vec<&str> {
         self.crossings_since(mark, wire, from)
             .map(|crossing| crossing.line.as_str())
             .collect()
     }
 
-    pub(crate) fn crossings_since(
+    pub fn crossings_since(
         &self,
         mark: usize,
         wire: usize,
@@ -186,14 +182,14 @@ impl World {
     }
 
     /// When each message left an end of a wire, with its line.
-    pub(crate) fn timed(&self, wire: usize, from: usize) -> Vec<(u128, &str)> {
+    pub fn timed(&self, wire: usize, from: usize) -> Vec<(u128, &str)> {
         self.crossings_since(0, wire, from)
             .map(|crossing| (crossing.at.as_millis(), crossing.line.as_str()))
             .collect()
     }
 
     /// What an end has submitted and its transport not yet taken, control first.
-    pub(crate) fn waiting(&mut self, wire: usize, from: usize) -> Vec<String> {
+    pub fn waiting(&mut self, wire: usize, from: usize) -> Vec<String> {
         let outbox = self.wires[wire].ways[from].outbox.clone();
         outbox
             .iter()

@@ -10,19 +10,19 @@ use super::{ACCEPTOR, DIALLER, End, World, app, id, payload};
 
 /// The test itself at one end of a wire, with full control over what it says.
 #[derive(Debug, Clone)]
-pub(crate) struct Hand {
-    pub(crate) wire: usize,
+pub struct Hand {
+    pub wire: usize,
     /// The hand's end.
-    pub(crate) end: usize,
+    pub end: usize,
     /// Who the hand says that it is.
-    pub(crate) app: AppId,
+    pub app: AppId,
     /// The node at the other end.
-    pub(crate) node: AppId,
+    pub node: AppId,
     /// What a native app tells; `None` speaks like the reference. The same name tells the same, so a
     /// hand that comes back still knows everything.
-    pub(crate) native: Option<Native>,
-    pub(crate) is_gateway: bool,
-    pub(crate) auth: Option<Payload>,
+    pub native: Option<Native>,
+    pub is_gateway: bool,
+    pub auth: Option<Payload>,
 }
 
 /// What a hand does by itself with what it hears.
@@ -41,7 +41,7 @@ pub(super) fn hear(world: &mut World, wire: usize, end: usize, entry: usize) {
 }
 
 /// An ACK of one message.
-pub(crate) const fn ack(parent_id: MessageId) -> Body {
+pub const fn ack(parent_id: MessageId) -> Body {
     Body::Ack {
         parent_id,
         more: Vec::new(),
@@ -58,26 +58,26 @@ fn bytes_of(name: &str) -> [u8; 16] {
 
 impl World {
     /// Connects to a node as a stranger; nothing is said yet.
-    pub(crate) fn hand(&mut self, site: usize, name: &str) -> Hand {
+    pub fn hand(&mut self, site: usize, name: &str) -> Hand {
         self.hand_from(Source::Unknown, site, name)
     }
 
     /// The same from a place that the node knows.
-    pub(crate) fn hand_from(&mut self, source: Source, site: usize, name: &str) -> Hand {
+    pub fn hand_from(&mut self, source: Source, site: usize, name: &str) -> Hand {
         let wire = self.new_wire();
         self.join(wire, ACCEPTOR, site, Origin::Accepted(source));
         self.hand_at(wire, DIALLER, site, name)
     }
 
     /// Connects to a node and registers, natively; the node must agree at once.
-    pub(crate) fn native(&mut self, site: usize, name: &str) -> Hand {
+    pub fn native(&mut self, site: usize, name: &str) -> Hand {
         let hand = self.hand(site, name);
         hand.come(self);
         hand
     }
 
     /// Connects to a node and registers as the reference does; the node must agree at once.
-    pub(crate) fn foreign(&mut self, site: usize, name: &str) -> Hand {
+    pub fn foreign(&mut self, site: usize, name: &str) -> Hand {
         let mut hand = self.hand(site, name);
         hand.native = None;
         hand.come(self);
@@ -85,19 +85,19 @@ impl World {
     }
 
     /// A node dials the hand; nothing is answered yet.
-    pub(crate) fn dialled_by(&mut self, site: usize, name: &str) -> (Hand, Token) {
+    pub fn dialled_by(&mut self, site: usize, name: &str) -> (Hand, Token) {
         let (dial, token) = self.connect(site, Some(app(name)));
         (self.dialled_for(site, dial, name), token)
     }
 
     /// A node dials whoever answers, and the hand does.
-    pub(crate) fn dialled_unnamed(&mut self, site: usize, name: &str) -> (Hand, Token) {
+    pub fn dialled_unnamed(&mut self, site: usize, name: &str) -> (Hand, Token) {
         let (dial, token) = self.connect(site, None);
         (self.dialled_for(site, dial, name), token)
     }
 
     /// A node dials the hand, which agrees at once.
-    pub(crate) fn chosen(&mut self, site: usize, name: &str, is_gateway: bool) -> Hand {
+    pub fn chosen(&mut self, site: usize, name: &str, is_gateway: bool) -> Hand {
         let (mut hand, token) = self.dialled_by(site, name);
         hand.is_gateway = is_gateway;
         self.run();
@@ -108,7 +108,7 @@ impl World {
     }
 
     /// The connection of an attempt leads to the hand.
-    pub(crate) fn dialled_for(&mut self, site: usize, dial: DialId, name: &str) -> Hand {
+    pub fn dialled_for(&mut self, site: usize, dial: DialId, name: &str) -> Hand {
         let wire = self.new_wire();
         self.join(wire, DIALLER, site, Origin::Dialled(dial));
         self.hand_at(wire, ACCEPTOR, site, name)
@@ -133,7 +133,7 @@ impl World {
     }
 
     /// An id that nobody has used.
-    pub(crate) fn fresh_id(&mut self) -> MessageId {
+    pub fn fresh_id(&mut self) -> MessageId {
         let token = self.token();
         id(&format!("hand-{}", token.0))
     }
@@ -141,7 +141,7 @@ impl World {
 
 impl Hand {
     /// Registers; the node must agree at once.
-    pub(crate) fn come(&self, world: &mut World) {
+    pub fn come(&self, world: &mut World) {
         self.register(world);
         world.run();
         assert!(self.registered(world).is_some(), "{:?}", self.heard(world));
@@ -150,41 +150,34 @@ impl Hand {
     }
 
     /// The app has dropped the node, and goes on.
-    pub(crate) fn forget(&mut self) {
+    pub fn forget(&mut self) {
         self.native.as_mut().unwrap().link.0[15] += 1;
     }
 
     /// The app starts anew.
-    pub(crate) fn restart(&mut self) {
+    pub fn restart(&mut self) {
         self.forget();
         self.native.as_mut().unwrap().instance.0[15] += 1;
     }
 
     /// Sends a message of its own to the node.
-    pub(crate) fn say(&self, world: &mut World, body: Body) -> MessageId {
+    pub fn say(&self, world: &mut World, body: Body) -> MessageId {
         let fresh = world.fresh_id();
         self.say_with(world, fresh.clone(), body);
         fresh
     }
 
-    pub(crate) fn say_with(&self, world: &mut World, id: MessageId, body: Body) {
+    pub fn say_with(&self, world: &mut World, id: MessageId, body: Body) {
         self.say_as(world, id, &self.app, &self.node, body);
     }
 
-    pub(crate) fn say_as(
-        &self,
-        world: &mut World,
-        id: MessageId,
-        from: &AppId,
-        to: &AppId,
-        body: Body,
-    ) {
+    pub fn say_as(&self, world: &mut World, id: MessageId, from: &AppId, to: &AppId, body: Body) {
         let message = Message::new(id, from.clone(), to.clone(), body);
         self.say_bytes(world, message.encode().to_bytes());
     }
 
     /// Sends whatever this JSON is as CBOR, with the envelope's keys filled in.
-    pub(crate) fn say_json(&self, world: &mut World, mut json: serde_json::Value) {
+    pub fn say_json(&self, world: &mut World, mut json: serde_json::Value) {
         let fresh = world.fresh_id().to_text();
         let map = json.as_object_mut().unwrap();
         for (key, value) in [
@@ -197,16 +190,16 @@ impl Hand {
         self.say_bytes(world, Payload::new(&json).unwrap().into_bytes());
     }
 
-    pub(crate) fn say_bytes(&self, world: &mut World, bytes: Bytes) {
+    pub fn say_bytes(&self, world: &mut World, bytes: Bytes) {
         world.put(self.wire, self.end, Lane::Bulk, bytes);
     }
 
     /// Whether the hand ACKs every reliable message that it hears from now on.
-    pub(crate) fn ack_all(&self, world: &mut World, acks: bool) {
+    pub fn ack_all(&self, world: &mut World, acks: bool) {
         world.wires[self.wire].acks = acks;
     }
 
-    pub(crate) fn info(&self) -> PeerInfo {
+    pub fn info(&self) -> PeerInfo {
         PeerInfo {
             is_gateway: self.is_gateway,
             decl: Decl::default(),
@@ -214,7 +207,7 @@ impl Hand {
         }
     }
 
-    pub(crate) fn register_body(&self) -> Body {
+    pub fn register_body(&self) -> Body {
         Body::Register(Box::new(Register {
             version: Version::CURRENT,
             info: self.info(),
@@ -222,13 +215,13 @@ impl Hand {
         }))
     }
 
-    pub(crate) fn register(&self, world: &mut World) -> MessageId {
+    pub fn register(&self, world: &mut World) -> MessageId {
         let body = self.register_body();
         self.say(world, body)
     }
 
     /// Answers the last register of the node well.
-    pub(crate) fn admit(&self, world: &mut World) -> MessageId {
+    pub fn admit(&self, world: &mut World) -> MessageId {
         let parent_id = self.last_id(world, "register");
         self.ack(world, &parent_id);
         let response = Response::ok(parent_id, self.info().to_payload());
@@ -236,24 +229,24 @@ impl Hand {
     }
 
     /// Answers the last register of the node with a no.
-    pub(crate) fn refuse(&self, world: &mut World, why: &str) {
+    pub fn refuse(&self, world: &mut World, why: &str) {
         let parent_id = self.last_id(world, "register");
         self.ack(world, &parent_id);
         self.say(world, Body::Response(Response::not_ok(parent_id, why)));
     }
 
-    pub(crate) fn ack(&self, world: &mut World, parent_id: &MessageId) {
+    pub fn ack(&self, world: &mut World, parent_id: &MessageId) {
         self.say(world, ack(parent_id.clone()));
     }
 
     /// ACKs the last message with this line.
-    pub(crate) fn ack_line(&self, world: &mut World, line: &str) {
+    pub fn ack_line(&self, world: &mut World, line: &str) {
         let parent_id = self.last_id(world, line);
         self.ack(world, &parent_id);
     }
 
     /// Answers the last message with this line well, with a text.
-    pub(crate) fn respond(&self, world: &mut World, line: &str, text: &str) -> MessageId {
+    pub fn respond(&self, world: &mut World, line: &str, text: &str) -> MessageId {
         let parent_id = self.last_id(world, line);
         self.say(
             world,
@@ -262,7 +255,7 @@ impl Hand {
     }
 
     /// Answers the last subscribe with this line well.
-    pub(crate) fn grant(&self, world: &mut World, line: &str) -> MessageId {
+    pub fn grant(&self, world: &mut World, line: &str) -> MessageId {
         let parent_id = self.last_id(world, line);
         let granted = serde_json::json!({"targetSubId": parent_id.to_text()});
         let response = Response::ok(parent_id, Payload::new(&granted).unwrap());
@@ -270,25 +263,25 @@ impl Hand {
     }
 
     /// Answers the last heartbeat.
-    pub(crate) fn answer_heartbeat(&self, world: &mut World) {
+    pub fn answer_heartbeat(&self, world: &mut World) {
         let parent_id = self.last_id(world, "heartbeat");
         let yes = Payload::new(&true).unwrap();
         self.say(world, Body::Response(Response::ok(parent_id, yes)));
     }
 
-    pub(crate) fn signal(&self, world: &mut World, label: &str) -> MessageId {
+    pub fn signal(&self, world: &mut World, label: &str) -> MessageId {
         let signal = Signal::Normal(payload(label));
         let parent_id = id("some-run");
         self.say(world, Body::Signal { parent_id, signal })
     }
 
-    pub(crate) fn subscribe(&self, world: &mut World, pattern: &str) -> MessageId {
+    pub fn subscribe(&self, world: &mut World, pattern: &str) -> MessageId {
         let target_sub_name = Text::new(pattern);
         self.say(world, Body::Subscribe { target_sub_name })
     }
 
     /// A hit of the node's subscription.
-    pub(crate) fn notify(&self, world: &mut World, of: &MessageId, pattern: &str, label: &str) {
+    pub fn notify(&self, world: &mut World, of: &MessageId, pattern: &str, label: &str) {
         let name = Text::new(pattern);
         self.say(
             world,
@@ -304,27 +297,27 @@ impl Hand {
     }
 
     /// The hand closes its end; the node is told.
-    pub(crate) fn hang_up(&self, world: &mut World) {
+    pub fn hang_up(&self, world: &mut World) {
         world.launch(self.wire, self.end, Parcel::End);
         world.leave(self.wire, self.end);
     }
 
     /// Whether the wire still stands at the hand's end.
-    pub(crate) fn is_open(&self, world: &World) -> bool {
+    pub fn is_open(&self, world: &World) -> bool {
         !world.wires[self.wire].gone[self.end]
     }
 
     /// The lines of everything that the node has said.
-    pub(crate) fn heard<'a>(&self, world: &'a World) -> Vec<&'a str> {
+    pub fn heard<'a>(&self, world: &'a World) -> Vec<&'a str> {
         world.said(self.wire, 1 - self.end)
     }
 
-    pub(crate) fn heard_since<'a>(&self, world: &'a World, mark: usize) -> Vec<&'a str> {
+    pub fn heard_since<'a>(&self, world: &'a World, mark: usize) -> Vec<&'a str> {
         world.said_since(mark, self.wire, 1 - self.end)
     }
 
     /// The last message of the node with this line.
-    pub(crate) fn last<'a>(&self, world: &'a World, line: &str) -> &'a Message {
+    pub fn last<'a>(&self, world: &'a World, line: &str) -> &'a Message {
         world
             .crossings_since(0, self.wire, 1 - self.end)
             .filter(|crossing| crossing.line == line)
@@ -333,12 +326,12 @@ impl Hand {
             .message()
     }
 
-    pub(crate) fn last_id(&self, world: &World, line: &str) -> MessageId {
+    pub fn last_id(&self, world: &World, line: &str) -> MessageId {
         self.last(world, line).id.clone()
     }
 
     /// The node's last good answer to a register of the hand.
-    pub(crate) fn registered(&self, world: &World) -> Option<PeerInfo> {
+    pub fn registered(&self, world: &World) -> Option<PeerInfo> {
         let heard = self.heard(world);
         if !heard.contains(&"answer register") {
             return None;

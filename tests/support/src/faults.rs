@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 /// What happens to bytes of one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Flow {
+pub enum Flow {
     /// They are passed on.
     Pass,
     /// They are kept back, and passed on later.
@@ -24,7 +24,7 @@ pub(crate) enum Flow {
 
 /// A direction, as the dialling node sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Way {
+pub enum Way {
     Up,
     Down,
 }
@@ -62,7 +62,7 @@ impl Rules {
 }
 
 /// The faults of all connections over one line.
-pub(crate) struct Faults {
+pub struct Faults {
     rules: watch::Sender<Rules>,
     accepted: AtomicUsize,
     passed: AtomicU64,
@@ -94,12 +94,12 @@ impl Default for Faults {
 
 impl Faults {
     /// Connections that were accepted until now.
-    pub(crate) fn accepted(&self) -> usize {
+    pub fn accepted(&self) -> usize {
         self.accepted.load(Ordering::SeqCst)
     }
 
     /// Bytes that were passed on until now.
-    pub(crate) fn passed(&self) -> u64 {
+    pub fn passed(&self) -> u64 {
         self.passed.load(Ordering::SeqCst)
     }
 
@@ -110,41 +110,41 @@ impl Faults {
     }
 
     /// Rules both directions.
-    pub(crate) fn both(&self, flow: Flow) {
+    pub fn both(&self, flow: Flow) {
         self.flow(flow, usize::MAX);
     }
 
     /// Rules what comes from the dialling node.
-    pub(crate) fn up(&self, flow: Flow) {
+    pub fn up(&self, flow: Flow) {
         self.rules.send_modify(|rules| {
             (rules.up, rules.flowing) = (flow, usize::MAX);
         });
     }
 
     /// Rules what goes to the dialling node.
-    pub(crate) fn down(&self, flow: Flow) {
+    pub fn down(&self, flow: Flow) {
         self.rules.send_modify(|rules| {
             (rules.down, rules.flowing) = (flow, usize::MAX);
         });
     }
 
     /// Slows both directions down to so many bytes a second.
-    pub(crate) fn slow(&self, speed: u64) {
+    pub fn slow(&self, speed: u64) {
         self.rules.send_modify(|rules| rules.speed = Some(speed));
     }
 
     /// Closes new connections at once, or no longer.
-    pub(crate) fn refuse(&self, refuses: bool) {
+    pub fn refuse(&self, refuses: bool) {
         self.rules.send_modify(|rules| rules.refuses = refuses);
     }
 
     /// Closes the connections there are.
-    pub(crate) fn cut(&self) {
+    pub fn cut(&self) {
         self.end(End::Cut);
     }
 
     /// Resets the connections there are.
-    pub(crate) fn reset(&self) {
+    pub fn reset(&self) {
         self.end(End::Reset);
     }
 
@@ -154,13 +154,13 @@ impl Faults {
     }
 
     /// The number of the next connection; `None` if it is refused.
-    pub(crate) fn accept(&self) -> Option<usize> {
+    pub fn accept(&self) -> Option<usize> {
         let number = self.accepted.fetch_add(1, Ordering::SeqCst);
         (!self.rules.borrow().refuses).then_some(number)
     }
 
     /// Joins the two halves of a connection until it ends.
-    pub(crate) async fn join<S: Stream>(self: Arc<Self>, number: usize, mut near: S, mut far: S) {
+    pub async fn join<S: Stream>(self: Arc<Self>, number: usize, mut near: S, mut far: S) {
         let mut rules = self.rules.subscribe();
         let ended = rules.wait_for(|rules| number < rules.ended.0);
         let (near_in, near_out) = split(&mut near);
@@ -224,7 +224,7 @@ impl Faults {
 }
 
 /// What the two halves of a connection are.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     fn reset_when_dropped(&self) {}
 }
 

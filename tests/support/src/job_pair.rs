@@ -1,5 +1,4 @@
 //! A caller and a worker with one slot, connected in memory, for measuring what a queued job costs.
-#![expect(clippy::unwrap_used, reason = "a panic fails the measurement")]
 #![expect(clippy::disallowed_methods, reason = "real time is what is measured")]
 
 use std::time::{Duration, Instant};
@@ -11,34 +10,34 @@ use nacp_proto::{
 };
 
 /// The encoded size of each job's argument.
-pub(crate) const ARGUMENT_BYTES: usize = 100;
+pub const ARGUMENT_BYTES: usize = 100;
 
 /// Where jobs wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Queue {
+pub enum Queue {
     Worker,
     Dispatcher,
 }
 
 /// Each queue, with whether its jobs have keys.
-pub(crate) const CASES: [(&str, Queue, bool); 4] = [
+pub const CASES: [(&str, Queue, bool); 4] = [
     ("worker/keyed", Queue::Worker, true),
     ("worker/unkeyed", Queue::Worker, false),
     ("dispatcher/keyed", Queue::Dispatcher, true),
     ("dispatcher/unkeyed", Queue::Dispatcher, false),
 ];
 
-pub(crate) struct Pair {
-    pub(crate) caller: Side,
-    pub(crate) worker: Side,
+pub struct Pair {
+    pub caller: Side,
+    pub worker: Side,
     queue: Queue,
     has_keys: bool,
     now: Instant,
     submitted: u64,
 }
 
-pub(crate) struct Side {
-    pub(crate) endpoint: Endpoint,
+pub struct Side {
+    pub endpoint: Endpoint,
     /// The real time spent in the endpoint, including the encoding and decoding of messages.
     busy: Duration,
     peer: PeerId,
@@ -49,7 +48,7 @@ pub(crate) struct Side {
 
 impl Pair {
     /// Starts one job and queues `depth` more.
-    pub(crate) fn new(queue: Queue, has_keys: bool, depth: usize) -> Self {
+    pub fn new(queue: Queue, has_keys: bool, depth: usize) -> Self {
         let now = Instant::now();
         let entry = Entry {
             name: "render".into(),
@@ -80,7 +79,7 @@ impl Pair {
     }
 
     /// Submits one job and completes the oldest. Returns the time that this took at the endpoint with the queue.
-    pub(crate) fn cycle(&mut self) -> Duration {
+    pub fn cycle(&mut self) -> Duration {
         let succeeded = self.caller.succeeded;
         (self.caller.busy, self.worker.busy) = Default::default();
         self.submit();
@@ -99,7 +98,7 @@ impl Pair {
     }
 
     /// Queues one more job.
-    pub(crate) fn submit(&mut self) {
+    pub fn submit(&mut self) {
         self.submitted += 1;
         let submission = Submission::new(Request {
             to: self.worker.endpoint.node().app_id().clone(),
@@ -127,7 +126,7 @@ impl Pair {
     }
 
     /// Advances the clock, and exchanges messages until both sides are idle.
-    pub(crate) fn wait(&mut self, time: Duration) {
+    pub fn wait(&mut self, time: Duration) {
         self.now += time;
         let mut wire = Vec::new();
         loop {

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-pub(crate) struct Server {
+pub struct Server {
     folder: TempDir,
     port: u16,
     options: Vec<String>,
@@ -32,7 +32,7 @@ fn output(command: &mut Command) -> String {
 
 impl Server {
     /// Starts a server that listens only on a Unix socket.
-    pub(crate) async fn new() -> Self {
+    pub async fn new() -> Self {
         let mut server = Self::empty();
         output(server.command("initdb").args([
             "-D.",
@@ -55,7 +55,7 @@ impl Server {
     }
 
     /// Returns a stopped server without data.
-    pub(crate) fn empty() -> Self {
+    pub fn empty() -> Self {
         let folder = TempDir::new().unwrap();
         chown(&folder, user(), user()).unwrap();
         fs::set_permissions(&folder, Permissions::from_mode(0o700)).unwrap();
@@ -68,7 +68,7 @@ impl Server {
     }
 
     /// Replaces the data with a physical backup of `source`, and stays stopped.
-    pub(crate) async fn copy(&mut self, source: &Self) {
+    pub async fn copy(&mut self, source: &Self) {
         self.clear();
         let mut backup = self.command("pg_basebackup");
         backup.args([
@@ -87,13 +87,13 @@ impl Server {
     }
 
     /// Becomes a streaming replica of `primary`.
-    pub(crate) async fn follow(&mut self, primary: &Self) {
+    pub async fn follow(&mut self, primary: &Self) {
         self.copy(primary).await;
         self.start().await;
     }
 
     /// Replaces the data with those of the stopped `backup`, and starts as a primary.
-    pub(crate) async fn restore(&mut self, backup: &Self) {
+    pub async fn restore(&mut self, backup: &Self) {
         self.clear();
         output(
             self.command("cp")
@@ -113,33 +113,33 @@ impl Server {
         );
     }
 
-    pub(crate) async fn catch_up(&self, primary: &Self) {
+    pub async fn catch_up(&self, primary: &Self) {
         let position = primary.sql("SELECT pg_current_wal_flush_lsn()");
         let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{position}'");
         self.until(&has_replayed, "t").await;
     }
 
-    pub(crate) async fn promote(&self) {
+    pub async fn promote(&self) {
         self.sql("SELECT pg_promote(wait => false)");
         self.until("SHOW transaction_read_only", "off").await;
     }
 
     /// Makes commits wait for a replica of this name.
-    pub(crate) async fn require_replica(&self, name: &str) {
+    pub async fn require_replica(&self, name: &str) {
         self.set("synchronous_standby_names", name).await;
         // The setting takes effect once the checkpointer has seen it.
         self.sql("CHECKPOINT");
     }
 
     /// Changes a setting, and waits until the server has signalled its sessions to reload.
-    pub(crate) async fn set(&self, name: &str, value: &str) {
+    pub async fn set(&self, name: &str, value: &str) {
         self.sql(&format!("ALTER SYSTEM SET {name} = '{value}'"));
         self.sql("SELECT pg_reload_conf()");
         self.until(&format!("SHOW {name}"), value).await;
     }
 
     /// Waits until a query has this result.
-    pub(crate) async fn until(&self, sql: &str, expected: &str) {
+    pub async fn until(&self, sql: &str, expected: &str) {
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {
             let found = self.sql(sql);
@@ -152,7 +152,7 @@ impl Server {
     }
 
     /// Returns a URL with the hosts of both servers.
-    pub(crate) fn url_with(&self, other: &Self) -> String {
+    pub fn url_with(&self, other: &Self) -> String {
         let hosts = [self, other].map(|server| {
             let folder = server.folder().display().to_string().replace('/', "%2F");
             format!("{folder}:{}", server.port)
@@ -164,7 +164,7 @@ impl Server {
     }
 
     /// Runs one of PostgreSQL's client programs as the superuser.
-    pub(crate) fn run(&self, program: &str, arguments: &[&str]) {
+    pub fn run(&self, program: &str, arguments: &[&str]) {
         let mut command = self.command(program);
         command
             .args(["-Upostgres", "-dnacp", "-h"])
@@ -172,16 +172,16 @@ impl Server {
         output(command.args(arguments));
     }
 
-    pub(crate) fn folder(&self) -> &Path {
+    pub fn folder(&self) -> &Path {
         self.folder.path()
     }
 
-    pub(crate) fn socket(&self) -> PathBuf {
+    pub fn socket(&self) -> PathBuf {
         self.folder().join(format!(".s.PGSQL.{}", self.port))
     }
 
     /// Returns a URL to which `&NAME=VALUE` can be appended.
-    pub(crate) fn url(&self) -> String {
+    pub fn url(&self) -> String {
         format!(
             "postgres://nacp:secret@/nacp?host={}&port={}",
             self.folder().display(),
@@ -189,7 +189,7 @@ impl Server {
         )
     }
 
-    pub(crate) fn write(&self, name: &str, contents: &str) {
+    pub fn write(&self, name: &str, contents: &str) {
         let path = self.folder().join(name);
         fs::write(&path, contents).unwrap();
         fs::set_permissions(&path, Permissions::from_mode(0o600)).unwrap();
@@ -197,12 +197,12 @@ impl Server {
     }
 
     /// Runs SQL as the superuser, and returns the rows as text.
-    pub(crate) fn sql(&self, sql: &str) -> String {
+    pub fn sql(&self, sql: &str) -> String {
         output(self.psql().args(["-dnacp", "-c", sql]))
     }
 
     /// Restarts with these options and a loopback port, which TLS needs. Returns the port.
-    pub(crate) async fn listen(&mut self, options: &[&str]) -> u16 {
+    pub async fn listen(&mut self, options: &[&str]) -> u16 {
         self.stop();
         // PostgreSQL cannot bind port 0.
         self.port = crate::port::closed_port().port();
@@ -215,7 +215,7 @@ impl Server {
         self.port
     }
 
-    pub(crate) async fn start(&mut self) {
+    pub async fn start(&mut self) {
         let (log, status) = (
             self.folder().join("log"),
             self.folder().join("postmaster.pid"),
@@ -238,12 +238,12 @@ impl Server {
         }
     }
 
-    pub(crate) fn stop(&mut self) {
+    pub fn stop(&mut self) {
         self.end(Signal::INT);
     }
 
     /// Stops without a checkpoint, so that the next start runs crash recovery.
-    pub(crate) fn crash(&mut self) {
+    pub fn crash(&mut self) {
         self.end(Signal::QUIT);
     }
 
@@ -264,7 +264,7 @@ impl Server {
         command
     }
 
-    pub(crate) fn command(&self, program: &str) -> Command {
+    pub fn command(&self, program: &str) -> Command {
         // Debian keeps the server's programs out of `PATH`.
         let versions = fs::read_dir("/usr/lib/postgresql")
             .into_iter()

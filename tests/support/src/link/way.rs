@@ -11,7 +11,7 @@ use super::{ACCEPTOR, DIALLER, Dice, World, hand, ms, text};
 
 /// How a node's transport takes messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Intake {
+pub enum Intake {
     /// As many as the way has room for, with a report at once.
     Open,
     /// None: only what `World::accept` says.
@@ -22,22 +22,22 @@ pub(crate) enum Intake {
 
 /// One direction of a wire.
 #[derive(Debug)]
-pub(crate) struct Way {
-    pub(crate) intake: Intake,
-    pub(crate) delay: Duration,
+pub struct Way {
+    pub intake: Intake,
+    pub delay: Duration,
     /// Makes the delay vary, up to twice as long; 0 does not.
-    pub(crate) jitter: u64,
+    pub jitter: u64,
     /// How many messages the line and both operating systems hold; control messages find room.
-    pub(crate) room: usize,
+    pub room: usize,
     /// Bytes in a millisecond; control messages take no time.
-    pub(crate) speed: usize,
+    pub speed: usize,
     /// How many messages may still arrive. The others are held back.
-    pub(crate) passes: usize,
+    pub passes: usize,
     /// Whether what leaves from now on is lost, and nobody is told.
-    pub(crate) swallows: bool,
+    pub swallows: bool,
     /// Submitted and not taken by the transport: the control lane and the bulk lane.
-    pub(crate) outbox: [VecDeque<Bytes>; 2],
-    pub(crate) accepted: Accepted,
+    pub outbox: [VecDeque<Bytes>; 2],
+    pub accepted: Accepted,
     /// The first bulk message, while a slow line takes it: when there is news, and what is left then.
     writing: Option<(Instant, Duration)>,
     pub(super) line: VecDeque<Flight>,
@@ -64,32 +64,32 @@ pub(super) enum Parcel {
 
 /// One message that left a node or a hand.
 #[derive(Debug, Clone)]
-pub(crate) struct Crossing {
+pub struct Crossing {
     /// When it left, since the world began.
-    pub(crate) at: Duration,
+    pub at: Duration,
     /// When it was read at the other end.
-    pub(crate) arrived: Option<Duration>,
-    pub(crate) wire: usize,
+    pub arrived: Option<Duration>,
+    pub wire: usize,
     /// The end that it left.
-    pub(crate) from: usize,
-    pub(crate) lane: Lane,
-    pub(crate) bytes: Bytes,
-    pub(crate) decoded: Option<Decoded>,
+    pub from: usize,
+    pub lane: Lane,
+    pub bytes: Bytes,
+    pub decoded: Option<Decoded>,
     /// Its line of text.
-    pub(crate) line: String,
+    pub line: String,
 }
 
 /// The target of a request that kills the process of whoever reads it.
-pub(crate) const KILLS: &str = "kills";
+pub const KILLS: &str = "kills";
 /// The target of a request that makes whoever reads it close the connection.
-pub(crate) const CLOSES: &str = "closes";
+pub const CLOSES: &str = "closes";
 
 /// How long a slow line shows no sign of life.
 const SIGN: Duration = ms(500);
 
 impl Crossing {
     /// The good message that it is.
-    pub(crate) fn message(&self) -> &Message {
+    pub fn message(&self) -> &Message {
         match &self.decoded {
             Some(Decoded::Message(message)) => message,
             other => panic!("not a good message: {other:?}"),

@@ -4,44 +4,44 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use bytes::Bytes;
-use nacp_link::{Config, Node, Origin, PeerId, Source, Transmit};
-use nacp_proto::{Accepted, AppId, Inbound, Message};
+use nacp_link::{Config, Node, Origin, PeerId, Source, Token, Transmit};
+use nacp_proto::{Accepted, AppId, Inbound, Message, MessageId, Signal};
 
 /// One end of a connection: a node, its name for the peer, and what went out there.
-pub(crate) struct End {
-    pub(crate) node: Node,
-    pub(crate) peer: PeerId,
-    pub(crate) sent: Accepted,
+pub struct End {
+    pub node: Node,
+    pub peer: PeerId,
+    pub sent: Accepted,
 }
 
 /// Two nodes and the connection between them.
-pub(crate) struct Pair {
-    pub(crate) now: Instant,
-    pub(crate) a: End,
-    pub(crate) b: End,
+pub struct Pair {
+    pub now: Instant,
+    pub a: End,
+    pub b: End,
 }
 
 #[expect(clippy::disallowed_methods, reason = "std offers no other epoch")]
-pub(crate) fn epoch() -> Instant {
+pub fn epoch() -> Instant {
     Instant::now()
 }
 
-pub(crate) fn app(name: &str) -> AppId {
+pub fn app(name: &str) -> AppId {
     AppId::new(name).unwrap()
 }
 
-pub(crate) fn node(name: &str, now: Instant, seed: u8) -> Node {
+pub fn node(name: &str, now: Instant, seed: u8) -> Node {
     let config = Config::new(app(name)).heartbeat_interval(None);
     Node::new(config, now, 0.0, [seed; 32]).unwrap()
 }
 
 impl End {
-    pub(crate) fn new(node: Node) -> Self {
+    pub fn new(node: Node) -> Self {
         let (peer, sent) = (PeerId::default(), Accepted::default());
         Self { node, peer, sent }
     }
 
-    pub(crate) fn dial(&mut self, now: Instant, acceptor: &mut Self) {
+    pub fn dial(&mut self, now: Instant, acceptor: &mut Self) {
         let target = Some(acceptor.node.app_id().clone());
         let dial = self.node.connect(now, target, None, None).unwrap();
         self.peer = self.node.handle_connected(now, Origin::Dialled(dial));
@@ -52,7 +52,7 @@ impl End {
         settle(now, self, acceptor);
     }
 
-    pub(crate) fn drain_events(&mut self) {
+    pub fn drain_events(&mut self) {
         while let Some(event) = self.node.poll_event() {
             black_box(event);
         }
@@ -60,7 +60,7 @@ impl End {
 }
 
 /// Carries messages until both are quiet.
-pub(crate) fn settle(now: Instant, a: &mut End, b: &mut End) {
+pub fn settle(now: Instant, a: &mut End, b: &mut End) {
     loop {
         let moved = carry(now, a, b) + carry(now, b, a);
         a.drain_events();
@@ -72,7 +72,7 @@ pub(crate) fn settle(now: Instant, a: &mut End, b: &mut End) {
 }
 
 /// Moves everything that `from` wants to send, and reports its acceptance.
-pub(crate) fn carry(now: Instant, from: &mut End, to: &mut End) -> usize {
+pub fn carry(now: Instant, from: &mut End, to: &mut End) -> usize {
     let mut moved = 0;
     while let Some(transmit) = from.node.poll_transmit() {
         let Transmit::Send { lane, encoded, .. } = transmit else {
@@ -92,14 +92,31 @@ pub(crate) fn carry(now: Instant, from: &mut End, to: &mut End) -> usize {
 }
 
 impl Pair {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let now = epoch();
         let (mut a, mut b) = (End::new(node("a", now, 1)), End::new(node("b", now, 2)));
         a.dial(now, &mut b);
         Self { now, a, b }
     }
 
-    pub(crate) fn settle(&mut self) {
+    pub fn settle(&mut self) {
         settle(self.now, &mut self.a, &mut self.b);
+    }
+
+    pub fn cut(&mut self) {
+        for end in [&mut self.a, &mut self.b] {
+            end.node.handle_disconnected(self.now, end.peer, None);
+            end.drain_events();
+        }
+    }
+
+    pub fn reconnect(&mut self) {
+        self.a.dial(self.now, &mut self.b);
+    }
+
+    pub fn signal(&mut self, request: &MessageId, signal: &Signal, token: u64) {
+        let (to, token) = (self.b.node.app_id(), Some(Token(token)));
+        let sent = self.a.node.signal(self.now, to, request, signal, token);
+        sent.unwrap();
     }
 }

@@ -11,22 +11,22 @@ use super::{ACCEPTOR, DIALLER, Dice, World};
 
 /// One connection: two ends, and a way from each to the other.
 #[derive(Debug)]
-pub(crate) struct Wire {
+pub struct Wire {
     /// The dialling end and the accepting one.
-    pub(crate) ends: [End; 2],
+    pub ends: [End; 2],
     /// From each end to the other.
-    pub(crate) ways: [Way; 2],
+    pub ways: [Way; 2],
     /// Which end has heard that the wire is no more.
-    pub(crate) gone: [bool; 2],
+    pub gone: [bool; 2],
     /// Which end does not read at present.
-    pub(crate) paused: [bool; 2],
+    pub paused: [bool; 2],
     /// Whether a hand on it ACKs what it hears.
-    pub(crate) acks: bool,
+    pub acks: bool,
 }
 
 /// Who sits at an end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub enum End {
     /// A node.
     Site { site: usize, peer: PeerId },
     /// The test itself.
@@ -35,7 +35,7 @@ pub(crate) enum End {
 
 /// How a process ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stop {
+pub enum Stop {
     /// Its operating system closes what it had open, in order.
     Fin,
     /// Its operating system resets what it had open.
@@ -45,12 +45,12 @@ pub(crate) enum Stop {
 }
 
 impl Wire {
-    pub(crate) fn is_site(&self, end: usize, wanted: usize) -> bool {
+    pub fn is_site(&self, end: usize, wanted: usize) -> bool {
         matches!(self.ends[end], End::Site { site, .. } if site == wanted)
     }
 
     /// The peer at an end where a node sits.
-    pub(crate) fn peer(&self, end: usize) -> PeerId {
+    pub fn peer(&self, end: usize) -> PeerId {
         match self.ends[end] {
             End::Site { peer, .. } => peer,
             End::Hand => panic!("no node sits at end {end}"),
@@ -61,7 +61,7 @@ impl Wire {
 /// Laying wires, and breaking them.
 impl World {
     /// Lays a wire between two nodes for an attempt of the first; nothing runs yet.
-    pub(crate) fn lay(&mut self, from: usize, dial: DialId, to: usize) -> usize {
+    pub fn lay(&mut self, from: usize, dial: DialId, to: usize) -> usize {
         let wire = self.new_wire();
         self.join(wire, DIALLER, from, Origin::Dialled(dial));
         self.join(wire, ACCEPTOR, to, Origin::Accepted(Source::Unknown));
@@ -90,13 +90,13 @@ impl World {
 
     /// The first node wants the second online: the wire and the token of the attempt. Nothing
     /// arrives yet.
-    pub(crate) fn dial(&mut self, from: usize, to: usize) -> (usize, Token) {
+    pub fn dial(&mut self, from: usize, to: usize) -> (usize, Token) {
         let (dial, token) = self.connect(from, Some(self.app_of(to)));
         (self.lay(from, dial, to), token)
     }
 
     /// Dials and runs; the attempt must end well at once.
-    pub(crate) fn link(&mut self, from: usize, to: usize) -> usize {
+    pub fn link(&mut self, from: usize, to: usize) -> usize {
         let (wire, token) = self.dial(from, to);
         self.run();
         let expected = format!("connected {}", self.app_of(to));
@@ -105,13 +105,13 @@ impl World {
     }
 
     /// Both ends notice the end of a wire; what was under way is lost.
-    pub(crate) fn cut(&mut self, wire: usize) {
+    pub fn cut(&mut self, wire: usize) {
         self.notice(wire, DIALLER, None);
         self.notice(wire, ACCEPTOR, None);
     }
 
     /// One end is told that its wire has ended; what was under way is lost.
-    pub(crate) fn notice(&mut self, wire: usize, end: usize, fault: Option<&'static str>) {
+    pub fn notice(&mut self, wire: usize, end: usize, fault: Option<&'static str>) {
         for way in &mut self.wires[wire].ways {
             way.line.clear();
             way.outbox = [const { VecDeque::new() }; 2];
@@ -121,7 +121,7 @@ impl World {
 
     /// The wire breaks. Each end notices after what still reaches it, and sends into the void until
     /// then.
-    pub(crate) fn sever(&mut self, wire: usize) {
+    pub fn sever(&mut self, wire: usize) {
         for from in [DIALLER, ACCEPTOR] {
             self.lose_some(wire, from);
             let way = &mut self.wires[wire].ways[from];
@@ -132,7 +132,7 @@ impl World {
     }
 
     /// The process of a node ends.
-    pub(crate) fn stop(&mut self, site: usize, how: Stop) {
+    pub fn stop(&mut self, site: usize, how: Stop) {
         for wire in self.open.clone() {
             for end in [DIALLER, ACCEPTOR] {
                 if self.wires[wire].is_site(end, site) && !self.wires[wire].gone[end] {
@@ -149,7 +149,7 @@ impl World {
     }
 
     /// The wires between two nodes.
-    pub(crate) fn between(&self, a: usize, b: usize) -> Vec<usize> {
+    pub fn between(&self, a: usize, b: usize) -> Vec<usize> {
         let joins = |wire: &usize, from, to| {
             let wire = &self.wires[*wire];
             wire.is_site(DIALLER, from) && wire.is_site(ACCEPTOR, to)
@@ -160,40 +160,40 @@ impl World {
     }
 
     /// What leaves an end is held back from now on.
-    pub(crate) fn hold(&mut self, wire: usize, from: usize) {
+    pub fn hold(&mut self, wire: usize, from: usize) {
         self.wires[wire].ways[from].passes = 0;
     }
 
     /// Passes on what was held, and everything after it.
-    pub(crate) fn release(&mut self, wire: usize, from: usize) {
+    pub fn release(&mut self, wire: usize, from: usize) {
         self.wires[wire].ways[from].passes = usize::MAX;
     }
 
     /// Passes on so many of what was held, and holds on.
-    pub(crate) fn release_some(&mut self, wire: usize, from: usize, count: usize) {
+    pub fn release_some(&mut self, wire: usize, from: usize, count: usize) {
         self.wires[wire].ways[from].passes += count;
     }
 
     /// Neither end's messages arrive any more, and nobody is told.
-    pub(crate) fn swallow(&mut self, wire: usize) {
+    pub fn swallow(&mut self, wire: usize) {
         for way in &mut self.wires[wire].ways {
             way.swallows = true;
         }
     }
 
-    pub(crate) fn set_intake(&mut self, wire: usize, from: usize, intake: Intake) {
+    pub fn set_intake(&mut self, wire: usize, from: usize, intake: Intake) {
         self.wires[wire].ways[from].intake = intake;
         self.wake(wire, from);
     }
 
-    pub(crate) fn set_delay(&mut self, wire: usize, delay: Duration) {
+    pub fn set_delay(&mut self, wire: usize, delay: Duration) {
         for way in &mut self.wires[wire].ways {
             way.delay = delay;
         }
     }
 
     /// The transport of a stalled end takes so many more messages, control first.
-    pub(crate) fn accept(&mut self, wire: usize, from: usize, count: usize) {
+    pub fn accept(&mut self, wire: usize, from: usize, count: usize) {
         for _ in 0..count {
             if !self.take_one(wire, from) {
                 break;
@@ -203,7 +203,7 @@ impl World {
     }
 
     /// Tells a node what its transport has accepted so far.
-    pub(crate) fn report_accepted(&mut self, wire: usize, from: usize) {
+    pub fn report_accepted(&mut self, wire: usize, from: usize) {
         let (accepted, now) = (self.wires[wire].ways[from].accepted, self.now);
         if let End::Site { site, peer } = self.wires[wire].ends[from]
             && !self.wires[wire].gone[from]

@@ -1,0 +1,40 @@
+//! Fixtures that several test binaries, benchmarks or fuzz targets share.
+//!
+//! Each feature depends on one layer, so that testing a crate builds none above it. A fixture panics if its set-up fails.
+#![allow(
+    clippy::exhaustive_enums,
+    clippy::new_without_default,
+    clippy::unwrap_used,
+    clippy::wildcard_enum_match_arm,
+    missing_debug_implementations,
+    unnameable_types,
+    reason = "this is not a published API, and which lints apply depends on the features"
+)]
+
+#[cfg(all(feature = "apps", target_os = "linux"))]
+pub mod chaos;
+#[cfg(feature = "servers")]
+pub mod deadline;
+pub mod dice;
+#[cfg(feature = "apps")]
+pub mod faults;
+#[cfg(feature = "apps")]
+pub mod hand;
+#[cfg(feature = "jobs")]
+pub mod job_pair;
+#[cfg(feature = "link")]
+pub mod link;
+#[cfg(feature = "apps")]
+pub mod logs;
+#[cfg(feature = "servers")]
+pub mod nats;
+#[cfg(feature = "apps")]
+pub mod network;
+#[cfg(feature = "link")]
+pub mod node_pair;
+#[cfg(feature = "servers")]
+pub mod port;
+#[cfg(all(feature = "servers", unix))]
+pub mod postgres;
+#[cfg(feature = "apps")]
+pub mod wire;
