@@ -2,11 +2,10 @@ use std::io::{self, Read};
 
 use nacp::Payload;
 use nacp::net::text;
+use nacp_cli::{Items, Layout, payload};
 use serde_json::value::RawValue;
 
 use crate::input::Input;
-use crate::value::items::{Items, Layout};
-use crate::value::payload;
 
 /// `submit` reads the same values and errors however its input arrives, and an array has the elements that `serde_json` finds.
 pub fn batch_input(data: &[u8]) {

@@ -18,7 +18,6 @@ mod node;
 mod records;
 mod store_urls;
 mod templates;
-mod value;
 
 pub use addresses::addresses;
 pub use batch_input::batch_input;

@@ -1,5 +1,4 @@
-use crate::value::template::Template;
-use crate::value::{Json, payload};
+use nacp_cli::{Json, Template, payload};
 
 /// No argument of a job turns a word of a command into an option, or adds a NUL to it. The input is that word, a line break and
 /// the argument as JSON.

@@ -5,16 +5,22 @@ mod log;
 mod run;
 mod usage;
 
+use clap::builder::{Resettable, StyledStr};
 use clap::{Arg, CommandFactory, Parser, Subcommand};
 use nacp::Signal;
 
 use crate::client::options::{CONNECTION, DialArgs};
+#[cfg(feature = "mcp")]
+use crate::commands::mcp;
 use crate::commands::{
-    bench, call, check, completions, console, decode, delete, demo, emit, explain, gateway, hub,
-    jobs, keys, logs, ls, man, mcp, ping, priority, probe, proxy, queues, result, results, retry,
-    serve, signal, steer, sub, submit, top, watch, work,
+    bench, call, check, completions, decode, delete, emit, explain, jobs, logs, ls, man, ping,
+    priority, probe, proxy, queues, result, results, retry, serve, signal, steer, sub, submit, top,
+    watch,
 };
+#[cfg(feature = "server")]
+use crate::commands::{console, demo, gateway, hub, keys, work};
 use crate::error::failure::Stop;
+use crate::error::features;
 use crate::ui::output::Output;
 use global::GlobalArgs;
 use run::online;
@@ -45,7 +51,7 @@ const PAGE: &str = "\
   -t [APP@]HOST:PORT   the target [default: 127.0.0.1:7420]
   --timeout TIME       how long to wait, such as 500ms or 2m
   --json               for scripts; tables also with -o csv
-  -q                   suppress status messages; -v logs link events
+  -q                   suppress status messages; -v logs link events{after-help}
 ";
 
 /// Call, probe and operate NACP apps
@@ -54,6 +60,7 @@ const PAGE: &str = "\
     name = "nacp-cli",
     version,
     help_template = PAGE,
+    after_help = Resettable::from(features::summary().map(StyledStr::from)),
     mut_args = hidden_here,
     mut_subcommands = examples_first,
 )]
@@ -89,7 +96,9 @@ fn examples_first(command: clap::Command) -> clap::Command {
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Command {
     Probe(probe::ProbeArgs),
+    #[cfg(feature = "server")]
     Console(console::ConsoleArgs),
+    #[cfg(feature = "mcp")]
     Mcp(mcp::McpArgs),
     Call(call::CallArgs),
     Jobs(jobs::JobsArgs),
@@ -101,6 +110,7 @@ pub(crate) enum Command {
     Results(results::ResultsArgs),
     Delete(delete::DeleteArgs),
     Priority(priority::PriorityArgs),
+    #[cfg(feature = "server")]
     Work(work::WorkArgs),
     /// Pause a running job, or a queue
     #[command(override_usage = "nacp-cli pause [OPTIONS] [TARGET] [JOB]")]
@@ -113,15 +123,19 @@ pub(crate) enum Command {
     Sub(sub::SubArgs),
     Emit(emit::EmitArgs),
     Serve(serve::ServeArgs),
+    #[cfg(feature = "server")]
     Gateway(gateway::GatewayArgs),
+    #[cfg(feature = "server")]
     Hub(hub::HubArgs),
     Ls(ls::LsArgs),
     Bench(bench::BenchArgs),
     Proxy(proxy::ProxyArgs),
     Explain(explain::ExplainArgs),
+    #[cfg(feature = "server")]
     Keys(keys::KeysArgs),
     Completions(completions::CompletionsArgs),
     Man(man::ManArgs),
+    #[cfg(feature = "server")]
     Demo(demo::DemoArgs),
     // Commands of 0.1: supported, but not on the front page.
     Check(check::CheckArgs),
@@ -132,64 +146,24 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    pub(crate) const fn name(&self) -> &'static str {
-        match self {
-            Self::Probe(_) => "probe",
-            Self::Console(_) => "console",
-            Self::Mcp(_) => "mcp",
-            Self::Call(_) => "call",
-            Self::Jobs(_) => "jobs",
-            Self::Result(_) => "result",
-            Self::Logs(_) => "logs",
-            Self::Retry(_) => "retry",
-            Self::Submit(_) => "submit",
-            Self::Queues(_) => "queues",
-            Self::Results(_) => "results",
-            Self::Delete(_) => "delete",
-            Self::Priority(_) => "priority",
-            Self::Work(_) => "work",
-            Self::Pause(_) => "pause",
-            Self::Resume(_) => "resume",
-            Self::Abort(_) => "abort",
-            Self::Signal(_) => "signal",
-            Self::Sub(_) => "sub",
-            Self::Emit(_) => "emit",
-            Self::Serve(_) => "serve",
-            Self::Gateway(_) => "gateway",
-            Self::Hub(_) => "hub",
-            Self::Ls(_) => "ls",
-            Self::Bench(_) => "bench",
-            Self::Proxy(_) => "proxy",
-            Self::Explain(_) => "explain",
-            Self::Keys(_) => "keys",
-            Self::Completions(_) => "completions",
-            Self::Man(_) => "man",
-            Self::Check(_) => "check",
-            Self::Decode(_) => "decode",
-            Self::Demo(_) => "demo",
-            Self::Ping(_) => "ping",
-            Self::Top(_) => "top",
-            Self::Watch(_) => "watch",
-        }
-    }
-}
-
-impl Command {
     /// Whether it prints a document for each thing that happens, and not one at the end.
     pub(crate) const fn is_stream(&self) -> bool {
         match self {
-            Self::Console(_)
-            | Self::Mcp(_)
-            | Self::Sub(_)
-            | Self::Serve(_)
-            | Self::Proxy(_)
-            | Self::Work(_)
-            | Self::Results(_)
-            | Self::Watch(_) => true,
+            Self::Sub(_) | Self::Serve(_) | Self::Proxy(_) | Self::Results(_) | Self::Watch(_) => {
+                true
+            }
+            #[cfg(feature = "mcp")]
+            Self::Mcp(_) => true,
+            #[cfg(feature = "server")]
+            Self::Console(_) | Self::Work(_) => true,
+            #[cfg(feature = "server")]
+            Self::Demo(_) | Self::Keys(_) => false,
             Self::Jobs(args) => args.watch,
             Self::Logs(args) => args.follow,
             Self::Top(args) => !args.once,
+            #[cfg(feature = "server")]
             Self::Gateway(args) => !args.check,
+            #[cfg(feature = "server")]
             Self::Hub(args) => !args.check,
             Self::Probe(args) => args.watch.is_some(),
             Self::Call(_)
@@ -207,23 +181,12 @@ impl Command {
             | Self::Emit(_)
             | Self::Bench(_)
             | Self::Explain(_)
-            | Self::Keys(_)
             | Self::Completions(_)
-            | Self::Demo(_)
             | Self::Check(_)
             | Self::Decode(_)
             | Self::Ping(_)
             | Self::Man(_) => false,
         }
-    }
-
-    /// Returns whether other programs depend on it, so that its readers must not hold it up.
-    pub(crate) const fn is_service(&self) -> bool {
-        self.is_stream()
-            && matches!(
-                self,
-                Self::Gateway(_) | Self::Hub(_) | Self::Serve(_) | Self::Work(_) | Self::Mcp(_)
-            )
     }
 
     /// Whether its results have the form of a table.
@@ -247,39 +210,46 @@ impl Command {
 
 fn carry_out(command: Command, output: &mut Output) -> Result<(), Stop> {
     match command {
-        Command::Probe(args) => online(output, async |o, i| probe::run(args, o, i).await),
-        Command::Call(args) => online(output, async |o, i| call::run(args, o, i).await),
-        Command::Jobs(args) => online(output, async |o, i| jobs::run(args, o, i).await),
-        Command::Result(args) => online(output, async |o, i| result::run(args, o, i).await),
-        Command::Logs(args) => online(output, async |o, i| logs::run(args, o, i).await),
-        Command::Retry(args) => online(output, async |o, i| retry::run(args, o, i).await),
-        Command::Submit(args) => online(output, async |o, i| submit::run(args, o, i).await),
-        Command::Queues(args) => online(output, async |o, i| queues::run(args, o, i).await),
-        Command::Results(args) => online(output, async |o, i| results::run(args, o, i).await),
-        Command::Delete(args) => online(output, async |o, i| delete::run(args, o, i).await),
-        Command::Priority(args) => online(output, async |o, i| priority::run(args, o, i).await),
-        Command::Work(args) => online(output, async |o, i| work::run(args, o, i).await),
+        Command::Probe(args) => online(output, |o, i| Box::pin(probe::run(args, o, i))),
+        Command::Call(args) => online(output, |o, i| Box::pin(call::run(args, o, i))),
+        Command::Jobs(args) => online(output, |o, i| Box::pin(jobs::run(args, o, i))),
+        Command::Result(args) => online(output, |o, i| Box::pin(result::run(args, o, i))),
+        Command::Logs(args) => online(output, |o, i| Box::pin(logs::run(args, o, i))),
+        Command::Retry(args) => online(output, |o, i| Box::pin(retry::run(args, o, i))),
+        Command::Submit(args) => online(output, |o, i| Box::pin(submit::run(args, o, i))),
+        Command::Queues(args) => online(output, |o, i| Box::pin(queues::run(args, o, i))),
+        Command::Results(args) => online(output, |o, i| Box::pin(results::run(args, o, i))),
+        Command::Delete(args) => online(output, |o, i| Box::pin(delete::run(args, o, i))),
+        Command::Priority(args) => online(output, |o, i| Box::pin(priority::run(args, o, i))),
+        #[cfg(feature = "server")]
+        Command::Work(args) => online(output, |o, i| Box::pin(work::run(args, o, i))),
         Command::Pause(args) => run_steer(("pause", "paused"), args, Signal::Pause, output),
         Command::Resume(args) => run_steer(("resume", "resumed"), args, Signal::Resume, output),
-        Command::Abort(args) => online(output, async |o, i| steer::abort(args, o, i).await),
-        Command::Signal(args) => online(output, async |o, i| signal::run(args, o, i).await),
-        Command::Sub(args) => online(output, async |o, i| sub::run(args, o, i).await),
-        Command::Emit(args) => online(output, async |o, i| emit::run(args, o, i).await),
-        Command::Bench(args) => online(output, async |o, i| bench::run(args, o, i).await),
-        Command::Serve(args) => online(output, async |o, i| serve::run(args, o, i).await),
-        Command::Gateway(args) => online(output, async |o, i| gateway::run(args, o, i).await),
-        Command::Hub(args) => online(output, async |o, i| hub::run(args, o, i).await),
-        Command::Ls(args) => online(output, async |o, i| ls::run(args, o, i).await),
-        Command::Proxy(args) => online(output, async |o, i| proxy::run(args, o, i).await),
-        Command::Console(args) => online(output, async |o, i| console::run(args, o, i).await),
-        Command::Mcp(args) => online(output, async |o, i| mcp::run(args, o, i).await),
-        Command::Check(args) => online(output, async |o, i| check::run(args, o, i).await),
-        Command::Demo(args) => online(output, async |o, i| demo::run(args, o, i).await),
-        Command::Ping(args) => online(output, async |o, i| ping::run(args, o, i).await),
-        Command::Top(args) => online(output, async |o, i| top::run(args, o, i).await),
-        Command::Watch(args) => online(output, async |o, i| watch::run(args, o, i).await),
+        Command::Abort(args) => online(output, |o, i| Box::pin(steer::abort(args, o, i))),
+        Command::Signal(args) => online(output, |o, i| Box::pin(signal::run(args, o, i))),
+        Command::Sub(args) => online(output, |o, i| Box::pin(sub::run(args, o, i))),
+        Command::Emit(args) => online(output, |o, i| Box::pin(emit::run(args, o, i))),
+        Command::Bench(args) => online(output, |o, i| Box::pin(bench::run(args, o, i))),
+        Command::Serve(args) => online(output, |o, i| Box::pin(serve::run(args, o, i))),
+        #[cfg(feature = "server")]
+        Command::Gateway(args) => online(output, |o, i| Box::pin(gateway::run(args, o, i))),
+        #[cfg(feature = "server")]
+        Command::Hub(args) => online(output, |o, i| Box::pin(hub::run(args, o, i))),
+        Command::Ls(args) => online(output, |o, i| Box::pin(ls::run(args, o, i))),
+        Command::Proxy(args) => online(output, |o, i| Box::pin(proxy::run(args, o, i))),
+        #[cfg(feature = "server")]
+        Command::Console(args) => online(output, |o, i| Box::pin(console::run(args, o, i))),
+        #[cfg(feature = "mcp")]
+        Command::Mcp(args) => online(output, |o, i| Box::pin(mcp::run(args, o, i))),
+        Command::Check(args) => online(output, |o, i| Box::pin(check::run(args, o, i))),
+        #[cfg(feature = "server")]
+        Command::Demo(args) => online(output, |o, i| Box::pin(demo::run(args, o, i))),
+        Command::Ping(args) => online(output, |o, i| Box::pin(ping::run(args, o, i))),
+        Command::Top(args) => online(output, |o, i| Box::pin(top::run(args, o, i))),
+        Command::Watch(args) => online(output, |o, i| Box::pin(watch::run(args, o, i))),
         Command::Decode(args) => decode::run(&args, output),
         Command::Explain(args) => explain::run(&args, output),
+        #[cfg(feature = "server")]
         Command::Keys(args) => keys::run(&args, output),
         Command::Completions(args) => completions::run(&args, Args::command(), output),
         Command::Man(args) => man::run(&args, Args::command(), output),
@@ -292,8 +262,8 @@ fn run_steer(
     signal: Signal,
     output: &mut Output,
 ) -> Result<(), Stop> {
-    online(output, async |output, interrupt| {
-        steer::run(name, args, signal, output, interrupt).await
+    online(output, move |output, interrupt| {
+        Box::pin(steer::run(name, args, signal, output, interrupt))
     })
 }
 

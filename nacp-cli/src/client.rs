@@ -11,4 +11,6 @@ pub(crate) mod options;
 pub(crate) mod probe;
 pub(crate) mod target;
 pub(crate) mod tls;
+#[cfg(feature = "validation")]
+mod validation;
 pub(crate) mod words;

@@ -2,5 +2,6 @@
 
 pub(crate) mod exit;
 pub(crate) mod failure;
+pub(crate) mod features;
 pub(crate) mod password;
 pub(crate) mod reasons;

@@ -13,6 +13,7 @@ use crate::client::target::Target;
 use crate::commands::decode::diag::diag;
 use crate::commands::sub::template::Template;
 use crate::escape;
+#[cfg(feature = "server")]
 use crate::service::{Config, Role};
 use crate::ui::output::{hung, table};
 use crate::value;
@@ -72,6 +73,7 @@ fn configuration_and_pem_files_are_parsed_in_linear_time() {
         std::fs::write(&file, text).unwrap();
         file
     }
+    #[cfg(feature = "server")]
     scales(&["'h:1',", "[", "{a.b=", "#\n"], |text| {
         let file = saved(&format!("listen = [{text}]"));
         drop(black_box(Config::load(Role::Gateway, Some(file.path()))));

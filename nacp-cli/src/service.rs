@@ -8,7 +8,14 @@ mod config;
 pub(crate) mod http;
 mod hub;
 mod monitor;
+#[cfg(feature = "nats")]
 mod nats;
+#[cfg(not(feature = "nats"))]
+mod no_nats;
+#[cfg(not(feature = "postgres"))]
+mod no_postgres;
+#[cfg(feature = "postgres")]
+mod postgres;
 mod schedule;
 mod store;
 pub(crate) mod store_file;
@@ -21,7 +28,6 @@ use std::pin::{Pin, pin};
 use std::time::{Duration, SystemTime};
 
 use nacp::{AppId, Builder, HubConfig, NApp, Sockets};
-use nacp_fabric_nats::Status;
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -30,6 +36,11 @@ use self::access::{Access, Rules};
 pub(crate) use self::config::{Config, Role};
 pub(crate) use self::hub::{HubSection, JobSection};
 use self::monitor::Monitor;
+pub(crate) use self::nats::Status;
+#[cfg(not(feature = "nats"))]
+use self::no_nats as nats;
+#[cfg(not(feature = "postgres"))]
+use self::no_postgres as postgres;
 use self::schedule::Preview;
 pub(crate) use self::store::Location;
 use self::system::{Hangup, State};

@@ -21,8 +21,10 @@ pub(crate) mod template;
 mod to_json;
 pub(crate) mod toml_text;
 
-pub(crate) use from_json::{ValueError, payload};
-pub(crate) use to_json::{Json, shown, to_json};
+pub use from_json::{ValueError, payload};
+pub use syntax::SyntaxError;
+pub use to_json::Json;
+pub(crate) use to_json::{shown, to_json};
 
 #[cfg(test)]
 mod tests {

@@ -57,6 +57,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "nacp-fuzz",
         &[
             "nacp",
+            "nacp-cli",
             "nacp-jobs",
             "nacp-link",
             "nacp-proto",

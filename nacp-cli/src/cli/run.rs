@@ -2,10 +2,11 @@
 
 use std::io::ErrorKind;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
+use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
 
-use super::{Args, Command, carry_out, log, usage};
+use super::{Args, carry_out, log, usage};
 use crate::client::tls::TlsArgs;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
@@ -14,29 +15,32 @@ use crate::ui::output::{Format, Output};
 
 /// Runs what was typed, and returns the exit code.
 pub(crate) fn run() -> u8 {
+    let (name, args) = match parse() {
+        Ok(parsed) => parsed,
+        Err(error) => return usage::answer(error),
+    };
     let Args {
         global,
         dial,
         command,
-    } = match Args::try_parse() {
-        Ok(args) => args,
-        Err(error) => return usage::answer(error),
-    };
+    } = args;
+    let name = name.as_str();
     let mut output = Output::new(global.format(), global.color(), global.quiet)
         .without_progress(global.no_progress);
     let Some(command) = command else {
         return usage::written(Args::command().print_help()).number();
     };
-    if command.is_service()
+    // Other programs depend on these, so the readers of their output must not hold them up.
+    if command.is_stream()
+        && matches!(name, "gateway" | "hub" | "serve" | "work" | "mcp")
         && let Err(error) = output.spool()
     {
         return usage::written(Err(error)).number();
     }
-    log::init(&global, &command);
-    let name = command.name();
+    log::init(&global, name);
     let has_identity =
         dial.own.is_some() || dial.auth_file.is_some() || dial.tls != TlsArgs::default();
-    if has_identity && matches!(command, Command::Gateway(_) | Command::Hub(_)) {
+    if has_identity && matches!(name, "gateway" | "hub") {
         tracing::warn!(
             "{name} ignores --as, --auth-file and the TLS options: set these in its configuration file"
         );
@@ -66,6 +70,13 @@ pub(crate) fn run() -> u8 {
     }
 }
 
+/// Returns the name of the command, which is empty if there is none, and the arguments.
+fn parse() -> Result<(String, Args), clap::Error> {
+    let mut matches = Args::command().try_get_matches()?;
+    let name = matches.subcommand_name().unwrap_or_default().to_owned();
+    Ok((name, Args::from_arg_matches_mut(&mut matches)?))
+}
+
 fn ended(name: &str, stop: Stop, output: &mut Output) -> Exit {
     let (failure, written) = match stop {
         Stop::Output(error) => return usage::written(Err(error)),
@@ -83,11 +94,19 @@ fn ended(name: &str, stop: Stop, output: &mut Output) -> Exit {
     failure.exit
 }
 
+type Running<'a> = LocalBoxFuture<'a, Result<(), Stop>>;
+type Start = Box<dyn for<'a> FnOnce(&'a mut Output, &'a Interrupt) -> Running<'a>>;
+
 /// Runs what needs a network, and Ctrl-C to end it.
 pub(super) fn online(
     output: &mut Output,
-    command: impl AsyncFnOnce(&mut Output, &Interrupt) -> Result<(), Stop>,
+    command: impl for<'a> FnOnce(&'a mut Output, &'a Interrupt) -> Running<'a> + 'static,
 ) -> Result<(), Stop> {
+    block_on(output, Box::new(command))
+}
+
+/// Not generic, so that the runtime's entry point is compiled once for all commands.
+fn block_on(output: &mut Output, command: Start) -> Result<(), Stop> {
     let runtime = runtime().map_err(|error| Failure::local("runtime", error.to_string()))?;
     let result = runtime.block_on(async {
         let interrupt = Interrupt::listen();

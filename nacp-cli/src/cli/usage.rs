@@ -6,11 +6,17 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::error::exit::{Exit, NAGIOS_UNKNOWN};
 use crate::error::failure::Failure;
+use crate::error::features;
 use crate::error::password::masked;
 use crate::ui::output::{Format, Output};
 
 /// Shows the help or version that was asked for, or what is wrong with the arguments; the exit code.
 pub(crate) fn answer(mut error: clap::Error) -> u8 {
+    if let Some(ContextValue::String(command)) = error.get(ContextKind::InvalidSubcommand)
+        && let Some(message) = features::missing_command(command)
+    {
+        error = clap::Error::raw(ErrorKind::InvalidSubcommand, message + "\n");
+    }
     // `call --key K` means the key of a job.
     if error.kind() == ErrorKind::MissingRequiredArgument
         && let Some(ContextValue::Strings(missing)) = error.get(ContextKind::InvalidArg)

@@ -11,8 +11,8 @@ use nacp::{JobOptions, Payload};
 use serde::Serialize;
 
 use crate::client::dial::{Plan, Session};
+use crate::client::job_key;
 use crate::client::jobs::options::SchedulingArgs;
-use crate::client::{job_key, offers};
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::escape::escaped;
@@ -243,28 +243,35 @@ async fn carry_out(
                 return joined;
             }
         }
-        // Only native apps have schemas. If the app withholds them, the argument is sent unchecked.
-        let asked = session.answer("call", deadline, session.node.introduce(&peer));
+        let checked = async {
+            // Only native apps have schemas. If the app withholds them, the argument is sent unchecked.
+            #[cfg(feature = "validation")]
+            if let Ok(decl) = session
+                .answer("call", deadline, session.node.introduce(&peer))
+                .await
+            {
+                let entries = if call.is_job {
+                    &decl.events
+                } else {
+                    &decl.abilities
+                };
+                if let Some(entry) = entries.iter().find(|entry| entry.name == call.name) {
+                    super::validation::check(entry, &call.payload)?;
+                }
+            }
+            Ok::<_, Failure>(())
+        };
         let needs_key = async {
             call.is_job
                 && call.key == Key::None
                 && job_key::is_needed(&session.node, &peer, deadline).await
         };
-        let asked = async { Ok::<_, Failure>(tokio::join!(asked, needs_key)) };
-        let (decl, needs_key) = interrupt.guard("call", asked).await?;
+        let asked = async { Ok::<_, Failure>(tokio::join!(checked, needs_key)) };
+        let (checked, needs_key) = interrupt.guard("call", asked).await?;
         if needs_key {
             call.key = Key::Generated(job_key::generate());
         }
-        if let Ok(decl) = decl {
-            let entries = if call.is_job {
-                &decl.events
-            } else {
-                &decl.abilities
-            };
-            if let Some(entry) = entries.iter().find(|entry| entry.name == call.name) {
-                offers::check(entry, &call.payload)?;
-            }
-        }
+        checked?;
     } else if call.mode == Mode::Detach {
         let message =
             format!("{peer} does not support job keys, so a job cannot outlive its caller");

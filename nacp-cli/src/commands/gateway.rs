@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use nacp_fabric_nats::Nats;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::error::failure::{Failure, Stop};
-use crate::service::{Config, Role, Service};
+use crate::service::{Config, Role, Service, Status};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 
@@ -58,34 +58,31 @@ pub(crate) async fn run(
     let load = move || Config::load(Role::Gateway, args.config.as_deref());
     let mut service = Service::prepare(load, output.notes()).await?;
     let config = service.config();
-    let nats = match &config.nats {
-        Some(nats) => Some(nats.connect(&config.folder).await?),
-        None => None,
+    let builder = service.builder().gateway();
+    let (builder, nats) = match &config.nats {
+        Some(nats) => {
+            let (builder, status) = nats.attach(builder, &config.folder).await?;
+            (builder, Some(status))
+        }
+        None => (builder, None),
     };
     if args.check {
         // As at a start, this is not an error: the gateway would serve its own apps and keep trying.
-        if let Some(nats) = &nats
+        if let Some(nats) = nats
             && !connects(nats).await
         {
             output.notes().warning("NATS did not accept a connection");
         }
         return service.report_valid(output);
     }
-    service
-        .serve_metrics(nats.as_ref().map(Nats::status))
-        .await?;
-    let mut builder = service.builder().gateway();
-    if let Some(nats) = nats {
-        builder = builder.fabric(nats);
-    }
+    service.serve_metrics(nats).await?;
     let start = async { builder.start().await.map_err(Failure::from) };
     let node = interrupt.guard("start", start).await?;
     service.serve(&node, pending(), output, interrupt).await?;
     Ok(())
 }
 
-async fn connects(nats: &Nats) -> bool {
-    let mut status = nats.status();
+async fn connects(mut status: watch::Receiver<Status>) -> bool {
     let settled = status.wait_for(|status| status.is_connected || status.error.is_some());
     matches!(timeout(NATS_TIMEOUT, settled).await, Ok(Ok(status)) if status.is_connected)
 }

@@ -18,6 +18,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use crate::client::target::Place;
 use crate::client::tls::TlsArgs;
 use crate::error::failure::{Failure, Stop};
+#[cfg(feature = "server")]
 use crate::service::store_file::open_store_file;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
@@ -117,6 +118,11 @@ pub(crate) async fn run(
     if args.gateway {
         builder = builder.gateway();
     }
+    #[cfg(not(feature = "server"))]
+    if args.store.is_some() {
+        return Err(Failure::usage(crate::error::features::missing("--store", "server")).into());
+    }
+    #[cfg(feature = "server")]
     if let Some(file) = &args.store {
         builder = builder.jobs(open_store_file(file)?);
     }

@@ -163,6 +163,7 @@ fn object(value: Value) -> JsonObject {
     serde_json::from_value(value).unwrap_or_default()
 }
 
+#[cfg(feature = "validation")]
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,11 +10,11 @@ use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use nacp::transport::Address;
 use nacp::{AppId, NApp};
-use nacp_fabric_nats::Status;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
+use super::nats::Status;
 use crate::error::failure::Failure;
 use crate::service::http::{self, Answer, refused, told};
 

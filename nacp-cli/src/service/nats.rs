@@ -2,8 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use nacp::Builder;
+pub(crate) use nacp_fabric_nats::Status;
 use nacp_fabric_nats::{Nats, NatsError, Servers};
 use serde::{Deserialize, Deserializer, de};
+use tokio::sync::watch;
 
 use super::values;
 use crate::error::failure::Failure;
@@ -30,10 +33,17 @@ impl NatsSection {
         Nats::check(&self.resolve(folder)?, &self.network).map_err(failure)
     }
 
-    pub(crate) async fn connect(&self, folder: &Path) -> Result<Nats, Failure> {
-        Nats::connect(self.resolve(folder)?, &self.network)
+    /// Starts connecting, and makes the connection the fabric of `builder`.
+    pub(crate) async fn attach(
+        &self,
+        builder: Builder,
+        folder: &Path,
+    ) -> Result<(Builder, watch::Receiver<Status>), Failure> {
+        let nats = Nats::connect(self.resolve(folder)?, &self.network)
             .await
-            .map_err(failure)
+            .map_err(failure)?;
+        let status = nats.status();
+        Ok((builder.fabric(nats), status))
     }
 
     fn resolve(&self, folder: &Path) -> Result<Servers, Failure> {

@@ -1,30 +1,22 @@
 //! Opens a hub's store.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use nacp::{
-    Builder, ConnectStoreErrorKind, HubConfig, HubStorage as _, JobStore, NApp, OpenErrorKind,
-    PostgresStore,
-};
+use nacp::{Builder, HubConfig, JobStore, NApp, OpenErrorKind};
 use serde::Deserialize;
 use tokio::sync::watch;
-use tokio::time::sleep;
 
+use super::postgres::Database;
 use crate::error::failure::Failure;
 use crate::error::password::is_connection_string;
 use crate::ui::output::Notes;
-
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) enum Location {
     File(PathBuf),
-    /// A URL, which may contain a password.
-    Postgres(String),
+    Postgres(Database),
 }
 
 impl Location {
@@ -63,14 +55,7 @@ impl Location {
                         error.kind()
                     ))
                 }),
-            Self::Postgres(url) => match PostgresStore::connect(url).await {
-                // A start would wait for the server.
-                Err(error) if error.kind == ConnectStoreErrorKind::Unavailable => {
-                    notes.warning(error);
-                    Ok(())
-                }
-                connected => connected.map(drop).map_err(failure),
-            },
+            Self::Postgres(database) => database.check(notes).await,
         }
     }
 
@@ -88,42 +73,11 @@ impl Location {
                 let node = builder.hub(store.clone(), config).start().await?;
                 Ok((node, Some(store)))
             }
-            Self::Postgres(url) => {
-                let store = connect(url, standby_error).await?;
-                tokio::select! {
-                    node = builder.hub(store.clone(), config).start() => Ok((node?, None)),
-                    never = check_repeatedly(&store, standby_error) => match never {},
-                }
+            Self::Postgres(database) => {
+                let node = database.start_hub(builder, config, standby_error).await?;
+                Ok((node, None))
             }
         }
-    }
-}
-
-async fn connect(
-    url: &str,
-    last_error: &watch::Sender<Option<String>>,
-) -> Result<PostgresStore, Failure> {
-    loop {
-        match PostgresStore::connect(url).await {
-            Err(error) if error.kind == ConnectStoreErrorKind::Unavailable => {
-                let text = Some(error.to_string());
-                if last_error.send_replace(text.clone()) != text {
-                    tracing::warn!(%error, "waiting for PostgreSQL");
-                }
-            }
-            connected => return connected.map_err(failure),
-        }
-        sleep(RETRY_INTERVAL).await;
-    }
-}
-
-async fn check_repeatedly(
-    store: &PostgresStore,
-    last_error: &watch::Sender<Option<String>>,
-) -> Infallible {
-    loop {
-        last_error.send_replace(store.check().await.err().map(|error| error.to_string()));
-        sleep(RETRY_INTERVAL).await;
     }
 }
 
@@ -134,9 +88,7 @@ impl TryFrom<String> for Location {
         if let Some((scheme, rest)) = text.trim().split_once("://")
             && matches!(&*scheme.to_ascii_lowercase(), "postgres" | "postgresql")
         {
-            let url = format!("postgres://{rest}");
-            PostgresStore::check_url(&url).map_err(|error| error.to_string())?;
-            return Ok(Self::Postgres(url));
+            return Database::new(format!("postgres://{rest}")).map(Self::Postgres);
         }
         if text.is_empty() || is_connection_string(&text) {
             return Err("the store must be a file name or a postgres:// URL".to_owned());

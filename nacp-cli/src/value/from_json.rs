@@ -27,7 +27,8 @@ const DOUBLE: u8 = 0xfb;
 
 /// Why a text is no payload.
 #[derive(Debug, Error)]
-pub(crate) enum ValueError {
+#[non_exhaustive]
+pub enum ValueError {
     #[error("not JSON: {0}")]
     NotJson(SyntaxError),
     #[error("{0}")]
@@ -48,7 +49,7 @@ impl From<serde_json::Error> for ValueError {
 }
 
 /// Reads JSON as a payload. A text of nothing but white space is the empty map.
-pub(crate) fn payload(json: &str) -> Result<Payload> {
+pub fn payload(json: &str) -> Result<Payload> {
     if json.trim().is_empty() {
         return Ok(Payload::empty());
     }

@@ -14,7 +14,8 @@ const MAX_BYTES: usize = 16 << 20;
 
 /// How values are separated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Layout {
+#[non_exhaustive]
+pub enum Layout {
     /// One JSON value on each line.
     Jsonl,
     /// The elements of one JSON array.
@@ -25,10 +26,10 @@ pub(crate) enum Layout {
 
 /// Where a value begins. Both numbers count from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub(crate) line: u64,
+pub struct Place {
+    pub line: u64,
     /// Its position in an array.
-    pub(crate) element: Option<u64>,
+    pub element: Option<u64>,
 }
 
 impl fmt::Display for Place {
@@ -41,13 +42,14 @@ impl fmt::Display for Place {
 
 /// Why the input cannot be read any further.
 #[derive(Debug)]
-pub(crate) struct BadItem {
-    pub(crate) place: Place,
-    pub(crate) problem: String,
+pub struct BadItem {
+    pub place: Place,
+    pub problem: String,
 }
 
 /// The values of a text in any encoding that [`text`] accepts. Blank lines are skipped.
-pub(crate) struct Items<R> {
+#[derive(Debug)]
+pub struct Items<R> {
     /// What was read to detect the layout, and the rest.
     source: Chain<Cursor<Vec<u8>>, text::Reader<R>>,
     layout: Layout,
@@ -60,7 +62,7 @@ pub(crate) struct Items<R> {
 
 impl<R: Read> Items<R> {
     /// Without a layout, the input is an array if it starts with `[`, unless that is closed on its line and more lines follow.
-    pub(crate) fn new(source: R, layout: Option<Layout>) -> io::Result<Self> {
+    pub fn new(source: R, layout: Option<Layout>) -> io::Result<Self> {
         let (mut source, mut start) = (text::Reader::new(source), Vec::new());
         let detected = match layout {
             Some(layout) => Some(layout),
@@ -76,17 +78,17 @@ impl<R: Read> Items<R> {
         })
     }
 
-    pub(crate) const fn layout(&self) -> Layout {
+    pub const fn layout(&self) -> Layout {
         self.layout
     }
 
     /// Returns whether the input is an array on one line, which could also be meant as one value.
-    pub(crate) const fn is_ambiguous(&self) -> bool {
+    pub const fn is_ambiguous(&self) -> bool {
         self.is_ambiguous
     }
 
     /// Returns the next value, or `None` at the end.
-    pub(crate) fn read(&mut self) -> Result<Option<(Place, Payload)>, BadItem> {
+    pub fn read(&mut self) -> Result<Option<(Place, Payload)>, BadItem> {
         match self.layout {
             Layout::Array => self.element(),
             Layout::Jsonl | Layout::Lines => self.line(),
@@ -247,7 +249,7 @@ fn detect(source: &mut impl BufRead, start: &mut Vec<u8>) -> io::Result<Option<L
 }
 
 /// The complete lines, and the bytes after them. LF, CRLF and CR each end a line.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Position {
     lines: u64,
     column: usize,

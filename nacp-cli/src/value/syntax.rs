@@ -4,7 +4,7 @@ use std::fmt;
 
 /// A syntax error.
 #[derive(Debug)]
-pub(crate) struct SyntaxError {
+pub struct SyntaxError {
     problem: String,
     position: Position,
     advice: Option<&'static str>,

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 /// A key, or one argument of a command. It always expands to exactly one argument.
 #[derive(Debug, Default)]
-pub(crate) struct Template {
+pub struct Template {
     /// The text before the first placeholder.
     prefix: OsString,
     /// Each placeholder's field, and the text after it.
@@ -18,11 +18,12 @@ pub(crate) struct Template {
 /// A placeholder stands in the name of an option.
 #[derive(Debug, PartialEq, Eq, Error)]
 #[error("`{0}` would let callers choose an option; write --option={{field}} or -o {{field}}")]
-pub(crate) struct OptionName(String);
+pub struct OptionName(String);
 
 /// Why a job's argument cannot fill a placeholder.
 #[derive(Debug, PartialEq, Eq, Error)]
-pub(crate) enum ExpandError {
+#[non_exhaustive]
+pub enum ExpandError {
     #[error("the argument has no field `{0}`, which the worker's command needs")]
     Missing(String),
     #[error("`{0}` must not contain a NUL character")]
@@ -35,7 +36,7 @@ pub(crate) enum ExpandError {
 
 impl Template {
     /// Parses a text. Braces that do not enclose a field name are literal, as is `${NAME}`.
-    pub(crate) fn new(text: &str) -> Self {
+    pub fn new(text: &str) -> Self {
         let mut template = Self::default();
         let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
@@ -59,7 +60,7 @@ impl Template {
     }
 
     /// Parses an argument of a command.
-    pub(crate) fn parse(word: &OsStr) -> Result<Self, OptionName> {
+    pub fn parse(word: &OsStr) -> Result<Self, OptionName> {
         let Some(text) = word.to_str() else {
             return Ok(Self {
                 prefix: word.to_owned(),
@@ -83,13 +84,13 @@ impl Template {
     }
 
     /// Returns the argument if it has no placeholder.
-    pub(crate) fn literal(&self) -> Option<&OsStr> {
+    pub fn literal(&self) -> Option<&OsStr> {
         self.fields.is_empty().then_some(&self.prefix)
     }
 
     /// Inserts fields of a JSON text: strings unquoted, and other values as they are written. Inserted text is not expanded again.
     /// The error is the name of a missing field.
-    pub(crate) fn fill(&self, argument: &str) -> Result<String, &str> {
+    pub fn fill(&self, argument: &str) -> Result<String, &str> {
         let mut text = self.prefix.to_string_lossy().into_owned();
         for (name, after) in &self.fields {
             text += &lookup(argument, name).ok_or(name.as_str())?;
@@ -99,7 +100,7 @@ impl Template {
     }
 
     /// As [`fill`](Self::fill), for an argument of a command.
-    pub(crate) fn expand(&self, argument: &str) -> Result<OsString, ExpandError> {
+    pub fn expand(&self, argument: &str) -> Result<OsString, ExpandError> {
         let mut word = self.prefix.clone();
         for (name, after) in &self.fields {
             let text = lookup(argument, name).ok_or_else(|| ExpandError::Missing(name.clone()))?;

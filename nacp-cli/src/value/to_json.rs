@@ -20,7 +20,7 @@ const UINT8_ARRAY: u64 = 64;
 ///
 /// Only for the text serializers of `serde_json`. `{:#}` indents it.
 #[derive(Debug, Clone)]
-pub(crate) struct Json(Payload, BigInts);
+pub struct Json(Payload, BigInts);
 
 /// How integers beyond 64 bits are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,7 +32,7 @@ enum BigInts {
 
 impl Json {
     /// Returns the form for a worker's command, in which every integer is a number.
-    pub(crate) fn new(payload: &Payload) -> Self {
+    pub fn new(payload: &Payload) -> Self {
         Self(payload.clone(), BigInts::Plain)
     }
 
