@@ -162,7 +162,16 @@ impl Payload {
     #[inline]
     pub(crate) fn serialized<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let mut cbor = Buffer::new();
-        ciborium::into_writer(value, &mut cbor).map_err(|error| PayloadError::Refused {
+        let written = ciborium::into_writer(value, &mut cbor);
+        Self::from_written(cbor, written)
+    }
+
+    /// The part of [`serialized`](Self::serialized) that need not be compiled for each type.
+    fn from_written(
+        mut cbor: Buffer,
+        written: Result<(), ciborium::ser::Error<std::io::Error>>,
+    ) -> Result<Self, PayloadError> {
+        written.map_err(|error| PayloadError::Refused {
             message: error.to_string().into(),
         })?;
         let form = portable::check(cbor.filled())?;

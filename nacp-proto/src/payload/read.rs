@@ -153,16 +153,18 @@ impl<'de> Reader<'de> {
     }
 
     fn text<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
-        match self.scanner.string(head)? {
-            Cow::Borrowed(text) => match std::str::from_utf8(text) {
-                Ok(text) => visitor.visit_borrowed_str(text),
-                Err(_) => Err(PayloadReadError::NotUtf8),
-            },
-            Cow::Owned(text) => match String::from_utf8(text) {
-                Ok(text) => visitor.visit_string(text),
-                Err(_) => Err(PayloadReadError::NotUtf8),
-            },
+        match self.utf8(head)? {
+            Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
+            Cow::Owned(text) => visitor.visit_string(text),
         }
+    }
+
+    fn utf8(&mut self, head: Head) -> Result<Cow<'de, str>> {
+        let text = match self.scanner.string(head)? {
+            Cow::Borrowed(text) => str::from_utf8(text).ok().map(Cow::Borrowed),
+            Cow::Owned(text) => String::from_utf8(text).ok().map(Cow::Owned),
+        };
+        text.ok_or(PayloadReadError::NotUtf8)
     }
 
     fn bytes<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
