@@ -45,6 +45,7 @@ mod proxy;
 mod registering;
 mod rights;
 mod room;
+mod round_trips;
 mod secured;
 mod sequential;
 mod shutdown;

@@ -13,5 +13,4 @@ mod numbers;
 mod payloads;
 mod properties;
 mod registering;
-mod round_trips;
 mod support;

@@ -1,4 +1,6 @@
 //! What survives serde_json survives a payload: by default where its bytes allow it, and otherwise in the readable form.
+//!
+//! This tests `nacp-proto`, whose own tests are optimized. That would make these many generic instances slow to compile.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::{CString, OsString};
