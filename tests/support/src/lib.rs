@@ -36,5 +36,6 @@ pub mod node_pair;
 pub mod port;
 #[cfg(all(feature = "servers", unix))]
 pub mod postgres;
+pub mod stopwatch;
 #[cfg(feature = "apps")]
 pub mod wire;
