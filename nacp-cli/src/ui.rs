@@ -8,3 +8,4 @@ pub(crate) mod latency;
 pub(crate) mod meter;
 pub(crate) mod missed;
 pub(crate) mod output;
+pub(crate) mod running_time;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use clap::Args;
 use nacp::transport::Address;
 use nacp::{Builder, NApp};
-use tokio::time::{interval, timeout};
+use tokio::time::interval;
 
 use crate::client::dial::{Plan, Session};
 use crate::client::options::DialArgs;
@@ -19,6 +19,7 @@ use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::latency::millis;
 use crate::ui::output::Output;
+use crate::ui::running_time;
 use crate::value::duration::duration;
 use frame::Frame;
 use screen::Screen;
@@ -130,7 +131,7 @@ async fn measured(node: &NApp, plan: &Plan) -> Frame {
     let mut times = BTreeMap::new();
     for link in node.links() {
         let limit = Duration::from_secs(1).min(plan.timeout);
-        if let Ok(Ok(time)) = timeout(limit, node.heartbeat(&link.app)).await {
+        if let Some(Ok(time)) = running_time::timeout(limit, node.heartbeat(&link.app)).await {
             times.insert(link.app.as_str().to_owned(), millis(time));
         }
     }

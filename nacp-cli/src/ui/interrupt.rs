@@ -7,11 +7,12 @@ use std::time::Duration;
 use futures_util::stream::{self, Stream, StreamExt as _};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::cleanup;
+use crate::ui::running_time::{sleep, timeout};
 
 /// Counts Ctrl-C presses. SIGTERM counts as one, and after [`GRACE`] or a further signal as any number.
 ///
@@ -61,6 +62,12 @@ impl Interrupt {
         tokio::spawn(count(Signals::new()?, Arc::clone(&state)));
         tokio::spawn(exit_if_blocked(Arc::clone(&state)));
         Ok(Self(state))
+    }
+
+    /// Returns one that leaves the signals of the test process alone.
+    #[cfg(test)]
+    pub(crate) fn never() -> Self {
+        Self(Arc::default())
     }
 
     /// Lifts the deadlines that follow the first signal, for a command that drains.
@@ -134,10 +141,15 @@ impl Interrupt {
     ) -> Result<(), Stop> {
         let ignored = async {
             self.0.reached(1).await;
-            let deadline = Instant::now() + UNOBSERVED_TIMEOUT;
-            while self.0.is_observed.load(Ordering::Relaxed) || Instant::now() < deadline {
-                self.0.alive.notify_one();
-                sleep(TICK).await;
+            let mut notifying = pin!(async {
+                loop {
+                    self.0.alive.notify_one();
+                    sleep(TICK).await;
+                }
+            });
+            timeout::<()>(UNOBSERVED_TIMEOUT, &mut notifying).await;
+            if self.0.is_observed.load(Ordering::Relaxed) {
+                notifying.await;
             }
         };
         tokio::select! {
@@ -206,7 +218,7 @@ async fn exit_if_blocked(state: Arc<State>) {
     }
     while timeout(BLOCKED_TIMEOUT, state.alive.notified())
         .await
-        .is_ok()
+        .is_some()
     {}
     force_exit().await;
 }
@@ -303,7 +315,7 @@ mod tests {
             Duration::from_secs(60),
             grace(signals, Duration::from_secs(3600)),
         );
-        assert_eq!(ended.await, Ok(()));
+        assert_eq!(ended.await, Some(()));
         assert!(start.elapsed() >= DUPLICATE);
     }
 }

@@ -21,6 +21,7 @@ use super::scratch::Scratch;
 use super::streams;
 use super::streams::MAX_RESULT;
 use super::sys::{self, Process};
+use crate::ui::running_time;
 use crate::value::Json;
 
 /// How long background processes, such as a `tee`, may outlive the program.
@@ -145,13 +146,17 @@ async fn control(
 }
 
 async fn stop(process: &mut Process, has_exited: bool, kill_after: Duration) {
-    if has_exited && timeout(LINGER, process.finished()).await.is_ok() {
+    if has_exited
+        && running_time::timeout(LINGER, process.finished())
+            .await
+            .is_some()
+    {
         return;
     }
     process.terminate();
     if timeout(kill_after, process.finished()).await.is_err() {
         process.kill();
         // A process in uninterruptible sleep must not hold the job forever.
-        let _ = timeout(LINGER, process.finished()).await;
+        let _ = running_time::timeout(LINGER, process.finished()).await;
     }
 }

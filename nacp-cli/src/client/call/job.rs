@@ -2,6 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
+use futures_util::future::{BoxFuture, Shared};
 use futures_util::FutureExt as _;
 use nacp::proto::AppId;
 use nacp::proto::Form;
@@ -10,6 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::items::{Items, View};
 use super::{Call, Called, Key, Mode};
+use crate::ui::running_time;
 use crate::client::dial::{Plan, Session, part, wait_until};
 use crate::client::job_key;
 use crate::client::jobs::scheduling::{Scheduling, starts_in};
@@ -57,7 +59,7 @@ pub(super) async fn run(
         interrupt,
         is_shared: is_key_given,
         is_aborted: false,
-        abort_deadline: None,
+        abort_timeout: std::future::pending().boxed().shared(),
         silence_ends: None,
         has_reported: false,
         start,
@@ -175,8 +177,8 @@ struct Running<'a> {
     is_shared: bool,
     /// Whether Ctrl-C has aborted it.
     is_aborted: bool,
-    /// When to stop waiting for an abort that SIGTERM has caused.
-    abort_deadline: Option<Instant>,
+    /// Ends the wait for an abort that SIGTERM has caused.
+    abort_timeout: Shared<BoxFuture<'static, ()>>,
     silence_ends: Option<Instant>,
     /// Whether the app has accepted the job, or has sent an item.
     has_reported: bool,
@@ -194,7 +196,7 @@ impl Running<'_> {
         if self.only_joins && !self.is_accepted().await? {
             return Ok(());
         }
-        let mut keys = Keys::listen().filter(|_| output.is_human());
+        let mut keys = output.is_human().then(Keys::listen).flatten();
         if keys.is_some() {
             output.notes().note("keys: p pause, r resume, a abort");
         }
@@ -204,7 +206,7 @@ impl Running<'_> {
                 () = self.interrupt.times(if self.is_aborted { 2 } else { 1 }) => {
                     self.interrupted(output).await?;
                 }
-                () = wait_until(self.abort_deadline) => return Err(Failure::interrupted("call").into()),
+                () = self.abort_timeout.clone() => return Err(Failure::interrupted("call").into()),
                 Some(state) = self.watch.next() => {
                     if matches!(state, JobState::Waits { .. }) {
                         self.check_start().await;
@@ -316,7 +318,7 @@ impl Running<'_> {
         }
         self.is_aborted = true;
         output.notes().note(if self.interrupt.is_of_system() {
-            self.abort_deadline = Some(Instant::now() + ABORT_TIMEOUT);
+            self.abort_timeout = running_time::sleep(ABORT_TIMEOUT).boxed().shared();
             "aborting"
         } else {
             "aborting; press Ctrl-C again to exit"
@@ -351,7 +353,7 @@ impl Running<'_> {
             result = sending => result.map_err(|error| error.to_string()),
             () = self.session.lost() => Err("the connection has ended".to_owned()),
             () = sleep_until(self.plan.deadline()) => Err("no answer".to_owned()),
-            () = wait_until(self.abort_deadline) => Err("no answer".to_owned()),
+            () = self.abort_timeout.clone() => Err("no answer".to_owned()),
             () = self.interrupt.times(2) => Err("interrupted".to_owned()),
         };
         if let Err(error) = &result {

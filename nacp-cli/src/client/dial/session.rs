@@ -16,9 +16,10 @@ use nacp::{
 };
 use tokio::sync::watch;
 use tokio::task::unconstrained;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::{Plan, Seen, diagnosis, stranger};
+use crate::ui::running_time;
 use crate::client::target::{Place, Target};
 use crate::error::exit::Exit;
 use crate::error::failure::Failure;
@@ -165,8 +166,8 @@ impl Session {
         let Some(remote) = self.silent_remote() else {
             return Err(failure);
         };
-        let deadline = deadline.min(Instant::now() + LOOK);
-        Err(match stranger::first_bytes(remote, deadline).await {
+        let answer = timeout_at(deadline, stranger::first_bytes(remote, LOOK)).await;
+Err(match answer.ok().flatten() {
             Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
             None => failure,
         })
@@ -175,11 +176,11 @@ impl Session {
     /// Completes only if the register meets silence, and a well-known server of another protocol answers a second connection.
     async fn recognise_stranger(&self) -> Failure {
         self.wait_for(|seen| seen.connected.is_some()).await;
-        sleep(LOOK).await;
+        running_time::sleep(LOOK).await;
         // Another address of the target may still lead to the app.
         if self.target.fallbacks.is_empty()
             && let Some(remote) = self.silent_remote()
-            && let Some(bytes) = stranger::first_bytes(remote, Instant::now() + LOOK).await
+            && let Some(bytes) = stranger::first_bytes(remote, self.timeout).await
             && let Some(name) = stranger::name(&bytes)
             && self.silent_remote() == Some(remote)
         {
@@ -373,7 +374,7 @@ impl Session {
 /// Ends a node politely, unless the user is in a hurry.
 pub(crate) async fn part(node: &NApp, interrupt: &Interrupt) {
     tokio::select! {
-        _ = timeout(PARTING, node.terminate()) => {}
+        _ = running_time::timeout(PARTING, node.terminate()) => {}
         () = interrupt.times(2) => {}
     }
     node.terminate_now();

@@ -1,11 +1,13 @@
+use std::time::Duration;
 use std::net::SocketAddr;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+
+use crate::ui::running_time;
 
 /// Returns the server's greeting or its error response to invalid input, or `None` on timeout.
-pub(super) async fn first_bytes(remote: SocketAddr, deadline: Instant) -> Option<Vec<u8>> {
+pub(super) async fn first_bytes(remote: SocketAddr, limit: Duration) -> Option<Vec<u8>> {
     let asking = async {
         let mut stream = TcpStream::connect(remote).await.ok()?;
         stream.write_all(b"?\r\n\r\n").await.ok()?;
@@ -14,7 +16,7 @@ pub(super) async fn first_bytes(remote: SocketAddr, deadline: Instant) -> Option
         bytes.truncate(read);
         Some(bytes).filter(|bytes| !bytes.is_empty())
     };
-    timeout_at(deadline, asking).await.ok()?
+    running_time::timeout(limit, asking).await?
 }
 
 /// What may well be a NACP peer behind its encryption.

@@ -9,10 +9,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, interval, sleep_until};
 
 use super::load::Load;
-use crate::client::dial::wait_until;
 use crate::error::failure::Failure;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::latency::Latency;
+use crate::ui::running_time;
 
 /// How to measure.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Measure<'_> {
         let mut latency = Latency::new();
         let mut ticks = interval(STEP);
         let mut progress = (0, began);
-        let mut given_up = None;
+        let mut patience = std::pin::pin!(running_time::sleep(PATIENCE));
         loop {
             tokio::select! {
                 ended = tasks.join_next() => match ended {
@@ -90,9 +90,8 @@ impl Measure<'_> {
                 },
                 () = interrupt.times(1), if !caller.is_stopped() => {
                     caller.stop.store(true, Ordering::Relaxed);
-                    given_up = Some(Instant::now() + PATIENCE);
                 }
-                () = wait_until(given_up) => break,
+                () = &mut patience, if caller.is_stopped() => break,
                 _ = ticks.tick() => {
                     self.show(&caller);
                     self.check(&caller, &mut progress)?;
@@ -102,7 +101,7 @@ impl Measure<'_> {
         Ok(Taken {
             latency,
             took: began.elapsed(),
-            is_whole: given_up.is_none(),
+            is_whole: !caller.is_stopped(),
         })
     }
 

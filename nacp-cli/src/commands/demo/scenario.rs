@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::{maybe_done, try_join_all};
 use nacp::{AppId, Job, LinkChange, LinkState, LinkWatch, NApp};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::findings::{CALLS, Findings};
 use super::process::Process;
@@ -21,6 +21,7 @@ use crate::client::target::{Place, Target};
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Tone;
+use crate::ui::running_time;
 
 const CUT_AT_STEP: u32 = 10;
 const OFFLINE_STEPS: usize = 12;
@@ -60,13 +61,15 @@ pub(super) async fn run(
         scenario.crash().await?;
         scenario.finish().await
     };
-    let late = |_| {
+    let late = || {
         Failure::timed_out(
             "demo",
             format!("the demo did not finish within {TIMEOUT:?}"),
         )
     };
-    timeout(TIMEOUT, Box::pin(phases)).await.map_err(late)?
+    running_time::timeout(TIMEOUT, Box::pin(phases))
+        .await
+        .ok_or_else(late)?
 }
 
 async fn probe(

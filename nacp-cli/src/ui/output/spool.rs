@@ -10,6 +10,7 @@ use anstream::{AutoStream, ColorChoice};
 use bytes::Bytes;
 
 use super::Tone;
+use crate::ui::running_time::{STEP, steps};
 
 /// The bytes that wait for each stream. Beyond that, lines are dropped until half of them have been written.
 const CAPACITY: usize = 1 << 20;
@@ -65,10 +66,12 @@ impl Spool {
     /// The error of the last write to standard output.
     pub(super) fn flush(&self) -> io::Result<()> {
         let is_pending = |queues: &mut Queues| queues.stdout.bytes + queues.stderr.bytes > 0;
-        let waited = self
-            .changed
-            .wait_timeout_while(self.lock(), FLUSH_TIMEOUT, is_pending);
-        let (mut queues, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut queues = self.lock();
+        // In steps, so that a stall of this process does not discard the last lines.
+        for _ in 0..steps(FLUSH_TIMEOUT) {
+            let waited = self.changed.wait_timeout_while(queues, STEP, is_pending);
+            queues = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
         queues.stdout.error.take().map_or(Ok(()), Err)
     }
 
@@ -88,8 +91,11 @@ impl Spool {
             queues = match queues.front(stream) {
                 Some((text, Duration::ZERO)) => return text,
                 Some((_, delay)) => {
-                    let waited = self.changed.wait_timeout(queues, delay);
-                    waited.unwrap_or_else(PoisonError::into_inner).0
+                    let (start, step) = (Instant::now(), delay.min(STEP));
+                    let waited = self.changed.wait_timeout(queues, step);
+                    let (mut queues, _) = waited.unwrap_or_else(PoisonError::into_inner);
+                    queues.waited += start.elapsed().min(step);
+                    queues
                 }
                 None => {
                     let waited = self.changed.wait(queues);
@@ -119,6 +125,8 @@ struct Queues {
     stderr: Queue,
     /// The number of the latest entry in either queue.
     sequence: u64,
+    /// How long the streams have waited for each other, without stalls of this process. The clock of [`ORDER_TIMEOUT`].
+    waited: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -136,7 +144,8 @@ struct Queue {
 struct Entry {
     text: Bytes,
     sequence: u64,
-    queued_at: Instant,
+    /// The value of [`Queues::waited`].
+    queued_at: Duration,
 }
 
 impl Queues {
@@ -149,7 +158,7 @@ impl Queues {
 
     fn push(&mut self, stream: Stream, text: Bytes) {
         self.sequence += 1;
-        let sequence = self.sequence;
+        let (sequence, queued_at) = (self.sequence, self.waited);
         let queue = self.of(stream);
         if queue.is_full {
             queue.dropped += count_lines(&text);
@@ -160,7 +169,7 @@ impl Queues {
         queue.entries.push_back(Entry {
             text,
             sequence,
-            queued_at: Instant::now(),
+            queued_at,
         });
     }
 
@@ -174,7 +183,7 @@ impl Queues {
         let earlier = other.entries.front();
         let earlier = earlier.filter(|earlier| earlier.sequence < entry.sequence);
         let delay =
-            earlier.map(|earlier| ORDER_TIMEOUT.saturating_sub(earlier.queued_at.elapsed()));
+            earlier.map(|earlier| ORDER_TIMEOUT.saturating_sub(self.waited - earlier.queued_at));
         Some((entry.text.clone(), delay.unwrap_or_default()))
     }
 

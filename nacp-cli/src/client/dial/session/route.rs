@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use nacp::{AppId, ConnectError, ConnectStage, DialError, Stages, TlsError};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::Session;
+use crate::ui::running_time;
 use crate::client::dial::{Seen, diagnosis};
 use crate::error::failure::Failure;
 
@@ -121,7 +122,7 @@ impl Session {
     /// Tries a gateway if the register is not acknowledged. Completes only if one answers.
     async fn after_silence(&self, seen: &Arc<watch::Sender<Seen>>) -> Result<Route, ConnectError> {
         self.wait_for(|seen| seen.connected.is_some()).await;
-        sleep(SILENCE.min(self.timeout / 4)).await;
+        running_time::sleep(SILENCE.min(self.timeout / 4)).await;
         let is_silent = self.seen().is_silent();
         if is_silent
             && let Some(name) = self.gateway_names().next()
