@@ -37,6 +37,8 @@ pub(crate) mod signal;
 pub(crate) mod steer;
 pub(crate) mod sub;
 pub(crate) mod submit;
+#[cfg(test)]
+mod timeout_tests;
 pub(crate) mod top;
 pub(crate) mod watch;
 #[cfg(feature = "server")]

@@ -125,8 +125,16 @@ pub(crate) async fn run(
     output: &mut Output,
     interrupt: &Interrupt,
 ) -> Result<(), Stop> {
+    listen(&args, &Plan::new(&args.dial, None)?, output, interrupt).await
+}
+
+pub(super) async fn listen(
+    args: &SubArgs,
+    plan: &Plan,
+    output: &mut Output,
+    interrupt: &Interrupt,
+) -> Result<(), Stop> {
     let template = args.format.as_deref().map(str::parse).transpose();
-    let plan = Plan::new(&args.dial, None)?;
     let mut listening = Listening {
         template: template.map_err(Failure::usage)?,
         has_begun: false,
@@ -140,9 +148,9 @@ pub(crate) async fn run(
             args.patterns.clone()
         },
         lost: None,
-        args: &args,
+        args,
     };
-    let session = Session::start(&plan, |builder| builder).await?;
+    let session = Session::start(plan, |builder| builder).await?;
     let session = session.reconnecting();
     let notes = output.notes();
     for pattern in &args.patterns {
@@ -153,7 +161,7 @@ pub(crate) async fn run(
             ));
         }
     }
-    let working = interrupt.guard("sub", listening.go(&session, &plan, output));
+    let working = interrupt.guard("sub", listening.go(&session, plan, output));
     let ended = session.tell_cuts_during(notes, working).await;
     listening.sum_up(output.notes());
     session.close(interrupt).await;

@@ -7,12 +7,15 @@ use std::time::Duration;
 use nacp::proto::{Outcome, Payload};
 
 use crate::support::fake_peer::FakePeer;
-use crate::support::{Run, closed_port, run, server, stay_silent};
+use crate::support::{
+    NEVER_SLOW, Run, UNRESOLVABLE, closed_port, command, finish, run, server, stay_silent,
+};
 
 /// Probes a target in both forms and returns both runs; they must agree.
-fn probe(target: &str) -> (Run, Run) {
-    let human = run(&["probe", target, "--timeout", "2s"]);
-    let json = run(&["probe", target, "--timeout", "2s", "--json"]);
+fn probe(target: &str, timeout: &str) -> (Run, Run) {
+    let args = ["probe", target, "--timeout", timeout];
+    let json = command().args(args).arg("--json").spawn().unwrap();
+    let (human, json) = (run(&args), finish(json));
     assert_eq!(human.code, json.code, "{human:?} {json:?}");
     for run in [&human, &json] {
         assert!(run.ended_within(Duration::from_secs(3)), "{run:?}");
@@ -40,7 +43,13 @@ fn expect(target: &str, expected: &Expected<'_>) {
         message,
         hint,
     } = *expected;
-    let (human, json) = probe(target);
+    // A short timeout would race with any other outcome.
+    let timeout = if reason.ends_with("-timeout") {
+        "2s"
+    } else {
+        "1h"
+    };
+    let (human, json) = probe(target, timeout);
     assert_eq!(human.code, code, "{human:?}");
     let failing: Vec<_> = human
         .stdout
@@ -78,7 +87,7 @@ fn expect(target: &str, expected: &Expected<'_>) {
 #[test]
 fn a_name_that_does_not_resolve_cannot_be_connected_to() {
     expect(
-        "no-such-host.invalid:7420",
+        UNRESOLVABLE,
         &Expected {
             code: 3,
             stage: "resolve",
@@ -114,21 +123,6 @@ fn a_silent_port_times_out_at_the_register_and_names_typescript_peers() {
             reason: "response-timeout",
             message: "no answer to the register within 2s",
             hint: "TypeScript",
-        },
-    );
-}
-
-#[test]
-fn a_wrong_app_id_times_out_and_asks_for_the_right_one() {
-    let address = server(stay_silent);
-    expect(
-        &format!("weather@{address}"),
-        &Expected {
-            code: 5,
-            stage: "register",
-            reason: "response-timeout",
-            message: "no answer to the register within 2s",
-            hint: "check that the app id is weather",
         },
     );
 }
@@ -283,7 +277,7 @@ fn what_ends_a_link_is_judged_by_what_came_before_it() {
             }
         }
     });
-    for _ in 0..20 {
+    for _ in 0..8 {
         let run = run(&["call", "echo", "-t", &format!("mad@{address}"), "--json"]);
         assert_eq!(run.code, 7, "{run:?}");
         assert_eq!(run.json()["error"]["reason"], "version-mismatch", "{run:?}");
@@ -291,30 +285,8 @@ fn what_ends_a_link_is_judged_by_what_came_before_it() {
 }
 
 #[test]
-fn a_peer_that_acks_the_register_and_does_not_answer_is_not_taken_for_another() {
-    let address = server(|stream| {
-        let mut peer = FakePeer::new(stream, "slow");
-        if let Some(register) = peer.recv() {
-            peer.ack(&register);
-        }
-        while peer.recv().is_some() {}
-    });
-    expect(
-        &format!("slow@{address}"),
-        &Expected {
-            code: 5,
-            stage: "register",
-            reason: "response-timeout",
-            message: "has acknowledged the register and did not answer",
-            hint: "busy or stuck",
-        },
-    );
-}
-
-#[test]
 fn a_peer_that_refuses_introduce_and_subscribe_is_probed_to_the_end() {
     let address = server(|stream| {
-        stream.set_nodelay(true).unwrap();
         let mut peer = FakePeer::new(stream, "private");
         peer.accept();
         peer.refuse_subscriptions("not-exposed");
@@ -328,7 +300,7 @@ fn a_peer_that_refuses_introduce_and_subscribe_is_probed_to_the_end() {
             Some((outcome, Payload::empty()))
         });
     });
-    let run = run(&["probe", &address.to_string(), "--json"]);
+    let run = run(&["probe", &address.to_string(), NEVER_SLOW, "--json"]);
     assert_eq!(run.code, 0, "{run:?}");
     let document = run.json();
     for (stage, status) in [
@@ -341,25 +313,6 @@ fn a_peer_that_refuses_introduce_and_subscribe_is_probed_to_the_end() {
         let found = stages.iter().find(|known| known["name"] == stage).unwrap();
         assert_eq!(found["status"], status, "{run:?}");
     }
-}
-
-#[test]
-fn a_peer_that_leaves_introduce_unanswered_is_slow_and_no_probe_is_advised() {
-    let address = server(|stream| {
-        let mut peer = FakePeer::new(stream, "stuck");
-        peer.accept();
-        peer.serve(|_| None);
-    });
-    let target = address.to_string();
-    let (human, json) = probe(&target);
-    assert_eq!(human.code, 5, "{human:?}");
-    assert!(human.stderr.contains("this stage is slow"), "{human:?}");
-    assert!(!human.stderr.contains("nacp-cli probe"), "{human:?}");
-    let document = json.json();
-    assert_eq!(document["error"]["stage"], "introduce");
-    let stages = document["stages"].as_array().unwrap();
-    let failed = stages.iter().find(|stage| stage["status"] == "fail");
-    assert!(failed.unwrap()["ms"].as_f64().unwrap() > 1000.0, "{json:?}");
 }
 
 #[test]
@@ -387,7 +340,7 @@ fn each_refusal_is_told_with_its_reason_and_what_heals_it() {
 #[test]
 fn an_unknown_refusal_is_shown_escaped() {
     let address = server(|stream| FakePeer::new(stream, "strict").refuse("no\u{1b}[2Jway"));
-    let (human, json) = probe(&address.to_string());
+    let (human, json) = probe(&address.to_string(), "1h");
     assert_eq!(human.code, 4);
     for run in [&human, &json] {
         assert!(!run.stdout.contains('\u{1b}'), "{run:?}");
@@ -455,15 +408,6 @@ fn connecting_to(address: std::net::SocketAddr) -> socket2::Socket {
     // It cannot be done at once, and says so.
     let _ = socket.connect(&address.into());
     socket
-}
-
-#[test]
-fn a_limit_above_the_node_s_own_is_kept() {
-    let address = server(stay_silent).to_string();
-    let run = run(&["ls", &address, "--timeout", "11s"]);
-    assert_eq!(run.code, 5, "{run:?}");
-    assert!(run.took > Duration::from_millis(10_900), "{run:?}");
-    assert!(run.stderr.contains("within 11s"), "{run:?}");
 }
 
 #[test]

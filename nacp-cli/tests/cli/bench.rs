@@ -163,13 +163,15 @@ fn ctrl_c_ends_a_bench_with_what_was_measured_so_far_and_130() {
 fn a_bar_moves_on_a_terminal_unless_that_is_not_wanted() {
     let bar = "\u{2588}";
     let served = Served::start();
-    let args = ["bench", "rtt", &served.target, "-d", "500ms"];
-    let mut terminal = Terminal::start(&args);
+    let args = ["bench", "rtt", &served.target, "--rate", "10", "-d"];
+    // The first of its 40 cells fills after half a second.
+    let mut terminal = Terminal::start(&[&args[..], &["20s"]].concat());
     terminal.wait_for(bar);
+    terminal.interrupt();
     let (code, screen) = terminal.finish();
-    assert_eq!(code, 0, "{screen}");
+    assert_eq!(code, 130, "{screen}");
     for quiet in ["--no-progress", "-q"] {
-        let terminal = Terminal::start(&[&args[..], &[quiet]].concat());
+        let terminal = Terminal::start(&[&args[..], &["300ms", quiet]].concat());
         let (code, screen, bytes) = terminal.finish_with_bytes();
         assert_eq!(code, 0, "{screen}");
         assert!(!bytes.contains(bar), "{screen}");

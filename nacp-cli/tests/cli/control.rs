@@ -2,14 +2,14 @@
 
 use std::sync::mpsc::channel;
 
-use nacp::{Allowed, Grants, HandlerError, HubConfig, JobContext, JobStore, NApp};
+use nacp::{Allowed, Grants, HandlerError, HubConfig, JobContext, JobStore};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::input::assert_fails;
 use crate::support::farm::Farm;
 use crate::support::native::NativePeer;
-use crate::support::{Run, finish, run};
+use crate::support::{Run, finish, run, run_with_input};
 
 fn cli(target: &str, args: &str) -> Run {
     run(&args.split(' ').chain(["-t", target]).collect::<Vec<_>>())
@@ -119,10 +119,9 @@ fn a_key_and_the_permission_to_run_suffice_behind_another_team_s_backlog() {
         app.hub(store, HubConfig::new(["a", "b"])).rights(rights)
     });
     let backlog = |hub: &NativePeer, range: std::ops::Range<u32>| {
-        let node: &NApp = &hub.node;
-        let enqueue = async |n: u32| node.enqueue("hub", "b", &n.to_string(), &n).await.unwrap();
-        hub.runtime
-            .block_on(futures_util::future::join_all(range.map(enqueue)));
+        let lines: String = range.map(|n| format!("{n}\n")).collect();
+        let args = ["submit", &hub.target(), "b", "-", "--batch", "backlog"];
+        assert_eq!(run_with_input(&args, lines.as_bytes()).code, 0);
     };
     let cli = |args: &str| cli(&hub.target(), args);
     backlog(&hub, 0..1001);

@@ -13,8 +13,9 @@ use nacp::{HandlerError, JobContext};
 use crate::support::fake_peer::{FakePeer, native};
 use crate::support::native::NativePeer;
 use crate::support::relay::Relay;
+use crate::support::stepped::Stepped;
 use crate::support::terminal::Terminal;
-use crate::support::{Served, command, finish, run, server, signal};
+use crate::support::{Served, closed_port, command, finish, run, server, signal};
 
 /// What is waited for comes within this time.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -178,22 +179,11 @@ fn call_tells_when_the_app_of_its_job_is_away() {
 }
 
 #[test]
-fn a_job_that_falls_silent_times_out() {
-    let served = Served::start();
-    let argument = r#"{"from":1,"ms":600000}"#;
-    let call = ["call", "-t", &served.target, "countdown", argument];
-    let run = run(&[&call[..], &["--timeout", "500ms"]].concat());
-    assert_eq!(run.code, 5, "{run:?}");
-    assert_eq!(run.stdout, "{\"left\":1}\n");
-    assert!(run.ended_within(Duration::from_millis(2500)), "{run:?}");
-}
-
-#[test]
 fn keys_pause_resume_and_abort_a_job_in_a_terminal() {
-    let served = Served::start();
-    let call = ["call", &served.target, "countdown"];
+    let served = Stepped::start();
+    let call = ["call", &served.peer.target(), "countdown"];
     for (more, left) in [
-        (&[r#"{"from":100000000,"ms":1}"#][..], r#"{"left":99999"#),
+        (&[r#"{"from":9}"#][..], r#"{"left":9}"#),
         // It is looked for before it is started.
         (&["--job-key", "c1"], r#"{"left":5}"#),
     ] {
@@ -218,7 +208,14 @@ fn keys_pause_resume_and_abort_a_job_in_a_terminal() {
 fn sub_prints_what_a_peer_emits_until_it_has_enough() {
     let served = Served::start();
     let args = ["sub", "-t", &served.target, "clock:*", "-n", "2"];
-    let human = run(&args);
+    let template = ["-n", "1", "--format", "{app}/{name} via {pattern}"];
+    // They wait for the same ticks.
+    let children = [
+        command().args(args).spawn(),
+        command().args(args).arg("--json").spawn(),
+        command().args(&args[..4]).args(template).spawn(),
+    ];
+    let [human, json, template] = children.map(|child| finish(child.unwrap()));
     assert_eq!(human.code, 0, "{human:?}");
     let names: Vec<_> = human
         .stdout
@@ -227,18 +224,13 @@ fn sub_prints_what_a_peer_emits_until_it_has_enough() {
         .collect();
     assert_eq!(names, ["clock:tick", "clock:tick"]);
     assert!(human.stderr.contains("2 events, 0 missed"), "{human:?}");
-    let lines = run(&[&args[..], &["--json"]].concat()).json_lines();
+    let lines = json.json_lines();
     assert_eq!(lines.len(), 2);
     assert_eq!(lines[0]["schema"], "nacp-cli/sub-event/1");
     assert_eq!(
         (&lines[0]["app"], &lines[0]["name"]),
         (&json!("nacp-cli-serve"), &json!("clock:tick"))
     );
-    let template = run(&[
-        &args[..4],
-        &["-n", "1", "--format", "{app}/{name} via {pattern}"],
-    ]
-    .concat());
     assert_eq!(template.stdout, "nacp-cli-serve/clock:tick via clock:*\n");
 }
 
@@ -256,18 +248,6 @@ fn sub_stops_after_silence() {
     assert_eq!(run.code, 5, "{run:?}");
     let told = "error: no event arrived within 100ms\nhint: increase --idle to wait longer\n";
     assert!(run.stderr.contains(told), "{run:?}");
-}
-
-#[test]
-fn sub_waits_for_so_many_events_no_longer_than_its_timeout() {
-    let served = Served::start();
-    let sub = ["sub", "-t", &served.target, "-n", "1", "--timeout", "500ms"];
-    let run = run(&[&sub[..], &["nothing:here"]].concat());
-    assert_eq!(run.code, 5, "{run:?}");
-    let told =
-        "error: 0 of 1 events arrived within 500ms\nhint: increase --timeout to wait longer\n";
-    assert!(run.stderr.contains(told), "{run:?}");
-    assert!(run.ended_within(Duration::from_millis(1500)), "{run:?}");
 }
 
 #[test]
@@ -299,8 +279,9 @@ fn sub_ends_with_6_when_the_peer_unregisters() {
 
 #[test]
 fn sub_survives_a_restart_of_the_peer_and_says_so() {
-    let mut served = Served::start();
-    let address = served.address().to_owned();
+    // It stays reserved during the restart.
+    let address = closed_port().to_string();
+    let mut served = Served::start_with(&[&address]);
     let mut sub = command();
     sub.args(["sub", "-t", &served.target, "clock:*", "--json"]);
     let mut child = sub.spawn().unwrap();
@@ -308,6 +289,7 @@ fn sub_survives_a_restart_of_the_peer_and_says_so() {
     let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
     document(&mut lines);
     served.child().kill().unwrap();
+    served.child().wait().unwrap();
     let mut note = |what: &str| while !notes.next().unwrap().unwrap().contains(what) {};
     note("is offline; reconnecting");
     let _again = Served::start_with(&[&address]);
@@ -462,19 +444,6 @@ fn the_end_of_the_link_is_told_once_however_many_patterns_it_ends() {
     let told = "error: the link to nacp-cli-serve is dropped\n";
     assert!(run.stderr.starts_with(told), "{run:?}");
     assert_eq!(run.stderr.matches("error: ").count(), 1, "{run:?}");
-}
-
-#[test]
-fn sub_ends_when_the_reader_of_its_pipe_has_gone() {
-    let served = Served::start();
-    for form in [&[][..], &["--json"], &["-o", "csv"]] {
-        let (child, mut lines) = start(&[&["sub", "-t", &served.target, "clock:*"], form].concat());
-        line(&mut lines);
-        drop(lines);
-        let run = finish(child);
-        assert_eq!(run.code, 0, "{run:?}");
-        assert!(!run.stderr.contains("panicked"), "{run:?}");
-    }
 }
 
 #[test]

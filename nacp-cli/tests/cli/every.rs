@@ -2,11 +2,12 @@
 //! on a full disk. A command that is not in the table fails the first test.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
 
-use insta::{assert_snapshot, with_settings};
+use insta::{Settings, assert_snapshot};
 use nacp::proto::Body;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -502,23 +503,33 @@ pub(crate) const FILTERS: [(&str, &str); 20] = [
 ];
 
 #[test]
-fn as_json_every_command_prints_documents_with_a_schema_that_stay_as_they_are() {
+fn as_json_every_command_prints_documents_that_are_described_and_stay_as_they_are() {
+    let page = include_str!("../../docs/json.md");
+    // These two are printed in the tests of their commands.
+    let mut met = BTreeSet::from(["nacp-cli/demo/1", "nacp-cli/top-frame/1"].map(str::to_owned));
     let world = World::new();
+    // Compiling the filters takes longer than running a command, so it is done once.
+    let mut settings = Settings::clone_current();
+    settings.set_filters(FILTERS.to_vec());
+    settings.set_omit_expression(true);
     for command in commands() {
         let mut shown = String::new();
         for case in CASES.iter().filter(|case| case.command() == command) {
             for form in [&["--json"][..], &["-o", "ndjson"]] {
                 let run = world.run(case, form);
                 assert_eq!(run.code, expected(case), "{}: {run:?}", case.name);
-                documents_of(case, form, &run);
+                for document in documents_of(case, form, &run) {
+                    let schema = document["schema"].as_str().unwrap();
+                    check_fields(page, schema, &document);
+                    met.insert(schema.to_owned());
+                }
                 let (args, form) = (case.args.join(" "), form.join(" "));
                 shown += &format!("$ nacp-cli {args} {form}\n{}\n", run.stdout);
             }
         }
-        with_settings!({filters => FILTERS.to_vec(), omit_expression => true}, {
-            assert_snapshot!(command, shown);
-        });
+        settings.bind(|| assert_snapshot!(command, shown));
     }
+    assert_eq!(met, schemas(page));
 }
 
 /// The documents of a run, which are well-formed and tell its exit code.
@@ -589,47 +600,29 @@ fn with<'a>(args: &'a [String], more: &[&'a str]) -> Vec<&'a str> {
     args.chain(more.iter().copied()).collect()
 }
 
+/// A command only passes the error on, and one place decides what it means. So each format meets one kind of error.
 #[test]
-fn a_closed_pipe_is_success_for_every_client_in_every_form() {
+fn a_closed_pipe_is_success_and_a_full_disk_an_error_for_every_client() {
     let world = World::new();
-    for case in CASES
+    let clients = CASES
         .iter()
-        .filter(|case| case.code == 0 && !case.is_service())
-    {
-        for form in FORMS {
-            if form == ["-o", "csv"] && !case.has_table {
-                continue;
-            }
-            let (reader, writer) = std::io::pipe().unwrap();
-            drop(reader);
-            let run = world.run_into(case, form, writer);
-            assert_eq!(run.code, 0, "{} {form:?}: {run:?}", case.name);
-            assert!(!run.stderr.contains("panicked"), "{}: {run:?}", case.name);
-            assert!(!run.stderr.contains("error:"), "{}: {run:?}", case.name);
-        }
-    }
-}
-
-#[test]
-fn a_full_disk_is_an_error_for_every_client_in_every_form() {
-    let world = World::new();
-    for case in CASES
-        .iter()
-        .filter(|case| case.code == 0 && !case.is_service())
-    {
-        for form in FORMS {
-            if form == ["-o", "csv"] && !case.has_table {
-                continue;
-            }
+        .filter(|case| case.code == 0 && !case.is_service());
+    for case in clients {
+        let forms: [&[&str]; 3] = [&[], &["--json"], &["-o", "csv"]];
+        for form in &forms[..if case.has_table { 3 } else { 2 }] {
             let full = File::options().write(true).open("/dev/full").unwrap();
             let run = world.run_into(case, form, full);
             assert_eq!(run.code, 8, "{} {form:?}: {run:?}", case.name);
             assert!(run.stderr.contains("cannot write the output"), "{run:?}");
         }
+        let (reader, closed) = std::io::pipe().unwrap();
+        drop(reader);
+        let run = world.run_into(case, &["-o", "ndjson"], closed);
+        assert_eq!(run.code, 0, "{}: {run:?}", case.name);
+        assert!(!run.stderr.contains("panicked"), "{}: {run:?}", case.name);
+        assert!(!run.stderr.contains("error:"), "{}: {run:?}", case.name);
     }
 }
-
-const FORMS: [&[&str]; 4] = [&[], &["--json"], &["-o", "ndjson"], &["-o", "csv"]];
 
 impl World {
     /// Runs a case whose output goes where nothing can be written.
@@ -651,27 +644,11 @@ impl World {
     }
 }
 
-#[test]
-fn the_page_about_json_has_every_schema_and_every_field_and_no_others() {
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/json.md"));
-    let page = page.unwrap();
-    let world = World::new();
-    // These two are printed in the tests of their commands.
-    let mut met = std::collections::BTreeSet::from(
-        ["nacp-cli/demo/1", "nacp-cli/top-frame/1"].map(str::to_owned),
-    );
-    for case in CASES {
-        let form = &["-o", "ndjson"];
-        for document in documents_of(case, form, &world.run(case, form)) {
-            let schema = document["schema"].as_str().unwrap().to_owned();
-            check_fields(&page, &schema, &document);
-            met.insert(schema);
-        }
-    }
+/// Returns the schemas that the page about JSON describes.
+fn schemas(page: &str) -> BTreeSet<String> {
     let words = page.split(|c: char| !c.is_ascii_alphanumeric() && !"-/".contains(c));
-    let told = words.filter(|word| word.starts_with("nacp-cli/") && word.ends_with("/1"));
-    let told: std::collections::BTreeSet<_> = told.map(str::to_owned).collect();
-    assert_eq!(met, told);
+    let schemas = words.filter(|word| word.starts_with("nacp-cli/") && word.ends_with("/1"));
+    schemas.map(str::to_owned).collect()
 }
 
 /// Names from elsewhere are no fields: what a call answers, and what an app is called.

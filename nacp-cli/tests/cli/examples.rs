@@ -76,6 +76,8 @@ impl World {
         }
         let mut line = example.to_owned();
         for (there, here) in [
+            // A busy machine exceeds these.
+            ("-w 50ms -c 500ms", "-w 1h -c 2h".to_owned()),
             // What listens does so on a free port.
             ("serve '[::]:7420'", "serve '[::]:0'".to_owned()),
             ("127.0.0.1:7421 ", "127.0.0.1:0 ".to_owned()),
@@ -159,7 +161,7 @@ fn busy(app: &str) -> NativePeer {
     });
     let node = peer.node.clone();
     peer.runtime.spawn(async move {
-        let mut pace = tokio::time::interval(Duration::from_millis(10));
+        let mut pace = tokio::time::interval(Duration::from_millis(50));
         loop {
             pace.tick().await;
             for name in ["clock:tick", "login:new"] {
@@ -204,8 +206,8 @@ fn carry_out(line: &str, world: &World) -> Run {
     let input = before.map(|before| shell(before, &world.folder).output().unwrap().stdout);
     let mut shell = shell(&format!("exec \"$cli\" {own}"), &world.folder);
     // An example that listens ends by timing out, because nobody connects.
-    let timeout = if own.contains("--listen") {
-        "2s"
+    let timeout = if own.starts_with("emit --listen") {
+        "1ms"
     } else {
         "30s"
     };

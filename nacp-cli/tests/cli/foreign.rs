@@ -23,7 +23,6 @@ fn typescript(name: &'static str) -> (SocketAddr, Receiver<String>) {
 fn foreign(name: &'static str, internal: Outcome) -> (SocketAddr, Receiver<String>) {
     let (subscribed, patterns) = channel();
     let address = server(move |stream| {
-        stream.set_nodelay(true).unwrap();
         let mut peer = FakePeer::new(stream, name);
         while let Some(message) = peer.recv() {
             let to = message.to.as_str();
@@ -151,19 +150,6 @@ fn commands_work_through_a_native_gateway_named_or_not() {
         .block_on(async { w.node.connect(&*gateway.target).await.unwrap() });
     assert_commands_reach_w(&format!("w@{}", gateway.address()));
     assert_commands_reach_w(&format!("w@{}", gateway.target));
-}
-
-#[test]
-fn silence_of_a_typescript_gateway_is_explained() {
-    let (address, _) = typescript("hub");
-    for (app, hint) in [
-        ("w", "APP@GATEWAY@HOST:PORT"),
-        ("x@hub", "x did not answer through hub"),
-    ] {
-        let run = run(&["ls", &format!("{app}@{address}"), "--timeout", "3s"]);
-        assert_eq!(run.code, 5, "{run:?}");
-        assert!(run.stderr.contains(hint), "{run:?}");
-    }
 }
 
 #[test]

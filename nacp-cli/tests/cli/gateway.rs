@@ -10,6 +10,7 @@ use std::process::{Child, ChildStdout, Stdio};
 use nacp_test_support::nats::Server;
 use serde_json::Value;
 
+use crate::support::farm::eventually;
 use crate::support::{Run, command, run, signal};
 
 struct Gateway {
@@ -248,6 +249,8 @@ fn gateways_with_one_nats_are_one_network() {
     let [one, two] = ["one", "two"].map(|name| Gateway::start_with(name, &more));
     let worker = nacp_worker(&format!("gateway@{}", one.address));
     let through = format!("worker@{}", two.address);
+    // A gateway listens before it has reached NATS.
+    eventually(|| two.run_as("client", &["ls", &through]).code == 0);
     let called = two.run_as("client", &["call", "-t", &through, "double", "4"]);
     assert_eq!((called.code, called.stdout.trim()), (0, "8"), "{called:?}");
     drop(worker);

@@ -1,5 +1,7 @@
 //! The size and completeness of help texts, completions and manual pages.
 
+use std::sync::LazyLock;
+
 use crate::support::{Run, command, finish};
 
 /// What a terminal shows at once.
@@ -17,8 +19,8 @@ pub(crate) const UNLISTED: [&str; 5] = ["check", "decode", "ping", "top", "watch
 
 /// The commands there are, as the program lists them.
 pub(crate) fn commands() -> Vec<String> {
-    let page = help(&["--help"]).stdout;
-    let (_, commands) = page.split_once("\nCommands, ").unwrap();
+    static PAGE: LazyLock<String> = LazyLock::new(|| help(&["--help"]).stdout);
+    let (_, commands) = PAGE.split_once("\nCommands, ").unwrap();
     let (commands, _) = commands.split_once("\n\n").unwrap();
     let lines = commands.lines().skip(1);
     let names = lines.flat_map(|line| line.split_whitespace().skip(1));

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use nacp::{Allowed, Grants, HandlerError, HubConfig, JobContext, JobStore, NApp};
+use nacp::{Allowed, Grants, HandlerError, HubConfig, JobContext, JobStore};
 use serde_json::{Value, json};
 
 use crate::input::assert_fails;
@@ -122,16 +122,8 @@ fn jobs_are_filtered_by_stage_name_and_age() {
 #[test]
 fn jobs_beyond_the_first_page_can_be_listed_and_controlled() {
     let farm = Farm::new();
-    tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let app = NApp::builder("loader").start().await.unwrap();
-        let hub = app.connect(&*farm.target).await.unwrap();
-        let enqueue = async |n: u32| {
-            app.enqueue(&hub, "train", &n.to_string(), &n)
-                .await
-                .unwrap()
-        };
-        futures_util::future::join_all((0..1000).map(enqueue)).await;
-    });
+    std::fs::write(farm.path("in"), "1\n".repeat(1000)).unwrap();
+    farm.ok("submit train in");
     farm.submit("last");
     assert_eq!(keys(&farm, "--all --limit 2000").len(), 1001);
     assert_eq!(farm.run("jobs --all --json").json()["truncated"], true);

@@ -2,11 +2,13 @@
 
 use std::fs::{self, File};
 
+use nacp::proto::Body;
 use serde_json::json;
 
 use crate::every::folder;
+use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
-use crate::support::{Run, Served, closed_port, command, finish, run, run_with_input};
+use crate::support::{Run, Served, closed_port, command, finish, run, run_with_input, server};
 
 /// Returns the text with a byte order mark, in UTF-8, UTF-16LE and UTF-16BE.
 pub(crate) fn encodings(text: &str) -> [Vec<u8>; 3] {
@@ -43,12 +45,18 @@ fn the_encoding_of_an_argument_makes_no_difference() {
 
 #[test]
 fn emit_reads_names_in_any_encoding_and_rejects_json_lines() {
-    let emit = ["emit", "--listen", "127.0.0.1:0", "--timeout", "1s"];
+    let address = server(|stream| {
+        let mut peer = FakePeer::new(stream, "log");
+        let Some(app) = peer.accept() else { return };
+        let target_sub_name = "a:b".into();
+        peer.send(&app, Body::Subscribe { target_sub_name });
+        peer.serve(|_| None);
+    });
+    let emit = ["emit", "-t", &format!("log@{address}")];
     for bytes in encodings("a:b 1") {
-        assert_fails(
-            &run_with_input(&emit, &bytes),
-            1,
-            "subscribed to a:b within",
+        assert_eq!(
+            run_with_input(&emit, &bytes).stdout,
+            "1 emitted, 1 delivered\n"
         );
     }
     for line in ["{\"a\":1}\n", "{\"a\": 1}\n", "[1]", "7\n"] {

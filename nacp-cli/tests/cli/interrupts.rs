@@ -68,17 +68,11 @@ const REQUESTING: [&[&str]; 10] = [
     &["ping"],
 ];
 
+/// `codes` checks the commands that the front page lists.
 #[test]
 fn while_registering() {
-    let others: [&[&str]; 5] = [
-        &["sub"],
-        &["emit", "a"],
-        &["watch"],
-        &["top"],
-        &["bench", "rtt"],
-    ];
-    for args in REQUESTING.into_iter().chain(others) {
-        assert_interrupted(stalled_at(MessageType::Register, args), 130);
+    for name in ["check", "ping", "watch", "top"] {
+        assert_interrupted(stalled_at(MessageType::Register, &[name]), 130);
     }
 }
 

@@ -62,10 +62,19 @@ fn check_keeps_the_common_exit_codes_in_the_other_forms() {
         (&[target, "--ability", "add"], 0),
         (&[target, "--ability", "fly"], 1),
         (&[&closed], 3),
-        (&[&silent, "--timeout", "300ms"], 5),
+        (&[&silent, "--timeout", "2s"], 5),
     ] {
-        for format in ["text", "json", "prometheus"] {
-            let run = run(&[&["check", "--format", format], args].concat());
+        let start = |format| {
+            (
+                format,
+                command()
+                    .args(["check", "--format", format])
+                    .args(args)
+                    .spawn(),
+            )
+        };
+        for (format, child) in ["text", "json", "prometheus"].map(start) {
+            let run = finish(child.unwrap());
             assert_eq!(run.code, code, "{format} {args:?} {run:?}");
             match format {
                 "json" => assert_eq!(run.json()["schema"], "nacp-cli/check/1"),

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::{
-    Run, Served, closed_port, command, counting, finish, run, server, stay_silent, wait,
+    NEVER_SLOW, Run, Served, closed_port, command, counting, finish, run, server, wait,
 };
 
 /// A folder of its own, gone with the value.
@@ -39,14 +39,14 @@ impl Drop for Folder {
 }
 
 fn nagios(args: &[&str]) -> Run {
-    run(&[&["probe", "--nagios", "--timeout", "1s"], args].concat())
+    run(&[&["probe", "--nagios"], args].concat())
 }
 
 #[test]
 fn probe_speaks_nagios_with_its_exit_codes() {
     let served = Served::start();
     let target = served.target.as_str();
-    let ok = nagios(&[target]);
+    let ok = nagios(&[target, NEVER_SLOW]);
     assert_eq!(ok.code, 0, "{ok:?}");
     assert!(
         ok.stdout
@@ -68,7 +68,6 @@ fn probe_speaks_nagios_with_its_exit_codes() {
 #[test]
 fn a_quiet_probe_prints_nothing_but_what_went_wrong() {
     let served = Served::start();
-    let silent = server(stay_silent).to_string();
     let closed = closed_port().to_string();
     let target = served.target.as_str();
     for (args, code) in [
@@ -78,7 +77,6 @@ fn a_quiet_probe_prints_nothing_but_what_went_wrong() {
         (&[target, "--ability", "add", "--ability", "echo"], 0),
         (&[target, "--ability", "fly"], 1),
         (&[&closed], 3),
-        (&[&silent, "--timeout", "300ms"], 5),
     ] {
         let run = run(&[&["probe", "-q"], args].concat());
         assert_eq!(
@@ -213,16 +211,15 @@ fn emit_waits_for_a_subscriber_and_delivers_to_it() {
 }
 
 #[test]
-fn emit_to_a_peer_that_does_not_listen_ends_with_1() {
-    let served = Served::start();
+fn emit_without_a_subscriber_ends_with_1() {
     let run = run(&[
         "emit",
-        "-t",
-        &served.target,
+        "--listen",
+        "127.0.0.1:0",
         "a:b",
         "1",
         "--timeout",
-        "300ms",
+        "1ms",
         "--json",
     ]);
     assert_eq!(run.code, 1, "{run:?}");
@@ -274,7 +271,8 @@ fn a_context_names_a_target_and_what_is_typed_comes_before_it() {
 
 #[test]
 fn a_flag_comes_before_the_environment_that_before_the_context_and_that_before_the_default() {
-    let silent = server(stay_silent).to_string();
+    // Its timeout covers only the wait for a subscriber, so a stall cannot change the message.
+    let emit = ["emit", "--listen", "127.0.0.1:0", "a:b"];
     let folder = Folder::new("precedence");
     let context = "[context.c]\nas = \"of-context\"\ntimeout = \"150ms\"\n";
     let config = folder.write("config.toml", context, 0o600);
@@ -291,49 +289,29 @@ fn a_flag_comes_before_the_environment_that_before_the_context_and_that_before_t
         ("NACP_OUTPUT", "json"),
     ];
     let flags = ["--as", "of-flag", "--timeout", "350ms"];
-    for (args, variables, own, limit) in [
+    let context = ["--context", "c", "--json"];
+    for (before, after, variables, own, limit) in [
         (
-            vec!["probe", &silent, "--json", "--timeout", "50ms"],
+            &[][..],
+            &["--json", "--timeout", "50ms"][..],
             &[][..],
             "nacp-cli-",
             "50ms",
         ),
-        (
-            vec!["probe", &silent, "--json", "--context", "c"],
-            &[],
-            "of-context",
-            "150ms",
-        ),
-        (
-            vec!["--context", "c", "--json", "probe", &silent],
-            &[],
-            "of-context",
-            "150ms",
-        ),
-        (
-            vec!["probe", &silent],
-            &variables,
-            "of-environment",
-            "250ms",
-        ),
-        (
-            [&["probe", silent.as_str()], &flags[..]].concat(),
-            &variables,
-            "of-flag",
-            "350ms",
-        ),
-        (
-            [&flags[..], &["probe", silent.as_str()]].concat(),
-            &variables,
-            "of-flag",
-            "350ms",
-        ),
+        (&[], &context, &[], "of-context", "150ms"),
+        (&context, &[], &[], "of-context", "150ms"),
+        (&[], &[], &variables, "of-environment", "250ms"),
+        (&[], &flags, &variables, "of-flag", "350ms"),
+        (&flags, &[], &variables, "of-flag", "350ms"),
     ] {
+        let args = [before, &emit, after].concat();
         let run = with(&args, variables);
-        assert_eq!(run.code, 5, "{args:?} {run:?}");
+        assert_eq!(run.code, 1, "{args:?} {run:?}");
+        assert!(
+            run.stderr.starts_with(&format!("listening on {own}")),
+            "{args:?} {run:?}"
+        );
         let document = run.json();
-        let known = document["own"].as_str().unwrap();
-        assert!(known.starts_with(own), "{args:?} {run:?}");
         let message = document["error"]["message"].as_str().unwrap();
         assert!(
             message.ends_with(&format!("within {limit}")),
@@ -364,16 +342,7 @@ fn a_credential_is_sent_unless_its_file_is_world_writable() {
     let open = folder.write("open", "s3cret\n", 0o666);
     let private = folder.write("private", "s3cret\n", 0o600);
     let target = format!("strict@{address}");
-    let with = |file: &PathBuf| {
-        run(&[
-            "probe",
-            &target,
-            "--auth-file",
-            file.to_str().unwrap(),
-            "--timeout",
-            "1s",
-        ])
-    };
+    let with = |file: &PathBuf| run(&["probe", &target, "--auth-file", file.to_str().unwrap()]);
     let refused = with(&open);
     assert_eq!(refused.code, 8, "{refused:?}");
     assert!(refused.stderr.contains("chmod 600"), "{refused:?}");
@@ -409,7 +378,7 @@ fn a_context_refers_to_its_credential_and_never_holds_it() {
     let config = folder.write("config.toml", &config.concat(), 0o644);
     let with = |context: &str, variables: &[(&str, &str)]| {
         let mut command = command();
-        command.args(["probe", "-n1", "--timeout", "1s", "--context", context]);
+        command.args(["probe", "-n1", "--context", context]);
         command.env("NACP_CONFIG", &config);
         command.envs(variables.iter().copied());
         finish(command.spawn().unwrap())

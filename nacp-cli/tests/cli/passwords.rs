@@ -20,6 +20,13 @@ const CONNECTION_STRINGS: [&str; 9] = [
     "Server=HOST,1433;Pwd=hunter2",
 ];
 
+/// A URL, keywords with spaces, and a list: the shapes that a parser may split differently before it quotes a part.
+const SHAPES: [&str; 3] = [
+    CONNECTION_STRINGS[1],
+    CONNECTION_STRINGS[7],
+    CONNECTION_STRINGS[8],
+];
+
 /// Runs a command in which `STORE` stands for `store`, as it does in the file `settings.toml`.
 #[track_caller]
 fn run_with(args: &str, variable: Option<(&str, &str)>, settings: &str, store: &str) -> Run {
@@ -60,16 +67,18 @@ fn a_command_that_needs_a_file_refuses_a_connection_string() {
 #[test]
 fn a_connection_string_in_the_wrong_place_is_not_echoed() {
     for store in CONNECTION_STRINGS {
+        for args in ["STORE", "hub --job j STORE", "jobs STORE --json"] {
+            assert_ne!(run_with(args, None, "", store).code, 0, "{args} {store}");
+        }
+    }
+    for store in SHAPES {
         for args in [
-            "STORE",
-            "hub --job j STORE",
             "hub settings.toml STORE --json",
             "hub --listen STORE",
             "hub --metrics=STORE",
             "hub --lease STORE",
             "gateway STORE --check",
             "serve STORE",
-            "jobs STORE --json",
             "jobs -tSTORE",
             "jobs --store STORE",
         ] {
@@ -84,7 +93,7 @@ fn a_connection_string_in_the_wrong_place_is_not_echoed() {
 
 #[test]
 fn a_configuration_error_does_not_quote_a_connection_string() {
-    for store in CONNECTION_STRINGS {
+    for store in SHAPES {
         for settings in [
             r#"store = "STORE""#,
             r#"listen = ["STORE"]"#,

@@ -10,17 +10,19 @@ use nacp::link::Cause;
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
-use crate::support::{Served, command, finish, run, server, signal, stay_silent, wait};
+use crate::support::{
+    Served, closed_port, command, finish, run, server, signal, stay_silent, wait,
+};
 
-/// Runs a shell line in which `$cli` is the binary, and an app is where it looks.
-fn shell(line: &str) -> crate::support::Run {
+/// Runs a shell line in which `$cli` is the binary, and `$closed` a closed port.
+fn shell(line: &str, target: &str) -> crate::support::Run {
     let binary = command().get_program().to_owned();
-    let served = Served::start();
     let mut shell = Command::new("bash");
     shell
         .args(["-o", "pipefail", "-c", line])
         .env("cli", binary)
-        .env("NACP_TARGET", served.address())
+        .env("closed", closed_port().to_string())
+        .env("NACP_TARGET", target)
         .env("NO_COLOR", "1");
     shell
         .stdin(Stdio::null())
@@ -32,15 +34,13 @@ fn shell(line: &str) -> crate::support::Run {
 #[test]
 fn a_closed_pipe_is_success() {
     let served = Served::start();
-    let target = &served.target;
     for line in [
-        "$cli --help | true".to_owned(),
-        "$cli probe --help | true".to_owned(),
-        "$cli probe | true".to_owned(),
-        "$cli probe --json | true".to_owned(),
-        format!("$cli sub -t {target} 'clock:*' | head -n 1"),
+        "$cli --help | true",
+        "$cli probe --help | true",
+        "$cli probe | true",
+        "$cli probe --json | true",
     ] {
-        let run = shell(&line);
+        let run = shell(line, &served.target);
         assert_eq!(run.code, 0, "{line}: {run:?}");
         assert!(!run.stderr.contains("panicked"), "{line}: {run:?}");
     }
@@ -48,15 +48,16 @@ fn a_closed_pipe_is_success() {
 
 #[test]
 fn closed_streams_are_no_panic() {
+    let served = Served::start();
     for line in [
         "$cli probe >&-",
         "$cli probe 2>&-",
         "$cli probe >&- 2>&-",
         "$cli probe --json >&- 2>&-",
-        "$cli probe localhost:1 2>&-; test $? = 3",
-        "$cli probe localhost:1 --json >&- 2>&-; test $? = 3",
+        "$cli probe $closed 2>&-; test $? = 3",
+        "$cli probe $closed --json >&- 2>&-; test $? = 3",
     ] {
-        let run = shell(line);
+        let run = shell(line, &served.target);
         assert_eq!(run.code, 0, "{line}: {run:?}");
         assert!(!run.stderr.contains("panicked"), "{line}: {run:?}");
     }
@@ -84,11 +85,12 @@ fn a_full_disk_is_an_error() {
 
 #[test]
 fn the_code_is_the_same_in_a_pipe_and_in_a_file() {
-    for (tail, code) in [("probe", 0), ("probe localhost:1", 3), ("probe x", 2)] {
+    let served = Served::start();
+    for (tail, code) in [("probe", 0), ("probe $closed", 3), ("probe x", 2)] {
         for form in ["", " --json"] {
             for into in [" | cat >/dev/null", " >/dev/null"] {
                 let line = format!("$cli {tail}{form}{into}");
-                assert_eq!(shell(&line).code, code, "{line}");
+                assert_eq!(shell(&line, &served.target).code, code, "{line}");
             }
         }
     }
@@ -244,20 +246,11 @@ fn the_system_s_request_ends_a_job_within_a_second_whose_peer_answers_nothing() 
 fn input_that_goes_on_is_left_after_the_timeout() {
     let served = Served::start();
     let target = &served.target;
-    let peer = NativePeer::start("listener", |builder| builder);
-    let node = peer.node.clone();
-    let mut changes = node.watch_links();
-    peer.runtime.spawn(async move {
-        while let Some(change) = changes.next().await {
-            if let Ok(mut events) = node.subscribe(change.app, "a:b").await {
-                tokio::spawn(async move { while events.next().await.is_some() {} });
-            }
-        }
-    });
+    // Neither connects first, which the timeout would cover too.
     let within = ["--timeout", "300ms"];
     for (args, line) in [
         (["call", "echo", "-", "-t", target], ""),
-        (["emit", "-t", &peer.target(), "--as", "emitter"], "a:b 1\n"),
+        (["emit", "--listen", "127.0.0.1:0", "--as", "emitter"], "\n"),
     ] {
         let mut run = command();
         run.args(args).args(within).stdin(Stdio::piped());
@@ -286,7 +279,7 @@ fn input_that_goes_on_is_left_after_the_timeout() {
 
 #[test]
 fn sigpipe_is_left_as_an_error_of_the_write() {
-    let run = shell("trap '' PIPE; $cli probe | true");
+    let run = shell("trap '' PIPE; $cli probe | true", &Served::start().target);
     assert_eq!(run.code, 0, "{run:?}");
     assert_eq!(run.stderr, "", "{run:?}");
 }
@@ -298,12 +291,12 @@ fn a_probe_that_goes_well_says_nothing_on_standard_error() {
     assert_eq!((run.code, run.stderr.as_str()), (0, ""), "{run:?}");
 }
 
-/// A peer that emits `x:y` with numbers, a thousand a second.
+/// A peer that emits `x:y` with numbers, a hundred a second.
 fn busy_peer() -> NativePeer {
     let peer = NativePeer::start("busy", |builder| builder);
     let node = peer.node.clone();
     peer.runtime.spawn(async move {
-        let mut pace = tokio::time::interval(Duration::from_millis(1));
+        let mut pace = tokio::time::interval(Duration::from_millis(10));
         for number in 0_u64.. {
             pace.tick().await;
             node.emit("x:y", &number).unwrap();
@@ -322,7 +315,7 @@ fn line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
         format!("$cli sub -t {target} 'x:*' --json | head -n 1"),
         format!("$cli sub -t {target} 'x:*' -o csv | head -n 1"),
     ] {
-        let run = shell(&line);
+        let run = shell(&line, &target);
         assert_eq!(run.code, 0, "{line}: {run:?}");
         assert!(!run.stderr.contains("panicked"), "{line}: {run:?}");
         assert!(!run.stderr.contains("error:"), "{line}: {run:?}");
@@ -377,16 +370,16 @@ fn line_5_a_reader_that_sleeps_costs_no_beat_and_no_memory_and_what_is_dropped_i
     // Nobody reads its output: far more than a pipe and a stream hold comes, twice.
     emit(&peer, 0..3_000);
     let before = most_memory(child.id());
-    emit(&peer, 3_000..13_000);
+    emit(&peer, 3_000..8_000);
     // The kernel's count is off by some pages either way.
     let grown = most_memory(child.id()).saturating_sub(before);
-    assert!(grown < 8 << 10, "{grown} KiB more for 40 MB of events");
+    assert!(grown < 4 << 10, "{grown} KiB more for 20 MB of events");
     let states = peer.node.link(&"reader".parse().unwrap()).unwrap().state;
     assert_eq!(states, LinkState::Online);
 
     // Whatever did not come is counted by what came next.
     let mut expected = 0;
-    while expected < 13_000 {
+    while expected < 8_000 {
         let line = lines.next().unwrap().unwrap();
         let event: serde_json::Value = serde_json::from_str(&line).unwrap();
         let number = event["payload"]["number"].as_u64().unwrap();

@@ -1,13 +1,16 @@
 //! `proxy`: injected faults, and how other commands handle them.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
+use std::net::{Shutdown, TcpStream};
 use std::process::{Child, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::support::native::NativePeer;
+use crate::support::stepped::Stepped;
 use crate::support::terminal::Terminal;
-use crate::support::{Served, closed_port, command, finish, run, signal};
+use crate::support::{Served, closed_port, command, finish, run, server, signal, stay_silent};
 
 /// A proxy before a served peer; ends with the value.
 struct Proxy {
@@ -86,52 +89,92 @@ fn a_slow_line_takes_its_time() {
     );
 }
 
-#[test]
-fn a_job_and_a_call_go_on_over_cuts() {
-    let served = Served::start();
-    for (args, result) in [
-        (
-            ["countdown", r#"{"from":20,"ms":50}"#],
-            json!({"counted": 20}),
-        ),
-        (["sleep", r#"{"ms":1000}"#], json!({"slept_ms": 1000})),
-    ] {
-        let proxy = Proxy::start(served.address(), &["--cut-after", "400ms"]);
-        let target = format!("nacp-cli-serve@{}", proxy.address);
-        let call = run(&[&["call", &target, "--json"][..], &args].concat());
-        assert_eq!(call.code, 0, "{call:?}");
-        let document = call.json();
-        assert_eq!(document["result"], result, "{call:?}");
-        if args[0] == "countdown" {
-            let [came, missed] = ["item_count", "missed"].map(|of| document[of].as_u64().unwrap());
-            assert_eq!(came + missed, 21, "{call:?}");
-        }
-        let told = "nacp-cli-serve is offline; reconnecting\nnacp-cli-serve is online again\n";
-        assert!(call.stderr.starts_with(told), "{call:?}");
-    }
+/// Runs a call through a proxy, and cuts its connection between `begin` and `release`. Returns the last document.
+fn call_over_a_cut(
+    peer: &NativePeer,
+    name: &str,
+    begin: impl FnOnce(&mut Child),
+    release: impl FnOnce(),
+) -> Value {
+    let port = closed_port().to_string();
+    let mut proxy = Terminal::start(&["proxy", &port, &peer.address()]);
+    proxy.wait_for("c cut");
+    let target = format!("nacp-cli-serve@{port}");
+    let mut call = command()
+        .args(["call", &target, name, "-o", "ndjson"])
+        .spawn()
+        .unwrap();
+    let mut notes = BufReader::new(call.stderr.take().unwrap()).lines();
+    let mut note = || notes.next().unwrap().unwrap();
+    begin(&mut call);
+    proxy.press("c");
+    assert_eq!(note(), "nacp-cli-serve is offline; reconnecting");
+    release();
+    assert_eq!(note(), "nacp-cli-serve is online again");
+    let call = finish(call);
+    assert_eq!(call.code, 0, "{call:?}");
+    proxy.interrupt();
+    call.json_or_last_line()
 }
 
 #[test]
-fn a_job_whose_app_does_not_come_back_ends_with_6_and_a_black_hole_with_5() {
-    let mut served = Served::start();
-    let argument = r#"{"from":1000000,"ms":1}"#;
-    // The job must have started by then, also on a busy machine.
-    let proxy = Proxy::start(served.address(), &["--blackhole-after", "3s"]);
-    let call = ["call", &proxy.address, "countdown", argument];
-    let call = run(&[&call[..], &["--timeout", "3s", "--json"]].concat());
-    assert_eq!(call.code, 5, "{call:?}");
-    assert!(call.json()["item_count"].as_u64().unwrap() > 0, "{call:?}");
+fn a_job_goes_on_over_a_cut() {
+    let served = Stepped::start();
+    let first_item = |call: &mut Child| {
+        let mut lines = BufReader::new(call.stdout.as_mut().unwrap()).lines();
+        lines.next().unwrap().unwrap();
+    };
+    let document = call_over_a_cut(&served.peer, "countdown", first_item, || served.advance(5));
+    assert_eq!(document["result"], json!({"counted": 5}));
+    assert_eq!([&document["item_count"], &document["missed"]], [6, 0]);
+}
 
-    let mut call = command();
-    call.args(["call", &served.target, "countdown", argument]);
-    let mut call = call.args(["--timeout", "1s"]).spawn().unwrap();
-    let mut lines = BufReader::new(call.stdout.take().unwrap()).lines();
-    lines.next().unwrap().unwrap();
-    served.child().kill().unwrap();
-    lines.for_each(drop);
-    let call = finish(call);
-    assert_eq!(call.code, 6, "{call:?}");
-    assert!(call.ended_within(Duration::from_secs(2)), "{call:?}");
+#[test]
+fn a_request_goes_on_over_a_cut() {
+    let (began, begins) = std::sync::mpsc::channel();
+    let (release, released) = tokio::sync::watch::channel(());
+    let peer = NativePeer::start("nacp-cli-serve", |app| {
+        app.ability_raw("echo", move |_, payload| {
+            began.send(()).unwrap();
+            let mut released = released.clone();
+            async move {
+                released.changed().await?;
+                Ok(payload)
+            }
+        })
+    });
+    let document = call_over_a_cut(
+        &peer,
+        "echo",
+        |_| begins.recv().unwrap(),
+        || release.send(()).unwrap(),
+    );
+    assert_eq!(document["result"], json!({}));
+}
+
+#[test]
+fn a_connection_is_cut_at_its_age() {
+    let mut proxy = Proxy::start(&server(stay_silent).to_string(), &["--cut-after", "100ms"]);
+    let start = Instant::now();
+    stay_silent(TcpStream::connect(&proxy.address).unwrap());
+    assert!(start.elapsed() >= Duration::from_millis(100));
+    assert_eq!(proxy.next()["event"], "opened");
+    assert_eq!(proxy.next()["why"], "cut");
+}
+
+#[test]
+fn a_black_hole_swallows_bytes_only_from_its_start() {
+    for (after, passed) in [("1ns", 0), ("1h", 3)] {
+        let mut proxy = Proxy::start(
+            &server(stay_silent).to_string(),
+            &["--blackhole-after", after],
+        );
+        let mut stream = TcpStream::connect(&proxy.address).unwrap();
+        stream.write_all(b"abc").unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        assert_eq!(proxy.next()["event"], "opened");
+        assert_eq!(proxy.next()["sent"], passed);
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ use crate::every::folder;
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
 use crate::support::picture::draw;
+use crate::support::stepped::Stepped;
 use crate::support::terminal::Terminal;
 use crate::support::{NEVER_SLOW, Served, closed_port, command, counting, linked, server};
 
@@ -31,7 +32,7 @@ const SCENES: &[(&str, &[&str])] = &[
     ("call-wrong", &["call", "add", r#"{"a":"1"}"#]),
     (
         "call-late",
-        &["call", "sleep", r#"{"ms":60000}"#, "--timeout", "1s"],
+        &["call", "sleep", r#"{"ms":60000}"#, "--timeout", "2s"],
     ),
     ("sub", &["sub", "-n", "2"]),
     ("jobs", &["jobs"]),
@@ -100,6 +101,19 @@ fn shown(typed: &[&str], output: &str, places: &[(&str, &str)]) -> String {
         .fold(screen, |screen, (here, there)| screen.replace(here, there))
 }
 
+/// Replaces the latencies of `bench` if a stall has made them so long that their line would wrap.
+fn with_usual_latencies(output: &str) -> String {
+    let mut lines = output.lines();
+    let Some(line) = lines.find(|line| line.contains(" p99.9 ") && width(line) >= 80) else {
+        return output.to_owned();
+    };
+    let words = line.split(' ').map(|word| match word.split_once('.') {
+        Some((whole, fraction)) if whole.parse::<u64>().is_ok() => format!("0.{fraction}"),
+        _ => word.to_owned(),
+    });
+    output.replace(line, &Vec::from_iter(words).join(" "))
+}
+
 /// How wide a line is that has no more than colours in it.
 fn width(line: &str) -> usize {
     let parts = line.split('\u{1b}').enumerate();
@@ -125,7 +139,7 @@ fn check(
         let too_wide = lines.find(|line| width(line) > usize::from(size.1));
         assert_eq!(too_wide, None, "{name}");
     }
-    let screen = shown(typed, &output, places);
+    let screen = shown(typed, &with_usual_latencies(&output), places);
     assert_current(name, size, &draw(size, screen.as_bytes()));
     code
 }
@@ -195,17 +209,18 @@ fn every_screen_is_as_recorded_and_no_line_is_wider_than_it() {
 
 #[test]
 fn the_screen_of_a_job_that_is_steered_by_keys_is_as_recorded() {
-    let served = Served::start();
+    let served = Stepped::start();
+    let address = served.peer.address();
     let typed = ["call", "countdown", r#"{"from":9,"ms":400}"#];
     for size in SIZES {
-        let variables = [("NACP_TARGET", served.address())];
-        let mut terminal = Terminal::start_sized(size, &typed, &variables);
-        for (line, key) in [
-            (r#"{"left":8}"#, "p"),
-            ("paused", "r"),
-            ("running", ""),
-            (r#"{"left":6}"#, "a"),
+        let mut terminal = Terminal::start_sized(size, &typed, &[("NACP_TARGET", &address)]);
+        for (steps, line, key) in [
+            (1, r#"{"left":8}"#, "p"),
+            (0, "paused", "r"),
+            (0, "running", ""),
+            (2, r#"{"left":6}"#, "a"),
         ] {
+            served.advance(steps);
             terminal.wait_for(line);
             terminal.press(key);
         }
@@ -233,7 +248,10 @@ fn the_screens_of_what_goes_on_until_ctrl_c_are_as_recorded() {
             ("proxy", &["proxy", &listen, served.address()], "c cut"),
             ("probe-watch", &["probe", "--watch", served.address()], "ok"),
         ] {
-            let mut terminal = Terminal::start_sized(size, typed, &[]);
+            // A second probe must not come before the interrupt.
+            let watch = ["probe", "--watch=1h", NEVER_SLOW, served.address()];
+            let args = if name == "probe-watch" { &watch } else { typed };
+            let mut terminal = Terminal::start_sized(size, args, &[]);
             terminal.wait_for(last);
             terminal.interrupt();
             check(name, size, typed, terminal, &places);
@@ -243,9 +261,9 @@ fn the_screens_of_what_goes_on_until_ctrl_c_are_as_recorded() {
 
 #[test]
 fn the_screens_of_a_job_and_of_events_over_a_cut_are_as_recorded() {
-    let served = Served::start();
+    let served = Stepped::start();
     let listen = closed_port().to_string();
-    let mut proxy = Terminal::start(&["proxy", &listen, served.address()]);
+    let mut proxy = Terminal::start(&["proxy", &listen, &served.peer.address()]);
     proxy.wait_for("c cut");
     // Without the app's name it would take two connections.
     let target = format!("nacp-cli-serve@{listen}");
@@ -254,19 +272,22 @@ fn the_screens_of_a_job_and_of_events_over_a_cut_are_as_recorded() {
     for size in SIZES {
         let typed = ["call", &target, "countdown", r#"{"from":8,"ms":500}"#];
         let mut call = Terminal::start_sized(size, &typed, &[]);
+        served.advance(1);
         call.wait_for(r#"{"left":7}"#);
         proxy.press("c");
         call.wait_for(back);
+        served.advance(7);
         assert_eq!(check("call-cut", size, &typed, call, &places), 0);
 
         let typed = ["sub", "-t", &target, "clock:tick"];
         let mut sub = Terminal::start_sized(size, &typed, &[]);
-        sub.wait_for("clock:tick ");
+        sub.wait_for("listening at");
+        served.tick(5);
+        sub.wait_for("clock:tick 5");
         proxy.press("c");
-        sub.wait_until("an event after the cut", |screen| {
-            let after = screen.split_once(back);
-            after.is_some_and(|(_, after)| after.contains("clock:tick "))
-        });
+        sub.wait_for(back);
+        served.tick(6);
+        sub.wait_for("clock:tick 6");
         sub.interrupt();
         check("sub-cut", size, &typed, sub, &places);
     }

@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 
-use crate::support::{Served, command, finish, run, signal};
+use crate::support::{Served, closed_port, command, finish, run, signal};
 
 #[test]
 fn serve_tells_where_it_listens_in_a_form_that_can_be_dialled() {
@@ -50,8 +50,9 @@ fn serve_reports_links_as_json_lines() {
 fn with_a_store_a_job_with_a_key_goes_on_after_a_restart_and_its_caller_hears_the_end() {
     let file = std::env::temp_dir().join(format!("nacp-cli-jobs-{}", std::process::id()));
     let store = ["--store", file.to_str().unwrap()];
-    let mut first = Served::start_with(&[&["127.0.0.1:0"][..], &store].concat());
-    let address = first.address().to_owned();
+    // It stays reserved during the restart.
+    let address = closed_port().to_string();
+    let mut first = Served::start_with(&[&[&*address][..], &store].concat());
     let mut call = command();
     call.args(["call", &first.target, "countdown", r#"{"from":20,"ms":50}"#]);
     let mut call = call.args(["--job-key", "c1"]).spawn().unwrap();

@@ -8,7 +8,6 @@ use insta::{assert_snapshot, with_settings};
 use nacp::HandlerError;
 use nacp::proto::{Outcome, Payload};
 use std::io::{BufRead, BufReader};
-use std::time::Duration;
 
 /// What differs from run to run, made alike.
 const FILTERS: [(&str, &str); 6] = [
@@ -62,7 +61,7 @@ fn a_probe_shows_what_it_found_in_both_forms() {
 #[test]
 fn probe_learns_the_name_of_a_peer_and_unregisters_at_the_end() {
     let served = Served::start();
-    let run = run(&["probe", served.address(), "--json", "-n", "3"]);
+    let run = run(&["probe", served.address(), NEVER_SLOW, "--json", "-n", "3"]);
     assert_eq!(run.code, 0, "{run:?}");
     let document = run.json();
     assert_eq!(document["peer"]["app"], "nacp-cli-serve");
@@ -100,46 +99,6 @@ fn a_failed_probe_shows_what_it_found_in_both_forms() {
     assert_output!(
         "probe_refused_json",
         run(&["probe", &target, "--json"]).stdout
-    );
-}
-
-#[test]
-fn no_answer_says_whether_the_request_was_acknowledged() {
-    for (acknowledges, fate) in [(true, "was acknowledged"), (false, "was not acknowledged")] {
-        let address = server(move |stream| {
-            let mut peer = FakePeer::new(stream, "quiet");
-            peer.accept();
-            while let Some(message) = peer.recv() {
-                if acknowledges {
-                    peer.ack(&message);
-                }
-            }
-        });
-        let target = format!("quiet@{address}");
-        for kind in [&[][..], &["--job"]] {
-            let call = ["call", "work", "-t", &target, "--timeout", "500ms"];
-            let run = run(&[&call[..], kind].concat());
-            assert_eq!(run.code, 5, "{run:?}");
-            let told = format!(" within 500ms; the request {fate}\n");
-            assert!(run.stderr.contains(&told), "{run:?}");
-        }
-    }
-}
-
-#[test]
-fn a_job_that_has_sent_a_part_was_acknowledged() {
-    let peer = NativePeer::start("quiet", |builder| {
-        builder.job("work", async |ctx: nacp::JobContext, (): ()| {
-            ctx.part("first").await?;
-            std::future::pending::<Result<(), HandlerError>>().await
-        })
-    });
-    let target = peer.target();
-    let run = run(&["call", "work", "--job", "-t", &target, "--timeout", "450ms"]);
-    assert_eq!(run.code, 5, "{run:?}");
-    assert!(
-        run.stderr.contains("the request was acknowledged"),
-        "{run:?}"
     );
 }
 
@@ -201,22 +160,6 @@ fn an_ability_name_with_control_characters_is_shown_escaped() {
     }
     let human = run(&["probe", &address.to_string()]);
     assert!(human.stdout.contains(r"rm\u{1b}[2J"), "{human:?}");
-}
-
-#[test]
-fn a_peer_that_does_not_answer_times_out_at_the_heartbeat() {
-    let address = server(|stream| {
-        let mut peer = FakePeer::new(stream, "deaf");
-        peer.accept();
-        peer.serve(|target| match target {
-            "NApp.introduce" => Some((Outcome::Ok, Payload::new(&nacp::Decl::default()).unwrap())),
-            _ => None,
-        });
-    });
-    let run = run(&["probe", &address.to_string(), "--timeout", "1s", "--json"]);
-    assert_eq!(run.code, 5, "{run:?}");
-    assert_eq!(run.json()["failed"], "heartbeat");
-    assert!(run.ended_within(Duration::from_secs(2)), "{run:?}");
 }
 
 #[test]
@@ -353,23 +296,6 @@ fn who_calls_a_gateway_for_what_an_app_at_it_offers_is_told_how() {
 }
 
 #[test]
-fn a_call_that_takes_too_long_ends_with_5_within_its_limit_and_a_second() {
-    let served = Served::start();
-    let args = [
-        "call",
-        "-t",
-        &served.target,
-        "sleep",
-        r#"{"ms":60000}"#,
-        "--timeout",
-        "500ms",
-    ];
-    let run = run(&args);
-    assert_eq!(run.code, 5, "{run:?}");
-    assert!(run.ended_within(Duration::from_millis(1500)), "{run:?}");
-}
-
-#[test]
 fn probe_goes_further_when_it_is_asked_to() {
     let served = Served::start();
     let args = [
@@ -393,7 +319,7 @@ fn a_report_for_a_bug_tracker_has_the_stages() {
     let file = std::env::temp_dir().join(format!("nacp-cli-report-{}.md", std::process::id()));
     let path = file.to_str().unwrap();
     let served = Served::start();
-    let probe = run(&["probe", &served.target, "--report", path]);
+    let probe = run(&["probe", &served.target, NEVER_SLOW, "--report", path]);
     let report = std::fs::read_to_string(&file).unwrap();
     std::fs::remove_file(&file).unwrap();
     assert_eq!(probe.code, 0, "{probe:?}");

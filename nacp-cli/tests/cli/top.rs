@@ -91,7 +91,6 @@ fn top_without_a_link_says_why() {
 #[test]
 fn top_counts_what_was_dropped_by_its_reason() {
     let address = server(|stream| {
-        stream.set_nodelay(true).unwrap();
         let mut peer = FakePeer::new(stream, "stray");
         let Some(app) = peer.accept() else { return };
         for id in ["unknown-1", "unknown-2"] {

@@ -1,7 +1,7 @@
 //! Usage errors are detected before connecting.
 
 use crate::support::terminal::Terminal;
-use crate::support::{Served, run};
+use crate::support::{Served, UNRESOLVABLE, closed_port, run};
 
 #[test]
 fn what_cannot_be_is_a_usage_error_in_both_forms() {
@@ -83,8 +83,8 @@ fn habits_from_other_tools_are_answered_with_what_to_write() {
 #[test]
 fn an_app_id_of_256_bytes_is_refused_and_one_of_255_is_not() {
     let long = "a".repeat(256);
-    assert_eq!(run(&["probe", "h.invalid:1", "--as", &long]).code, 2);
-    assert_eq!(run(&["probe", "h.invalid:1", "--as", &long[1..]]).code, 3);
+    assert_eq!(run(&["probe", UNRESOLVABLE, "--as", &long]).code, 2);
+    assert_eq!(run(&["probe", UNRESOLVABLE, "--as", &long[1..]]).code, 3);
 }
 
 #[test]
@@ -131,6 +131,6 @@ fn colour_is_for_terminals_and_for_who_asks() {
         assert_eq!(code, 0, "{screen}");
         assert_eq!(bytes.contains("\u{1b}[1m"), is_coloured, "{bytes:?}");
     }
-    let quiet = run(&["-q", "probe", "localhost:1"]);
+    let quiet = run(&["-q", "probe", &closed_port().to_string()]);
     assert!(quiet.stderr.starts_with("error: "), "{quiet:?}");
 }

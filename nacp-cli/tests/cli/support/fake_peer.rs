@@ -42,6 +42,8 @@ pub(crate) struct FakePeer {
 
 impl FakePeer {
     pub(crate) fn new(stream: TcpStream, app: &str) -> Self {
+        // Headers and bodies are written separately. This can fail if the other side has already closed.
+        let _ = stream.set_nodelay(true);
         Self {
             stream,
             decoder: FrameDecoder::new(ReassemblyLimits::default()),

@@ -202,8 +202,11 @@ impl Farm {
 #[track_caller]
 pub(crate) fn eventually(holds: impl Fn() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
+    let mut pause = Duration::from_millis(5);
     while !holds() {
         assert!(Instant::now() < deadline, "the condition never held");
-        thread::sleep(Duration::from_millis(10));
+        thread::sleep(pause);
+        // Many conditions start a process.
+        pause = (pause * 2).min(Duration::from_millis(100));
     }
 }

@@ -5,16 +5,19 @@ pub(crate) mod farm;
 pub(crate) mod native;
 pub(crate) mod picture;
 pub(crate) mod relay;
+pub(crate) mod stepped;
 pub(crate) mod terminal;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::RecvTimeoutError;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use assert_cmd::cargo::cargo_bin_cmd;
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use nacp_test_support::stopwatch::Stopwatch;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 
 pub(crate) use nacp_test_support::port::closed_port;
@@ -22,12 +25,19 @@ pub(crate) use nacp_test_support::port::closed_port;
 /// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
 pub(crate) const NEVER_SLOW: &str = "--warn=1h";
 
+/// A name with an empty label, which the resolver rejects without asking a server.
+pub(crate) const UNRESOLVABLE: &str = "no-such-host..invalid:7420";
+
+/// After this time a child is taken to hang.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
 /// What one run of the binary left behind.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
+    /// Without stalls, so only for upper bounds.
     pub(crate) took: Duration,
     /// How much of `took` it was ready to run while other programs had the processors.
     pub(crate) starved: Duration,
@@ -92,11 +102,11 @@ pub(crate) fn run_with_input(args: &[&str], input: &[u8]) -> Run {
 
 /// Waits for a child and takes what it wrote.
 pub(crate) fn finish(mut child: Child) -> Run {
-    let began = Instant::now();
+    let began = Stopwatch::start();
     let starved_before = starved(&child);
     let stdout = child.stdout.take().map(drain);
     let stderr = child.stderr.take().map(drain);
-    let (status, starved_at_end) = wait_and_measure(&mut child, Duration::from_secs(60));
+    let (status, starved_at_end) = wait_and_measure(&mut child);
     let took = began.elapsed();
     let text = |reader: Option<thread::JoinHandle<Vec<u8>>>| {
         let bytes = reader
@@ -133,18 +143,29 @@ fn drain(mut from: impl Read + Send + 'static) -> thread::JoinHandle<Vec<u8>> {
 
 /// The exit code of a child that must end within `limit`; 128 and the signal if one killed it.
 pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
-    wait_and_measure(child, limit).0
+    let (began, starved_before) = (Stopwatch::start(), starved(child));
+    let (code, starved_at_end) = wait_and_measure(child);
+    let took = began.elapsed();
+    assert!(
+        took < limit + starved_at_end.saturating_sub(starved_before),
+        "it took {took:?}"
+    );
+    code
 }
 
-/// Like [`wait`], and also returns the last value of [`starved`].
-fn wait_and_measure(child: &mut Child, limit: Duration) -> (i32, Duration) {
+/// Returns the exit code of a child, and the last value of [`starved`].
+fn wait_and_measure(child: &mut Child) -> (i32, Duration) {
     use std::os::unix::process::ExitStatusExt;
     let pid = child.id();
     let (done, watched) = std::sync::mpsc::channel::<()>();
     let watchdog = thread::spawn(move || {
-        if watched.recv_timeout(limit).is_err() {
-            signal(pid, "KILL");
+        let began = Stopwatch::start();
+        while let Some(left) = TIMEOUT.checked_sub(began.elapsed()) {
+            if watched.recv_timeout(left) != Err(RecvTimeoutError::Timeout) {
+                return;
+            }
         }
+        signal(pid, "KILL");
     });
     // The statistics vanish when the child is reaped. This fails if it has been already.
     let unreaped = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
@@ -156,7 +177,7 @@ fn wait_and_measure(child: &mut Child, limit: Duration) -> (i32, Duration) {
     assert_ne!(
         status.signal(),
         Some(9),
-        "it had to be killed after {limit:?}"
+        "it had to be killed after {TIMEOUT:?}"
     );
     let code = status.code();
     (
@@ -167,10 +188,17 @@ fn wait_and_measure(child: &mut Child, limit: Duration) -> (i32, Duration) {
 
 /// Sends a signal to a process of ours.
 pub(crate) fn signal(pid: u32, name: &str) {
-    let sent = Command::new("sh")
-        .args(["-c", &format!("kill -{name} {pid}")])
-        .status();
-    assert!(sent.unwrap().success());
+    let signal = match name {
+        "CONT" => Signal::CONT,
+        "HUP" => Signal::HUP,
+        "INT" => Signal::INT,
+        "KILL" => Signal::KILL,
+        "STOP" => Signal::STOP,
+        "TERM" => Signal::TERM,
+        "USR1" => Signal::USR1,
+        _ => panic!("unknown signal {name}"),
+    };
+    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
 }
 
 /// A job of the peer that `serve` runs, called by a process of its own, which waits for its answer.

@@ -1,6 +1,7 @@
 //! Drains, and shutdowns of the whole machine.
 
 use std::io::{BufRead, BufReader};
+use std::os::unix::net::UnixStream;
 use std::process::{Child, Command};
 
 use super::{RESUMES, stat, state, wrapped};
@@ -134,7 +135,7 @@ fn finish_within_stores_the_result_without_a_hub() {
     let target = format!("-t worker@unix:{}", farm.path("own").display());
     let (worker, mut notes) =
         with_notes(farm.command(&format!("{listen} --finish-within 1h")), HELD);
-    eventually(|| farm.path("own").exists());
+    eventually(|| UnixStream::connect(farm.path("own")).is_ok());
     farm.ok(&format!("call train {{}} {target} --job-key k --detach"));
     farm.read("k");
     signal(worker.id(), "TERM");
