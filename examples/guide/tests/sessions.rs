@@ -220,7 +220,7 @@ impl Running {
         let deadline = Instant::now() + LIMIT;
         while self.is_busy() {
             ensure!(Instant::now() < deadline, "the command never waits");
-            thread::yield_now();
+            thread::sleep(Duration::from_millis(1));
         }
         let kill = format!("kill -INT {}", self.child.id());
         let killed = Command::new("sh").args(["-c", &kill]).status()?;
@@ -233,7 +233,7 @@ impl Running {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()));
         let status = status.unwrap_or_default();
         let state = status.lines().find_map(|line| line.strip_prefix("State:"));
-        state.is_some_and(|state| state.trim().starts_with(['R', 'T', 'D']))
+        state.is_some_and(|state| state.trim().starts_with(['R', 'T', 't', 'D']))
     }
 
     /// Returns the command, its state, and all its output so far, including lines that the page has not reached.

@@ -1,5 +1,6 @@
 //! `--check` and a start reject the same configurations, and name the cause.
 
+use nacp_test_support::port::closed_port;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 
 use crate::support::{Folder, OPEN, PLAIN, TLS};
@@ -174,11 +175,7 @@ fn a_root_certificate_that_may_be_hidden_causes_one_warning() {
     let folder = Folder::new();
     // Unlike a mode of 000, a loop also stops root.
     std::os::unix::fs::symlink(".postgresql", folder.path(".postgresql")).unwrap();
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let store = format!(
-        "postgres://{}/db?connect_timeout=2",
-        silent.local_addr().unwrap()
-    );
+    let store = format!("postgres://{}/db", closed_port());
     let mut check = folder.command(&format!(
         "hub --check --job j --listen 127.0.0.1:0 --store {store}"
     ));

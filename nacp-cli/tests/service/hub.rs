@@ -32,12 +32,11 @@ async fn as_options_and_keys(settings: &[(&str, &str)], test: impl AsyncFn(&Serv
         .map(|(key, value)| format!("hub.{key} = {value}"))
         .collect();
     let folder = Folder::new();
-    let hub = folder.spawn(
+    let with_options = folder.spawn(
         folder
             .command("hub --store other.redb --job train --listen 127.0.0.1:0")
             .args(options),
     );
-    test(&hub, &hub.admit(app("caller")).await.unwrap()).await;
     let hub = start(&folder, &keys.join("\n"));
     for key in &keys {
         let others = keys.join("\n").replace(key, "");
@@ -46,7 +45,8 @@ async fn as_options_and_keys(settings: &[(&str, &str)], test: impl AsyncFn(&Serv
             json!(["hub"])
         );
     }
-    test(&hub, &hub.admit(app("caller")).await.unwrap()).await;
+    let run = async |hub: &Service| test(hub, &hub.admit(app("caller")).await.unwrap()).await;
+    tokio::join!(run(&with_options), run(&hub));
 }
 
 /// A worker that fails, hangs, or returns its argument.
@@ -185,7 +185,7 @@ async fn retries_their_delay_and_the_attempt_timeout_take_effect() {
         let ends = timeout(Duration::from_secs(25), attempt_ends(caller)).await;
         assert_eq!(ends.unwrap(), [AttemptEnd::TimedOut; 3]);
     };
-    as_options_and_keys(
+    let for_all_jobs = as_options_and_keys(
         &[
             ("retries", "2"),
             ("retry-delay", "'1ms'"),
@@ -194,15 +194,15 @@ async fn retries_their_delay_and_the_attempt_timeout_take_effect() {
             ("stop-timeout", "'50ms'"),
         ],
         times_out_thrice,
-    )
-    .await;
+    );
     let folder = Folder::new();
     let hub = start(
         &folder,
         "hub.stop-timeout = '50ms'\nhub.retries = 1\nhub.retry-delay = '1h'\nhub.jobs.train.retries = 2\n\
         hub.jobs.train.retry-delay = '1ms'\nhub.jobs.train.attempt-timeout = '50ms'",
     );
-    times_out_thrice(&hub, &hub.admit(app("caller")).await.unwrap()).await;
+    let caller = hub.admit(app("caller")).await.unwrap();
+    tokio::join!(for_all_jobs, times_out_thrice(&hub, &caller));
 
     as_options_and_keys(
         &[("retries", "1"), ("retry-delay", "'10m'")],

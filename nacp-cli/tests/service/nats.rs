@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::support::{DEADLINE, Folder, OPEN, Service, app, until, utf16};
 
@@ -24,13 +24,22 @@ fn config(url: &str, settings: &str) -> String {
 
 /// Sends `bytes` bytes from an app at one gateway to an app at the other.
 async fn assert_carries(from: &Service, to: &Service, bytes: usize) {
-    let payload = Payload::byte_string((0..bytes).map(|n| (n % 251) as u8).collect::<Vec<_>>());
+    let mut pattern = Vec::from_iter(0..251_u8).repeat(bytes.div_ceil(251));
+    pattern.truncate(bytes);
+    let payload = Payload::byte_string(pattern);
     let compare = async |sent: Payload, received: Payload| Ok::<_, HandlerError>(sent == received);
     let _worker = to
         .admit(app("worker").ability("compare", (payload.clone(), compare)))
         .await
         .unwrap();
     let caller = from.admit(app("caller")).await.unwrap();
+    // A gateway listens before it has reached NATS.
+    let announced = async {
+        while caller.introduce("worker").await.is_err() {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(DEADLINE, announced).await.unwrap();
     let call = caller
         .request::<bool>("worker", "compare", &payload)
         .timeout(DEADLINE);

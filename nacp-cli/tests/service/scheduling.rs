@@ -1,10 +1,12 @@
 //! Schedules, concurrency limits and priority caps in the configuration file.
 
+use std::time::Duration;
+
 use nacp::{HubConfig, JobOptions, JobQuery, JobStore, NApp, QueueInfo};
 use nacp_test_support::postgres::Server;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::hub::{history_until, worker};
 use crate::support::{DEADLINE, Folder, OPEN, Service, app};
@@ -122,13 +124,21 @@ async fn a_tick_makes_one_job_across_a_kill_and_a_restart() {
     let caller = hub.admit(app("caller")).await.unwrap();
     // Without a worker the first job stays unfinished, so every later tick is skipped.
     let skipped = queue(&caller).await.schedules[0].skipped;
-    let skipping = async { while queue(&caller).await.schedules[0].skipped < skipped + 2 {} };
+    let skipping = async {
+        while queue(&caller).await.schedules[0].skipped < skipped + 2 {
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
     timeout(DEADLINE, skipping).await.unwrap();
     let jobs = history_until(&caller, |_| true).await;
     assert_eq!(Vec::from_iter(jobs.iter().map(|job| &job.id)), [&first.id]);
 
     let _worker = hub.admit(worker("worker")).await.unwrap();
-    let jobs = history_until(&caller, |jobs| jobs.len() >= 3).await;
+    // A job is listed as running until its outcome is committed, by when the next tick may have come.
+    let jobs = history_until(&caller, |jobs| {
+        jobs.len() >= 3 && jobs[1..].iter().all(|job| job.stage.is_finished())
+    })
+    .await;
     assert!(jobs.is_sorted_by(|new, old| tick(&new.key) > tick(&old.key)));
     for job in &jobs[1..] {
         let options = (job.priority, job.concurrency_key.as_deref(), &job.batches);

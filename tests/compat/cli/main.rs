@@ -86,6 +86,14 @@ fn output_facts(args: &str, output: &str) -> Facts {
     facts
 }
 
+fn run_to_end(command: Command, args: &str) -> Facts {
+    let mut command = assert_cmd::Command::from_std(command);
+    let output = command.timeout(TIMEOUT).output().unwrap();
+    let mut facts = output_facts(args, &String::from_utf8(output.stdout).unwrap());
+    facts.insert(format!("exit {}", output.status.code().expect(args)));
+    facts
+}
+
 struct Shell {
     program: PathBuf,
     directory: PathBuf,
@@ -110,14 +118,23 @@ impl Shell {
         command
     }
 
-    fn run(&mut self, line: &str) -> Facts {
-        if let Some(args) = line.strip_prefix("$ ") {
-            let mut command = assert_cmd::Command::from_std(self.command(args));
-            let output = command.timeout(TIMEOUT).output().unwrap();
-            let mut facts = output_facts(args, &String::from_utf8(output.stdout).unwrap());
-            facts.insert(format!("exit {}", output.status.code().expect(line)));
-            return facts;
-        }
+    /// Starts a line, and returns what waits for its facts.
+    fn run(&mut self, line: &str) -> Box<dyn FnOnce() -> Facts> {
+        let facts = if let Some(args) = line.strip_prefix("$ ") {
+            let (command, args) = (self.command(args), args.to_owned());
+            // These spend seconds waiting for a timer, and no later line depends on them.
+            if args.contains(" --timeout ") || args.starts_with("sub -t ") {
+                let waiting = thread::spawn(move || run_to_end(command, &args));
+                return Box::new(|| waiting.join().unwrap());
+            }
+            run_to_end(command, &args)
+        } else {
+            self.run_in_background(line)
+        };
+        Box::new(|| facts)
+    }
+
+    fn run_in_background(&mut self, line: &str) -> Facts {
         let (name, args) = line.strip_prefix("& ").unwrap().split_once(' ').unwrap();
         let mut child = self.command(args).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -199,8 +216,10 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
 
     let recording = Path::new(FOLDER).join("recording.txt");
     let (mut lost, mut text) = (Vec::new(), Vec::new());
-    for (command, recorded) in entries(&recording) {
-        let facts = shell.run(&command);
+    let entries = entries(&recording);
+    let runs = Vec::from_iter(entries.iter().map(|(command, _)| shell.run(command)));
+    for ((command, recorded), finish) in entries.iter().zip(runs) {
+        let facts = finish();
         let missing = recorded.difference(&facts);
         lost.extend(missing.map(|fact| format!("{command}: {fact}")));
         let lines = Vec::from_iter(facts).join("\n  ");
