@@ -4,9 +4,15 @@
 use std::time::Duration;
 
 use nacp_test_support::job_pair::{ARGUMENT_BYTES, CASES, Pair, Queue};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
-static HEAP: dhat::Alloc = dhat::Alloc;
+static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+fn live_bytes() -> usize {
+    let stats = HEAP.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
 
 /// The worst case: hash tables have just doubled, at 3,584 entries.
 const DEPTH: usize = 3600;
@@ -17,24 +23,21 @@ const WARM_UP: usize = 4096;
 #[test]
 fn a_queued_job_takes_at_most_1_kib_beyond_its_argument_and_no_timer() {
     let costs = CASES.map(|(name, queue, has_keys)| {
-        (name, queued_bytes(queue, has_keys) / DEPTH - ARGUMENT_BYTES)
+        let [empty, full] = [0, DEPTH].map(|depth| endpoint_bytes(queue, has_keys, depth));
+        (name, (full - empty) / DEPTH - ARGUMENT_BYTES)
     });
     println!("bytes per queued job: {costs:?}");
     assert!(costs.iter().all(|(_, bytes)| *bytes <= 1024));
 }
 
-/// Returns the heap memory that the queue adds to its endpoint, including its node.
-fn queued_bytes(queue: Queue, has_keys: bool) -> usize {
+/// Returns the heap memory of the endpoint that has the queue, including its node.
+fn endpoint_bytes(queue: Queue, has_keys: bool, depth: usize) -> usize {
     let mut pair = Pair::new(queue, has_keys, 0);
     for _ in 0..WARM_UP {
         pair.cycle();
     }
     pair.wait(Duration::from_secs(1));
-    let _profiler = dhat::Profiler::builder()
-        .testing()
-        .trim_backtraces(Some(4))
-        .build();
-    for _ in 0..DEPTH {
+    for _ in 0..depth {
         pair.submit();
     }
     pair.wait(Duration::from_secs(60));
@@ -47,10 +50,10 @@ fn queued_bytes(queue: Queue, has_keys: bool) -> usize {
             "waiting jobs have a timer"
         );
     }
-    let before = dhat::HeapStats::get().curr_bytes;
+    let before = live_bytes();
     drop(match queue {
         Queue::Worker => pair.worker,
         Queue::Dispatcher => pair.caller,
     });
-    before - dhat::HeapStats::get().curr_bytes
+    before - live_bytes()
 }

@@ -9,9 +9,20 @@ use std::time::Instant;
 
 use nacp_link::{Config, Node, Origin, PeerId, Source, Token, Transmit};
 use nacp_proto::{Accepted, AppId, Inbound, Message, MessageId, Payload, Signal};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
-static HEAP: dhat::Alloc = dhat::Alloc;
+static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+fn live_bytes() -> usize {
+    let stats = HEAP.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
+
+fn total_blocks() -> u64 {
+    let stats = HEAP.stats();
+    (stats.allocations + stats.reallocations) as u64
+}
 
 #[expect(clippy::disallowed_methods, reason = "std offers no other epoch")]
 fn epoch() -> Instant {
@@ -75,8 +86,7 @@ fn link(now: Instant, guest: &mut Node, hub: &mut Node) -> (PeerId, PeerId) {
 /// One test, because the heap is counted for the whole process.
 #[test]
 fn an_idle_link_costs_at_most_2_kib_and_a_busy_one_settles_back_to_what_it_had() {
-    let profiler = dhat::Profiler::builder().testing().build();
-    let now = epoch();
+    let (now, baseline) = (epoch(), live_bytes());
     let mut hub = node("hub", 1, now);
     const LINKS: usize = 2048;
     for index in 0..LINKS {
@@ -84,7 +94,7 @@ fn an_idle_link_costs_at_most_2_kib_and_a_busy_one_settles_back_to_what_it_had()
         link(now, &mut guest, &mut hub);
     }
     assert_eq!(hub.info().links, LINKS);
-    let per_link = dhat::HeapStats::get().curr_bytes / LINKS;
+    let per_link = (live_bytes() - baseline) / LINKS;
     println!("{per_link} bytes per idle link");
     assert!(per_link <= 2048, "an idle link costs {per_link} bytes");
     drop(hub);
@@ -121,12 +131,12 @@ fn an_idle_link_costs_at_most_2_kib_and_a_busy_one_settles_back_to_what_it_had()
     for _ in 0..128 {
         round(&mut a, &mut b);
     }
-    let before = dhat::HeapStats::get();
+    let (before, blocks) = (live_bytes(), total_blocks());
     for _ in 0..64 {
         round(&mut a, &mut b);
     }
-    let after = dhat::HeapStats::get();
-    let allocations = (after.total_blocks - before.total_blocks) as f64 / 4096.0;
+    let after = live_bytes();
+    let allocations = (total_blocks() - blocks) as f64 / 4096.0;
     println!("{allocations:.2} allocations per acknowledged signal");
     // Two for the signal's bytes, which the record and its transmit share. The ACK of many takes a part
     // of one.
@@ -134,9 +144,5 @@ fn an_idle_link_costs_at_most_2_kib_and_a_busy_one_settles_back_to_what_it_had()
         allocations <= 2.5,
         "{allocations} allocations per acknowledged signal"
     );
-    assert_eq!(
-        after.curr_bytes, before.curr_bytes,
-        "the steady state keeps nothing"
-    );
-    drop(profiler);
+    assert_eq!(after, before, "the steady state keeps nothing");
 }

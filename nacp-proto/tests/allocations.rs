@@ -10,24 +10,28 @@ use std::hint::black_box;
 use bytes::{Bytes, BytesMut};
 use libtest_mimic::{Arguments, Trial};
 use nacp_proto::{AppId, Body, Message, MessageId, Payload, RequestKind, Response};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
-static ALLOCATOR: dhat::Alloc = dhat::Alloc;
+static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+fn total_blocks() -> u64 {
+    let stats = HEAP.stats();
+    (stats.allocations + stats.reallocations) as u64
+}
 
 /// How many blocks `work` takes from the heap.
 fn blocks<T>(work: impl FnOnce() -> T) -> u64 {
-    let before = dhat::HeapStats::get().total_blocks;
+    let before = total_blocks();
     black_box(work());
-    dhat::HeapStats::get().total_blocks - before
+    total_blocks() - before
 }
 
-/// How many bytes more than before are in use at the peak of `work`.
-fn peak<T>(work: impl FnOnce() -> T) -> usize {
-    let profiler = dhat::Profiler::builder().testing().build();
+/// How many bytes `work` allocates in all, which bounds its peak.
+fn allocated<T>(work: impl FnOnce() -> T) -> usize {
+    let before = HEAP.stats().bytes_allocated;
     black_box(work());
-    let peak = dhat::HeapStats::get().max_bytes;
-    drop(profiler);
-    peak
+    HEAP.stats().bytes_allocated - before
 }
 
 fn message(body: Body) -> Message {
@@ -85,13 +89,11 @@ fn main() {
 }
 
 fn the_counters_count() {
-    assert!(peak(|| vec![0_u8; 1 << 20]) >= 1 << 20);
-    let _profiler = dhat::Profiler::builder().testing().build();
+    assert!(allocated(|| vec![0_u8; 1 << 20]) >= 1 << 20);
     assert_eq!(blocks(|| Box::new(5)), 1);
 }
 
 fn encoding_into_room_and_decoding_allocate_nothing() {
-    let _profiler = dhat::Profiler::builder().testing().build();
     for message in of_a_call() {
         // The bytes, and the counter that shares them.
         assert_eq!(blocks(|| message.encode()), 2, "{message:?}");
@@ -106,11 +108,11 @@ fn encoding_into_room_and_decoding_allocate_nothing() {
 
 fn a_large_payload_is_not_copied() {
     let large = Bytes::from(vec![7; 1 << 20]);
-    assert!(peak(|| request(Payload::byte_string(large.clone())).encode()) < 1024);
+    assert!(allocated(|| request(Payload::byte_string(large.clone())).encode()) < 1024);
     let message = request(Payload::byte_string(large));
     let bytes = message.encode().to_bytes();
-    assert!(peak(|| message.encode()) < 1024);
-    assert!(peak(|| Message::decode(&bytes)) < 1024);
+    assert!(allocated(|| message.encode()) < 1024);
+    assert!(allocated(|| Message::decode(&bytes)) < 1024);
 }
 
 fn t_01_memory_does_not_follow_declared_lengths() {
@@ -124,10 +126,10 @@ fn t_01_memory_does_not_follow_declared_lengths() {
     for major in [0x9b, 0xbb, 0x7b, 0x5b] {
         let item = [&[major][..], &u64::to_be_bytes(1 << 32)].concat();
         let as_payload = Bytes::from([&whole[..at], &item, &whole[at + 1..]].concat());
-        assert!(peak(|| Message::decode(&as_payload)) < 1024);
-        assert!(peak(|| Message::decode(&Bytes::from(item.clone()))) < 1024);
-        assert!(peak(|| Payload::from_cbor(item.clone())) < 1024);
+        assert!(allocated(|| Message::decode(&as_payload)) < 1024);
+        assert!(allocated(|| Message::decode(&Bytes::from(item.clone()))) < 1024);
+        assert!(allocated(|| Payload::from_cbor(item.clone())) < 1024);
     }
     let deep = Bytes::from([&whole[..at], &[0x81; 100_000], &whole[at..]].concat());
-    assert!(peak(|| Message::decode(&deep)) < 1024);
+    assert!(allocated(|| Message::decode(&deep)) < 1024);
 }

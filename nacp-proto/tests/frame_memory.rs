@@ -7,9 +7,15 @@ use std::time::Instant;
 
 use bytes::BufMut;
 use nacp_proto::{FrameDecoder, FrameHeader, MsgId, ReassemblyLimits};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
-static HEAP: dhat::Alloc = dhat::Alloc;
+static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+fn live_bytes() -> usize {
+    let stats = HEAP.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
 
 /// Where the frames of a message of `total` bytes start that have one byte each.
 type Order = fn(total: u32) -> Vec<u32>;
@@ -20,7 +26,7 @@ fn feed(msg_id: MsgId, total: u32, body_len: u32, offsets: Vec<u32>) {
     let mut decoder = FrameDecoder::new(ReassemblyLimits::default());
     decoder.handle_registered();
     let body = vec![7; body_len as usize];
-    let before = dhat::HeapStats::get().curr_bytes;
+    let before = live_bytes();
     let mut came = 0;
     for offset in offsets {
         let header = FrameHeader::new(msg_id, offset, total, body_len).unwrap();
@@ -33,7 +39,7 @@ fn feed(msg_id: MsgId, total: u32, body_len: u32, offsets: Vec<u32>) {
                 rest = later;
                 came += read.len();
                 drop(decoder.poll_message(now).unwrap());
-                let grown = dhat::HeapStats::get().curr_bytes - before;
+                let grown = live_bytes() - before;
                 assert!(
                     grown <= 2 * came + (1 << 20),
                     "{grown} bytes of heap for {came}"
@@ -53,7 +59,6 @@ fn now() -> Instant {
 
 #[test]
 fn memory_grows_by_no_more_than_twice_what_came_and_a_mebibyte() {
-    let _profiler = dhat::Profiler::builder().testing().build();
     let count = 60_000;
     let orders: [Order; 4] = [
         |total| (0..total).collect(),
@@ -75,14 +80,14 @@ fn memory_grows_by_no_more_than_twice_what_came_and_a_mebibyte() {
 
     let now = now();
     let mut decoder = FrameDecoder::new(ReassemblyLimits::default());
-    let before = dhat::HeapStats::get().curr_bytes;
+    let before = live_bytes();
     for number in 0..64 {
         let header = FrameHeader::new(MsgId([number; 16]), 0, 1 << 30, 1).unwrap();
         decoder.read_buf().put_slice(&header.to_bytes());
         decoder.read_buf().put_slice(b"x");
         assert_eq!(decoder.poll_message(now), Ok(None));
     }
-    let grown = dhat::HeapStats::get().curr_bytes - before;
+    let grown = live_bytes() - before;
     assert!(
         grown <= 64 << 10,
         "{grown} bytes of heap for 64 messages begun"

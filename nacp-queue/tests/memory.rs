@@ -3,9 +3,20 @@
 use std::fmt::Debug;
 
 use nacp_queue::{Caps, Outbox, Rank, Received, Record};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
 #[global_allocator]
-static ALLOCATOR: dhat::Alloc = dhat::Alloc;
+static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+fn live_bytes() -> usize {
+    let stats = HEAP.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
+
+fn total_blocks() -> u64 {
+    let stats = HEAP.stats();
+    (stats.allocations + stats.reallocations) as u64
+}
 
 struct Message(Rank, u64);
 
@@ -30,13 +41,13 @@ fn measures<T: Debug + PartialEq>(expected: T, measure: impl Fn() -> T) {
 
 /// How many blocks `work` allocates.
 fn allocations(work: impl FnOnce()) -> u64 {
-    let before = dhat::HeapStats::get().total_blocks;
+    let before = total_blocks();
     work();
-    dhat::HeapStats::get().total_blocks - before
+    total_blocks() - before
 }
 
 fn held() -> isize {
-    dhat::HeapStats::get().curr_bytes as isize
+    live_bytes() as isize
 }
 
 fn outbox(records: usize) -> Outbox<Message> {
@@ -102,7 +113,6 @@ fn allocations_of_a_window() -> (u64, [isize; 2]) {
 
 #[test]
 fn memory_follows_use() {
-    let _profiler = dhat::Profiler::builder().testing().build();
     // A node holds one for each app that it knows.
     assert!(size_of::<Outbox<Message>>() <= 216);
     for resident in [0, 1, 1_000] {

@@ -11,10 +11,21 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use nacp_proto::{AppId, Body, Message, MessageId, Payload, RequestKind};
 use nacp_transport_tcp::{Address, Lane, Listener, Options, Receiver, Sender, connect};
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use tokio::runtime::{Builder, Runtime};
 
 #[global_allocator]
-static HEAP: dhat::Alloc = dhat::Alloc;
+static HEAP: &StatsAlloc<std::alloc::System> = &INSTRUMENTED_SYSTEM;
+
+fn live_bytes() -> usize {
+    let stats = HEAP.stats();
+    stats.bytes_allocated - stats.bytes_deallocated
+}
+
+fn total_blocks() -> u64 {
+    let stats = HEAP.stats();
+    (stats.allocations + stats.reallocations) as u64
+}
 
 fn runtime() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
@@ -85,7 +96,7 @@ fn idle_and_formerly_busy() -> (usize, usize) {
         let listener = Listener::bind(&any, options.clone()).await.unwrap();
         let (small, mut ends) = (request(64), Vec::with_capacity(PAIRS));
         drop(pair(&listener, &options).await);
-        let before = dhat::HeapStats::get().curr_bytes;
+        let before = live_bytes();
         for _ in 0..PAIRS {
             let [mut near, mut far] = pair(&listener, &options).await;
             pass(&near, &mut far, &small, 3).await;
@@ -93,7 +104,7 @@ fn idle_and_formerly_busy() -> (usize, usize) {
             wait([&mut near, &mut far]);
             ends.push([near, far]);
         }
-        let idle = dhat::HeapStats::get().curr_bytes - before;
+        let idle = live_bytes() - before;
         for [near, far] in &mut ends {
             for _ in 0..4 {
                 pass(near, far, &small, 2000).await;
@@ -111,7 +122,7 @@ fn idle_and_formerly_busy() -> (usize, usize) {
         for [near, far] in &mut ends {
             wait([near, far]);
         }
-        let formerly_busy = dhat::HeapStats::get().curr_bytes - before;
+        let formerly_busy = live_bytes() - before;
         (idle / (2 * PAIRS), formerly_busy / (2 * PAIRS))
     })
 }
@@ -146,9 +157,9 @@ fn allocations_of_a_thousand(send: impl Fn(&Sender)) -> u64 {
         // A connection makes one timer when its socket first takes no more, whenever that is.
         let mut fewest = u64::MAX;
         for _ in 0..3 {
-            let before = dhat::HeapStats::get().total_blocks;
+            let before = total_blocks();
             thousand().await;
-            fewest = fewest.min(dhat::HeapStats::get().total_blocks - before);
+            fewest = fewest.min(total_blocks() - before);
         }
         drop((sender, receiver));
         writer.await.unwrap().unwrap();
@@ -165,7 +176,6 @@ fn total(sender: &Sender) -> u64 {
 
 #[test]
 fn connections_and_messages_are_cheap() {
-    let _profiler = dhat::Profiler::builder().testing().build();
     let (idle, formerly_busy) = idle_and_formerly_busy();
     assert!(idle <= 3 << 10, "{idle} bytes for an idle connection");
     assert!(
