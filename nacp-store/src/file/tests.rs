@@ -1,6 +1,7 @@
 //! Crashes, failures and damage at each step, on a simulated disk.
 
 mod export;
+mod image;
 mod space;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use redb::{Database, StorageBackend};
 
+use self::image::Image;
 use super::JobStore;
 use super::disk::{Device, Disk};
 use super::engine::{Engine, PANICKED, apply, read_all};
@@ -27,8 +29,8 @@ use crate::storage::{Change, Entries};
 
 #[derive(Debug, Default)]
 struct SimulatedDisk {
-    bytes: Mutex<Vec<u8>>,
-    synced: Mutex<Vec<u8>>,
+    bytes: Mutex<Image>,
+    synced: Mutex<Image>,
     /// How many more writes, resizes and syncs succeed. `None` is unlimited.
     budget: Mutex<Option<usize>>,
     /// Whether only the first step beyond the budget fails.
@@ -39,10 +41,10 @@ struct SimulatedDisk {
 }
 
 impl SimulatedDisk {
-    fn new(image: &[u8]) -> Arc<Self> {
+    fn new(image: &Image) -> Arc<Self> {
         Arc::new(Self {
-            bytes: image.to_vec().into(),
-            synced: image.to_vec().into(),
+            bytes: image.clone().into(),
+            synced: image.clone().into(),
             ..Self::default()
         })
     }
@@ -77,17 +79,17 @@ impl SimulatedDisk {
     }
 
     /// Returns the file as `kill -9` would leave it.
-    fn image(&self) -> Vec<u8> {
+    fn image(&self) -> Image {
         self.bytes.lock().unwrap().clone()
     }
 
     /// Returns the file as a power failure might leave it: each unsynced page is either old or new.
-    fn torn_image(&self, rng: &mut ChaCha8Rng) -> Vec<u8> {
+    fn torn_image(&self, rng: &mut ChaCha8Rng) -> Image {
         let (mut image, synced) = (self.image(), self.synced.lock().unwrap());
-        for (page, old) in image.chunks_mut(4096).zip(synced.chunks(4096)) {
+        let len = image.len().min(synced.len());
+        for at in (0..len).step_by(4096) {
             if rng.next_u32() & 1 == 0 {
-                let len = page.len().min(old.len());
-                page[..len].copy_from_slice(&old[..len]);
+                image.revert(&synced, at..len.min(at + 4096));
             }
         }
         image
@@ -97,9 +99,10 @@ impl SimulatedDisk {
 impl Device for SimulatedDisk {
     fn release(&self, range: Range<u64>) {
         if self.step().is_ok() {
-            let zeros = vec![0; (range.end - range.start) as usize];
-            self.bytes.lock().unwrap()[range.start as usize..][..zeros.len()]
-                .copy_from_slice(&zeros);
+            self.bytes
+                .lock()
+                .unwrap()
+                .zero(range.start as usize..range.end as usize);
             let mut blocks = self.blocks.lock().unwrap();
             blocks.retain(|page| !range.contains(&(page * 4096)));
         }
@@ -116,24 +119,14 @@ impl StorageBackend for SimulatedDisk {
     }
 
     fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        let bytes = self.bytes.lock().unwrap();
-        let read = bytes
-            .get(offset as usize..)
-            .and_then(|rest| rest.get(..len));
-        Ok(read.ok_or(io::ErrorKind::InvalidInput)?.to_vec())
+        let read = self.bytes.lock().unwrap().read(offset as usize, len);
+        Ok(read.ok_or(io::ErrorKind::InvalidInput)?)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.step()?;
-        let (mut bytes, len) = (self.bytes.lock().unwrap(), len as usize);
-        // Without optimization, `resize` would write megabytes one byte at a time.
-        let growth = vec![0; len.saturating_sub(bytes.len())];
-        bytes.extend_from_slice(&growth);
-        bytes.truncate(len);
-        self.blocks
-            .lock()
-            .unwrap()
-            .split_off(&(len as u64).div_ceil(4096));
+        self.bytes.lock().unwrap().set_len(len as usize);
+        self.blocks.lock().unwrap().split_off(&len.div_ceil(4096));
         Ok(())
     }
 
@@ -150,11 +143,7 @@ impl StorageBackend for SimulatedDisk {
         self.step()?;
         let end = offset as usize + data.len();
         self.allocate(offset..end as u64)?;
-        let mut bytes = self.bytes.lock().unwrap();
-        if bytes.len() < end {
-            bytes.resize(end, 0);
-        }
-        bytes[offset as usize..end].copy_from_slice(data);
+        self.bytes.lock().unwrap().write(offset as usize, data);
         Ok(())
     }
 }
@@ -172,13 +161,13 @@ fn batch(version: u8) -> Vec<Change> {
 }
 
 fn empty_store() -> Arc<SimulatedDisk> {
-    let disk = SimulatedDisk::new(&[]);
+    let disk = SimulatedDisk::new(&Image::default());
     Engine::format(Disk(disk.clone())).unwrap();
     disk
 }
 
 /// Returns a killed and a closed store. Both hold `entries(2)`, which replaced `entries(1)`.
-fn format_3() -> [Vec<u8>; 2] {
+fn format_3() -> [Image; 2] {
     let disk = empty_store();
     let mut engine = disk.open().unwrap();
     engine.write(&batch(1)).unwrap();
@@ -189,8 +178,8 @@ fn format_3() -> [Vec<u8>; 2] {
 }
 
 /// Like [`format_3`], but written as nacp 0.2.0 does.
-fn format_2() -> [Vec<u8>; 2] {
-    let disk = SimulatedDisk::new(&[]);
+fn format_2() -> [Image; 2] {
+    let disk = SimulatedDisk::new(&Image::default());
     let database = Database::builder()
         .create_with_backend(Disk(disk.clone()))
         .unwrap();
@@ -201,7 +190,7 @@ fn format_2() -> [Vec<u8>; 2] {
     [killed, disk.image()]
 }
 
-fn load(image: &[u8]) -> Entries {
+fn load(image: &Image) -> Entries {
     SimulatedDisk::new(image).open().unwrap().load().unwrap()
 }
 
@@ -219,7 +208,7 @@ fn a_new_store_has_format_3() {
 fn a_crash_at_any_step_of_a_creation_leaves_a_blank_file_or_a_store() {
     let mut rng = ChaCha8Rng::seed_from_u64(4);
     for steps in 0.. {
-        let disk = SimulatedDisk::new(&[]);
+        let disk = SimulatedDisk::new(&Image::default());
         disk.fail_after(Some(steps));
         let finished = create(&Disk(disk.clone())).is_ok();
         for image in [disk.image(), disk.torn_image(&mut rng)] {
@@ -335,17 +324,18 @@ fn a_power_failure_that_keeps_the_header_and_loses_the_files_growth_loses_nothin
             break;
         }
         let mut torn = disk.synced.lock().unwrap().clone();
-        torn[..HEADER_LEN].copy_from_slice(&disk.image()[..HEADER_LEN]);
+        torn.write(0, &disk.image().read(0, HEADER_LEN).unwrap());
         assert_eq!(load(&torn), entries(2), "step {steps}");
     }
 }
 
 /// Returns the stores that nacp 0.2.0 wrote, each with its entries as redb alone reads them.
-fn released_stores() -> [(Vec<u8>, Entries); 2] {
+fn released_stores() -> [(Image, Entries); 2] {
     ["killed", "drained"].map(|name| {
         let file = File::open(format!("../tests/compat/store/0.2.0/{name}.redb.gz")).unwrap();
-        let mut image = Vec::new();
-        GzDecoder::new(file).read_to_end(&mut image).unwrap();
+        let (mut bytes, mut image) = (Vec::new(), Image::default());
+        GzDecoder::new(file).read_to_end(&mut bytes).unwrap();
+        image.write(0, &bytes);
         let database = Database::builder().create_with_backend(Disk(SimulatedDisk::new(&image)));
         let entries = read_all(&database.unwrap()).unwrap();
         assert!(!entries.is_empty());
@@ -357,10 +347,13 @@ fn released_stores() -> [(Vec<u8>, Entries); 2] {
 fn new_and_upgraded_files_are_private_and_open_in_redb_3() {
     use redb3::{ReadableDatabase as _, ReadableTableMetadata as _};
 
-    for (image, entries) in released_stores().into_iter().chain([(vec![], vec![])]) {
+    for (image, entries) in released_stores()
+        .into_iter()
+        .chain([(Image::default(), vec![])])
+    {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("jobs");
-        std::fs::write(&path, image).unwrap();
+        std::fs::write(&path, image.read(0, image.len()).unwrap()).unwrap();
         JobStore::open(&path).unwrap();
         #[cfg(unix)]
         assert_eq!(
@@ -400,9 +393,10 @@ fn a_crash_at_any_step_of_the_upgrade_loses_nothing() {
 }
 
 /// Flips one bit and returns whether the file was refused. Otherwise the damage must be harmless.
-fn is_flip_refused(image: &[u8], bit: usize) -> bool {
-    let mut image = image.to_vec();
-    image[bit / 8] ^= 1 << (bit % 8);
+fn is_flip_refused(image: &Image, bit: usize) -> bool {
+    let mut image = image.clone();
+    let byte = image.read(bit / 8, 1).unwrap()[0];
+    image.write(bit / 8, &[byte ^ (1 << (bit % 8))]);
     let disk = SimulatedDisk::new(&image);
     match disk.open() {
         Ok(mut engine) => {
@@ -420,7 +414,7 @@ fn is_flip_refused(image: &[u8], bit: usize) -> bool {
 }
 
 /// A killed format 2 store is left out: its last commit is not sealed, so damage to it looks like a torn write.
-fn sealed_images() -> [Vec<u8>; 3] {
+fn sealed_images() -> [Image; 3] {
     let ([killed, closed], [_, old]) = (format_3(), format_2());
     [killed, closed, old]
 }
@@ -452,7 +446,7 @@ fn a_bit_flip_in_a_page_is_refused_or_harmless() {
         // Tree pages start with 1 or 2, and their structure is at the start.
         let pages = (4096..image.len())
             .step_by(4096)
-            .filter(|at| matches!(image[*at], 1 | 2));
+            .filter(|at| matches!(image.read(*at, 1).unwrap()[0], 1 | 2));
         let spans = pages.flat_map(|at| [4, 16, 128, 4096].map(|len| (at, len)));
         let bits = spans.map(|(at, len)| at * 8 + rng.next_u32() as usize % (len * 8));
         assert!(bits.filter(|bit| is_flip_refused(&image, *bit)).count() > 10);

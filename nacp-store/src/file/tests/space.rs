@@ -10,7 +10,7 @@ use crate::file::engine::Engine;
 use crate::storage::Change;
 
 /// Returns a long file that holds `entries(1)`, which were written during a burst.
-fn after_a_burst() -> Vec<u8> {
+fn after_a_burst() -> super::Image {
     let disk = empty_store();
     let mut engine = disk.open().unwrap();
     let burst = |value: Option<Vec<u8>>| -> Vec<Change> {
