@@ -1,13 +1,15 @@
-use nacp_store::{HubStorage as _, PostgresStore, WriteError};
+use std::time::Duration;
+
+use nacp_store::{HubStorage as _, JobStorage as _, PostgresStore, WriteError};
 use nacp_test_support::postgres::Server;
 
 use crate::relay::Relay;
-use crate::{connect, get, put, within};
+use crate::{connect, get, put, skip, within};
 
 /// The modes of the granted lease locks: the active hub's is exclusive, and a standby's is shared.
-const LEASES: &str = "
+pub(crate) const LEASES: &str = "
     SELECT string_agg(mode, ' ' ORDER BY mode) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 2 AND granted";
-const ACTIVE_AND_STANDBY: &str = "ExclusiveLock ShareLock";
+pub(crate) const ACTIVE_AND_STANDBY: &str = "ExclusiveLock ShareLock";
 const SESSIONS: &str = "SELECT count(*) FROM pg_stat_activity WHERE usename = 'nacp'";
 
 async fn replicated() -> (Server, Server) {
@@ -22,7 +24,7 @@ async fn switch_over(primary: &Server, replica: &Server) {
     replica.promote().await;
 }
 
-async fn stand_by(url: &str) -> (PostgresStore, tokio::task::JoinHandle<()>) {
+pub(crate) async fn stand_by(url: &str) -> (PostgresStore, tokio::task::JoinHandle<()>) {
     let store = connect(url).await;
     let waiting = store.clone();
     let task = tokio::spawn(async move { waiting.acquire().await.unwrap() });
@@ -84,13 +86,34 @@ async fn a_promoted_replica_that_lacks_a_write_fences_an_idle_hub() {
 #[ignore = "needs PostgreSQL"]
 async fn a_commit_that_no_synchronous_replica_has_is_never_confirmed() {
     let server = Server::new().await;
-    let store = connect(&(server.url() + "&lease_ms=500")).await;
+    let store = connect(&(server.url() + "&lease_ms=3600000")).await;
     put(&store, "first").await.unwrap();
     server.require_replica("absent").await;
-    let cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    let (written, ()) = tokio::join!(put(&store, "cancelled"), server.until(cancel, "t"));
+    let waiters = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    let next_waiter = async |previous: &str| {
+        let others = format!("{waiters} AND pid <> {previous}");
+        server
+            .until(&format!("SELECT count(*) {others}"), "1")
+            .await;
+        server.sql(&format!("SELECT pid {others}"))
+    };
+    let time_out = async |previous: &str| {
+        let pid = next_waiter(previous).await;
+        // A response may take four leases.
+        skip(Duration::from_secs(4 * 3600 + 1)).await;
+        pid
+    };
+    let write = async || {
+        let written = store.write(vec![(b"key".to_vec(), Some(Vec::new()))]).await;
+        written.map_err(|error| error.downcast_ref::<WriteError>().copied())
+    };
+    let (written, repeated) = tokio::join!(write(), async {
+        let pid = next_waiter("0").await;
+        server.sql(&format!("SELECT pg_cancel_backend({pid})"));
+        time_out(&pid).await
+    });
     assert_eq!(written, Err(Some(WriteError::OutcomeUnknown)));
-    assert_eq!(put(&store, "waiting").await, Err(None));
+    assert_eq!(tokio::join!(write(), time_out(&repeated)).0, Err(None));
     // The lease and the last attempt.
     server.until(SESSIONS, "2").await;
 
@@ -127,10 +150,11 @@ async fn a_check_fails_while_the_server_is_read_only_or_down() {
 async fn a_check_of_a_silent_server_ends_after_a_lease() {
     let server = Server::new().await;
     let relay = Relay::new(&server).await;
-    let store = connect(&(relay.url() + "&lease_ms=500&connect_timeout=3600")).await;
+    let store = connect(&(relay.url() + "&connect_timeout=3600")).await;
     relay.set_frozen(true);
+    tokio::time::pause();
     assert_eq!(
-        within(60, store.check()).await.unwrap_err().to_string(),
+        within(6, store.check()).await.unwrap_err().to_string(),
         format!("{store}: the server did not respond in time")
     );
 }

@@ -26,6 +26,13 @@ async fn within<T>(seconds: u64, future: impl Future<Output = T>) -> T {
         .unwrap()
 }
 
+/// Moves the clock of a single-threaded runtime forward. Unlike a paused clock, it does not run ahead of real sockets afterwards.
+async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
 /// Writes the one key that most tests use. An ordinary failure is `Err(None)`.
 async fn put(store: &PostgresStore, value: &str) -> Result<(), Option<WriteError>> {
     let written = within(15, store.write(vec![(b"key".to_vec(), Some(value.into()))])).await;

@@ -65,12 +65,12 @@ async fn moving_and_freezing_rows_is_no_rewind() {
 #[ignore = "needs PostgreSQL"]
 async fn a_locked_table_fails_operations_and_leaves_no_waiting_session() {
     let server = Server::new().await;
-    let store = connect(&(server.url() + "&lease_ms=1000")).await;
+    // Both limits are on the server's clock: it waits three leases for a lock, and ends a session that stalls for one.
+    let store = connect(&(server.url() + "&lease_ms=2000")).await;
     put(&store, "first").await.unwrap();
     let holder = "SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 2 AND mode = 'ExclusiveLock' LIMIT 1";
-    let before = server.sql(holder);
-
     let admin = client(&server.url()).await;
+    let before: i32 = admin.query_one(holder, &[]).await.unwrap().get(0);
     let lock = "BEGIN; LOCK nacp_entries, nacp_meta";
     admin.batch_execute(lock).await.unwrap();
     let (written, loaded) = tokio::join!(put(&store, "blocked"), store.load());
@@ -80,7 +80,7 @@ async fn a_locked_table_fails_operations_and_leaves_no_waiting_session() {
         format!("{store}: canceling statement due to lock timeout")
     );
     let sessions = "SELECT pid FROM pg_stat_activity WHERE application_name = 'nacp'";
-    server.until(sessions, &before).await;
+    server.until(sessions, &before.to_string()).await;
 
     admin.batch_execute("COMMIT").await.unwrap();
     assert_eq!(get(&store).await, "first");

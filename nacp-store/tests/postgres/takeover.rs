@@ -2,11 +2,12 @@ use std::time::Duration;
 
 use nacp_store::{HubStorage as _, JobStorage as _, WriteError};
 use nacp_test_support::postgres::Server;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
+use crate::failover::{ACTIVE_AND_STANDBY, LEASES, stand_by};
 use crate::relay::Relay;
 use crate::writing::cancelled_write;
-use crate::{connect, get, put, within};
+use crate::{connect, get, put, skip, within};
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
@@ -31,23 +32,30 @@ async fn a_standby_takes_over_within_ten_seconds_from_a_hub_frozen_in_a_transact
 async fn the_active_hub_keeps_the_store_across_a_restart_and_steps_down_when_cut_off() {
     let mut server = Server::new().await;
     let relay = Relay::new(&server).await;
-    let active = connect(&(relay.url() + "&lease_ms=1000")).await;
+    let active = connect(&relay.url()).await;
     put(&active, "first").await.unwrap();
-    let standby = connect(&(server.url() + "&lease_ms=2000")).await;
-    let mut acquire = standby.acquire();
-    timeout(Duration::from_millis(500), &mut acquire)
-        .await
-        .unwrap_err();
+    let (standby, takeover) = stand_by(&server.url()).await;
+    server.until(LEASES, ACTIVE_AND_STANDBY).await;
+
     server.stop();
     server.start().await;
-    timeout(Duration::from_secs(2), &mut acquire)
-        .await
-        .unwrap_err();
+    server.until(LEASES, ACTIVE_AND_STANDBY).await;
+    // A renewal takes two round trips, and tells the hub that it has a standby.
+    let renewed = relay.round_trips() + 4;
+    within(60, async {
+        while relay.round_trips() < renewed {
+            sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
+    assert!(!takeover.is_finished());
     put(&active, "second").await.unwrap();
 
     relay.set_frozen(true);
-    within(10, acquire).await.unwrap();
+    within(10, takeover).await.unwrap();
     assert_eq!(get(&standby).await, "second");
+    // It steps down after four leases, of which one has passed.
+    skip(Duration::from_secs(15)).await;
     within(10, active.fenced()).await;
 }
 

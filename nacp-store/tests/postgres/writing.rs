@@ -1,9 +1,11 @@
+use std::time::Duration;
+
 use nacp_store::{HubStorage as _, JobStorage as _, PostgresStore, WriteError, conformance};
 use nacp_test_support::postgres::Server;
 
 use crate::log::Log;
 use crate::relay::{MARK, Relay, Write};
-use crate::{connect, get, put, within};
+use crate::{connect, get, put, skip, within};
 
 /// Starts a write, and cancels it once the relay has it.
 pub(crate) async fn cancelled_write(store: &PostgresStore, relay: &mut Relay) -> Write {
@@ -111,11 +113,17 @@ async fn an_abandoned_write_neither_overwrites_nor_blocks_a_later_one() {
 async fn a_silent_server_times_out_and_a_hub_without_a_standby_carries_on() {
     let server = Server::new().await;
     let relay = Relay::new(&server).await;
-    let store = connect(&(relay.url() + "&lease_ms=500&connect_timeout=1")).await;
+    let store = connect(&relay.url()).await;
     put(&store, "first").await.unwrap();
     relay.set_frozen(true);
-    let (written, loaded) = tokio::join!(put(&store, "lost"), store.load());
-    assert_eq!(written, Err(Some(WriteError::OutcomeUnknown)));
+    tokio::time::pause();
+    let lost = store.write(vec![(b"key".to_vec(), Some("lost".into()))]);
+    let (written, loaded) = tokio::join!(within(60, lost), store.load());
+    tokio::time::resume();
+    assert_eq!(
+        written.unwrap_err().downcast_ref(),
+        Some(&WriteError::OutcomeUnknown)
+    );
     assert_eq!(
         loaded.unwrap_err().to_string(),
         format!("{store}: the server did not respond in time")
@@ -186,7 +194,8 @@ async fn a_dead_connection_is_replaced_as_soon_as_the_lease_has_a_new_one() {
     let batch = vec![(b"key".to_vec(), Some(MARK.into()))];
     let (written, _silent) = tokio::join!(within(60, store.write(batch)), async {
         let silent = relay.intercept().await;
-        server.sql("SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 2");
+        server.sql("SELECT pg_terminate_backend(pid, 60000) FROM pg_locks WHERE locktype = 'advisory' AND objsubid = 2");
+        skip(Duration::from_secs(6)).await;
         relay.intercept().await.pass().await;
         silent
     });

@@ -31,8 +31,8 @@ pub(super) struct Pace {
     pub(super) duration: Duration,
     pub(super) submission: Duration,
     pub(super) step: Duration,
+    /// Of the workers. It counts the hub's ticks, so a stall of the machine does not end it, unlike the lease of the store.
     pub(super) lease: Duration,
-    url_suffix: &'static str,
 }
 
 impl Pace {
@@ -43,14 +43,12 @@ impl Pace {
                 submission: duration / 1000,
                 step: duration / 1200,
                 lease: secs(16),
-                url_suffix: "",
             },
             Err(_) => Self {
                 duration: Duration::ZERO,
                 submission: Duration::from_millis(100),
                 step: Duration::from_millis(80),
                 lease: secs(1),
-                url_suffix: "&lease_ms=1000",
             },
         }
     }
@@ -104,11 +102,7 @@ async fn subprocess_main() -> Outcome {
                 .start()
                 .await?
         }
-        Order::PostgresHub(url) => {
-            hub.hub(open(&(url + pace.url_suffix)).await, config)
-                .start()
-                .await?
-        }
+        Order::PostgresHub(url) => hub.hub(open(&url).await, config).start().await?,
     };
     if HUBS.contains(&&*name) {
         write_event(&Event::Active(name), stdout());

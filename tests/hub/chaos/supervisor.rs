@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use nacp_test_support::chaos::{History, Process, write_event};
+use nacp_test_support::stopwatch::Stopwatch;
 use rustix::process::Signal;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::database::Database;
 use super::history::{BROKEN, Event, SLOW};
@@ -198,7 +199,7 @@ impl Supervisor {
 
     /// Waits for the standby, or restarts the hub if there is none.
     async fn takeover(&mut self, seen: usize) {
-        let start = Instant::now();
+        let start = Stopwatch::start();
         if self.hubs.is_empty() {
             self.replace_hubs();
         }

@@ -1,14 +1,16 @@
 //! A PostgreSQL server in a temporary folder. The `nacp` role, which owns the `nacp` database, is not a superuser.
 
 use std::fs::{self, File, Permissions};
+use std::io::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use tempfile::TempDir;
+use tokio::sync::OnceCell;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
@@ -33,6 +35,24 @@ fn output(command: &mut Command) -> String {
 impl Server {
     /// Starts a server that listens only on a Unix socket.
     pub async fn new() -> Self {
+        // In memory, because nothing would remove a static folder.
+        static TEMPLATE: OnceCell<Vec<u8>> = OnceCell::const_new();
+        let template = TEMPLATE.get_or_init(Self::template).await;
+        let mut server = Self::empty();
+        let mut tar = server
+            .command("tar")
+            .args(["-xf", "-"])
+            .stdin(Stdio::piped())
+            .spawn()
+            .unwrap();
+        tar.stdin.take().unwrap().write_all(template).unwrap();
+        assert!(tar.wait().unwrap().success());
+        server.start().await;
+        server
+    }
+
+    /// Returns an archive of a new server's data. `initdb` costs more than most tests.
+    async fn template() -> Vec<u8> {
         let mut server = Self::empty();
         output(server.command("initdb").args([
             "-D.",
@@ -51,7 +71,15 @@ impl Server {
             "-cCREATE DATABASE nacp OWNER nacp",
         ];
         output(server.psql().args(set_up));
-        server
+        server.stop();
+        let tar = server
+            .command("tar")
+            .args(["-cf", "-", "."])
+            .stderr(Stdio::inherit())
+            .output()
+            .unwrap();
+        assert!(tar.status.success());
+        tar.stdout
     }
 
     /// Returns a stopped server without data.
@@ -142,7 +170,10 @@ impl Server {
     pub async fn until(&self, sql: &str, expected: &str) {
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {
-            let found = self.sql(sql);
+            let mut query = self.psql();
+            query.args(["-dnacp", "-c", sql]);
+            // Blocking would starve the tasks that bring the result about, and those that renew leases.
+            let found = spawn_blocking(move || output(&mut query)).await.unwrap();
             if found == expected {
                 return;
             }
