@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use nacp::RequestKind;
 use nacp::proto::{
@@ -13,10 +14,15 @@ use nacp_test_support::hand::{fresh_id, request};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 
-use crate::support::app;
+use crate::support::{IS_MEASURING, app};
 use crate::victim::{Door, Victim, secret};
 
 const MIB: usize = 1 << 20;
+
+/// Halves an attack that is more than twice as large as the limit that it tests.
+const fn scaled(count: usize) -> usize {
+    if IS_MEASURING { count } else { count / 2 }
+}
 
 /// An app that is let in, and then cares for nothing. It notices by itself when it is sent away.
 struct Flood {
@@ -26,7 +32,7 @@ struct Flood {
 }
 
 fn framed(message: &Message) -> Vec<u8> {
-    let chunker = Chunker::new(message.encode(), MsgId(rand())).unwrap();
+    let chunker = Chunker::new(message.encode(), next_msg_id()).unwrap();
     let mut bytes = Vec::new();
     for frame in chunker.frames(ChunkSize::NATIVE) {
         bytes.extend_from_slice(&frame.header.to_bytes());
@@ -37,14 +43,9 @@ fn framed(message: &Message) -> Vec<u8> {
 }
 
 /// A number for a message that no other has.
-fn rand() -> [u8; 16] {
-    let id = fresh_id().to_text();
-    let mut bytes = [0; 16];
-    id.bytes()
-        .rev()
-        .zip(&mut bytes)
-        .for_each(|(from, to)| *to = from);
-    bytes
+fn next_msg_id() -> MsgId {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    MsgId(u128::from(NEXT.fetch_add(1, Ordering::Relaxed)).to_be_bytes())
 }
 
 /// Connects from an address of the attacker's own.
@@ -128,7 +129,7 @@ fn call(ability: &str, argument: Vec<u8>) -> Body {
 async fn unfinished_messages() {
     let victim = Victim::start(Door::Open);
     let attack = |victim| {
-        flood(victim, 20, Decl::default(), async |flood| {
+        flood(victim, scaled(20), Decl::default(), async |flood| {
             for number in 0..64 {
                 let header = FrameHeader::new(MsgId([number; 16]), 0, 1 << 30, MIB as u32).unwrap();
                 flood.write(&header.to_bytes()).await?;
@@ -158,7 +159,7 @@ async fn arguments_that_handlers_keep() {
 async fn answers_that_nobody_reads() {
     let victim = Victim::start(Door::Open);
     let attack = |victim| {
-        flood(victim, 20, Decl::default(), async |flood| {
+        flood(victim, scaled(20), Decl::default(), async |flood| {
             for _ in 0..2000 {
                 flood.say(call("much", Vec::new())).await?;
             }
@@ -189,9 +190,10 @@ async fn subscriptions_and_long_ids() {
     let victim = Victim::start(Door::Open);
     let attack = |victim| {
         flood(victim, 60, Decl::default(), async |flood| {
+            let (id, name) = ("0".repeat(246), "0".repeat(996));
             for number in 0..4096 {
-                let id = MessageId::new(&format!("{number:0>250}")).unwrap();
-                let target_sub_name = format!("{number:0>1000}").into();
+                let id = MessageId::new(&format!("{id}{number:04}")).unwrap();
+                let target_sub_name = format!("{name}{number:04}").into();
                 flood
                     .say_as(id, Body::Subscribe { target_sub_name })
                     .await?;
@@ -215,7 +217,7 @@ async fn strangers_who_take_their_time() {
         let body = Body::Register(Box::new(register));
         let message = Message::new(fresh_id(), app("mallory"), app("victim"), body);
         let (mut strangers, mut sent) = (VecDeque::new(), 0);
-        for byte in framed(&message).iter().take(100) {
+        for byte in framed(&message).iter().take(scaled(100)) {
             for _ in 0..50 {
                 strangers.push_back(connect(&victim).await.unwrap());
             }

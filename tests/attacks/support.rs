@@ -4,14 +4,18 @@ use std::time::Duration;
 use nacp::proto::Payload;
 use nacp::{AppId, NApp};
 use nacp_test_support::hand::Hand;
+use nacp_test_support::stopwatch::Stopwatch;
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::victim::{MEMORY, Victim, secret};
 
 /// How long an honest app waits for anything, as a rule.
 const PATIENCE: Duration = Duration::from_millis(100);
+
+/// An optimized build measures the figures of `SECURITY.md`, with longer attacks and an honest app that never pauses.
+pub(crate) const IS_MEASURING: bool = !cfg!(debug_assertions);
 
 pub(crate) fn app(name: &str) -> AppId {
     AppId::new(name).unwrap()
@@ -48,8 +52,16 @@ impl Victim {
         attack: impl FnOnce(String) -> F + Send + 'static,
     ) {
         let (before, began) = (self.time(), Instant::now());
-        let (honest, large) = (self.honest("honest").await, vec![7_u8; 900 << 10]);
+        let honest = self.honest("honest").await;
+        let large = Payload::byte_string(vec![7; 900 << 10]);
         let mut waits = Vec::new();
+        let excused = || {
+            if IS_MEASURING {
+                Duration::ZERO
+            } else {
+                self.run_delay()
+            }
+        };
         // An attacker has a machine of his own, so he is not to hold up whom we watch.
         let address = self.address.clone();
         let mut attack = tokio::task::spawn_blocking(move || {
@@ -57,17 +69,22 @@ impl Victim {
             runtime.unwrap().block_on(attack(address))
         });
         let sent = loop {
-            let now = Instant::now();
             let serving = async {
+                if !IS_MEASURING && !waits.is_empty() {
+                    sleep(Duration::from_millis(10)).await;
+                }
+                let (delay, stopwatch) = (excused(), Stopwatch::start());
                 let echo: String = honest.request("victim", "echo", "hello").await.unwrap();
                 assert_eq!(echo, "hello");
                 if waits.len() % 16 == 0 {
-                    let echo = honest.request::<Payload>("victim", "echo", &large).await;
-                    assert_eq!(echo.unwrap().as_byte_string().unwrap(), large);
+                    let echo = honest.request_raw("victim", "echo", large.clone()).await;
+                    assert!(echo.unwrap() == large);
                     // The door is open, too.
                     self.honest("another").await.terminate().await;
                 }
-                now.elapsed()
+                stopwatch
+                    .elapsed()
+                    .saturating_sub(excused().saturating_sub(delay))
             };
             tokio::select! {
                 biased;

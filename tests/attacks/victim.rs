@@ -24,7 +24,7 @@ const ITSELF: &str = "victim::subprocess_main";
 pub(crate) struct Victim {
     child: Child,
     pub(crate) address: String,
-    _exclusive: MutexGuard<'static, ()>,
+    _exclusive: Option<MutexGuard<'static, ()>>,
 }
 
 /// The secret of an app. Those that are called `eve` have none.
@@ -132,9 +132,10 @@ fn subprocess_main() {
 
 impl Victim {
     pub(crate) fn start(door: Door) -> Self {
-        // These tests measure latency under load, so they run one at a time.
+        // The floods measure latency under load, so they run one at a time.
         static MACHINE: Mutex<()> = Mutex::new(());
-        let exclusive = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
+        let exclusive =
+            (door == Door::Open).then(|| MACHINE.lock().unwrap_or_else(PoisonError::into_inner));
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--ignored", "--exact", "--nocapture", ITSELF])
             .env("NACP_DOOR", format!("{door:?}"))
@@ -144,7 +145,8 @@ impl Victim {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let said = BufReader::new(child.stdout.take().unwrap());
+        // The pipe stays open, or libtest would exit when it reports a slow test after a minute.
+        let said = BufReader::new(child.stdout.as_mut().unwrap());
         let address = said.lines().map_while(Result::ok);
         let address = address.filter_map(|line| Some(line.strip_prefix("at ")?.to_owned()));
         let address = address.take(1).next().expect("the victim has not started");
@@ -165,6 +167,20 @@ impl Victim {
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
         let kib = peak.unwrap().trim().trim_end_matches(" kB");
         kib.parse::<u64>().unwrap() << 10
+    }
+
+    /// How long its threads and the calling one have waited for a processor.
+    pub(crate) fn run_delay(&self) -> Duration {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap();
+        let threads = threads
+            .flatten()
+            .map(|thread| thread.path())
+            .chain(["/proc/thread-self".into()]);
+        let delays = threads.filter_map(|thread| {
+            let stat = std::fs::read_to_string(thread.join("schedstat")).ok()?;
+            stat.split(' ').nth(1)?.parse::<u64>().ok()
+        });
+        Duration::from_nanos(delays.sum())
     }
 
     /// The time that it has computed.
