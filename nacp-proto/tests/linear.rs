@@ -163,7 +163,9 @@ proptest! {
     #[test]
     fn payloads_are_checked_decoded_and_encoded_in_linear_time(item in items()) {
         for (name, shape) in SHAPES {
-            let cbor = |n| Bytes::from(shape(n, &item));
+            // Building an input takes longer than most of the checks.
+            let inputs = HashMap::from([SMALL, SMALL * SCALE].map(|n| (n, Bytes::from(shape(n, &item)))));
+            let cbor = |n: usize| inputs[&n].clone();
             let payload = |n| Payload::from_received(cbor(n)).unwrap();
             let response = |n| message(Body::Response(Response::ok(id(1), payload(n))));
             assert!(is_linear(cbor, |cbor| Payload::from_cbor(cbor.clone())), "{name}");

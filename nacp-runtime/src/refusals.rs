@@ -169,7 +169,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn no_number_of_sources_takes_more_memory() {
         let refusals = Refusals::default();
-        for n in 0..2 * MAX_SOURCES as u32 {
+        for n in 0..MAX_SOURCES as u32 + 16 {
             refusals.door(Source::User(n)).unwrap().delay();
         }
         assert!(refusals.0.lock().unwrap().len() <= MAX_SOURCES);

@@ -41,7 +41,9 @@ async fn outcomes_are_kept_for_seven_days_and_then_leave_the_store() -> Outcome 
         finish(cluster, "k", &"x".repeat(1000)).await;
         cluster.crash("a").await;
         cluster.crash("caller").await;
-        pass(7 * 86_400 - 60).await;
+        // A jump, because the hub would check its store 300,000 times.
+        tokio::time::advance(secs(7 * 86_400 - 3600)).await;
+        pass(3600 - 60).await;
         let second = cluster.caller("second").await;
         assert_eq!(join(&second, "k").await?.len(), 1000);
         pass(120).await;

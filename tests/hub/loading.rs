@@ -8,12 +8,10 @@ use crate::cluster::{Cluster, Outcome};
 /// More pages of 16,384 than are decoded at once, and part of another.
 const JOBS: u64 = 82_000;
 
-fn with(entry: &Value, field: &str, value: impl Into<Value>) -> Value {
-    let mut entry = entry.clone();
+fn set(entry: &mut Value, field: &str, value: impl Into<Value>) {
     let mut fields = entry.as_map_mut().unwrap().iter_mut();
     let (_, old) = fields.find(|it| it.0.as_text() == Some(field)).unwrap();
     *old = value.into();
-    entry
 }
 
 fn change(key: Vec<u8>, entry: &Value) -> nacp::Change {
@@ -33,13 +31,15 @@ async fn every_job_of_a_large_store_is_loaded_once_and_in_order() -> Outcome {
         caller.enqueue("hub", "work", "1", "1").await?;
         cluster.crash("hub").await;
         // Copies of a record are much quicker than submissions.
-        let [record, meta]: [Value; 2] = [record_key(1), b"HM".to_vec()]
+        let [mut record, mut meta]: [Value; 2] = [record_key(1), b"HM".to_vec()]
             .map(|key| ciborium::from_reader(&*cluster.database.get(&key).unwrap()).unwrap());
         let copies = (2..=JOBS).map(|number| {
-            let copy = with(&record, "key", number.to_string());
-            change(record_key(number), &with(&copy, "id", number.to_string()))
+            set(&mut record, "key", number.to_string());
+            set(&mut record, "id", number.to_string());
+            change(record_key(number), &record)
         });
-        let meta = change(b"HM".to_vec(), &with(&meta, "lastJob", JOBS));
+        set(&mut meta, "lastJob", JOBS);
+        let meta = change(b"HM".to_vec(), &meta);
         let changes = copies.chain([meta]).collect();
         cluster.database.open().write(changes).await.unwrap();
 

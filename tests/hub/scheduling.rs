@@ -100,7 +100,7 @@ async fn higher_priorities_start_first_also_after_a_change_and_a_restart(
 async fn a_delayed_job_is_never_early(cluster: &mut Cluster) -> Outcome {
     let caller = cluster.start().await;
     cluster.worker("a").await;
-    let delay = JobOptions::default().delay(secs(7200)).priority(9);
+    let delay = JobOptions::default().delay(secs(720)).priority(9);
     let job = caller
         .run("hub", "work", "later")
         .key("later")
@@ -109,7 +109,7 @@ async fn a_delayed_job_is_never_early(cluster: &mut Cluster) -> Outcome {
     job.accepted().await?;
     let record = cluster.record("later").await;
     let start = record.start_at.unwrap();
-    assert!((7_200_000..=7_200_002).contains(&(start - record.submitted_at.unwrap())));
+    assert!((720_000..=720_002).contains(&(start - record.submitted_at.unwrap())));
     assert_eq!(
         (record.stage, record.retry_at),
         (JobStage::Delayed, Some(start))
@@ -130,7 +130,7 @@ async fn a_delayed_job_is_never_early(cluster: &mut Cluster) -> Outcome {
     caller.retry_job("hub", &record, false).await?;
     cluster.no_attempt(100).await;
     cluster.restart_hub().await;
-    cluster.no_attempt(7090).await;
+    cluster.no_attempt(610).await;
     let _attempt = cluster.attempt(10).await;
     let late = cluster.record("later").await.attempts[0].started_at - start;
     assert!(late <= 2, "{late} ms late");

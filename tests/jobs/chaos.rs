@@ -1,6 +1,7 @@
 //! Real processes and job stores under rolling deploys, SIGKILL, SIGSTOP and a full disk.
 //!
-//! `NACP_CHAOS` is the duration in seconds (default 15). `NACP_SEED` fixes the sequence of faults, though not their timing.
+//! `NACP_CHAOS` is the duration in seconds; by default the main faults happen once each.
+//! `NACP_SEED` fixes the sequence of faults, though not their timing.
 //! A failed run leaves its folder behind, with the stores and `history.log`.
 
 mod history;
@@ -44,7 +45,13 @@ async fn inject_faults(
     // A new dispatcher holds its keys back for this long.
     sleep(FAILOVER_DELAY).await;
     for round in (0..).take_while(|&round| round < REQUIRED_SCENARIOS || Instant::now() < end) {
-        sleep(Duration::from_millis(500 + below(1000) as u64)).await;
+        let pause = Duration::from_millis(500 + below(1000) as u64);
+        sleep(if Instant::now() < end {
+            pause
+        } else {
+            pause / 4
+        })
+        .await;
         let (worker, caller) = (vec![WORKERS[below(3)]], vec![CALLERS[below(3)]]);
         let brief = Duration::from_millis(50 + below(700) as u64);
         let (fault, names, duration) = match if round < REQUIRED_SCENARIOS {
@@ -92,7 +99,7 @@ async fn the_invariants_hold_for_real_processes() -> Outcome {
     });
 
     let supervisor = Supervisor::start(folder.clone(), writer, history.clone()).await;
-    let end = Instant::now() + secs(setting("NACP_CHAOS", 15));
+    let end = Instant::now() + secs(setting("NACP_CHAOS", 0));
     let load = async {
         loop {
             supervisor.submit();

@@ -7,7 +7,9 @@ use nacp_transport_tcp::{Close, Connection, Fault, Lane, Options, Refusal, conne
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::support::{End, ack, encoded, framed, memory_pair, message, recv, soon, tcp_pair};
+use crate::support::{
+    End, ack, encoded, framed, memory_pair, message, recv, soon, stop_clock, tcp_pair,
+};
 
 /// Our end over TCP, and the bare socket of the other side.
 async fn end_and_socket(options: &Options) -> (End, TcpStream) {
@@ -41,6 +43,7 @@ async fn flushed_close_writes_everything_first() {
 
 #[tokio::test]
 async fn flushed_close_survives_what_the_peer_still_sends() {
+    let _stopped = stop_clock();
     let (near, mut socket) = end_and_socket(&Options::default()).await;
     socket
         .write_all(&framed(encoded(9, 100_000), 1 << 20))
@@ -101,6 +104,7 @@ async fn dropping_the_last_sender_closes_as_a_flush_does() {
 
 #[tokio::test]
 async fn refused_peer_gets_the_answer_although_it_keeps_sending() {
+    let _stopped = stop_clock();
     let (mut near, mut socket) = end_and_socket(&Options::default()).await;
     socket
         .write_all(&framed(encoded(9, 500_000), 1 << 20))

@@ -252,7 +252,7 @@ impl AsyncWrite for Endless {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn flood_of_empty_frames_hides_no_timeout_and_lets_others_run() {
     let limits = ReassemblyLimits::default().timeout(std::time::Duration::from_millis(20));
     let endless = Endless {
@@ -261,14 +261,13 @@ async fn flood_of_empty_frames_hides_no_timeout_and_lets_others_run() {
     };
     let connection = Connection::from_io(endless, &Options::default().limits(limits));
     let (_sender, mut receiver, _writer) = connection.split();
-    let mut turns = 0;
+    // The clock moves only if the receiver yields.
     let fault = loop {
         tokio::select! {
             biased;
             received = receiver.recv() => break received.unwrap_err(),
-            () = tokio::task::yield_now() => turns += 1,
+            () = tokio::time::advance(std::time::Duration::from_millis(1)) => {}
         }
     };
     assert_eq!(fault.reason(), "reassembly-timeout");
-    assert!(turns > 0);
 }

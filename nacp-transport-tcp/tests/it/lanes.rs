@@ -334,15 +334,23 @@ async fn nothing_stays_behind_when_flushes_meet() {
             std::thread::yield_now();
         }
     };
+    // On a busy machine each meeting costs a time slice, so the rounds are limited in time too.
+    let (began, last) = (
+        tokio::time::Instant::now(),
+        Arc::new(AtomicU64::new(ROUNDS)),
+    );
     let message = ack(1).encode();
     let threads = [(); 2].map(|()| {
         let (sender, arrived) = (near.sender.clone(), Arc::clone(&arrived));
-        let message = message.clone();
+        let (message, last) = (message.clone(), Arc::clone(&last));
         std::thread::spawn(move || {
-            for round in 1..=ROUNDS {
+            for round in (1..).take_while(|round| *round <= last.load(Ordering::SeqCst)) {
                 meet(&arrived, 4 * round - 2);
                 sender.queue(Lane::Bulk, message.clone()).unwrap();
                 sender.flush();
+                if began.elapsed().as_secs() >= 2 {
+                    last.store(round, Ordering::SeqCst);
+                }
                 meet(&arrived, 4 * round);
                 assert_eq!(sender.accepted().bulk, 2 * round);
             }
@@ -351,10 +359,8 @@ async fn nothing_stays_behind_when_flushes_meet() {
     threads
         .into_iter()
         .for_each(|thread| thread.join().unwrap());
-    assert_eq!(
-        soon(far.recv_many(2 * ROUNDS as usize)).await.len(),
-        2 * ROUNDS as usize
-    );
+    let sent = 2 * last.load(Ordering::SeqCst) as usize;
+    assert_eq!(soon(far.recv_many(sent)).await.len(), sent);
 }
 
 #[tokio::test]

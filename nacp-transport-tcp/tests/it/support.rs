@@ -109,6 +109,15 @@ pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {
     timeout(DEADLINE, future).await.expect("it happens in time")
 }
 
+/// Stops the clock until the result is dropped or the deadline has passed, so that no timer races with real sockets.
+pub(crate) fn stop_clock() -> std::sync::mpsc::Sender<()> {
+    let (guard, dropped) = std::sync::mpsc::channel();
+    tokio::time::pause();
+    // A paused clock does not advance while a blocking task runs.
+    tokio::task::spawn_blocking(move || dropped.recv_timeout(DEADLINE));
+    guard
+}
+
 /// Two ends over TCP; the second has accepted.
 pub(crate) async fn tcp_pair(options: &Options) -> (End, End) {
     let listener = listen("127.0.0.1:0", options).await;
