@@ -12,8 +12,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::process::{Gateway, Process, stop};
 use crate::support::{Outcome, seeded};
 
-const WORKERS: usize = 60;
-const CALLERS: usize = 20;
+/// The long runs are optimized, and can afford more processes.
+const CALLERS: usize = if cfg!(debug_assertions) { 6 } else { 20 };
+const WORKERS: usize = 3 * CALLERS;
 
 /// Every call must have ended so long after everything is up again: an un-ACKed message is missed after 10 s, and an
 /// introduction comes every 10 s.

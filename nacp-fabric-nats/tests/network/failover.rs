@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use nacp::{HandlerError, NApp};
 use nacp_test_support::nats::Server;
-use tokio::time::{Instant, sleep};
+use nacp_test_support::stopwatch::Stopwatch;
+use tokio::time::sleep;
 
 use crate::process::{Gateway, signal};
-use crate::support::{Outcome, node, within};
+use crate::support::{Outcome, discovers, node, within};
 
 /// A worker that may use the first two gateways, and a caller at the third.
 async fn start(gateways: &[Gateway]) -> Result<(NApp, NApp), Box<dyn std::error::Error>> {
@@ -19,6 +20,7 @@ async fn start(gateways: &[Gateway]) -> Result<(NApp, NApp), Box<dyn std::error:
     let [one, two, three] = [0, 1, 2].map(|n| gateways[n].listen.as_str());
     worker.connect(format!("gateway@{one},{two}")).await?;
     caller.connect(format!("gateway@{three}")).await?;
+    discovers(&caller, "worker").await;
     within(
         "the first call",
         caller.request::<u32>("worker", "double", &1),
@@ -44,7 +46,7 @@ async fn an_app_can_be_reached_again_soon_after_its_gateway_is_gone() -> Outcome
     for round in 0..10 {
         // It is at the one that was not killed last.
         gateways[round % 2].kill().await;
-        let killed = Instant::now();
+        let killed = Stopwatch::start();
         let called = caller.request::<u32>("worker", "double", &2);
         assert_eq!(within("an answer", called).await?, 4);
         away.push(killed.elapsed());
@@ -58,7 +60,7 @@ async fn an_app_can_be_reached_again_soon_after_its_gateway_is_gone() -> Outcome
 
     // Its computer says nothing more.
     signal(gateways[0].id(), "STOP").await;
-    let stopped = Instant::now();
+    let stopped = Stopwatch::start();
     let called = caller.request::<u32>("worker", "double", &3);
     assert_eq!(within("an answer", called).await?, 6);
     println!(

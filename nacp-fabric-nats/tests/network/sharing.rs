@@ -3,7 +3,7 @@ use std::time::Duration;
 use nacp::{HandlerError, JobContext, LinkState, NApp, Payload};
 use nacp_test_support::nats::Server;
 
-use crate::support::{Outcome, gateway, node, target, until, within};
+use crate::support::{Outcome, discovers, gateway, node, target, until, within};
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
     for n in 1..=up_to {
@@ -23,6 +23,7 @@ async fn apps_at_two_gateways_call_each_other_and_do_jobs() -> Outcome {
     a.connect(target(&one)).await?;
     b.connect(target(&two)).await?;
 
+    discovers(&a, "b").await;
     let small = a.request::<u32>("b", "echo", &7);
     assert_eq!(within("the answer", small).await?, 7);
     let mut job = within("the job", a.run("b", "count", &50)).await?;
@@ -32,7 +33,8 @@ async fn apps_at_two_gateways_call_each_other_and_do_jobs() -> Outcome {
     }
     assert_eq!(within("the result", job.response::<u64>()).await?, 50);
 
-    let large: Vec<u8> = (0..20 << 20).map(|n: u32| (n % 251) as u8).collect();
+    // Several times the message limit of NATS, and many windows.
+    let large = Vec::from_iter(0..251_u8).repeat((4 << 20) / 251);
     let large = Payload::byte_string(large);
     let echoed = a.request_raw("b", "echo", large.clone());
     let echoed = within("the large answer", echoed).await?;
@@ -59,6 +61,7 @@ async fn an_app_whose_gateway_is_gone_goes_on_by_another() -> Outcome {
     a.connect(target(&one)).await?;
     let either = format!("{},{}", target(&two), one.listen_addrs()[0]);
     b.connect(either).await?;
+    discovers(&a, "b").await;
     let mut job = within("the job", a.run("b", "count", &10_000)).await?;
     within("an item", job.next()).await.ok_or("there is one")?;
     two.terminate_now();
@@ -79,6 +82,7 @@ async fn without_nats_apps_of_one_gateway_go_on_and_the_others_when_it_is_back()
     a.connect(target(&one)).await?;
     near.connect(target(&one)).await?;
     far.connect(target(&two)).await?;
+    discovers(&a, "far").await;
     assert_eq!(within("far", a.request::<u32>("far", "echo", &1)).await?, 1);
     let mut members = within("the members", a.watch_members()).await;
     server.kill();
@@ -104,6 +108,7 @@ async fn a_name_is_owned_once_in_the_whole_network() -> Outcome {
     first.connect(target(&one)).await?;
     let witness = node("witness").start().await?;
     witness.connect(target(&two)).await?;
+    discovers(&witness, "same").await;
     within("the first", witness.introduce("same")).await?;
 
     let second = node("same").start().await?;
@@ -142,6 +147,7 @@ async fn a_gateway_begins_before_nats_does_and_ends_without_it() -> Outcome {
     a.connect(target(&one)).await?;
     b.connect(target(&two)).await?;
     server.restart();
+    discovers(&a, "b").await;
     within("the other", a.introduce("b")).await?;
     server.kill();
     within("the end", one.terminate()).await;

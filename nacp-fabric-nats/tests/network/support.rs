@@ -27,6 +27,22 @@ pub(crate) async fn until(what: &str, limit: Duration, mut is_so: impl FnMut() -
     }
 }
 
+/// Waits until the gateway of `app` has heard of an app at another gateway. Until then, a call may find no route.
+pub(crate) async fn discovers(app: &NApp, other: &str) {
+    within(other, async {
+        let mut changes = app.watch_members().await;
+        while !app
+            .members()
+            .await
+            .iter()
+            .any(|member| member.app.as_str() == other)
+        {
+            changes.next().await.unwrap();
+        }
+    })
+    .await;
+}
+
 /// A gateway of the network of this server.
 pub(crate) async fn gateway(server: &Server) -> Result<NApp, Box<dyn std::error::Error>> {
     let nats = Nats::connect(Servers::new([server.url()])?, "test").await?;
