@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from "node:util";
 import { NApp } from "../nacp.js";
 import { FieldApp } from "./field.js";
 
-const { name, connect, reach, listen, isForeign, printsStates, ...options } = JSON.parse(process.argv[2]);
+const { name, connect, reach, listen, isForeign, ...options } = JSON.parse(process.argv[2]);
 
 /** How often each number was handled. */
 const handled = [];
@@ -33,6 +33,15 @@ const abilities = {
     polls.ended.push(givenUp.reason.kind);
   },
   polls: () => polls,
+  /** Drops the links that are lost next at once, and prints all changes. A short grace would also limit the introductions. */
+  skipNextGrace: () => {
+    const { grace } = app.options;
+    app.options.grace = 1;
+    app.onlink = (link) => {
+      if (link.state === "dropped") app.options.grace = grace;
+      console.log(`${link.state} ${link.app}`);
+    };
+  },
 
   /** The rest has this app ask the one that asks it. */
   ask: async ({ name, argument }, { caller }) => {
@@ -142,5 +151,4 @@ const jobs = {
 const App = isForeign ? FieldApp : NApp;
 const app = new App(name, { abilities, jobs, ...options });
 console.log(listen ? await app.listen(listen) : await app.connect(connect).then(() => reach && app.reach(reach)).then(() => "online"));
-if (printsStates) app.onlink = (link) => console.log(`${link.state} ${link.app}`);
 process.stdin.on("end", () => process.exit()).resume();

@@ -7,11 +7,14 @@ use nacp::proto::{Body, Message, MessageId, PeerInfo, Register, Version};
 use nacp::transport::{Lane, Options, connect_to};
 use nacp::{AppId, HandlerError, NApp, NodeEvent};
 use nacp_test_support::hand::{Hand, fresh_id, request};
+use nacp_test_support::wire::Wire;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::isolation::passed_in_own_process;
-use crate::support::{Outcome, reason_of, resident_bytes, seeded, target, until, within};
+use crate::support::{
+    Clock, Net, Outcome, reason_of, resident_bytes, seeded, target, until, within,
+};
 
 /// Longer than any of these tests.
 const LONG: Duration = Duration::from_secs(600);
@@ -90,19 +93,34 @@ async fn each_fault_closes_its_peer_with_its_one_reason() -> Outcome {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_peer_that_stays_silent_is_closed_at_the_handshake_timeout() -> Outcome {
-    let server = NApp::builder("server")
-        .listen("127.0.0.1:0")
-        .handshake_timeout(Duration::from_millis(50))
+#[tokio::test(start_paused = true)]
+async fn a_silent_peer_is_closed_at_the_handshake_timeout_and_a_healthy_one_stays_served() -> Outcome
+{
+    let wire = Wire::default();
+    let net = Net::Wire(wire.clone());
+    let server = net
+        .server("server")
+        .handshake_timeout(Duration::from_millis(300))
+        .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
         .start()
         .await?;
-    let mut events = server.events();
-    let mut stream = TcpStream::connect(server.listen_addrs()[0]).await?;
+    let healthy = net.node("healthy").start().await?;
+    healthy.connect(target(&server)).await?;
+    let (mut events, mut changes) = (server.events(), healthy.watch_links());
+    let clock = Clock::start();
+    let mut silent = wire.connect(&server.listen_addresses()[0])?;
+
+    clock.reach(0.2).await;
+    assert_eq!(healthy.request::<u32>("server", "echo", &1).await?, 1);
+    assert_eq!(server.info().unregistered_peers, 1);
+
     let reason = within("the timeout", peer_error(&mut events)).await;
     assert_eq!(reason, "handshake-timeout");
-    // The close may be a reset.
-    let _ = within("the close", stream.read_to_end(&mut Vec::new())).await;
+    assert!(clock.is_at(0.3), "{clock:?}");
+    within("the close", silent.read_to_end(&mut Vec::new())).await?;
+    assert_eq!(healthy.request::<u32>("server", "echo", &2).await?, 2);
+    assert_eq!(server.links().len(), 1);
+    assert!(futures_util::poll!(Box::pin(changes.next())).is_pending());
     Ok(())
 }
 

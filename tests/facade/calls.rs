@@ -185,7 +185,7 @@ over_both! {
         let echo = net.server("echo").ability_raw("echo", async |_, payload| Ok(payload)).start().await?;
         let app = net.node("client").start().await?;
         app.connect(target(&echo)).await?;
-        let bytes: Vec<u8> = (0..8u32 << 20).map(|n| (n % 251) as u8).collect();
+        let bytes = Vec::from_iter(0..251_u8).repeat((8 << 20) / 251);
         let sent = Payload::byte_string(bytes.clone());
         let echoed = within("the echo", app.request_raw("echo", "echo", sent)).await?;
         assert_eq!(echoed.as_byte_string().as_deref(), Some(&bytes[..]));

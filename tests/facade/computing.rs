@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
 use nacp::{Builder, HandlerError, HubConfig, JobContext, JobQuery, JobStore, NApp, RequestError};
+use nacp_test_support::stopwatch::Stopwatch;
 use tokio::runtime::Runtime;
 use tokio::task::block_in_place;
 
@@ -186,10 +187,13 @@ async fn calls_that_need_two_threads_in_all_do_not_pile_up() -> Outcome {
     let caller = site.caller().await;
     let call = async |n: u32| {
         tokio::time::sleep(n * 10 * MS).await;
-        let call = caller.request::<u32>("worker", "work", &n);
-        call.timeout(1000 * MS).await
+        let stopwatch = Stopwatch::start();
+        let result = caller.request::<u32>("worker", "work", &n).await;
+        let took = stopwatch.elapsed();
+        assert!(took < 1000 * MS, "call {n} took {took:?}");
+        result
     };
-    let results = try_join_all((0..150).map(call)).await?;
+    let results = within("the calls", try_join_all((0..150).map(call))).await?;
     assert_eq!(results, Vec::from_iter(0..150));
     Ok(())
 }

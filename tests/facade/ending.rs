@@ -9,6 +9,7 @@ use nacp::{
     AbilityContext, ConnectError, DialError, HandlerError, JobContext, LinkState, NApp,
     RequestError, SendError, Signal, StreamEnd, SubscribeError, Undelivered,
 };
+use nacp_test_support::wire::Wire;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -208,7 +209,7 @@ over_both! {
 
 #[tokio::test]
 async fn a_terminated_node_frees_its_port_at_once() -> Outcome {
-    let server = Net::Tcp.server("server").start().await?;
+    let server = Net::Tcp.restartable("server").start().await?;
     let addr = server.listen_addrs()[0];
     server.terminate().await;
     let again = NApp::builder("server").listen(addr).start().await?;
@@ -233,21 +234,21 @@ async fn a_dial_and_a_register_that_are_under_way_end_with_the_node() -> Outcome
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn terminate_beside_a_disconnect_takes_no_longer_than_one_limit() -> Outcome {
     // The other side has stopped reading, and more is to be written than any buffer takes.
     const LIMIT: Duration = Duration::from_secs(2);
     for waits_for_disconnect in [false, true] {
-        let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-        let client = NApp::builder("client").response_timeout(LIMIT);
+        let net = Net::Wire(Wire::default());
+        let mut silent = net.hands("b").await;
+        let client = net.node("client").response_timeout(LIMIT);
         let client = client.heartbeat_interval(None).start().await?;
-        let connecting = client.connect(format!("b@{}", silent.local_addr()?));
+        let connecting = client.connect(silent.target());
         let connecting = tokio::spawn(connecting.into_future());
-        let (stream, _) = within("the connection", silent.accept()).await?;
-        let mut b = nacp_test_support::hand::Hand::over("b", "client", stream);
+        let mut b = silent.accept().await;
         b.admit().await;
         connecting.await??;
-        let large = nacp::Payload::byte_string(vec![7; 32 << 20]);
+        let large = nacp::Payload::byte_string(vec![7; 1 << 20]);
         let sending = crate::support::under_way(client.request_raw("b", "x", large));
         let start = Instant::now();
         let disconnecting = client.disconnect("b");

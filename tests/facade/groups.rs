@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nacp::{HandlerError, JobContext, LinkState, NApp, RequestError, Undelivered};
+use nacp_test_support::wire::Wire;
 use tokio::sync::Semaphore;
 
 use crate::support::{Heard, Net, Outcome, app, quick, sees, target, within};
@@ -208,69 +209,83 @@ over_both! {
         assert_eq!(one.len() + other.len(), 4);
         Ok(())
     }
-
-    async fn one_key_is_one_job_of_one_worker(net: Net) -> Outcome {
-        let hub = net.server("hub").start().await?;
-        let goes_on = Arc::new(Semaphore::new(0));
-        let heard = Heard::default();
-        let mut workers = Vec::new();
-        for name in ["a", "b", "c", "d"] {
-            let worker = worker(&net, name, &heard, &goes_on).start().await?;
-            worker.connect(target(&hub)).await?;
-            workers.push(worker);
-        }
-        let ask = |_| tokio::spawn(hub.run_any::<u32>("render", &1).key("frame 1").into_future());
-        let asked: Vec<_> = (0..8).map(ask).collect();
-        crate::support::until("the job", || heard.len() == 1).await;
-        goes_on.add_permits(1);
-        for answer in asked {
-            assert_eq!(within("a result", answer).await??, 2);
-        }
-        assert_eq!(heard.all(), [1]);
-        Ok(())
-    }
-
-    async fn work_of_a_member_that_its_gateway_has_lost_goes_to_another(net: Net) -> Outcome {
-        let gateway = net.server("gateway").gateway().start().await?;
-        let hub = net.node("hub").start().await?;
-        hub.connect(target(&gateway)).await?;
-        let (heard, goes_on) = (Heard::default(), Arc::new(Semaphore::new(0)));
-        let first = worker(&net, "first", &heard, &goes_on).start().await?;
-        first.connect(target(&gateway)).await?;
-        let job = tokio::spawn(hub.run_any::<u32>("render", &1).idempotent().into_future());
-        crate::support::until("the job", || heard.len() == 1).await;
-        let second = worker(&net, "second", &heard, &goes_on).start().await?;
-        second.connect(target(&gateway)).await?;
-        first.terminate_now();
-        crate::support::until("the job again", || heard.len() == 2).await;
-        goes_on.add_permits(2);
-        assert_eq!(within("a result", job).await??, 2);
-        Ok(())
-    }
 }
 
-over_lines! {
-    async fn a_lost_worker_ends_the_work_with_the_truth_or_another_does_it_again(net: Net) -> Outcome {
-        let hub = net.server("hub").reconnect_grace(Duration::from_millis(300)).start().await?;
-        let (heard, goes_on) = (Heard::default(), Arc::new(Semaphore::new(0)));
-        let line = net.line_to(&hub).await;
-        let lost = worker(&net, "lost", &heard, &goes_on).start().await?;
-        lost.connect(line.target()).await?;
-        let once = tokio::spawn(hub.run_any::<u32>("render", &1).into_future());
-        let again = tokio::spawn(hub.run_any::<u32>("render", &2).idempotent().into_future());
-        crate::support::until("both jobs", || heard.len() == 2).await;
-        // Its answer comes behind the ACKs of both.
-        hub.heartbeat("lost").await?;
-        line.refuse(true);
-        line.cut();
-        sees(&hub, "lost", LinkState::Dropped).await;
-        let other = worker(&net, "other", &heard, &goes_on).start().await?;
-        other.connect(target(&hub)).await?;
-        let error = within("the truth", once).await?.unwrap_err();
-        assert!(matches!(error, RequestError::Gone(_)), "{error:?}");
-        crate::support::until("the job again", || heard.len() == 3).await;
-        goes_on.add_permits(3);
-        assert_eq!(within("a result", again).await??, 4);
-        Ok(())
+#[tokio::test(start_paused = true)]
+async fn work_of_a_member_that_its_gateway_has_lost_goes_to_another() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let gateway = net.server("gateway").gateway().start().await?;
+    let hub = net.node("hub").start().await?;
+    hub.connect(target(&gateway)).await?;
+    let (heard, goes_on) = (Heard::default(), Arc::new(Semaphore::new(0)));
+    let first = worker(&net, "first", &heard, &goes_on).start().await?;
+    first.connect(target(&gateway)).await?;
+    let job = tokio::spawn(hub.run_any::<u32>("render", &1).idempotent().into_future());
+    crate::support::until("the job", || heard.len() == 1).await;
+    let second = worker(&net, "second", &heard, &goes_on).start().await?;
+    second.connect(target(&gateway)).await?;
+    first.terminate_now();
+    crate::support::until("the job again", || heard.len() == 2).await;
+    goes_on.add_permits(2);
+    assert_eq!(within("a result", job).await??, 2);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_key_is_one_job_of_one_worker() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let hub = net.server("hub").start().await?;
+    let goes_on = Arc::new(Semaphore::new(0));
+    let heard = Heard::default();
+    let mut workers = Vec::new();
+    for name in ["a", "b", "c", "d"] {
+        let worker = worker(&net, name, &heard, &goes_on).start().await?;
+        worker.connect(target(&hub)).await?;
+        workers.push(worker);
     }
+    let ask = |_| {
+        tokio::spawn(
+            hub.run_any::<u32>("render", &1)
+                .key("frame 1")
+                .into_future(),
+        )
+    };
+    let asked: Vec<_> = (0..8).map(ask).collect();
+    crate::support::until("the job", || heard.len() == 1).await;
+    goes_on.add_permits(1);
+    for answer in asked {
+        assert_eq!(within("a result", answer).await??, 2);
+    }
+    assert_eq!(heard.all(), [1]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_worker_ends_the_work_with_the_truth_or_another_does_it_again() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let hub = net
+        .server("hub")
+        .reconnect_grace(Duration::from_millis(300))
+        .start()
+        .await?;
+    let (heard, goes_on) = (Heard::default(), Arc::new(Semaphore::new(0)));
+    let line = net.line_to(&hub).await;
+    let lost = worker(&net, "lost", &heard, &goes_on).start().await?;
+    lost.connect(line.target()).await?;
+    let once = tokio::spawn(hub.run_any::<u32>("render", &1).into_future());
+    let again = tokio::spawn(hub.run_any::<u32>("render", &2).idempotent().into_future());
+    crate::support::until("both jobs", || heard.len() == 2).await;
+    // Its answer comes behind the ACKs of both.
+    hub.heartbeat("lost").await?;
+    line.refuse(true);
+    line.cut();
+    sees(&hub, "lost", LinkState::Dropped).await;
+    let other = worker(&net, "other", &heard, &goes_on).start().await?;
+    other.connect(target(&hub)).await?;
+    let error = within("the truth", once).await?.unwrap_err();
+    assert!(matches!(error, RequestError::Gone(_)), "{error:?}");
+    crate::support::until("the job again", || heard.len() == 3).await;
+    goes_on.add_permits(3);
+    assert_eq!(within("a result", again).await??, 4);
+    Ok(())
 }

@@ -10,6 +10,7 @@ use nacp::{
     AbilityContext, HandlerError, Handlers, JobContext, LinkState, NApp, OverflowPolicy, Report,
     RequestError, SendError, Signal, SubscribeError, Undelivered,
 };
+use nacp_test_support::stopwatch::Stopwatch;
 
 use crate::support::{Net, Outcome, app, sees, target, until, within};
 
@@ -298,7 +299,7 @@ async fn a_handler_that_blocks_its_thread_holds_up_nobody_else() -> Outcome {
             let blocked = client.request::<()>("server", "block", &());
             let mut blocked = Box::pin(blocked);
             assert!(futures_util::poll!(&mut blocked).is_pending());
-            let start = tokio::time::Instant::now();
+            let start = Stopwatch::start();
             // Its request is acknowledged, its heartbeats are answered, and others are served.
             until("the acknowledgement", || {
                 client.link(&app("server")).unwrap().ack_pending.count == 0

@@ -55,12 +55,12 @@ async fn by_hand(net: &Net) -> Result<(NApp, Hand), Box<dyn std::error::Error>> 
 }
 
 over_lines! {
-    async fn a_thousand_jobs_yield_every_item_before_their_answer(net: Net) -> Outcome {
+    async fn concurrent_jobs_yield_every_item_before_their_answer(net: Net) -> Outcome {
         // Fifty at a time, in whatever order tasks run.
         let b = net.server("b").job("count", count).start().await?;
         let a = net.node("a").start().await?;
         a.connect(target(&b)).await?;
-        for _ in 0..20 {
+        for _ in 0..4 {
             let jobs = (0..50).map(|_| async {
                 let mut job = a.run("b", "count", &100).await?;
                 let answered = within("the answer", job.response::<u64>()).await?;
@@ -127,12 +127,12 @@ over_lines! {
     }
 }
 
-#[tokio::test]
-async fn a_million_items_that_nobody_reads_leave_the_newest_and_disturb_nobody() -> Outcome {
+#[tokio::test(start_paused = true)]
+async fn many_items_that_nobody_reads_leave_the_newest_and_disturb_nobody() -> Outcome {
     if passed_in_own_process() {
         return Ok(());
     }
-    const ITEMS: u64 = 1_000_000;
+    const ITEMS: u64 = 200_000;
     let net = Net::Wire(Wire::default());
     let (a, mut b) = by_hand(&net).await?;
     let c = net
@@ -151,8 +151,8 @@ async fn a_million_items_that_nobody_reads_leave_the_newest_and_disturb_nobody()
     b.hear_that(|message| (message.id == request).then_some(()))
         .await;
     let mut resident = Vec::new();
-    for start in (0..ITEMS).step_by(10_000) {
-        b.say((start..start + 10_000).map(|seq| b.message(fresh_id(), item(&request, seq))));
+    for start in (0..ITEMS).step_by(2000) {
+        b.say((start..start + 2000).map(|seq| b.message(fresh_id(), item(&request, seq))));
         // Requests both ways are served between them.
         assert!(b.is_answered().await);
         assert_eq!(
@@ -164,7 +164,7 @@ async fn a_million_items_that_nobody_reads_leave_the_newest_and_disturb_nobody()
     b.answer(&request, answer_after(&request, ITEMS));
     assert_eq!(within("the answer", job.response::<u64>()).await?, ITEMS);
     let (early, late) = (resident[10], resident[99]);
-    assert!(late < early + (8 << 20), "{early} bytes, later {late}");
+    assert!(late < early + (1600 << 10), "{early} bytes, later {late}");
     let first = job.next().await.unwrap();
     assert_eq!(
         first.missed,

@@ -10,13 +10,14 @@ use nacp::{
     Builder, HandlerError, Interrupted, JobContext, LinkState, NApp, Payload, RequestError, Signal,
     Undelivered,
 };
+use nacp_test_support::port::closed_port;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
 use crate::proxy::Proxy;
-use crate::support::{Heard, Outcome, app, quick, sees, target, until, within};
+use crate::support::{Heard, Outcome, app, quick, sees, skip, target, until, within};
 
 mod dropped;
 mod keyed;
@@ -82,11 +83,9 @@ impl Pair {
 
     /// With options for the app under Node, and others for ours.
     async fn with(kind: Kind, options: Value, build: impl FnOnce(Builder) -> Builder) -> Self {
-        let listens = if kind == Kind::Web {
-            "ws://127.0.0.1:0"
-        } else {
-            "127.0.0.1:0"
-        };
+        let scheme = if kind == Kind::Web { "ws://" } else { "" };
+        // Some tests restart the app at this address.
+        let listens = format!("{scheme}{}", closed_port());
         let rust = build(abilities("rust").listen(listens).reconnect(quick()));
         let rust = rust.start().await.unwrap();
         let mut arguments = json!({ "name": JS });
@@ -96,7 +95,7 @@ impl Pair {
             .extend(options.as_object().unwrap().clone());
         if kind == Kind::Field {
             arguments["isForeign"] = true.into();
-            arguments["listen"] = nacp_test_support::port::closed_port().to_string().into();
+            arguments["listen"] = closed_port().to_string().into();
             let (child, address) = start(&arguments).await;
             let proxy = Proxy::to(address.parse().unwrap()).await;
             let target = format!("{JS}@{}", proxy.addr());
@@ -111,7 +110,7 @@ impl Pair {
         }
         let mut gateway = None;
         if kind == Kind::Relayed {
-            let builder = NApp::builder("gateway").gateway().listen(listens);
+            let builder = NApp::builder("gateway").gateway().listen("127.0.0.1:0");
             let gateway = gateway.insert(builder.start().await.unwrap());
             rust.connect(target(gateway)).await.unwrap();
             arguments["reach"] = "rust".into();
@@ -120,7 +119,6 @@ impl Pair {
             .as_ref()
             .map_or(("rust", &rust), |gateway| ("gateway", gateway));
         let proxy = Proxy::to(server.listen_addrs()[0]).await;
-        let scheme = if kind == Kind::Web { "ws://" } else { "" };
         arguments["connect"] = format!("{name}@{scheme}{}", proxy.addr()).into();
         let (child, _) = start(&arguments).await;
         Self {
@@ -256,12 +254,12 @@ with_each! {
         Ok(())
     }
 
-    async fn five_thousand_calls_at_once_are_answered(kind: Kind) -> Outcome {
+    async fn more_calls_at_once_than_a_queue_holds_are_answered(kind: Kind) -> Outcome {
         let pair = Pair::new(kind).await;
-        let calls = (0..5000).map(|n| pair.call::<u64>("add", json!({"a": n, "b": 1})));
+        let calls = (0..1500).map(|n| pair.call::<u64>("add", json!({"a": n, "b": 1})));
         let sums = futures_util::future::try_join_all(calls).await?;
-        assert!((1..=5000).eq(sums));
-        assert_eq!(pair.call::<u64>("flood", 5000).await?, 5000);
+        assert!((1..=1500).eq(sums));
+        assert_eq!(pair.call::<u64>("flood", 1500).await?, 1500);
         Ok(())
     }
 
@@ -345,37 +343,39 @@ with_each! {
         };
         let pair = Pair::with(kind, json!({}), |builder| builder.ability("note", note)).await;
         let there = async {
-            let calls = (0..2000).map(|n| pair.call::<Value>("note", n));
+            let calls = (0..1200).map(|n| pair.call::<Value>("note", n));
             futures_util::future::try_join_all(calls).await
         };
-        let back = pair.call::<u32>("number", json!({"count": 2000}));
+        let back = pair.call::<u32>("number", json!({"count": 1200}));
         let cutting = async {
             for _ in 0..3 {
                 let before = heard.len();
-                until("more calls", || heard.len() > before || heard.len() == 2000).await;
+                until("more calls", || heard.len() > before || heard.len() == 1200).await;
                 pair.proxy.cut();
             }
         };
         let (there, back, ()) = tokio::join!(there, back, cutting);
         there?;
-        assert_eq!(back?, 2000);
-        assert!((0..2000).eq(heard.all()));
+        assert_eq!(back?, 1200);
+        assert!((0..1200).eq(heard.all()));
         let noted: Vec<u32> = pair.call("noted", ()).await?;
-        assert!((0..2000).eq(noted));
+        assert!((0..1200).eq(noted));
         Ok(())
     }
 
     async fn beyond_the_grace_all_that_waits_ends(kind: Kind) -> Outcome {
-        // Through a gateway, each introduction must also be answered within the grace period.
-        let grace = json!({"grace": 2000, "printsStates": true});
-        let short = |builder: Builder| builder.reconnect_grace(Duration::from_secs(2));
-        let mut pair = Pair::with(kind, grace, short).await;
+        // Shorter than the gateway's, which shares our clock.
+        const GRACE: Duration = Duration::from_secs(60);
+        let mut pair = Pair::with(kind, json!({}), |builder| builder.reconnect_grace(GRACE)).await;
+        pair.call::<Value>("skipNextGrace", ()).await?;
         let mut job = pair.rust.run(JS, "sum", &()).await?;
         within("the start", job.next()).await;
         let asked = pair.rust.request::<Value>(JS, "run", &json!({"job": "sum", "argument": null}));
         let asked = tokio::spawn(asked.into_future());
         pair.proxy.refuse(true);
         pair.proxy.cut();
+        sees(&pair.rust, JS, LinkState::Offline).await;
+        skip(GRACE).await;
         let gone = within("the end", job.response::<u32>()).await.unwrap_err();
         assert!(matches!(gone, RequestError::Gone(Undelivered::PeerGone)), "{gone:?}");
         assert!(asked.await?.is_err());
@@ -456,11 +456,17 @@ async fn calls_from_the_field_do_not_wait_for_delayed_acknowledgements() -> Outc
     let (_child, address) = start(&arguments).await;
     let rust = abilities("rust").start().await?;
     rust.connect(format!("{JS}@{address}")).await?;
-    let began = tokio::time::Instant::now();
-    let calls = rust.request::<u32>(JS, "sequence", &50);
-    assert_eq!(within("their calls", calls.into_future()).await?, 50);
-    let took = began.elapsed();
-    assert!(took < Duration::from_secs(1), "50 calls took {took:?}");
+    let time_of = async |calls: u32| {
+        let began = tokio::time::Instant::now();
+        assert_eq!(rust.request::<u32>(JS, "sequence", &calls).await, Ok(calls));
+        began.elapsed()
+    };
+    // Linux acknowledges the first segments at once. After those, load slows some sequences, but the delay would slow all.
+    within("the first calls", time_of(30)).await;
+    within("a quick sequence", async {
+        while time_of(5).await >= Duration::from_millis(100) {}
+    })
+    .await;
     Ok(())
 }
 

@@ -38,7 +38,7 @@ macro_rules! worker {
     ($net:expr, $work:expr) => {{
         let work = $work.clone();
         let job = move |ctx: JobContext, n: u32| work.clone().run(ctx, n);
-        $net.server("worker").job("work", job).start().await?
+        $net.restartable("worker").job("work", job).start().await?
     }};
 }
 

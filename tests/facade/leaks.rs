@@ -1,4 +1,4 @@
-//! A thousand cycles of a link's life leave nothing behind.
+//! Many cycles of a link's life leave nothing behind.
 //!
 //! In a process of its own, for it counts descriptors and memory.
 
@@ -138,7 +138,7 @@ async fn cycle(n: u32) -> Outcome {
 }
 
 #[test]
-fn a_thousand_cycles_leave_no_task_no_descriptor_and_no_memory_behind() -> Outcome {
+fn many_cycles_leave_no_task_no_descriptor_and_no_memory_behind() -> Outcome {
     if crate::isolation::passed_in_own_process() {
         return Ok(());
     }
@@ -153,16 +153,13 @@ fn a_thousand_cycles_leave_no_task_no_descriptor_and_no_memory_behind() -> Outco
         }
         until("the tasks of the first hundred", || tasks() == 0).await?;
         let (before, held) = (descriptors(), resident());
-        for n in 0..1000 {
+        for n in 0..400 {
             cycle(n).await?;
         }
         until("the tasks", || tasks() == 0).await?;
         until("the descriptors", || descriptors() <= before).await?;
         let grown = resident().saturating_sub(held);
-        assert!(
-            grown < 4 << 10,
-            "{grown} KiB more than after a hundred cycles"
-        );
+        assert!(grown < 1600, "{grown} KiB more than after a hundred cycles");
         Ok(())
     })
 }

@@ -230,7 +230,7 @@ async fn a_subscription_survives_a_cut_and_a_restart() -> Outcome {
 
 #[tokio::test]
 async fn a_new_instance_of_the_server_gets_every_subscription_again() -> Outcome {
-    let server = Net::Tcp.server("server").start().await?;
+    let server = Net::Tcp.restartable("server").start().await?;
     let addr = server.listen_addrs()[0];
     let client = NApp::builder("client").reconnect(quick()).start().await?;
     client.connect(addr).await?;
@@ -297,24 +297,26 @@ async fn streams_and_jobs_end_with_the_grace_and_no_return_revives_them() -> Out
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_link_with_a_dead_connection_goes_offline_by_its_acks_and_comes_back_whole() -> Outcome {
-    let (server, proxy) = behind_proxy(
-        Net::Tcp
-            .server("server")
-            .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
-            .takeover_probe(Duration::from_millis(200)),
-    )
-    .await?;
-    let client = NApp::builder("client")
+    let net = Net::Wire(Wire::default());
+    let server = net
+        .server("server")
+        .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
+        .takeover_probe(Duration::from_millis(200))
+        .start()
+        .await?;
+    let line = net.line_to(&server).await;
+    let client = net
+        .node("client")
         .reconnect(quick())
         .ack_timeout(Duration::from_millis(200))
         .heartbeat_interval(None)
         .start()
         .await?;
     let mut events = client.events();
-    client.connect(proxy.addr()).await?;
-    proxy.both(Flow::Swallow);
+    client.connect(line.target()).await?;
+    line.both(Flow::Swallow);
     let requests: Vec<_> = (0..3)
         .map(|n| client.request::<u32>("server", "echo", &n))
         .collect();
@@ -323,8 +325,8 @@ async fn a_link_with_a_dead_connection_goes_offline_by_its_acks_and_comes_back_w
     let timeout = reported(&mut events, "nacp:internal:ack:warning", "timeout").await;
     assert!(timeout.value.report().is_some());
     reported(&mut events, "nacp:internal:napp:success", "offline").await;
-    proxy.cut();
-    proxy.both(Flow::Pass);
+    line.cut();
+    line.both(Flow::Pass);
     let answers = within("the answers", answers).await?;
     for (n, answer) in answers.into_iter().enumerate() {
         assert_eq!(answer?, n as u32);
@@ -333,17 +335,20 @@ async fn a_link_with_a_dead_connection_goes_offline_by_its_acks_and_comes_back_w
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_does_not_answer_a_heartbeat_goes_offline() -> Outcome {
-    let (server, proxy) = behind_proxy(Net::Tcp.server("server")).await?;
-    let client = NApp::builder("client")
+    let net = Net::Wire(Wire::default());
+    let server = net.server("server").start().await?;
+    let line = net.line_to(&server).await;
+    let client = net
+        .node("client")
         .heartbeat_interval(Some(Duration::from_millis(50)))
         .reconnect(Reconnect::OFF)
         .start()
         .await?;
-    client.connect(proxy.addr()).await?;
+    client.connect(line.target()).await?;
     let mut watch = client.watch_links();
-    proxy.both(Flow::Swallow);
+    line.both(Flow::Swallow);
     let change = within("the silence", watch.next()).await.unwrap();
     assert_eq!(
         (change.state, change.cause),
@@ -353,30 +358,32 @@ async fn a_peer_that_does_not_answer_a_heartbeat_goes_offline() -> Outcome {
     Ok(())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_app_that_moves_to_another_connection_takes_its_link_along() -> Outcome {
     // The old connection is dead and the server has not noticed.
-    let (server, proxy) = behind_proxy(
-        Net::Tcp
-            .server("server")
-            .ability("echo", async |n: u32| Ok::<_, HandlerError>(n)),
-    )
-    .await?;
-    let client = NApp::builder("client")
+    let net = Net::Wire(Wire::default());
+    let server = net
+        .server("server")
+        .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
+        .start()
+        .await?;
+    let line = net.line_to(&server).await;
+    let client = net
+        .node("client")
         .heartbeat_interval(Some(Duration::from_millis(50)))
         .reconnect(quick())
         .start()
         .await?;
-    client.connect(proxy.addr()).await?;
+    client.connect(line.target()).await?;
     sees(&server, "client", LinkState::Online).await;
     let mut watch = server.watch_links();
     let mut ours = client.watch_links();
-    proxy.down(Flow::Swallow);
+    line.down(Flow::Swallow);
     assert_eq!(
         within("the silence", ours.next()).await.unwrap().state,
         LinkState::Offline
     );
-    proxy.down(Flow::Pass);
+    line.down(Flow::Pass);
     assert_eq!(
         within("the return", ours.next()).await.unwrap().state,
         LinkState::Online
@@ -420,7 +427,11 @@ async fn a_second_node_of_one_name_is_refused_while_the_first_lives() -> Outcome
 #[tokio::test]
 async fn dialling_a_node_that_refuses_for_good_ends_the_attempts() -> Outcome {
     let secret = nacp::Secrets::new([(app("client"), "right")]);
-    let server = Net::Tcp.server("server").policy(secret).start().await?;
+    let server = Net::Tcp
+        .restartable("server")
+        .policy(secret)
+        .start()
+        .await?;
     let client = NApp::builder("client")
         .reconnect(quick())
         .auth("right")

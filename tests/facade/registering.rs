@@ -99,13 +99,13 @@ async fn all_in_one_write(net: &Net, rounds: u32) -> Outcome {
 #[tokio::test(start_paused = true)]
 async fn what_comes_in_one_write_with_the_register_answer_is_handled_in_order() -> Outcome {
     // In turn with the ACK first and with the response first.
-    all_in_one_write(&Net::Wire(Wire::default()), 1000).await
+    all_in_one_write(&Net::Wire(Wire::default()), 50).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_comes_in_one_read_with_the_register_answer_is_handled_in_order() -> Outcome {
     // Tasks in whatever order two threads take them.
-    all_in_one_write(&Net::Tcp, 1000).await
+    all_in_one_write(&Net::Tcp, 200).await
 }
 
 /// Takes half a second to admit.

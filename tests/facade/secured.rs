@@ -9,12 +9,13 @@ use nacp::{
     Applicant, Builder, Certificates, ConnectError, Decision, HandlerError, MemoryTransport, NApp,
     RegisterPolicy, Secrets, Tls, TlsError, TransportError, Users,
 };
+use nacp_test_support::stopwatch::Stopwatch;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use crate::support::{Net, Outcome, app, target, until, within};
+use crate::support::{Net, Outcome, app, skip, target, until, within};
 
 /// An authority with a folder of certificates, gone with the value.
 pub(crate) struct Authority {
@@ -97,7 +98,7 @@ async fn apps_know_each_other_by_their_certificates() -> Outcome {
     assert_eq!(client.connect(named(&server)).await?.as_str(), "server");
     assert_eq!(client.request::<u32>("server", "echo", &7).await?, 7);
     let large = vec![7; 3 << 20];
-    let echoed = client.request_raw("server", "echo", nacp::Payload::new(&large)?);
+    let echoed = client.request_raw("server", "echo", nacp::Payload::byte_string(large));
     assert!(echoed.await.is_err(), "it is no number");
 
     let strangers = Authority::new("strangers");
@@ -154,6 +155,7 @@ async fn each_side_tells_whose_authority_is_not_trusted() -> Outcome {
 
 #[tokio::test]
 async fn renewed_certificates_count_without_a_restart() -> Outcome {
+    const RELOAD: Duration = Duration::from_millis(1100);
     let authority = Authority::new("renewed");
     authority.sign("server", 2020);
     authority.sign("client", 4000);
@@ -162,13 +164,11 @@ async fn renewed_certificates_count_without_a_restart() -> Outcome {
     let client = client.start().await?;
     assert!(client.connect(named(&server)).await.is_err());
     authority.sign("server", 4000);
-    within("the renewal", async {
-        while client.connect(named(&server)).await.is_err() {}
-    })
-    .await;
+    skip(RELOAD).await;
+    client.connect(named(&server)).await?;
     // Half of a renewal changes nothing.
     fs::write(authority.path("server.pem"), "nothing")?;
-    tokio::time::sleep(Duration::from_millis(1100)).await;
+    skip(RELOAD).await;
     let other = NApp::builder("client").tls(authority.tls("client"));
     let other = other.start().await?;
     client.terminate().await;
@@ -219,7 +219,7 @@ async fn stalled_tls_handshakes_are_bounded_and_delay_no_client() -> Outcome {
     http.write_all(b"GET / HTTP/1.1\r\n\r\n").await?;
     let client = NApp::builder("client").tls(authority.tls("client"));
     let client = client.start().await?;
-    let began = Instant::now();
+    let began = Stopwatch::start();
     within(
         "the connection",
         client.connect(named(&server)).into_future(),

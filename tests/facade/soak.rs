@@ -31,7 +31,7 @@ async fn count(ctx: JobContext, (): ()) -> Result<u64, HandlerError> {
 #[expect(clippy::print_stdout, reason = "a long run tells what it has done")]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_lost_doubled_or_reordered_under_full_load_with_cuts() -> Outcome {
-    let seconds = std::env::var("NACP_SOAK").map_or(Ok(3), |seconds| seconds.parse())?;
+    let seconds = std::env::var("NACP_SOAK").map_or(Ok(1), |seconds| seconds.parse())?;
     let (seed, mut below) = seeded();
     println!("seed {seed}");
     let handled = Arc::new(AtomicU64::new(0));

@@ -105,7 +105,7 @@ async fn client(net: &Net, worker: &NApp) -> Result<NApp, Box<dyn std::error::Er
 over_both! {
     async fn a_job_goes_on_from_its_last_checkpoint_when_its_worker_restarts(net: Net) -> Outcome {
         let (shelf, steps) = (Shelf::new(), Steps::new(3));
-        let worker = steps.job(net.server("worker").jobs(shelf.clone())).start().await?;
+        let worker = steps.job(net.restartable("worker").jobs(shelf.clone())).start().await?;
         let address = worker.listen_addresses()[0].clone();
         let client = client(&net, &worker).await?;
         let mut job = client.run("worker", "steps", &5).key("a").await?;
@@ -161,32 +161,6 @@ over_both! {
             worker.terminate().await;
         }
         assert_eq!(steps.done.all(), [1, 2]);
-        Ok(())
-    }
-
-    async fn what_was_left_under_a_key_does_not_end_the_next_job(net: Net) -> Outcome {
-        let (shelf, steps) = (Shelf::new(), Steps::new(1));
-        let keep = Duration::from_millis(300);
-        let worker = net.server("worker").jobs(shelf.clone()).keep_results(keep);
-        let worker = steps.job(worker).start().await?;
-        let first = client(&net, &worker).await?;
-        steps.goes_on.add_permits(1);
-        let mut job = first.run("worker", "steps", &2).key("a").await?;
-        within("the answer", job.response::<u32>()).await?;
-        let left = shelf.load().await.map_err(|error| error.to_string())?;
-        until("the end of the result", || shelf.len() == 0).await;
-        shelf.entries.lock().unwrap().extend(left);
-        let job = first.run("worker", "steps", &2).key("a").await?;
-        within("the job's acceptance", job.accepted()).await?;
-        // What it began with, and its first checkpoint.
-        until("the checkpoint", || steps.done.len() == 3 && shelf.len() == 3).await;
-        first.terminate().await;
-        worker.terminate_now();
-        let again = steps.job(net.server("again").jobs(shelf.clone())).start().await?;
-        let client = client(&net, &again).await?;
-        let mut job = client.run("again", "steps", &2).key("a").await?;
-        assert_eq!(within("the answer", job.response::<u32>()).await?, 2);
-        assert_eq!(steps.done.all()[2..], [1, 2]);
         Ok(())
     }
 
@@ -421,6 +395,40 @@ over_both! {
         assert!(within("the answer", job.response::<()>()).await.unwrap_err().remote_error().is_some());
         Ok(())
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_left_under_a_key_does_not_end_the_next_job() -> Outcome {
+    let net = Net::Memory(MemoryTransport::new());
+    let (shelf, steps) = (Shelf::new(), Steps::new(1));
+    let keep = Duration::from_millis(300);
+    let worker = net.server("worker").jobs(shelf.clone()).keep_results(keep);
+    let worker = steps.job(worker).start().await?;
+    let first = client(&net, &worker).await?;
+    steps.goes_on.add_permits(1);
+    let mut job = first.run("worker", "steps", &2).key("a").await?;
+    within("the answer", job.response::<u32>()).await?;
+    let left = shelf.load().await.map_err(|error| error.to_string())?;
+    until("the end of the result", || shelf.len() == 0).await;
+    shelf.entries.lock().unwrap().extend(left);
+    let job = first.run("worker", "steps", &2).key("a").await?;
+    within("the job's acceptance", job.accepted()).await?;
+    // What it began with, and its first checkpoint.
+    until("the checkpoint", || {
+        steps.done.len() == 3 && shelf.len() == 3
+    })
+    .await;
+    first.terminate().await;
+    worker.terminate_now();
+    let again = steps
+        .job(net.server("again").jobs(shelf.clone()))
+        .start()
+        .await?;
+    let client = client(&net, &again).await?;
+    let mut job = client.run("again", "steps", &2).key("a").await?;
+    assert_eq!(within("the answer", job.response::<u32>()).await?, 2);
+    assert_eq!(steps.done.all()[2..], [1, 2]);
+    Ok(())
 }
 
 #[tokio::test(start_paused = true)]

@@ -5,6 +5,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use nacp::{
     AppId, Builder, Events, HandlerError, Job, JobContext, LinkState, MemoryTransport, NApp,
     NodeEvent, Reconnect, Signal,
@@ -12,6 +13,7 @@ use nacp::{
 pub(crate) use nacp_test_support::deadline::within;
 use nacp_test_support::faults::Faults;
 use nacp_test_support::hand::Hand;
+use nacp_test_support::port::closed_port;
 use nacp_test_support::wire::Wire;
 use tokio::time::Instant;
 
@@ -32,6 +34,13 @@ pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
         }
     })
     .await;
+}
+
+/// Moves the clock of a single-threaded runtime forward. Unlike a paused clock, it does not run ahead of real sockets afterwards.
+pub(crate) async fn skip(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
 }
 
 /// Dials again so fast that a test need not wait.
@@ -64,6 +73,14 @@ impl Net {
         match self {
             Self::Tcp => self.node(app).listen("127.0.0.1:0"),
             Self::Memory(_) | Self::Wire(_) => self.node(app).listen(format!("{app}.memory")),
+        }
+    }
+
+    /// A node whose address no other test can take while it restarts.
+    pub(crate) fn restartable(&self, app: &str) -> Builder {
+        match self {
+            Self::Tcp => self.node(app).listen(closed_port()),
+            Self::Memory(_) | Self::Wire(_) => self.server(app),
         }
     }
 
@@ -367,28 +384,38 @@ pub(crate) fn resident_bytes() -> usize {
     pages * 4096
 }
 
-/// Runs a test over TCP, on one thread and on two, and over a network in memory.
+/// Not generic, so that the many tests of the macros below share its code.
+pub(crate) fn run(net: Net, body: fn(Net) -> LocalBoxFuture<'static, Outcome>) -> Outcome {
+    let mut runtime = match net {
+        Net::Tcp => tokio::runtime::Builder::new_multi_thread(),
+        Net::Memory(_) | Net::Wire(_) => tokio::runtime::Builder::new_current_thread(),
+    };
+    runtime
+        .worker_threads(2)
+        .enable_all()
+        .build()?
+        .block_on(body(net))
+}
+
+/// Runs a test over TCP on two threads, and over a network in memory on one.
 macro_rules! over_tcp_and {
-    ($memory:expr; $($(#[$meta:meta])* async fn $name:ident($net:ident: Net) -> Outcome $body:block)+) => {
+    ($memory:expr; $($(#[$meta:meta])* async fn $name:ident($net:ident: Net) -> Outcome { $($body:tt)* })+) => {
         $(
             mod $name {
                 use super::*;
 
-                async fn body($net: Net) -> Outcome $body
-
-                #[tokio::test]
-                async fn over_tcp() -> Outcome {
-                    body(Net::Tcp).await
+                fn body($net: Net) -> futures_util::future::LocalBoxFuture<'static, Outcome> {
+                    Box::pin(async move { $($body)* })
                 }
 
-                #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-                async fn over_tcp_on_two_threads() -> Outcome {
-                    body(Net::Tcp).await
+                #[test]
+                fn over_tcp() -> Outcome {
+                    crate::support::run(Net::Tcp, body)
                 }
 
-                #[tokio::test]
-                async fn in_memory() -> Outcome {
-                    body($memory).await
+                #[test]
+                fn in_memory() -> Outcome {
+                    crate::support::run($memory, body)
                 }
             }
         )+

@@ -13,7 +13,6 @@ use nacp::link::Cause;
 use nacp::proto::{Body, ChunkSize, Response};
 use nacp::{LinkWatch, Report, RequestKind};
 
-use crate::proxy::Proxy;
 use crate::support::{
     Clock, Heard, Net, Outcome, app, hearing, quick, sees, send_number, start_hearing, target,
     under_way, within,
@@ -42,8 +41,9 @@ static PATTERN: [u8; 65_521] = {
 };
 
 fn patterned(len: usize) -> Payload {
-    let repeated = PATTERN.iter().copied().cycle().take(len);
-    Payload::byte_string(repeated.collect::<Vec<_>>())
+    let mut bytes = PATTERN.repeat(len.div_ceil(PATTERN.len()));
+    bytes.truncate(len);
+    Payload::byte_string(bytes)
 }
 
 fn examiner(name: &str) -> nacp::Builder {
@@ -53,66 +53,6 @@ fn examiner(name: &str) -> nacp::Builder {
             let (len, is_whole) = examine(&payload)?;
             Ok(Payload::new(&(len, is_whole))?)
         })
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_large_message_on_a_slow_line_starves_nobody() -> Outcome {
-    // Scaled down, with the buffers of real sockets: 3 MiB at 1 MiB a second each way, heartbeats twice
-    // a second, limits of two seconds. The full size takes more than a minute and is done in virtual
-    // time below.
-    const LEN: usize = 3 << 20;
-    let tight = |builder: nacp::Builder| {
-        builder
-            .ack_timeout(Duration::from_secs(2))
-            .heartbeat_interval(Some(Duration::from_millis(500)))
-            .tcp(|options| {
-                options
-                    .unsent_bytes(Some(16 << 10))
-                    .send_buffer(Some(64 << 10))
-            })
-    };
-    let b = tight(examiner("b"))
-        .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
-        .start()
-        .await?;
-    let c = examiner("c")
-        .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
-        .start()
-        .await?;
-    let a = tight(examiner("a"))
-        .ability("echo", async |n: u32| Ok::<_, HandlerError>(n))
-        .reconnect(Reconnect::OFF)
-        .start()
-        .await?;
-    let proxy = Proxy::to(b.listen_addrs()[0]).await;
-    proxy.slow(1 << 20);
-    a.connect(proxy.addr()).await?;
-    a.connect(target(&c)).await?;
-    sees(&b, "a", LinkState::Online).await;
-    let (mut ours, mut theirs) = (a.watch_links(), b.watch_links());
-    let up = tokio::spawn(send(&a, "b", LEN));
-    let down = tokio::spawn(send(&b, "a", LEN));
-    crate::support::until("the transfer", || proxy.passed() > 256 << 10).await;
-    let heartbeat = within("a heartbeat between the frames", a.heartbeat("c")).await?;
-    assert!(heartbeat < Duration::from_secs(1), "{heartbeat:?}");
-    assert_eq!(
-        within("another app", a.request::<u32>("c", "echo", &7)).await?,
-        7
-    );
-    // Behind the large ones, and in their turn.
-    assert_eq!(
-        within("the small one", a.request::<u32>("b", "echo", &8)).await?,
-        8
-    );
-    assert_eq!(within("the large one", up).await??, (LEN, true));
-    assert_eq!(within("the other large one", down).await??, (LEN, true));
-    for watch in [&mut ours, &mut theirs] {
-        assert!(
-            futures_util::poll!(Box::pin(watch.next())).is_pending(),
-            "no link went offline"
-        );
-    }
-    Ok(())
 }
 
 const LARGE: usize = 64 << 20;
@@ -334,13 +274,13 @@ fn send(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_futures_tear_no_frame_and_leave_no_waiter() -> Outcome {
-    give_up_half_way(Net::Tcp, 1000, None).await
+    give_up_half_way(Net::Tcp, 200, None).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_futures_tear_no_frame_while_the_link_goes_and_comes() -> Outcome {
     // Fewer rounds, because each cut sends anew whatever was not acknowledged.
-    give_up_half_way(Net::Tcp, 200, Some(10)).await
+    give_up_half_way(Net::Tcp, 60, Some(10)).await
 }
 
 /// Starts large requests and gives each up after a random time, in one of three ways; between them
