@@ -6,6 +6,7 @@ import { decode, encode } from "../cbor.js";
 import { Assembler, frames } from "../frames.js";
 import { NApp } from "../nacp.js";
 import { Stream } from "../stream.js";
+import { reservedAddress } from "./port.js";
 
 const apps = [];
 after(async () => {
@@ -33,7 +34,7 @@ export class CutApp extends NApp {
 /** Two apps, the first of which has dialled the second. */
 export async function pair(worker, caller) {
   const one = made(NApp, "worker", worker);
-  const address = await one.listen("127.0.0.1:0");
+  const address = await one.listen(await reservedAddress());
   const other = made(CutApp, "caller", caller);
   return { worker: one, caller: other, address, link: await other.connect(`worker@${address}`) };
 }

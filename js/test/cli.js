@@ -20,7 +20,7 @@ export async function start(...args) {
   return { child, line };
 }
 
-/** Resolves when the process has exited, and so released its port. */
+/** Resolves when the process has exited, and so closed its listener. */
 export function kill(child) {
   return Promise.all([once(child, "exit"), child.kill("SIGKILL")]);
 }

@@ -8,6 +8,7 @@ import { chromium } from "playwright-core";
 import { NApp } from "../nacp.js";
 import { kill, killAll, start } from "./cli.js";
 import { FieldApp } from "./field.js";
+import { reservedAddress } from "./port.js";
 
 const executablePath = process.env.CHROMIUM ?? "/usr/bin/chromium";
 
@@ -17,7 +18,7 @@ let browser;
 let page;
 
 before(async () => {
-  studio = await start("serve", "127.0.0.1:0", "--as", "studio");
+  studio = await start("serve", await reservedAddress(), "--as", "studio");
   url = (await start("console", studio.line, "--no-open")).line;
   browser = await chromium.launch({ executablePath });
   page = await browser.newPage({ viewport: { width: 1280, height: 860 }, colorScheme: "light" });

@@ -9,6 +9,7 @@ import { frames } from "../frames.js";
 import { NApp } from "../nacp.js";
 import { CutApp, made, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
+import { reservedAddress } from "./port.js";
 
 test("a stranger who talks nonsense costs nobody else anything", async () => {
   const { address, link } = await pair({ abilities: { add: ({ a, b }) => a + b } });
@@ -179,7 +180,7 @@ test("subscriptions outlive a goodbye", async () => {
 
 test("the restart of an app that tells nothing of it is noticed", async () => {
   const first = made(FieldApp, "field", { abilities: { never } });
-  const address = await first.listen("127.0.0.1:0");
+  const address = await first.listen(await reservedAddress());
   const caller = made(CutApp, "caller", { responseTimeout: 1000 });
   const link = await caller.connect(`field@${address}`);
   const ticks = await link.subscribe("tick");

@@ -9,13 +9,14 @@ import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
 
 import { NApp } from "../nacp.js";
 import { cli, kill, killAll, start } from "./cli.js";
+import { reservedAddress } from "./port.js";
 
 const app = new NApp("owner");
 let studio;
 let owner;
 
 before(async () => {
-  studio = await start("serve", "127.0.0.1:0", "--as", "studio");
+  studio = await start("serve", await reservedAddress(), "--as", "studio");
   owner = await app.connect(studio.line);
 });
 

@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 
 import { NApp } from "../nacp.js";
 import { cli, kill, start } from "./cli.js";
+import { reservedAddress } from "./port.js";
 
 /** Runs a command to its end, and returns its standard output. */
 export async function run(...args) {
@@ -22,7 +23,7 @@ export async function tempFolder(t) {
 
 /** Starts the server whose arguments `command(address)` returns. `restart` starts it again at the address that it bound. */
 export async function server(t, command, scheme = "ws://") {
-  const first = await start(...(await command(`${scheme}127.0.0.1:0`)));
+  const first = await start(...(await command(scheme + (await reservedAddress()))));
   const address = first.line.split("@").at(-1);
   let { child } = first;
   t.after(() => child.kill("SIGKILL"));
