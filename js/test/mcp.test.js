@@ -9,6 +9,7 @@ import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
 
 import { NApp } from "../nacp.js";
 import { cli, kill, killAll, start } from "./cli.js";
+import { eventually, member } from "./network.js";
 import { reservedAddress } from "./port.js";
 
 const app = new NApp("owner");
@@ -29,9 +30,9 @@ after(async () => {
 });
 
 /** An assistant that has just been started. */
-async function assistant(extensions = []) {
+async function assistant(extensions = [], target = studio.line) {
   const client = new Client({ name: "test", version: "1" }, { extensions });
-  const transport = new StdioClientTransport({ command: cli, args: ["mcp", studio.line], stderr: "ignore" });
+  const transport = new StdioClientTransport({ command: cli, args: ["mcp", target], stderr: "ignore" });
   await client.connect(transport);
   assistants.push(client);
   return client;
@@ -42,6 +43,22 @@ const jobs = () => owner.request("NApp.jobs", null);
 /** Waits until no job runs. */
 async function idle() {
   while ((await jobs()).length > 0) await new Promise((resolve) => setTimeout(resolve, 20));
+}
+
+/** Starts an app whose job `count` takes its next step only when the test calls `step`. A second run would add to its result. */
+async function counter(t) {
+  let counted = 0;
+  let proceed;
+  async function count({ steps }, { progress }) {
+    for (const size of steps) {
+      progress({ counted });
+      await new Promise((resolve) => (proceed = resolve));
+      counted += size;
+    }
+    return { counted };
+  }
+  const worker = await member(t, undefined, "counter", { jobs: { count } });
+  return { target: `counter@${await worker.listen("127.0.0.1:0")}`, step: () => proceed() };
 }
 
 test("what an app offers are tools with its schemas", async () => {
@@ -59,14 +76,22 @@ test("what an app offers are tools with its schemas", async () => {
   await client.close();
 });
 
-test("a job tells its progress, and is aborted when the call is cancelled", async () => {
-  const client = await assistant();
+test("a job tells its progress", async (t) => {
+  // The SDK drops a report that it reads together with the result.
+  const { target, step } = await counter(t);
+  const client = await assistant([], target);
   const reports = [];
-  const onprogress = ({ message }) => reports.push(JSON.parse(message).left);
-  const done = await client.callTool({ name: "countdown", arguments: { from: 3, ms: 10 } }, { onprogress });
-  assert.deepEqual(done.structuredContent, { counted: 3 });
-  assert.deepEqual(reports, [3, 2, 1, 0]);
+  const onprogress = ({ message }) => {
+    reports.push(JSON.parse(message).counted);
+    step();
+  };
+  const done = await client.callTool({ name: "count", arguments: { steps: [1, 1, 1] } }, { onprogress });
+  assert.deepEqual([reports, done.structuredContent], [[0, 1, 2], { counted: 3 }]);
+  await client.close();
+});
 
+test("a job is aborted when the call is cancelled", async () => {
+  const client = await assistant();
   const cancelled = new AbortController();
   const call = client.callTool(
     { name: "countdown", arguments: { from: 10_000, ms: 10 } },
@@ -77,31 +102,34 @@ test("a job tells its progress, and is aborted when the call is cancelled", asyn
   await client.close();
 });
 
-test("to a client that knows tasks a job is one, and survives its restart", async () => {
+test("to a client that knows tasks a job is one, and survives its restart", async (t) => {
+  const { target, step } = await counter(t);
   let tasks = new TasksClientExtension();
-  let client = await assistant([tasks]);
-  const { kind, task } = await tasks.callTool({ name: "countdown", arguments: { from: 1e6, ms: 10 } });
+  let client = await assistant([tasks], target);
+  const { kind, task } = await tasks.callTool({ name: "count", arguments: { steps: [10, 20, 30, 40] } });
   assert.equal(kind, "task");
+  const reports = (counted) => eventually(async () => (await tasks.get(task.taskId)).statusMessage === JSON.stringify({ counted }));
+  await reports(0);
   await client.close();
-  const running = await jobs();
-  assert.equal(running.length, 1);
+  step();
 
   tasks = new TasksClientExtension();
-  client = await assistant([tasks]);
-  const reports = new Set();
-  let ending;
-  const onUpdate = ({ statusMessage }) => {
-    if (statusMessage?.includes("left")) reports.add(statusMessage);
-    if (reports.size === 3) ending ??= owner.join("countdown", running[0].key).signal(0);
-  };
-  const done = await tasks.waitFor(task.taskId, { onUpdate, pollIntervalMs: 50 });
-  assert.equal(done.status, "completed");
-  await ending;
-  assert.deepEqual(done.result.structuredContent, await owner.join("countdown", running[0].key).response());
+  client = await assistant([tasks], target);
+  for (const counted of [10, 30, 60]) {
+    await reports(counted);
+    step();
+  }
+  const done = await tasks.waitFor(task.taskId, { pollIntervalMs: 50 });
+  assert.deepEqual([done.status, done.result.structuredContent], ["completed", { counted: 100 }]);
+  await client.close();
+});
 
-  const { task: other } = await tasks.callTool({ name: "countdown", arguments: { from: 10_000, ms: 10 } });
-  await tasks.cancel(other.taskId);
-  assert.equal((await tasks.waitFor(other.taskId, { pollIntervalMs: 50 })).status, "cancelled");
+test("cancelling a task aborts its job", async () => {
+  const tasks = new TasksClientExtension();
+  const client = await assistant([tasks]);
+  const { task } = await tasks.callTool({ name: "countdown", arguments: { from: 10_000, ms: 10 } });
+  await tasks.cancel(task.taskId);
+  assert.equal((await tasks.waitFor(task.taskId, { pollIntervalMs: 50 })).status, "cancelled");
   await idle();
   await assert.rejects(tasks.get("nobody knows it"), /no such task/);
   await client.close();
