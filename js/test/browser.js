@@ -11,12 +11,25 @@ import { eventually } from "./network.js";
 const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
 after(() => browser.close());
 
-/** Opens a page that is closed with the test, and fails it on an uncaught error. */
-export async function visit(t, url) {
+/** Runs in a page. The console polls once a second, and tests would spend most of their time waiting for that. */
+function quickenIntervals() {
+  const { setInterval } = globalThis;
+  globalThis.setInterval = (callback, delay) => setInterval(callback, delay / 5);
+}
+
+/** Opens a page that fails the test on an uncaught error. */
+export async function openPage(url) {
   const page = await browser.newPage({ viewport: { width: 1280, height: 860 }, colorScheme: "light", timezoneId: "UTC" });
-  t.after(() => page.close());
   page.on("pageerror", (error) => assert.fail(error));
+  if (!process.env.NACP_SCREENSHOTS) await page.addInitScript(quickenIntervals);
   await page.goto(url);
+  return page;
+}
+
+/** Like `openPage`, and closes the page with the test. */
+export async function visit(t, url) {
+  const page = await openPage(url);
+  t.after(() => page.close());
   return page;
 }
 

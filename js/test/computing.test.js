@@ -8,11 +8,11 @@ import { made, pair } from "./apps.js";
 import { open } from "./page.js";
 import { request, scenario, settled, virtualTime } from "./scenario.js";
 
-/** Computes until it is aborted, or for 5 s. It also runs in a page, so it uses nothing from this file. */
+/** Computes until it is aborted, or for 2500 steps of 2 ms. It also runs in a page, so it uses nothing from this file. */
 async function compute(_, { pausePoint, progress }) {
   let hasTimerFired = false;
   setTimeout(() => (hasTimerFired = true));
-  for (const end = performance.now() + 5000; performance.now() < end; ) {
+  for (let step = 0; step < 2500; step++) {
     await pausePoint();
     if (hasTimerFired) progress("computing");
     for (const stepEnd = performance.now() + 2; performance.now() < stepEnd; );

@@ -3,42 +3,27 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 
-import { chromium } from "playwright-core";
-
 import { NApp } from "../nacp.js";
+import { openPage, shows } from "./browser.js";
 import { kill, killAll, start } from "./cli.js";
 import { FieldApp } from "./field.js";
 import { reservedAddress } from "./port.js";
 
-const executablePath = process.env.CHROMIUM ?? "/usr/bin/chromium";
-
 let studio;
 let url;
-let browser;
 let page;
 
 before(async () => {
   studio = await start("serve", await reservedAddress(), "--as", "studio");
   url = (await start("console", studio.line, "--no-open")).line;
-  browser = await chromium.launch({ executablePath });
-  page = await browser.newPage({ viewport: { width: 1280, height: 860 }, colorScheme: "light" });
-  page.on("pageerror", (error) => assert.fail(error));
-  await page.goto(url);
+  page = await openPage(url);
   await page.getByRole("heading", { name: "studio" }).waitFor();
 });
 
-after(async () => {
-  await browser?.close();
-  killAll();
-});
+after(killAll);
 
 const offer = (name) => page.locator(`#offers details[data-name="${name}"]`);
 const job = (name) => page.locator("#jobs li", { hasText: name });
-
-/** Waits until the page says so, wherever it does. */
-async function shows(locator, text) {
-  await locator.filter({ hasText: text }).first().waitFor({ timeout: 10_000 });
-}
 
 test("only whoever knows its address may open it, and no other page", async () => {
   const asked = (address, headers) => fetch(address, { headers }).then(({ status }) => status);
@@ -56,18 +41,24 @@ test("an ability is called by a form, without a mouse", async () => {
 
 test("a job shows its progress, is paused, goes on, and is aborted", async () => {
   await offer("countdown").locator("summary").click();
-  await offer("countdown").getByLabel("from").fill("1000");
+  await offer("countdown").getByLabel("from").fill("1000000");
   await offer("countdown").getByLabel("ms").fill("20");
   await offer("countdown").getByRole("button", { name: "Run" }).click();
   await shows(job("countdown"), /running/);
   await shows(job("countdown").locator("code"), /left/);
-  await page.waitForFunction(() => JSON.parse(document.querySelector("#jobs code").textContent).left < 990);
+  await page.waitForFunction(() => JSON.parse(document.querySelector("#jobs code").textContent).left < 999_990);
   await job("countdown").getByRole("button", { name: "Pause" }).click();
   await shows(job("countdown"), /paused/);
   await job("countdown").getByRole("button", { name: "Resume" }).click();
   await shows(job("countdown"), /running/);
-  await job("countdown").getByRole("button", { name: "Abort" }).click();
-  await job("countdown").getByRole("button", { name: "Confirm abort" }).click();
+  // The confirmation expires, so both clicks are in one task of the page.
+  const asked = await job("countdown").getByRole("button", { name: "Abort" }).evaluate((button) => {
+    button.click();
+    const label = button.textContent;
+    button.click();
+    return label;
+  });
+  assert.equal(asked, "Confirm abort");
   await offer("countdown").locator(".error").waitFor();
   await job("countdown").waitFor({ state: "detached" });
 });
@@ -134,7 +125,7 @@ test("large integers are exact in JSON and in form fields", async () => {
 test("the page does not freeze a TypeScript app, by default or by a typed pattern", async (t) => {
   const field = new FieldApp("field");
   const { line } = await start("console", `field@${await field.listen("127.0.0.1:0")}`, "--no-open");
-  const other = await browser.newPage();
+  const other = await openPage(line);
   const emitting = setInterval(() => ["a:b:c", "a:b:c:last"].forEach((name) => field.emit(name)), 50);
   t.after(async () => {
     clearInterval(emitting);
@@ -142,7 +133,6 @@ test("the page does not freeze a TypeScript app, by default or by a typed patter
     field.stop();
     await field.close();
   });
-  await other.goto(line);
   await shows(other.locator("#events .name"), "a:b:c:last");
   const listen = async (pattern) => {
     await other.getByLabel("Pattern").fill(pattern);

@@ -10,12 +10,14 @@ import { fileURLToPath } from "node:url";
 import { shows, visit } from "./browser.js";
 import { collect, hub, member } from "./network.js";
 
-function launch(t, file, ...args) {
+function launch(t, file, args, flags = []) {
   const path = fileURLToPath(new URL(`../examples/reports/${file}`, import.meta.url));
-  const child = spawn(process.execPath, [path, ...args], { stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [...flags, path, ...args], { stdio: ["ignore", "pipe", "inherit"] });
   t.after(() => child.kill("SIGKILL"));
   return child;
 }
+
+const sleepless = (query = "") => [`--import=${new URL(`sleepless.js${query}`, import.meta.url)}`];
 
 test("the guide quotes the backend verbatim", async () => {
   const read = (path) => readFile(new URL(path, import.meta.url), "utf8");
@@ -25,16 +27,15 @@ test("the guide quotes the backend verbatim", async () => {
 
 test("a page follows only its own user's job, across a reload and a change of worker", async (t) => {
   const { target } = await hub(t, "--job", "report");
-  const lines = createInterface(launch(t, "backend.js", target, "alice", "bob").stdout)[Symbol.asyncIterator]();
+  const lines = createInterface(launch(t, "backend.js", [target, "alice", "bob"]).stdout)[Symbol.asyncIterator]();
   const [aliceUrl, bobUrl] = [(await lines.next()).value, (await lines.next()).value];
   const alice = await visit(t, aliceUrl);
-  const first = launch(t, "worker.js", target);
-  await shows(alice.getByRole("status"), /Page \d+ of 50/);
+  const first = launch(t, "worker.js", [target], sleepless("?sleeps=1"));
+  await shows(alice.getByRole("status"), "Page 1 of 50");
   first.kill("SIGTERM");
   await alice.reload();
   await shows(alice.getByRole("status"), /Page \d+ of 50/);
 
-  launch(t, "worker.js", target);
   const bob = await visit(t, bobUrl);
   await shows((await visit(t, bobUrl.replace("bob", "alice"))).getByRole("status"), "did not admit this app");
   const token = new URLSearchParams(new URL(bobUrl).hash.slice(1)).get("token");
@@ -42,6 +43,7 @@ test("a page follows only its own user's job, across a reload and a change of wo
   const asBob = await (await member(t, undefined, "bob/script", { auth: token })).connect(backendTarget);
   assert.deepEqual(await asBob.jobs(), []);
   await assert.rejects(asBob.join("myReport", "alice").response(), { kind: "not-found" });
+  launch(t, "worker.js", [target], sleepless());
   assert.equal(await asBob.run("myReport", { user: "alice" }, { key: "alice" }).response(), "50 pages for bob");
 
   await shows(alice.getByRole("status"), "50 pages for alice");

@@ -25,7 +25,7 @@ async function network(t, options, scheme) {
 test("a Rust caller reaches a JavaScript worker through a gateway", async (t) => {
   const { target, address } = await gateway(t);
   await member(t, target, "worker", { jobs: { double: (n) => 2 * n } });
-  assert.equal(await run("call", `worker@${address}`, "double", "21", "--timeout", "10s"), "42\n");
+  assert.equal(await run("call", `worker@${address}`, "double", "21"), "42\n");
 });
 
 test("requests, callbacks, jobs and events pass through a gateway", async (t) => {

@@ -61,9 +61,13 @@ test("jobs are accepted without a worker, listed in pages, and run in order late
   assert.deepEqual([succeeded, workers], [3, [{ app: "one", running: 0, slots: 1 }]]);
 });
 
-for (const [how, stop, end] of [["is lost", crash, "lost"], ["drains", (app) => app.drain(), "handed-over"], ["closes", (app) => app.close(), "handed-over"]]) {
+for (const [how, stop, end, ...options] of [
+  ["is lost", crash, "lost", "--lease", "2s"],
+  ["drains", (app) => app.drain(), "handed-over"],
+  ["closes", (app) => app.close(), "handed-over"],
+]) {
   test(`when a worker ${how}, another resumes from its checkpoint`, async (t) => {
-    const { link, worker, attempts } = await setUp(t, "--lease", "2s");
+    const { link, worker, attempts } = await setUp(t, ...options);
     const first = await worker("one");
     const job = await checkpointed(link);
     await worker("two");

@@ -18,8 +18,7 @@ test("a stranger who talks nonsense costs nobody else anything", async () => {
   const closed = bad.map(async (message) => {
     const socket = connect(address.split(":")[1], "127.0.0.1").resume();
     for (const frame of frames(encode(message), 1024)) socket.write(frame);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-    socket.destroy();
+    await new Promise((resolve) => socket.on("error", () => {}).on("close", resolve).end());
   });
   await Promise.all(closed);
   const large = connect(address.split(":")[1], "127.0.0.1").resume();
@@ -181,7 +180,7 @@ test("subscriptions outlive a goodbye", async () => {
 test("the restart of an app that tells nothing of it is noticed", async () => {
   const first = made(FieldApp, "field", { abilities: { never } });
   const address = await first.listen(await reservedAddress());
-  const caller = made(CutApp, "caller", { responseTimeout: 1000 });
+  const caller = made(CutApp, "caller");
   const link = await caller.connect(`field@${address}`);
   const ticks = await link.subscribe("tick");
   const waiting = link.request("never");

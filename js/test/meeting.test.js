@@ -117,19 +117,21 @@ test("a WebSocket tells later that it has room, and never when it is closed", ()
   }
 });
 
-test("a dial that takes too long leaves no connection behind", async () => {
+test("a dial that takes too long leaves no connection behind", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
   const server = createServer((socket) => socket.resume());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const connected = once(server, "connection");
   const caller = made(NApp, "caller", { connectTimeout: 50 });
   const refused = assert.rejects(caller.connect(`worker@ws://127.0.0.1:${server.address().port}`), { reason: "response-timeout" });
   const [socket] = await connected;
+  t.mock.timers.tick(50);
   await Promise.all([refused, once(socket, "close")]);
   assert.equal(caller.links.size, 0);
   server.close();
 });
 
-test("a connection ends soon though the other side reads nothing", async () => {
+test("a connection ends soon though the other side reads nothing", async (t) => {
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const connected = once(server, "connection");
@@ -137,7 +139,9 @@ test("a connection ends soon though the other side reads nothing", async () => {
   const [other] = await connected;
   const channel = new TcpChannel(socket);
   channel.send(new Uint8Array(64 << 20));
+  t.mock.timers.enable({ apis: ["setTimeout"] });
   channel.close();
+  t.mock.timers.tick(1000);
   await once(socket, "close");
   other.destroy();
   server.close();

@@ -84,7 +84,7 @@ test("the programs run", async () => {
 
 test("the page shows a job's progress", async (t) => {
   const [cwd, [html], [, , serve]] = [await installed(t), examples("html"), examples("sh")];
-  await writeFile(join(cwd, "index.html"), html.replace("ms: 100", "ms: 10"));
+  await writeFile(join(cwd, "index.html"), html.replace("ms: 100", "ms: 1"));
   const command = `exec env PYTHONUNBUFFERED=1 ${serve.replace("8000", "0")}`;
   const server = spawn("sh", ["-c", command], { cwd, stdio: ["ignore", "pipe", "ignore"] });
   t.after(() => server.kill());
