@@ -27,7 +27,7 @@ from ._records import (
 )
 from ._service import Service
 from ._values import NOTHING, encode
-from ._waiting import Reader
+from ._waiting import Reader, wait_in_slices
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -301,7 +301,7 @@ class Worker(Client):
 
     def wait(self, timeout: float | None = None) -> bool:
         """Returns whether the worker has ended. Raises the error if it has had to stop, such as a final refusal by its hub."""
-        has_ended = self._service.has_ended.wait(timeout)
+        has_ended = wait_in_slices(self._service.has_ended.wait, timeout)
         if has_ended and self._service.error:
             raise self._service.error
         return has_ended

@@ -32,6 +32,16 @@ def deadline_of(timeout: float | timedelta | None) -> float:
     return math.inf if timeout is None else time.monotonic() + timeout
 
 
+def wait_in_slices(wait: Callable[[float], bool], timeout: float | None) -> bool:
+    """Repeats `wait` until it succeeds or `timeout` has passed, so that Ctrl-C ends it whichever thread gets the signal."""
+    deadline = deadline_of(timeout)
+    longest = _MAIN_SLICE if threading.current_thread() is threading.main_thread() else _OTHER_SLICE
+    while not wait(min(longest, deadline - time.monotonic())):
+        if time.monotonic() >= deadline:
+            return False
+    return True
+
+
 class Operation(Generic[T]):
     """An operation in progress. Giving up on it cancels it."""
 
@@ -43,12 +53,7 @@ class Operation(Generic[T]):
 
     def poll(self, timeout: float | None = 0) -> bool:
         """Blocks for up to `timeout` seconds, and returns whether it has ended."""
-        deadline = deadline_of(timeout)
-        longest = _MAIN_SLICE if threading.current_thread() is threading.main_thread() else _OTHER_SLICE
-        while not self._pending.wait(min(longest, deadline - time.monotonic())):
-            if time.monotonic() >= deadline:
-                return False
-        return True
+        return wait_in_slices(self._pending.wait, timeout)
 
     async def poll_async(self, timeout: float | None = None) -> bool:
         """As `poll`, without blocking the event loop."""
