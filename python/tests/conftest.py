@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
@@ -60,6 +61,10 @@ class Farm:
     def worker(self, target, *flags, app="tasks:app", **options):
         return self.start(sys.executable, "-m", "nacp", "work", app, "-t", target, *flags, **options)
 
+    def patched_worker(self, patch, target, *flags):
+        """Runs the code `patch` first."""
+        return self.python(f"{patch}\nfrom nacp.__main__ import main; main()", "work", "tasks", "-t", target, *flags)
+
     def run(self, *command):
         """Returns the exit code, the output and the errors."""
         process = self.start(*command, stderr=subprocess.PIPE)
@@ -81,6 +86,16 @@ class Farm:
                     pipe.close()
 
 
+@pytest.fixture(scope="session", autouse=True)
+def bytecode_cache(tmp_path_factory):
+    """Container images often neither have nor write bytecode, and each child would compile the standard library again."""
+    with pytest.MonkeyPatch.context() as patch:
+        if sys.dont_write_bytecode:
+            patch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+            patch.setenv("PYTHONPYCACHEPREFIX", str(tmp_path_factory.mktemp("bytecode")))
+        yield
+
+
 @pytest.fixture
 def farm(tmp_path):
     farm = Farm(tmp_path)
@@ -100,12 +115,26 @@ def reserved_address():
         yield f"127.0.0.1:{port}"
 
 
+@pytest.fixture(scope="session")
+def empty_store(tmp_path_factory):
+    """An unoptimized build opens a copy of this twenty times as fast as it creates a store."""
+    path = tmp_path_factory.mktemp("store") / "empty.redb"
+    nacp.start_hub(path, ["echo"]).close()
+    return path
+
+
 @pytest.fixture
-def hub(tmp_path):
+def lease():
+    """The hub's default. A lease counts the hub's ticks, eight of them, so a stall of the whole machine ends none."""
+    return 30
+
+
+@pytest.fixture
+def hub(tmp_path, empty_store, lease):
     """An embedded hub with a queue for each job of `tasks`."""
     import tasks
 
-    with nacp.start_hub(tmp_path / "jobs.redb", tasks.JOBS, lease=4) as hub:
+    with nacp.start_hub(shutil.copy(empty_store, tmp_path / "jobs.redb"), tasks.JOBS, lease=lease) as hub:
         yield hub
 
 

@@ -1,6 +1,7 @@
 """Signals, forks, threads and the interpreter's exit."""
 
 import os
+import shutil
 import sys
 from concurrent.futures import ThreadPoolExecutor
 
@@ -16,35 +17,52 @@ CALLS = int(os.environ.get("NACP_CALLS", "6400"))
 
 
 @pytest.mark.parametrize(
-    "wait",
+    ("wait", "inside"),
     [
-        "job.result()",
-        "next(iter(job))",
-        "next(hub.map('echo', [1]))",
-        "next(hub.subscribe('a'))",
-        "nacp.work(nacp.App(), sys.argv[1]).wait()",
-        "nacp.connect(frozen)",
-        "nacp.connect(frozen, keep_trying=True)",
-        "asyncio.run(nacp.aio.Job(job._core).result())",
+        ("job.result()", "wait_in_slices"),
+        ("next(iter(job))", "wait_in_slices"),
+        ("next(hub.map('echo', [1]))", "wait_in_slices"),
+        ("next(events)", "wait_in_slices"),
+        ("worker.wait()", "threading.Condition.wait"),
+        ("nacp.connect(frozen)", "wait_in_slices"),
+        ("nacp.connect(frozen, keep_trying=True)", "wait_in_slices"),
+        ("asyncio.run(result())", "selectors.DefaultSelector.select"),
     ],
 )
-def test_ctrl_c_ends_a_wait_at_once_and_the_job_continues(hub, farm, wait):
+def test_ctrl_c_ends_a_wait_at_once_and_the_job_continues(hub, farm, wait, inside):
     code = f"""
-import asyncio, os, signal, socket, sys, threading, time, nacp
+import _thread, asyncio, select, selectors, signal, socket, sys, threading, time, nacp
+from nacp._waiting import wait_in_slices
 signal.signal(signal.SIGINT, signal.default_int_handler)
 silent = socket.create_server(("127.0.0.1", 0))
 frozen = f"127.0.0.1:{{silent.getsockname()[1]}}"
+delay = 0
 def interrupt():
-    global sent
-    sent = time.monotonic()
-    os.kill(os.getpid(), signal.SIGINT)
+    global delay
+    if {"frozen" in wait}:
+        select.select([silent], [], [])
+    while {"map" in wait} and len(list(hub.history())) < 2:
+        time.sleep(0.01)
+    while sys._current_frames()[threading.main_thread().ident].f_code is not {inside}.__code__:
+        time.sleep(0.01)
+    # The system may give the signal to any thread, and then no system call of the main one is interrupted.
+    signal.raise_signal(signal.SIGINT)
+    # On this clock, a stall of the machine is one step.
+    while True:
+        time.sleep(0.01)
+        delay += 0.01
+async def result():
+    # Only a loop that has a signal handler is woken by another thread's signal.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)
+    await nacp.aio.Job(job._core).result()
 try:
     with nacp.connect(sys.argv[1]) as hub:
-        job = hub.run("echo", key="k")
-        threading.Timer(0.3, interrupt).start()
+        job, events, worker = hub.run("echo", key="k"), hub.subscribe("a"), nacp.work(nacp.App(), sys.argv[1])
+        # `Thread.start` would itself wait on a condition.
+        _thread.start_new_thread(interrupt, ())
         {wait}
 except KeyboardInterrupt:
-    print(time.monotonic() - sent)
+    print(delay)
 """
     exit_code, out, errors = farm.run(sys.executable, "-c", code, hub.target)
     assert (exit_code, errors, record(hub, "k").stage) == (0, "", "queued")
@@ -146,7 +164,11 @@ else:
 """
 
 
-def test_the_interpreter_exits_quietly_with_open_apps(farm):
+def test_the_interpreter_exits_quietly_with_open_apps(farm, empty_store):
+    # The third way exits while it creates its store.
+    for run in range(EXITS):
+        if run % 6 != 2:
+            shutil.copy(empty_store, farm.folder / f"{run}.redb")
     with ThreadPoolExecutor(3) as pool:
         runs = pool.map(lambda run: farm.run(sys.executable, "-c", EXIT, run), range(EXITS))
         assert [(number, *run) for number, run in enumerate(runs) if run != (0, "", "")] == []

@@ -4,42 +4,64 @@ import os
 import signal
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 from conftest import PATIENCE, ends, record, until
 
 import nacp
+from nacp import _signals
+
+# The worker's wait for a signal lasts until the test has sent one.
+UNTIL_SIGNALLED = """
+import time, types
+from nacp import _signals
+def sleep(_):
+    print("waiting", flush=True)
+    while not _signals.received:
+        time.sleep(0.01)
+_signals.time = types.SimpleNamespace(monotonic=time.monotonic, sleep=sleep)
+"""
+
+
+@pytest.mark.parametrize(("run", "wait"), [(0.125, 0.125), (60, 0.25)])
+def test_a_failure_waits_for_a_signal_as_long_as_its_run_up_to_250_ms(monkeypatch, run, wait):
+    waits = []
+    monkeypatch.setattr(_signals, "time", SimpleNamespace(monotonic=lambda: run, sleep=waits.append))
+    monkeypatch.setattr(_signals, "_watched", [signal.SIGTERM])
+    assert (_signals.judge(("failed", "boom"), 0), waits) == (("failed", "boom"), [wait])
 
 
 @pytest.mark.parametrize("flags", [[], ["--finish-within", "1h"]])
 def test_a_signal_that_ends_a_handlers_child_first_costs_the_job_nothing(hub, farm, mode, flags):
-    # This process may stall between the two signals for longer than a service manager does.
-    code = "from nacp import __main__, _signals; _signals._SPREAD = 60; __main__.main()"
-    worker = farm.python(code, "work", "tasks:app", "-t", hub.target, *mode, *flags)
+    worker = farm.patched_worker(UNTIL_SIGNALLED, hub.target, *mode, *flags)
     helper = next(iter(hub.run("shells", key="k"))).value
-    # The wait for the signal is in proportion to the run.
-    until(lambda: int(subprocess.check_output(["ps", "-o", "etime=", "-p", str(helper)])[-3:]) >= 1)
-    for pid in (helper, worker.pid):
-        os.kill(pid, signal.SIGTERM)
+    # Otherwise the worker could get the job again before its drain has begun.
+    hub.pause("shells")
+    os.kill(helper, signal.SIGTERM)
+    assert worker.stdout.readline() == "waiting\n"
+    worker.terminate()
     assert worker.wait(PATIENCE) == 0
-    assert (record(hub, "k").stage, set(ends(hub, "k"))) == ("queued", {"handed-over"})
+    assert (record(hub, "k").stage, ends(hub, "k")) == ("queued", ["handed-over"])
 
 
-def test_a_slow_restart_times_no_other_job_out(farm):
-    with nacp.start_hub(farm.folder / "jobs.redb", {"crashes": nacp.Queue(attempt_timeout=3)}, lease=1) as hub:
-        farm.worker(hub.target, "--processes", "1")
-        hub.run("crashes", "no").result()
-        (farm.folder / "slow").touch()
-        with pytest.raises(nacp.Failed, match="exited with code 7"):
-            hub.run("crashes", "exit").result()
-        job = hub.run("crashes", "no", key="k")
-        until(lambda: any(ends(hub, "k")))
-        (farm.folder / "slow").unlink()
-        assert (job.result(), set(ends(hub, "k"))) == ("no", {"handed-over", "succeeded"})
+# The hub offers the job again at its next tick.
+@pytest.mark.parametrize("lease", [1])
+def test_a_slow_restart_hands_other_jobs_back(hub, farm):
+    farm.worker(hub.target, "--processes", "1")
+    hub.run("crashes", "no").result()
+    (farm.folder / "slow").touch()
+    with pytest.raises(nacp.Failed, match="exited with code 7"):
+        hub.run("crashes", "exit").result()
+    job = hub.run("crashes", "no", key="k")
+    until(lambda: any(ends(hub, "k")))
+    (farm.folder / "slow").unlink()
+    assert (job.result(), set(ends(hub, "k"))) == ("no", {"handed-over", "succeeded"})
 
 
 def test_a_module_that_breaks_ends_the_worker_and_fails_no_other_job(hub, farm):
-    worker = farm.worker(hub.target, "--processes", "1")
+    two_starts = "from nacp import _processes; _processes._MAX_STARTS = 2"
+    worker = farm.patched_worker(two_starts, hub.target, "--processes", "1")
     hub.run("echo").result()
     (farm.folder / "broken").touch()
     hub.run("crashes", "exit", key="crash")

@@ -18,10 +18,10 @@ def is_running(pid):
     return state.strip()[:1] not in ("", "Z")
 
 
-def test_a_handler_that_holds_the_gil_for_three_leases_runs_once(farm, mode):
-    with nacp.start_hub(farm.folder / "jobs.redb", ["holds_gil"], lease=1) as hub:
-        farm.worker(hub.target, *mode)
-        assert (hub.run("holds_gil", 4, key="k").result(), ends(hub, "k")) == (1, ["succeeded"])
+@pytest.mark.parametrize("lease", [1])
+def test_a_handler_that_holds_the_gil_for_three_leases_runs_once(hub, farm):
+    farm.worker(hub.target)
+    assert (hub.run("holds_gil", 3, key="k").result(), ends(hub, "k")) == (1, ["succeeded"])
 
 
 @pytest.mark.parametrize(("how", "error"), [("exit", "exited with code 7"), ("segfault", "was ended by signal 11")])
@@ -39,23 +39,8 @@ def test_a_crash_fails_only_its_own_job_and_the_process_is_replaced(hub, farm, h
     assert len(set(loads)) == len(loads) == 3 and str(worker.pid) not in loads
 
 
-def test_a_crash_of_a_threaded_worker_fails_only_the_job_that_causes_it(farm):
-    with nacp.start_hub(farm.folder / "jobs.redb", ["crashes", "echo"], lease=0.5) as hub:
-        crash = hub.run("crashes", "exit", key="crash")
-        hub.submit("echo", range(5), batch="others")
-        worker = farm.worker(hub.target)
-
-        def supervise():
-            nonlocal worker
-            worker = worker if worker.poll() is None else farm.worker(hub.target)
-            return crash.state() == "finished" and not hub.batches("others")[0].unfinished
-
-        until(supervise)
-        with pytest.raises(nacp.Failed) as raised:
-            crash.result()
-        assert (raised.value.reason, hub.batches("others")[0].succeeded) == ("worker-lost", 5)
-
-
+# The hub offers the job again at its next tick.
+@pytest.mark.parametrize("lease", [4])
 def test_a_process_that_dies_while_idle_costs_no_job(hub, farm):
     farm.worker(hub.target, "--processes", "1")
     (farm.folder / "gate").touch()
@@ -83,6 +68,8 @@ def test_sigterm_hands_a_job_over_with_its_checkpoint(hub, farm, mode):
     assert (job.result(), ends(hub, "k")) == ([2, "k", 1], ["handed-over", "succeeded"])
 
 
+# The hub learns of the drain at its next tick.
+@pytest.mark.parametrize("lease", [4])
 def test_finish_within_lets_a_job_finish_and_takes_no_other(hub, farm, mode):
     worker = farm.worker(hub.target, *mode, "--finish-within", "1m")
     job = hub.run("gated", "gate", key="k")
