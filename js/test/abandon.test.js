@@ -167,7 +167,7 @@ test("ids that wait for a peer that never responds count against memoryMax", asy
   const { link, wire, call, warnings } = await calling(t, undefined, { limits: { memoryMax: 100_000 } });
   for (let n = 0; n < 2000 && link.state === "online"; n++) {
     call()();
-    ack(wire, polls(wire).at(-1));
+    ack(wire, wire.heard.findLast(({ meta }) => meta.target === "poll").id);
   }
   await settled();
   assert.deepEqual([link.state, warnings.map(({ limit }) => limit)], ["dropped", ["memoryMax"]]);

@@ -3,12 +3,11 @@
 import assert from "node:assert/strict";
 import { after } from "node:test";
 
-import { chromium } from "playwright-core";
-
+import { launch } from "./chromium.js";
 import { start } from "./cli.js";
 import { eventually } from "./network.js";
 
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
+const browser = await launch();
 after(() => browser.close());
 
 /** Runs in a page. The console polls once a second, and tests would spend most of their time waiting for that. */

@@ -75,9 +75,7 @@ test("a long queue is fetched and rendered one page at a time", async (t) => {
   const count = Number(process.env.NACP_CONSOLE_JOBS ?? 1500);
   const { target } = await hub(t, "--job", "train");
   const link = await (await member(t)).connect(target);
-  for (let from = 0; from < count; from += 500) {
-    await Promise.all(range(Math.min(500, count - from)).map((n) => link.enqueue("train", {}, { key: `run-${from + n}` })));
-  }
+  await link.add("train", range(count).map((n) => ({ key: `run-${n}`, argument: {} })));
   const page = await visitConsole(t, target);
   let largest = 0;
   page.on("websocket", (socket) => socket.on("framereceived", ({ payload }) => (largest = Math.max(largest, payload.length))));

@@ -198,7 +198,7 @@ test("a job without a key is found under the key of its handle", async (t) => {
 
 test("a job is found by its key behind more than 1000 others", async (t) => {
   const { link } = await setUp(t);
-  await Promise.all(Array.from({ length: 1101 }, (_, n) => link.enqueue("train", {}, { key: `${n}` })));
+  await link.add("train", Array.from({ length: 1101 }, (_, n) => ({ key: `${n}` })));
   for (const key of ["0", "1100"]) {
     await link.controlJob({ key }, "abort");
     assert.equal((await link.status("train", key)).stage, "aborted");

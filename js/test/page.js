@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 
-import { chromium } from "playwright-core";
+import { launch } from "./chromium.js";
 
 const root = new URL("../", import.meta.url);
 
@@ -21,7 +21,7 @@ export async function open(html, look) {
 
 /** Opens a URL, and passes the playwright page to `look`. */
 export async function visit(url, look) {
-  const browser = await chromium.launch({ executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium" });
+  const browser = await launch();
   try {
     const page = await browser.newPage();
     await page.goto(url);

@@ -25,7 +25,7 @@ for (const [rule, name, isTrusted, received] of [
     const folder = await mkdtemp(join(tmpdir(), "nacp-"));
     t.after(() => rm(folder, { recursive: true }));
     const [key, cert] = [join(folder, "key.pem"), join(folder, "cert.pem")];
-    const selfSigned = "req -x509 -newkey rsa:2048 -nodes -subj /CN=test".split(" ");
+    const selfSigned = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=test".split(" ");
     await run("openssl", [...selfSigned, "-addext", `subjectAltName=${name}`, "-keyout", key, "-out", cert]);
 
     const credentials = [];
