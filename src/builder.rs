@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
 use nacp_proto::{AppId, AppIdError, Form, Payload, PayloadError, ReassemblyLimits};
@@ -409,6 +410,16 @@ impl Builder {
     ///
     /// Dropping the future has no side effects.
     pub async fn start(self) -> Result<NApp, StartError> {
+        self.start_boxed().await
+    }
+
+    // The body of an async function is compiled by each crate that awaits it, unless it is behind a trait object.
+    #[inline(never)]
+    fn start_boxed(self) -> BoxFuture<'static, Result<NApp, StartError>> {
+        Box::pin(self.start_node())
+    }
+
+    async fn start_node(self) -> Result<NApp, StartError> {
         let hub_jobs: Vec<_> = self.hub.iter().flat_map(Hub::entries).collect();
         let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
         decl.events.extend_from_slice(&hub_jobs);

@@ -279,7 +279,7 @@ impl Driver {
         driver.spawn_tracked(emit::publish_notices(Arc::clone(&driver), pending_notices));
         driver
             .scheduler
-            .spawn(RuntimeGuard::new(&driver).release_at_end());
+            .spawn_boxed(RuntimeGuard::new(&driver).release_at_end());
         if let Some(fabric) = &driver.options.fabric {
             fabric.join(driver.instance, Arrivals::new(&driver));
         }
@@ -293,7 +293,8 @@ impl Driver {
 
     /// Spawns a task that termination waits for.
     fn spawn_tracked(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.scheduler.spawn_wakeable(self.tasks.track_future(task));
+        self.scheduler
+            .spawn_wakeable(Box::pin(self.tasks.track_future(task)));
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

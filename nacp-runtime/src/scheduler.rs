@@ -8,6 +8,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
+use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
@@ -47,9 +48,17 @@ impl Scheduler {
         self.runtime.spawn(task)
     }
 
+    /// For tasks off the call path. They share one instance of tokio's task code, which is slow to compile.
+    pub(crate) fn spawn_boxed(
+        &self,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<()> {
+        self.spawn(Box::pin(task) as BoxFuture<'static, ()>)
+    }
+
     /// Spawns a task that user code may wake, so that [`hand_off`](Self::hand_off) notices when it does.
-    pub(crate) fn spawn_wakeable(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let (mut task, mut noting) = (Box::pin(task), None);
+    pub(crate) fn spawn_wakeable(&self, mut task: BoxFuture<'static, ()>) {
+        let mut noting = None;
         let is_parallel = self.watchdog.is_some();
         self.spawn(poll_fn(move |cx| {
             if !is_parallel {
@@ -68,9 +77,14 @@ impl Scheduler {
         let output = work();
         if HAS_WOKEN.replace(outer) && self.watchdog.is_some() && tokio::task::try_id().is_some() {
             // This moves the slot's task to the queue, and unparks an idle worker.
-            self.runtime.spawn(async {});
+            self.spawn_nothing();
         }
         output
+    }
+
+    // An async block inside a generic function would be another task type for each caller.
+    fn spawn_nothing(&self) {
+        self.runtime.spawn(async {});
     }
 
     /// Runs one poll of user code, which must not panic.

@@ -223,12 +223,12 @@ impl Driver {
     /// For callers that hold the lock.
     pub(super) fn spawn_fence(self: &Arc<Self>) {
         let driver = Arc::clone(self);
-        self.scheduler.spawn(async move { driver.fence() });
+        self.scheduler.spawn_boxed(async move { driver.fence() });
     }
 
     pub(super) fn spawn_hub_write(self: &Arc<Self>, changes: Vec<Change>) {
         let driver = Arc::clone(self);
-        self.scheduler.spawn(async move {
+        self.scheduler.spawn_boxed(async move {
             let written =
                 guarded(async { driver.hub()?.storage()?.write(to_bytes(changes)).await }).await;
             let error = written.err().map(|error| driver.handle_store_error(&error));
@@ -242,7 +242,7 @@ impl Driver {
 
     pub(super) fn spawn_hub_read(self: &Arc<Self>, keys: Vec<Vec<u8>>) {
         let driver = Arc::clone(self);
-        self.scheduler.spawn(async move {
+        self.scheduler.spawn_boxed(async move {
             let read = guarded(async { driver.hub()?.storage()?.get(keys).await }).await;
             let read = read.map_err(|error| driver.handle_store_error(&error));
             driver.drive(|state, now| state.endpoint.handle_hub_read(now, read));

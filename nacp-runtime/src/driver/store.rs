@@ -19,7 +19,7 @@ impl Driver {
     /// The task outlives the node, because interrupted handlers may still write a checkpoint.
     pub(super) fn spawn_write(self: &Arc<Self>, changes: Vec<Change>) {
         let driver = Arc::clone(self);
-        self.scheduler.spawn(async move {
+        self.scheduler.spawn_boxed(async move {
             let mut written = guarded(driver.store(changes)).await;
             while written.is_ok()
                 && let Some(changes) = driver.next_write()

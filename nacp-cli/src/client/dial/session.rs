@@ -56,6 +56,10 @@ impl Session {
         plan: &Plan,
         configure: impl FnOnce(Builder) -> Builder,
     ) -> Result<Self, Failure> {
+        Self::start_node(plan, configure(Self::builder(plan))).await
+    }
+
+    fn builder(plan: &Plan) -> Builder {
         let mut builder = NApp::builder(plan.own.clone())
             .tcp(|options| plan.socket_options(options))
             .config(|config| config.connect_timeout(plan.timeout))
@@ -68,7 +72,11 @@ impl Session {
         if plan.exposes_auth {
             builder = builder.expose_auth();
         }
-        let node = configure(builder).start().await;
+        builder
+    }
+
+    async fn start_node(plan: &Plan, builder: Builder) -> Result<Self, Failure> {
+        let node = builder.start().await;
         let node = node.map_err(|error| Failure::local("start", error.to_string()))?;
         let seen = Arc::new(watch::Sender::new(Seen::default()));
         watch_connections(&node, Arc::clone(&seen))?;
