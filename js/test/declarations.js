@@ -6,7 +6,7 @@
 import ts from "typescript";
 
 /** Interfaces that programs create instead of receiving. They may accept more, but must not require more. */
-const INPUTS = /Options$|^(Timeout|Tls|Limits|JobQuery)$/;
+const INPUTS = /Options$|^(Timeout|Tls|Limits|JobQuery|JobFilter|JobSelector|BatchJob)$/;
 
 const has = (node, flag) => (ts.getCombinedModifierFlags(node) & flag) !== 0;
 const texts = (nodes) => (nodes ?? []).map((node) => node.getText());
