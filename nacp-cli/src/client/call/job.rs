@@ -2,8 +2,8 @@
 
 use std::time::{Duration, SystemTime};
 
-use futures_util::future::{BoxFuture, Shared};
 use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, Shared};
 use nacp::proto::AppId;
 use nacp::proto::Form;
 use nacp::{Job, JobQuery, JobState, JobWatch, Payload, SendError};
@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::items::{Items, View};
 use super::{Call, Called, Key, Mode};
-use crate::ui::running_time;
 use crate::client::dial::{Plan, Session, part, wait_until};
 use crate::client::job_key;
 use crate::client::jobs::scheduling::{Scheduling, starts_in};
@@ -21,6 +20,7 @@ use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::keys::Keys;
 use crate::ui::output::Output;
+use crate::ui::running_time;
 
 /// How long a job has to confirm its abort after SIGTERM. The rest of the grace period is for unregistering.
 const ABORT_TIMEOUT: Duration = Duration::from_millis(250);

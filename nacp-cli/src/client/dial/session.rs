@@ -19,13 +19,13 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
 use super::{Plan, Seen, diagnosis, stranger};
-use crate::ui::running_time;
 use crate::client::target::{Place, Target};
 use crate::error::exit::Exit;
 use crate::error::failure::Failure;
 use crate::escape::escaped;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Notes;
+use crate::ui::running_time;
 use crate::value;
 
 /// A node of ours that dials one peer.
@@ -175,7 +175,7 @@ impl Session {
             return Err(failure);
         };
         let answer = timeout_at(deadline, stranger::first_bytes(remote, LOOK)).await;
-Err(match answer.ok().flatten() {
+        Err(match answer.ok().flatten() {
             Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
             None => failure,
         })

@@ -13,9 +13,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::Session;
-use crate::ui::running_time;
 use crate::client::dial::{Seen, diagnosis};
 use crate::error::failure::Failure;
+use crate::ui::running_time;
 
 const DEFAULT_GATEWAY: &str = "gateway";
 
