@@ -5,7 +5,6 @@ mod log;
 mod run;
 mod usage;
 
-use clap::builder::{Resettable, StyledStr};
 use clap::{Arg, CommandFactory, Parser, Subcommand};
 use nacp::Signal;
 
@@ -51,16 +50,15 @@ const PAGE: &str = "\
   -t [APP@]HOST:PORT   the target [default: 127.0.0.1:7420]
   --timeout TIME       how long to wait, such as 500ms or 2m
   --json               for scripts; tables also with -o csv
-  -q                   suppress status messages; -v logs link events{after-help}
+  -q                   suppress status messages; -v logs link events
 ";
 
 /// Call, probe and operate NACP apps
 #[derive(Debug, Parser)]
 #[command(
     name = "nacp-cli",
-    version,
-    help_template = PAGE,
-    after_help = Resettable::from(features::summary().map(StyledStr::from)),
+    version = features::VERSION.as_str(),
+    help_template = features::adapt_overview(PAGE),
     mut_args = hidden_here,
     mut_subcommands = examples_first,
 )]
@@ -145,7 +143,34 @@ pub(crate) enum Command {
     Watch(watch::WatchArgs),
 }
 
+/// A command that other programs depend on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(
+    not(all(feature = "server", feature = "mcp")),
+    expect(dead_code, reason = "this build lacks some of the commands")
+)]
+enum Service {
+    TestServer,
+    /// A gateway or a hub, which takes its identity from a configuration file.
+    Configured,
+    Worker,
+    Mcp,
+}
+
 impl Command {
+    const fn service(&self) -> Option<Service> {
+        match self {
+            Self::Serve(_) => Some(Service::TestServer),
+            #[cfg(feature = "server")]
+            Self::Gateway(_) | Self::Hub(_) => Some(Service::Configured),
+            #[cfg(feature = "server")]
+            Self::Work(_) => Some(Service::Worker),
+            #[cfg(feature = "mcp")]
+            Self::Mcp(_) => Some(Service::Mcp),
+            _ => None,
+        }
+    }
+
     /// Whether it prints a document for each thing that happens, and not one at the end.
     pub(crate) const fn is_stream(&self) -> bool {
         match self {

@@ -138,11 +138,21 @@ fn an_omitted_command_names_the_install_command() {
     }
     folder.assert_needs("help hub", "server", HAS_SERVER);
     folder.assert_needs("mcp --help", "mcp", cfg!(feature = "mcp"));
-    let is_whole = cfg!(all(feature = "server", feature = "mcp"));
-    assert_eq!(
-        folder.run("--help").1.contains("This build lacks"),
-        !is_whole
-    );
+}
+
+#[test]
+fn the_overview_and_the_version_describe_the_build() {
+    let [help, version] = ["--help", "--version"].map(|flag| Folder::new().run(flag).1);
+    for text in ["nacp-cli demo", "serve gateway hub work"] {
+        assert_eq!(help.contains(text), HAS_SERVER, "{help}");
+    }
+    for text in [help, version] {
+        assert_eq!(
+            text.contains("validation"),
+            cfg!(not(feature = "validation")),
+            "{text}"
+        );
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::layer::{Context, Filter, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use super::GlobalArgs;
+use super::{GlobalArgs, Service};
 use crate::ui::output::{LogWriter, Notes};
 
 /// Peers can cause warnings at will, so each kind is limited to `BURST` per `WINDOW`.
@@ -21,11 +21,11 @@ const BURST: u32 = 20;
 const WINDOW: Duration = Duration::from_secs(10);
 
 /// Starts logging. Servers log warnings, and the creation or conversion of a store, by default; `-v` adds link events, and `-vv` everything.
-pub(crate) fn init(global: &GlobalArgs, command: &str) {
-    let is_server = matches!(command, "gateway" | "hub" | "serve");
+pub(super) fn init(global: &GlobalArgs, service: Option<Service>) {
+    let is_server = matches!(service, Some(Service::TestServer | Service::Configured));
     let filter = match global.verbose {
         // A worker prints its own lines for failed jobs and failed connection attempts.
-        0 if command == "work" && !global.quiet => {
+        0 if service == Some(Service::Worker) && !global.quiet => {
             "nacp=warn,nacp_link::out=error,nacp_jobs::worker::transition=error,nacp_store::file=info"
         }
         0 if is_server && !global.quiet => "nacp=warn,nacp_store::file=info",

@@ -6,7 +6,7 @@ use clap::{CommandFactory, FromArgMatches};
 use futures_util::future::LocalBoxFuture;
 use tokio::runtime::{Builder, Runtime};
 
-use super::{Args, carry_out, log, usage};
+use super::{Args, Service, carry_out, log, usage};
 use crate::client::tls::TlsArgs;
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
@@ -30,17 +30,18 @@ pub(crate) fn run() -> u8 {
     let Some(command) = command else {
         return usage::written(Args::command().print_help()).number();
     };
-    // Other programs depend on these, so the readers of their output must not hold them up.
+    let service = command.service();
+    // The readers of its output must not hold a service up.
     if command.is_stream()
-        && matches!(name, "gateway" | "hub" | "serve" | "work" | "mcp")
+        && service.is_some()
         && let Err(error) = output.spool()
     {
         return usage::written(Err(error)).number();
     }
-    log::init(&global, name);
+    log::init(&global, service);
     let has_identity =
         dial.own.is_some() || dial.auth_file.is_some() || dial.tls != TlsArgs::default();
-    if has_identity && matches!(name, "gateway" | "hub") {
+    if has_identity && service == Some(Service::Configured) {
         tracing::warn!(
             "{name} ignores --as, --auth-file and the TLS options: set these in its configuration file"
         );

@@ -24,9 +24,9 @@ const EXAMPLES: &str = r#"Examples:
   nacp-cli call countdown --detach          print its key instead of waiting
 
 `nacp-cli ls` lists the abilities and jobs. If the app publishes a schema, the
-argument is validated before it is sent. To call an app behind a gateway, use
-the gateway's address: APP@host:7420. A TypeScript gateway does not reveal its
-name; unless that is `gateway`, write APP@GATEWAY@host:7420.
+feature `validation` checks the argument before it is sent. To call an app
+behind a gateway, use the gateway's address: APP@host:7420. A TypeScript gateway
+does not reveal its name; unless that is `gateway`, write APP@GATEWAY@host:7420.
 
 In a terminal, the keys p, r and a pause, resume and abort the job, and updates
 such as {"done":3,"total":9} draw a progress bar. Ctrl-C aborts the job and

@@ -76,6 +76,7 @@ pub(crate) struct ServeArgs {
 
     /// Persist keyed jobs in this file, to resume after a restart
     #[arg(long, value_name = "FILE")]
+    #[arg(hide = cfg!(not(feature = "server")))]
     pub(crate) store: Option<PathBuf>,
 
     /// Also relay messages between connected apps, as `nacp-cli gateway` does
