@@ -174,8 +174,9 @@ impl Session {
         let Some(remote) = self.silent_remote() else {
             return Err(failure);
         };
-        let answer = timeout_at(deadline, stranger::first_bytes(remote, LOOK)).await;
-        Err(match answer.ok().flatten() {
+        let looking = running_time::timeout(LOOK, stranger::first_bytes(remote));
+        let answer = timeout_at(deadline, looking).await.unwrap_or_default();
+        Err(match answer.flatten() {
             Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
             None => failure,
         })
@@ -188,7 +189,7 @@ impl Session {
         // Another address of the target may still lead to the app.
         if self.target.fallbacks.is_empty()
             && let Some(remote) = self.silent_remote()
-            && let Some(bytes) = stranger::first_bytes(remote, self.timeout).await
+            && let Some(bytes) = stranger::first_bytes(remote).await
             && let Some(name) = stranger::name(&bytes)
             && self.silent_remote() == Some(remote)
         {

@@ -1,22 +1,16 @@
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::ui::running_time;
-
-/// Returns the server's greeting or its error response to invalid input, or `None` on timeout.
-pub(super) async fn first_bytes(remote: SocketAddr, limit: Duration) -> Option<Vec<u8>> {
-    let asking = async {
-        let mut stream = TcpStream::connect(remote).await.ok()?;
-        stream.write_all(b"?\r\n\r\n").await.ok()?;
-        let mut bytes = vec![0; 64];
-        let read = stream.read(&mut bytes).await.ok()?;
-        bytes.truncate(read);
-        Some(bytes).filter(|bytes| !bytes.is_empty())
-    };
-    running_time::timeout(limit, asking).await?
+/// Returns the server's greeting or its error response to invalid input. A silent server keeps it waiting.
+pub(super) async fn first_bytes(remote: SocketAddr) -> Option<Vec<u8>> {
+    let mut stream = TcpStream::connect(remote).await.ok()?;
+    stream.write_all(b"?\r\n\r\n").await.ok()?;
+    let mut bytes = vec![0; 64];
+    let read = stream.read(&mut bytes).await.ok()?;
+    bytes.truncate(read);
+    Some(bytes).filter(|bytes| !bytes.is_empty())
 }
 
 /// What may well be a NACP peer behind its encryption.
