@@ -46,14 +46,13 @@ def interrupt():
     while sys._current_frames()[threading.main_thread().ident].f_code is not {inside}.__code__:
         time.sleep(0.01)
     # The system may give the signal to any thread, and then no system call of the main one is interrupted.
-    signal.raise_signal(signal.SIGINT)
+    # asyncio itself does not cope with that.
+    signal.pthread_kill(threading.main_thread().ident if {"asyncio" in wait} else threading.get_ident(), signal.SIGINT)
     # On this clock, a stall of the machine is one step.
     while True:
         time.sleep(0.01)
         delay += 0.01
 async def result():
-    # Only a loop that has a signal handler is woken by another thread's signal.
-    asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, print)
     await nacp.aio.Job(job._core).result()
 try:
     with nacp.connect(sys.argv[1]) as hub:

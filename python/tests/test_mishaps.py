@@ -59,6 +59,14 @@ def test_a_slow_restart_hands_other_jobs_back(hub, farm):
     assert (job.result(), set(ends(hub, "k"))) == ("no", {"handed-over", "succeeded"})
 
 
+def test_an_attempt_ends_at_its_queues_timeout(farm):
+    with nacp.start_hub(farm.folder / "jobs.redb", {"gated": nacp.Queue(attempt_timeout=0.2)}) as hub:
+        farm.worker(hub.target)
+        with pytest.raises(nacp.Error) as raised:
+            hub.run("gated", str(farm.folder / "never"), key="k").result()
+        assert (raised.value.reason, ends(hub, "k")) == ("timed-out", ["timed-out"])
+
+
 def test_a_module_that_breaks_ends_the_worker_and_fails_no_other_job(hub, farm):
     two_starts = "from nacp import _processes; _processes._MAX_STARTS = 2"
     worker = farm.patched_worker(two_starts, hub.target, "--processes", "1")

@@ -105,7 +105,8 @@ async fn what_comes_in_one_write_with_the_register_answer_is_handled_in_order() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_comes_in_one_read_with_the_register_answer_is_handled_in_order() -> Outcome {
     // Tasks in whatever order two threads take them.
-    all_in_one_write(&Net::Tcp, 200).await
+    let rounds = if cfg!(debug_assertions) { 200 } else { 1000 };
+    all_in_one_write(&Net::Tcp, rounds).await
 }
 
 /// Takes half a second to admit.

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::{sleep, timeout};
 
-const KILLS: u32 = 40;
+const KILLS: u32 = if cfg!(debug_assertions) { 40 } else { 200 };
 const FRAME: usize = 4096;
 /// There are always so many frames left until the last kill.
 const AHEAD: usize = 2000;

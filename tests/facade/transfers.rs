@@ -274,7 +274,8 @@ fn send(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_futures_tear_no_frame_and_leave_no_waiter() -> Outcome {
-    give_up_half_way(Net::Tcp, 200, None).await
+    let rounds = if cfg!(debug_assertions) { 200 } else { 1000 };
+    give_up_half_way(Net::Tcp, rounds, None).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

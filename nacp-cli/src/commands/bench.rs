@@ -142,7 +142,7 @@ pub(crate) async fn run(
 }
 
 /// What was measured, and whether for as long as was asked for.
-async fn measure(
+pub(super) async fn measure(
     args: &BenchArgs,
     plan: &Plan,
     session: &Session,

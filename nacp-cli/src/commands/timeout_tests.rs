@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anstream::ColorChoice;
+use clap::{Args as _, FromArgMatches as _};
 use nacp::proto::{
     AppId, Body, ChunkSize, Chunker, Decoded, FrameDecoder, Message, MessageId, MsgId, PeerInfo,
     ReassemblyLimits, Response,
@@ -18,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+use super::bench::{self, BenchArgs};
 use super::sub::{self, SubArgs};
 use crate::client::call::{self, Request};
 use crate::client::dial::{Plan, Session};
@@ -238,7 +240,7 @@ async fn a_probe_names_the_slow_stage_and_advises_no_further_probe() {
             assert_eq!(report["failed"], stage);
             let failed = &report["stages"][2 + answers];
             assert!(
-                failed["status"] == "fail" && failed["ms"].is_number(),
+                failed["status"] == "fail" && failed["ms"].as_f64() > Some(1000.0),
                 "{failed}"
             );
             Err(failure.unwrap().into())
@@ -316,4 +318,18 @@ async fn sub_waits_for_a_number_of_events_no_longer_than_its_timeout() {
         "0 of 1 events arrived within 2s",
         "increase --timeout to wait longer",
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bench_times_out_when_its_peer_stops_answering() {
+    let command = BenchArgs::augment_args(clap::Command::new("bench"));
+    let args = BenchArgs::from_arg_matches(&command.get_matches_from(["bench", "rtt"])).unwrap();
+    let plan = plan("w", foreign(1, true).await);
+    let session = Session::start(&plan, |builder| builder).await.unwrap();
+    let running = async {
+        let notes = quiet(Format::Csv).notes();
+        bench::measure(&args, &plan, &session, &Interrupt::never(), notes).await?;
+        Ok(())
+    };
+    assert_eq!(failure_of(TIMEOUT, running).await.exit, Exit::TimedOut);
 }

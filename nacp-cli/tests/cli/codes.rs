@@ -196,21 +196,6 @@ fn line_6_a_peer_that_says_no_ends_with_1() {
 }
 
 #[test]
-fn line_7_a_bench_whose_peer_stops_answering_ends_with_5() {
-    let stuck = server(|stream| {
-        let mut peer = FakePeer::new(stream, "stuck");
-        peer.accept();
-        peer.serve(|_| None);
-    });
-    let run = fails(
-        &["bench", "rtt", &format!("stuck@{stuck}"), "--timeout", "2s"],
-        1,
-        5,
-    );
-    assert!(run.ended_within(Duration::from_secs(3)), "{run:?}");
-}
-
-#[test]
 fn line_8_ctrl_c_while_waiting_ends_with_130() {
     for args in DIALLING {
         let (came, connected) = std::sync::mpsc::channel();

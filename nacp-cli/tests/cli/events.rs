@@ -556,3 +556,20 @@ fn sub_prints_the_events_of_an_app_that_leaves_before_confirming_every_pattern()
         assert_eq!((run.code, &*run.stdout), (code, "a:b 1\n"), "{run:?}");
     }
 }
+
+#[test]
+fn a_job_that_times_out_reports_its_items_so_far() {
+    let served = Served::start();
+    let call = [
+        "call",
+        &served.target,
+        "countdown",
+        r#"{"from":1,"ms":3600000}"#,
+    ];
+    let call = run(&[&call[..], &["--timeout", "3s", "--json"]].concat());
+    assert_eq!(
+        (call.code, &call.json()["item_count"]),
+        (5, &1.into()),
+        "{call:?}"
+    );
+}

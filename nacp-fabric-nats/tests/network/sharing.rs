@@ -33,8 +33,8 @@ async fn apps_at_two_gateways_call_each_other_and_do_jobs() -> Outcome {
     }
     assert_eq!(within("the result", job.response::<u64>()).await?, 50);
 
-    // Several times the message limit of NATS, and many windows.
-    let large = Vec::from_iter(0..251_u8).repeat((4 << 20) / 251);
+    // Many times the message limit of NATS.
+    let large = Vec::from_iter(0..251_u8).repeat((20 << 20) / 251);
     let large = Payload::byte_string(large);
     let echoed = a.request_raw("b", "echo", large.clone());
     let echoed = within("the large answer", echoed).await?;

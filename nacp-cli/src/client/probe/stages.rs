@@ -20,7 +20,7 @@ pub(super) struct Probe<'a> {
     pub(super) began: Instant,
     pub(super) deadline: tokio::time::Instant,
     /// The stage under way and when it began, once there is a link.
-    current: Option<(&'static str, Instant)>,
+    current: Option<(&'static str, tokio::time::Instant)>,
     pub(super) peer: Option<AppId>,
     /// The link as it was right after connecting.
     pub(super) link: Option<LinkInfo>,
@@ -141,14 +141,17 @@ impl<'a> Probe<'a> {
     }
 
     fn enter(&mut self, stage: &'static str) {
-        self.current = Some((stage, Instant::now()));
+        self.current = Some((stage, tokio::time::Instant::now()));
     }
 
     /// The stage under way, and since when.
-    fn current(&self) -> (&'static str, Option<Instant>) {
+    fn current(&self) -> (&'static str, Option<tokio::time::Instant>) {
         match self.current {
             Some((stage, began)) => (stage, Some(began)),
-            None => self.session.seen().stage(),
+            None => {
+                let (stage, began) = self.session.seen().stage();
+                (stage, began.map(Into::into))
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use crate::ui::output::Output;
 
 /// What was measured.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Measured {
+pub(crate) struct Measured {
     pub(super) mode: String,
     pub(super) app: String,
     /// What was called.
