@@ -55,9 +55,6 @@ macro_rules! causes {
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text,)+ }
             }
-
-            #[cfg(test)]
-            pub(crate) const ALL: &[Self] = &[$(Self::$variant,)+];
         }
     };
 }

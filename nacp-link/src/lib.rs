@@ -142,6 +142,7 @@ mod timers;
 mod transmit;
 mod undelivered;
 mod watchers;
+mod wire_level;
 
 pub use answer::{ANSWER_LOST, Answer};
 pub use change::{Cause, LinkChange, LinkState};

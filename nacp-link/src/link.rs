@@ -1,485 +1,128 @@
 //! The state kept for one remote app, whether it is reached directly or through a gateway.
 //!
-//! [`sending`] encodes a message once and appends it to the outbox, and [`Link::submit`] hands it to a transport. It
-//! stays until its ACK or response arrives. [`Link::go_offline`] rewinds the outbox, and [`Link::come_online`] replays
-//! it in order with the same ids, by which the receiver deduplicates. [`session`] detects whether the app has lost its
-//! state.
+//! Start with [`state`] and [`lifecycle`]. A link consists of these parts:
+//!
+//! | Part | Owns |
+//! | --- | --- |
+//! | [`state`] | online, offline or dropped, with the route or the end of the grace period |
+//! | [`outbound`] | the backlog, in-flight and ack-pending records, and their caps |
+//! | [`inbound`] | deduplication, and the requests and subscriptions that we serve |
+//! | [`calls`] | response waiters, and our subscriptions |
+//! | [`liveness`] | heartbeats |
+//! | [`session`] | who the app is, and whether it has lost its state |
+//! | [`memory`] | what the link is charged for |
+//!
+//! A part changes only its own fields, reads the [`Context`], and returns what concerns the others. [`Link`] routes
+//! between the parts, in [`lifecycle`], [`send`], [`serve`], [`receive`] and [`delivery`].
 
-// What it consists of.
 mod calls;
-mod early;
-mod heartbeat;
-mod introduction;
-mod items;
+mod context;
+mod delivery;
+mod inbound;
 mod lifecycle;
-mod sentinel;
-mod served;
-mod streams;
-mod suspicion;
-
-// What it does.
-mod abandoning;
-mod beating;
-mod compact;
-mod delays;
-mod incoming;
-mod joining;
-mod overflow;
-mod probes;
-mod progress;
-mod sending;
+mod liveness;
+mod memory;
+mod outbound;
+mod receive;
+mod send;
+mod serve;
 mod session;
-mod settling;
-mod submitting;
-mod telling;
-mod weight;
+mod state;
 
-pub(crate) use beating::{BeatDue, HEARTBEAT};
-pub(crate) use compact::fast_wire;
-pub(crate) use introduction::Made;
-pub(crate) use sending::{signal_body, subscribe_body};
-pub(crate) use submitting::Turn;
-pub(crate) use weight::Unread;
+pub(crate) use liveness::{HEARTBEAT, LastHeartbeat};
+pub(crate) use outbound::{Submission, Unread};
+pub(crate) use send::{signal_body, subscribe_body};
+pub(crate) use session::Stamp;
+pub(crate) use state::Route;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use nacp_proto::{Account, AppId, Charge, Decl, LinkId, MessageId, Native, PeerInfo};
-use nacp_queue::{Caps, Load, Outbox, Part, Received};
+use nacp_proto::{Account, AppId, LinkId};
+use nacp_queue::Part;
 
-use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
+use crate::ids::LinkKey;
 use crate::legacy_wire::LegacySession;
-use crate::link::abandoning::Abandoned;
-use crate::link::calls::Calls;
-use crate::link::delays::Delay;
-use crate::link::early::Early;
-use crate::link::heartbeat::Heartbeat;
-use crate::link::introduction::Introduction;
-use crate::link::joining::Joining;
-use crate::link::probes::Probes;
-use crate::link::sentinel::Sentinel;
-use crate::link::served::Served;
-use crate::link::streams::Streams;
-use crate::link::suspicion::Suspicion;
-use crate::link::weight::{Neighbours, cost_of};
 use crate::out::Out;
-use crate::record::Record;
-use crate::report::Reason;
+use crate::peer::Peer;
 use crate::timers::{Alarm, Timer};
-use crate::{Cause, Config, Event, LinkChange, LinkInfo, LinkState, PeerId, Token, Undelivered};
+use crate::{Config, LinkInfo, LinkState, PeerId, Source};
+use calls::Calls;
+use context::Context;
+use inbound::Inbound;
+use liveness::Liveness;
+use memory::Memory;
+use outbound::Outbound;
+use session::{Introduction, Session};
+use state::State;
 
-/// Ids of the app's messages that are remembered, to recognise repeats.
-const RECEIVED: usize = 4096;
-
-/// A limit that falls due while the other side shows life, or while this node was late, is looked at again
-/// so much later.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
-
-/// How an app is reached.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Way {
-    /// By which messages to it leave.
-    pub(crate) peer: PeerId,
-    /// The gateway whose peer that is; `None` if it is the app's own.
-    pub(crate) gateway: Option<LinkKey>,
-    /// The largest message that this way takes.
-    pub(crate) max_message_bytes: u64,
+#[derive(Debug)]
+pub(crate) struct Link {
+    cx: Context,
+    outbound: Outbound,
+    inbound: Inbound,
+    calls: Calls,
+    liveness: Liveness,
+    alarm: Alarm,
 }
 
-/// What is due on a link. At one instant, what stands first comes first.
+/// A link's deadlines. Those of one instant fire in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Due {
-    /// The grace has ended.
+    /// The grace period has ended.
     Grace,
-    /// The answer to our unregister has not come.
+    /// Our unregister has no response.
     Leaving,
-    /// A record has not been acknowledged.
+    /// A record has no ACK.
     Ack,
-    /// A heartbeat has not been acknowledged, or a probe not answered.
-    HeartbeatLimit,
+    /// A heartbeat has no ACK, or a challenge no response.
+    HeartbeatTimeout,
     /// The next heartbeat.
     Heartbeat,
     /// The next introduction.
     Introduction,
-    /// A foreign app does not say whether it knows us.
+    /// A foreign app has not confirmed its session.
     Sentinel,
-    /// The limit of a call.
+    /// A call has no response.
     Call,
-    /// There may be room again.
+    /// Other links may have released memory.
     Room,
 }
 
-/// We have unregistered, or are about to.
-#[derive(Debug)]
-struct Leaving {
-    tokens: Vec<Token>,
-    limit: Option<Instant>,
-}
-
-#[derive(Debug)]
-pub(crate) struct Link {
-    key: LinkKey,
-    app: AppId,
-    /// Our random id for the link, sent to the app (specification, section 11).
-    id: LinkId,
-    /// The app's register information; `None` until it has identified itself.
-    info: Option<PeerInfo>,
-    /// The last session that another instance of the app has replaced. Its process may be alive, and unaware.
-    displaced: Option<Box<Native>>,
-    state: LinkState,
-    /// While it is online.
-    way: Option<Way>,
-    /// Whether the link has ever been reported as online.
-    was_online: bool,
-    /// When an offline link is dropped.
-    grace: Option<Instant>,
-    leaving: Option<Box<Leaving>>,
-    /// Events that go into the outbox together.
-    joining: Joining,
-    outbox: Outbox<Record>,
-    /// Counts the times that the marks of the outbox were set back: what a transport accepts of an earlier
-    /// connection means nothing.
-    connection: u32,
-    suspicion: Suspicion,
-    /// The size of a send that found no room, until there is room for it.
-    wants_room: Option<u64>,
-    /// When it is looked at whether others have given memory back.
-    ask_for_room: Option<Instant>,
-    /// Set when a send finds the backlog full, until half of it is free again.
-    is_congested: bool,
-    /// Counts the app's restarts: a new instance may reuse the id of a cancelled request.
-    generation: u32,
-    calls: Calls,
-    /// `Some` while a notice of dropped calls is unanswered.
-    abandoned: Option<Box<Abandoned>>,
-    streams: Streams,
-    served: Served,
-    received: Received<MessageId>,
-    heartbeat: Heartbeat,
-    probes: Option<Box<Probes>>,
-    delay: Option<Box<Delay>>,
-    introduction: Introduction,
-    sentinel: Sentinel,
-    /// Advances when everything received so far is known to come from the app's present or an earlier session.
-    epoch: u32,
-    early: Option<Box<Early>>,
-    legacy_session: Option<Box<LegacySession>>,
-    /// Limits that judge the other side wait until then.
-    look_again: Option<Instant>,
-    /// Peers with registers of the same app, which wait until this one's connection has shown life.
-    claims: Vec<PeerId>,
-    /// What is known of the app and waits for it, as far as it is no message that came.
-    weight: Charge,
-    /// `Some` if it shares the account of its source.
-    neighbours: Option<Box<Neighbours>>,
-    /// Counts the payloads in the outbox that are charged once for all links that hold them.
-    discounts: Option<Account>,
-    /// Its declarations, in bytes.
-    declared: u32,
-    /// Of the longest id that it has sent, in bytes.
-    longest_id: u32,
-    messages_in: u64,
-    /// Counts what else has arrived: parts of messages, and messages for other apps.
-    other_input: u64,
-    messages_out: u64,
-    replayed: u64,
-    alarm: Alarm,
-    config: Arc<Config>,
-}
-
 impl Link {
+    /// Creates a link that is dropped at `grace` unless it comes online.
     pub(crate) fn new(
         (key, id): (LinkKey, LinkId),
         app: AppId,
+        grace: Option<Instant>,
         account: &Account,
         config: Arc<Config>,
     ) -> Self {
-        let dedup_window = config.legacy.dedup_window.unwrap_or(RECEIVED);
-        let caps = Caps::new(config.queue_max_count, config.queue_max_bytes);
         Self {
-            key,
-            app,
-            id,
-            info: None,
-            displaced: None,
-            state: LinkState::Offline,
-            way: None,
-            was_online: false,
-            grace: None,
-            leaving: None,
-            joining: Joining::default(),
-            outbox: Outbox::new(caps.unwrap_or(Caps::NONE)),
-            connection: 0,
-            suspicion: Suspicion::default(),
-            wants_room: None,
-            ask_for_room: None,
-            is_congested: false,
-            generation: 0,
+            outbound: Outbound::new(&config),
+            inbound: Inbound::new(&config),
             calls: Calls::default(),
-            abandoned: None,
-            streams: Streams::default(),
-            served: Served::default(),
-            received: Received::new(dedup_window),
-            heartbeat: Heartbeat::default(),
-            probes: None,
-            delay: None,
-            introduction: Introduction::default(),
-            sentinel: Sentinel::default(),
-            epoch: 0,
-            early: None,
-            legacy_session: None,
-            look_again: None,
-            claims: Vec::new(),
-            weight: account.charge(0),
-            neighbours: None,
-            discounts: None,
-            declared: 0,
-            longest_id: 0,
-            messages_in: 0,
-            other_input: 0,
-            messages_out: 0,
-            replayed: 0,
+            liveness: Liveness::default(),
             alarm: Alarm::of(Timer::Link(key)),
-            config,
+            cx: Context {
+                key,
+                app,
+                config,
+                state: State::Connecting { grace },
+                session: Session::new(id),
+                memory: Memory::new(account),
+            },
         }
     }
 
-    // ---- who it is and how it is reached
-
-    pub(crate) const fn app(&self) -> &AppId {
-        &self.app
-    }
-
-    pub(crate) const fn id(&self) -> LinkId {
-        self.id
-    }
-
-    /// What the app says of itself, once it has.
-    pub(crate) const fn peer_info(&self) -> Option<&PeerInfo> {
-        self.info.as_ref()
-    }
-
-    pub(crate) const fn state(&self) -> LinkState {
-        self.state
-    }
-
-    /// Returns the extension fields of a native app.
-    pub(crate) fn native(&self) -> Option<&Native> {
-        self.info.as_ref()?.native.as_ref()
-    }
-
-    /// Returns whether the app supports batched ACKs, batched events and job messages.
-    pub(crate) fn knows_additions(&self) -> bool {
-        self.native().is_some_and(|native| native.wire >= 1)
-    }
-
-    pub(crate) fn says_gateway(&self) -> bool {
-        self.info.as_ref().is_some_and(|info| info.is_gateway)
-    }
-
-    /// The peer that messages to it leave by.
-    pub(crate) fn peer(&self) -> Option<PeerId> {
-        self.way.map(|way| way.peer)
-    }
-
-    /// The app's own connection.
-    pub(crate) fn own_peer(&self) -> Option<PeerId> {
-        self.way
-            .filter(|way| way.gateway.is_none())
-            .map(|way| way.peer)
-    }
-
-    /// The gateway that it is reached through.
-    pub(crate) fn gateway(&self) -> Option<LinkKey> {
-        self.way?.gateway
-    }
-
-    pub(crate) fn max_message_bytes(&self) -> u64 {
-        let own = self
-            .native()
-            .map_or(u64::MAX, |native| native.max_message_bytes);
-        self.way.map_or(own, |way| own.min(way.max_message_bytes))
-    }
-
-    /// Whether it has said who it is at all.
-    pub(crate) const fn is_known(&self) -> bool {
-        self.info.is_some()
-    }
-
-    /// The app has registered once more: what it declares now counts. Our id for it stays.
-    pub(crate) fn refresh(&mut self, decl: Decl) -> LinkId {
-        self.declared = cost_of(&decl);
-        if let Some(info) = &mut self.info {
-            info.decl = decl;
-        }
-        self.id
-    }
-
-    /// How many records it holds.
-    pub(crate) fn waiting(&self) -> usize {
-        self.outbox.len()
-    }
-
-    /// Returns whether more messages are likely to follow. Responses that only await their ACK do not suggest that.
-    pub(crate) fn is_busy(&self) -> bool {
-        let own = self.outbox.len() - self.outbox.exempt();
-        let unwritten = self.outbox.in_flight().count + self.served.running.len();
-        self.outbox.len() > 1 && own.max(unwritten) > 1
-    }
-
-    /// Whether nothing waits on it.
-    pub(crate) fn is_idle(&self) -> bool {
-        let is_unused = self.calls.len() + self.streams.len() == 0;
-        is_unused && self.outbox.is_empty() && self.served.is_empty()
-    }
-
-    /// Another connection wants its place.
-    pub(crate) fn claim(&mut self, peer: PeerId) {
-        self.claims.push(peer);
-    }
-
-    pub(crate) const fn is_claimed(&self) -> bool {
-        !self.claims.is_empty()
-    }
-
-    pub(crate) fn take_claims(&mut self) -> Vec<PeerId> {
-        std::mem::take(&mut self.claims)
-    }
-
-    pub(crate) const fn is_leaving(&self) -> bool {
-        self.leaving.is_some()
-    }
-
-    pub(crate) fn is_introduced_by(&self, introduction: &MessageId) -> bool {
-        self.introduction.is_ours(introduction)
-    }
-
-    pub(crate) fn awaits_introduction(&self, introduction: &MessageId) -> bool {
-        self.introduction.unanswered_by().is_some() && self.is_introduced_by(introduction)
-    }
-
-    pub(crate) const fn introduction(&mut self) -> &mut Introduction {
-        &mut self.introduction
-    }
-
-    // ---- online, offline, dropped
-
-    /// It is kept for the grace period, from its first message on, also before the app was ever found.
-    pub(crate) fn begin_grace(&mut self, out: &mut Out) {
-        self.grace = out.after(self.config.reconnect_grace);
-        self.introduction.begin(out.now());
-        out.touch(self.key);
-    }
-
-    /// Messages leave by this way from now on, the oldest first.
-    pub(crate) fn come_online(
-        &mut self,
-        way: Way,
-        resumed: Option<bool>,
-        first_heartbeat: Option<Instant>,
-        out: &mut Out,
-    ) {
-        self.set_back(None, out);
-        self.way = Some(way);
-        self.grace = None;
-        self.look_again = None;
-        self.introduction.rest();
-        self.heartbeat.start(first_heartbeat);
-        (self.probes, self.delay) = (None, None);
-        self.check_sentinel(out);
-        self.repeat_reports();
-        if lifecycle::next(self.state, Cause::Registered).is_some() {
-            self.was_online = true;
-            self.change(LinkState::Online, Cause::Registered, resumed, out);
-        }
-        out.touch(self.key);
-    }
-
-    /// Its way is lost. What is un-ACKed goes back to the start of the backlog.
-    ///
-    /// `false` if that changes nothing.
-    pub(crate) fn go_offline(&mut self, cause: Cause, out: &mut Out) -> bool {
-        if lifecycle::next(self.state, cause) != Some(LinkState::Offline) {
-            return false;
-        }
-        let is_closed = cause == Cause::Disconnected && self.own_peer().is_some();
-        self.set_back(is_closed.then_some(1), out);
-        self.way = None;
-        self.look_again = None;
-        self.heartbeat.start(None);
-        self.introduction.begin_anew(out.now());
-        self.grace = out.after(self.config.reconnect_grace);
-        self.change(LinkState::Offline, cause, None, out);
-        self.enforce_caps(out);
-        out.touch(self.key);
-        true
-    }
-
-    /// It is forgotten: everything that waits for the app ends, and everything that runs for it.
-    pub(crate) fn drop_all(&mut self, cause: Cause, out: &mut Out) {
-        let reason = if cause == Cause::NoRoute {
-            Undelivered::NoRoute
-        } else {
-            Undelivered::PeerGone
-        };
-        out.timers.clear(&mut self.alarm);
-        self.joining = Joining::default();
-        for record in self.outbox.drain() {
-            self.fail(record, reason, out);
-        }
-        for id in self.calls.ids(|_| true) {
-            self.reject(&id, reason, out);
-        }
-        for id in self.streams.open_ones() {
-            self.end_stream(&id, crate::StreamEnd::Undelivered(reason), out);
-        }
-        self.end_served(None, reason, out);
-        // Also for whoever waits for room and for the app's return.
-        out.tell(Event::Room(self.app.clone()));
-        if self.was_online {
-            self.change(LinkState::Dropped, cause, None, out);
-        }
-        for token in self
-            .leaving
-            .take()
-            .into_iter()
-            .flat_map(|leaving| leaving.tokens)
-        {
-            out.delivered(Some(token));
-        }
-    }
-
-    fn change(&mut self, state: LinkState, cause: Cause, resumed: Option<bool>, out: &mut Out) {
-        self.state = state;
-        let reason = match state {
-            LinkState::Online => Reason::Bound,
-            LinkState::Offline => Reason::Offline,
-            LinkState::Dropped => Reason::Dropped,
-        };
-        let change = LinkChange {
-            app: self.app.clone(),
-            state,
-            cause,
-            resumed,
-            is_gateway: self.says_gateway(),
-        };
-        out.link_changed(change, reason);
-    }
-
-    // ---- we disconnect
-
-    /// Stops accepting sends. Returns `true` if an unregister must still be sent.
-    pub(crate) fn leave(&mut self, token: Option<Token>, out: &mut Out) -> bool {
-        out.touch(self.key);
-        let is_first = self.leaving.is_none();
-        let leaving = self.leaving.get_or_insert_with(|| {
-            Box::new(Leaving {
-                tokens: Vec::new(),
-                limit: out.after(self.config.response_timeout),
-            })
-        });
-        leaving.tokens.extend(token);
-        is_first && self.state == LinkState::Online
+    /// Follows every change: queues what was held back, wakes a waiting sender, and re-arms the timer.
+    #[inline]
+    pub(crate) fn update(&mut self, out: &mut Out) {
+        self.flush_events(out);
+        self.flush_progress(out);
+        self.charge();
+        self.outbound.announce_room(&self.cx, out);
+        self.set_alarm(out);
     }
 
     // ---- deadlines
@@ -493,29 +136,31 @@ impl Link {
                 next = Some((at, due));
             }
         };
-        let judging = |at: Option<Instant>| at.map(|at| at.max(self.look_again.unwrap_or(at)));
-        add(self.grace, Due::Grace);
-        let leaving = self.leaving.as_ref().and_then(|leaving| leaving.limit);
-        add(leaving, Due::Leaving);
-        if self.state == LinkState::Online {
-            add(judging(self.outbox.next_deadline()), Due::Ack);
+        let Context { state, session, .. } = &self.cx;
+        match *state {
+            State::Connecting { grace } | State::Offline { grace } => add(grace, Due::Grace),
+            State::Leaving { deadline, .. } => add(deadline, Due::Leaving),
+            State::Online { .. } | State::Dropped => {}
         }
-        add(judging(self.heartbeat.limit()), Due::HeartbeatLimit);
-        add(judging(self.heartbeat.next()), Due::Heartbeat);
-        add(self.introduction.next(), Due::Introduction);
-        add(judging(self.sentinel.limit()), Due::Sentinel);
-        add(self.calls.next_limit(), Due::Call);
-        add(self.ask_for_room, Due::Room);
+        let postponed = |at| self.liveness.postponed(at);
+        if state.is_online() {
+            add(postponed(self.outbound.ack_deadline()), Due::Ack);
+        }
+        add(postponed(self.liveness.deadline()), Due::HeartbeatTimeout);
+        add(postponed(self.liveness.next_heartbeat()), Due::Heartbeat);
+        add(session.introduction().next(), Due::Introduction);
+        add(postponed(session.sentinel_deadline()), Due::Sentinel);
+        add(self.calls.next_deadline(), Due::Call);
+        add(self.outbound.next_room_check(), Due::Room);
         next
     }
 
-    /// Re-arms the link's timer.
     pub(crate) fn set_alarm(&mut self, out: &mut Out) {
         let next = self.next_deadline().map(|(at, _)| at);
         out.timers.set(&mut self.alarm, next);
     }
 
-    /// Its alarm of `at` has come; what is due then, if anything is.
+    /// Handles the alarm that was set for `at`. Returns the first deadline that had passed by then.
     pub(crate) fn due(&mut self, at: Instant, out: &mut Out) -> Option<Due> {
         out.timers.clear(&mut self.alarm);
         let (first, due) = self.next_deadline()?;
@@ -523,73 +168,169 @@ impl Link {
             out.timers.set(&mut self.alarm, Some(first));
             return None;
         }
-        out.touch(self.key);
+        out.touch(self.cx.key);
         Some(due)
     }
 
-    /// Whether a limit that is due at this time was put off before.
-    pub(crate) fn has_looked_again(&self, at: Instant) -> bool {
-        self.look_again == Some(at)
+    // ---- liveness
+
+    /// Sends a heartbeat. With a `timeout`, it is a challenge that must be answered within that time.
+    pub(crate) fn send_heartbeat(
+        &mut self,
+        timeout: Option<Duration>,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) {
+        self.liveness.send_heartbeat(&self.cx, timeout, peer, out);
+        self.set_alarm(out);
     }
 
-    /// Limits that judge the other side wait for another second.
-    pub(crate) fn look_again(&mut self, out: &Out) {
-        self.look_again = out.after(LOOK_AGAIN);
+    pub(crate) fn heartbeat_accepted(&mut self, out: &mut Out) {
+        self.liveness.heartbeat_accepted(&self.cx, out);
     }
 
-    // ---- what the user calls its parts
-
-    const fn stream_id(&self, number: u64) -> StreamId {
-        let link = self.key;
-        StreamId { link, number }
+    pub(crate) fn report_heartbeat_ack_timeout(&self, out: &mut Out) {
+        self.liveness.report_ack_timeout(&self.cx, out);
     }
 
-    const fn running_id(&self, request: MessageId) -> RunningId {
-        let link = self.key;
-        RunningId {
-            link,
-            generation: self.generation,
-            request,
-        }
+    pub(crate) fn probe(&mut self, peer: &mut Peer, out: &mut Out) {
+        self.liveness.probe(&self.cx, peer, out);
     }
 
-    /// Whether the request came from the current instance of the app.
-    pub(crate) const fn is_current(&self, running: &RunningId) -> bool {
-        running.generation == self.generation
+    /// Behind a gateway: returns whether a slow transfer explains the timeout that has expired.
+    pub(crate) fn is_delayed(&mut self, route: &mut Peer, out: &mut Out) -> bool {
+        let (cx, liveness) = (&self.cx, &mut self.liveness);
+        let overdue = self.outbound.overdue(out.now());
+        liveness.is_delayed(cx, self.outbound.ack_deadline(), route, out.now())
+            && !overdue.is_some_and(|place| liveness.is_lost(cx, place, route, out))
     }
 
-    const fn subscription_id(&self, subscribe: MessageId) -> SubscriptionId {
-        let link = self.key;
-        SubscriptionId { link, subscribe }
+    // ---- memory
+
+    fn charge(&mut self) {
+        let other = self.inbound.cost() + self.cx.session.cost();
+        self.cx.memory.charge(self.outbound.own_cost(), other);
     }
 
-    // ---- what it holds
+    /// Moves the link's charges to the account of a source.
+    pub(crate) fn belongs_to(&mut self, source: Source, account: &Account, outboxes: &Account) {
+        let outbox = outboxes.charge(self.outbound.own_cost());
+        self.cx.memory.move_to(source, account, outbox);
+    }
+
+    /// Returns whether the app is behind with its messages, and how. `is_moving`: a slow transfer explains a delay.
+    pub(crate) fn unread(&self, is_moving: bool, now: Instant) -> Option<Unread> {
+        self.outbound.unread(&self.cx, is_moving, now)
+    }
+
+    // ---- getters
+
+    pub(crate) const fn app(&self) -> &AppId {
+        &self.cx.app
+    }
+
+    pub(crate) const fn session(&self) -> &Session {
+        &self.cx.session
+    }
+
+    pub(crate) const fn session_mut(&mut self) -> &mut Session {
+        &mut self.cx.session
+    }
+
+    pub(crate) const fn introduction(&mut self) -> &mut Introduction {
+        self.cx.session.introduction_mut()
+    }
+
+    /// Returns the token that lets a 0.1 app resume the link.
+    pub(crate) fn legacy_session(&self) -> Option<&LegacySession> {
+        self.cx.session.legacy().filter(|_| !self.is_leaving())
+    }
+
+    pub(crate) const fn liveness(&self) -> &Liveness {
+        &self.liveness
+    }
+
+    pub(crate) const fn liveness_mut(&mut self) -> &mut Liveness {
+        &mut self.liveness
+    }
+
+    pub(crate) const fn outbound(&self) -> &Outbound {
+        &self.outbound
+    }
+
+    pub(crate) const fn memory(&self) -> &Memory {
+        &self.cx.memory
+    }
+
+    pub(crate) const fn state(&self) -> LinkState {
+        self.cx.state.public()
+    }
+
+    pub(crate) const fn is_leaving(&self) -> bool {
+        self.cx.state.is_leaving()
+    }
+
+    /// Returns the connection that carries messages to the app.
+    pub(crate) fn peer(&self) -> Option<PeerId> {
+        self.cx.state.route().map(|route| route.peer)
+    }
+
+    pub(crate) fn own_peer(&self) -> Option<PeerId> {
+        self.cx.state.own_peer()
+    }
+
+    pub(crate) fn gateway(&self) -> Option<LinkKey> {
+        self.cx.state.gateway()
+    }
+
+    pub(crate) fn max_message_bytes(&self) -> u64 {
+        self.cx.max_message_bytes()
+    }
+
+    pub(crate) fn is_compact(&self, out: &Out) -> bool {
+        self.cx.is_compact(out)
+    }
+
+    pub(crate) fn is_patient(&self, out: &Out) -> bool {
+        self.cx.is_patient(out)
+    }
+
+    /// Returns whether more messages are likely to follow. Responses that only await their ACK do not suggest that.
+    pub(crate) fn is_busy(&self) -> bool {
+        let own = self.outbound.len() - self.outbound.exempt();
+        let unwritten = self.outbound.load(Part::InFlight).count + self.inbound.running();
+        self.outbound.len() > 1 && own.max(unwritten) > 1
+    }
+
+    /// Returns whether nothing depends on the link.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.calls.is_empty() && self.outbound.len() == 0 && self.inbound.is_empty()
+    }
 
     #[expect(deprecated, reason = "fills the fields of 0.1")]
     pub(crate) fn info(&self, gateway: Option<AppId>) -> LinkInfo {
-        let (backlog, pending) = (self.outbox.load(Part::Backlog), self.outbox.ack_pending());
-        let load = |count, bytes| Load { count, bytes };
-        let decl = self.info.as_ref().map(|info| info.decl.clone());
+        let session = self.session();
+        let decl = session.info().map(|info| info.decl.clone());
         LinkInfo {
-            app: self.app.clone(),
-            state: self.state,
+            app: self.cx.app.clone(),
+            state: self.state(),
             gateway,
-            is_gateway: self.says_gateway(),
-            is_native: self.native().is_some(),
+            is_gateway: session.is_gateway(),
+            is_native: session.native().is_some(),
             decl: decl.unwrap_or_default(),
-            memory: self.account().used(),
-            backlog,
-            in_flight: self.outbox.in_flight(),
-            ack_pending: load(pending.count, pending.bytes),
+            memory: self.memory().account().used(),
+            backlog: self.outbound.load(Part::Backlog),
+            in_flight: self.outbound.load(Part::InFlight),
+            ack_pending: self.outbound.load(Part::AckPending),
             calls: self.calls.len(),
-            running: self.served.running.len(),
-            subscriptions: self.served.subscriptions.len(),
-            streams: self.streams.len(),
-            round_trip: self.heartbeat.round_trip(),
-            messages_in: self.messages_in,
-            messages_out: self.messages_out,
-            replayed: self.replayed,
-            submitted: self.outbox.in_flight(),
+            running: self.inbound.running(),
+            subscriptions: self.inbound.subscriptions(),
+            streams: self.calls.streams().len(),
+            round_trip: self.liveness.round_trip(),
+            messages_in: self.liveness.messages(),
+            messages_out: self.outbound.submitted(),
+            replayed: self.outbound.replayed(),
+            submitted: self.outbound.load(Part::InFlight),
             blocked: 0,
         }
     }

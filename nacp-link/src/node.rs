@@ -32,12 +32,13 @@ use std::collections::VecDeque;
 use crate::dial::Dial;
 use crate::fabric::Fabric;
 use crate::ids::LinkKey;
-use crate::link::{BeatDue, Due, Link, Made, Turn, Way, fast_wire};
+use crate::link::{Due, LastHeartbeat, Link, Route, Stamp, Submission};
 use crate::out::Out;
 use crate::peer::{Ack, Peer, Stage, Submitter};
 use crate::report::Interest;
 use crate::timers::{Alarm, Timer};
 use crate::watchers::Watchers;
+use crate::wire_level::WireLevel;
 use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
     NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
@@ -111,7 +112,7 @@ struct Introduced {
     gateway: LinkKey,
     peer: PeerId,
     native: Native,
-    made: Made,
+    stamp: Stamp,
 }
 
 /// Whether the node takes calls.
@@ -204,11 +205,11 @@ impl Node {
         let Some(link) = self
             .links
             .get_mut(key)
-            .filter(|link| fits && link.is_known())
+            .filter(|link| fits && link.session().is_identified())
         else {
             return false;
         };
-        link.refresh(decl);
+        link.session_mut().set_decl(decl);
         if link.own_peer().is_some() {
             self.tell_of(app, true);
         }
@@ -219,7 +220,7 @@ impl Node {
 
     /// Returns what a linked native app announced; `None` if it is foreign or unknown.
     pub fn native_of(&self, app: &AppId) -> Option<&Native> {
-        self.link_of(app)?.native()
+        self.link_of(app)?.session().native()
     }
 
     /// Returns how many connections closed with [`Close::Refuse`] the driver may keep open until their peers close them. It
@@ -241,7 +242,7 @@ impl Node {
     /// It has no effect under [`Evict`](crate::OverflowPolicy::Evict) and [`Strict`](crate::OverflowPolicy::Strict), where a
     /// delay could evict messages.
     pub fn enable_fast_path(&mut self) {
-        self.out.wire = fast_wire(&self.config);
+        self.out.wire = WireLevel::highest(&self.config);
     }
 
     /// Queues a connection's deferred ACKs for transmission now.

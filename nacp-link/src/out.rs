@@ -19,9 +19,10 @@ use crate::info::Totals;
 use crate::report::{Interest, MessageReport, Reason, Report, Subject};
 use crate::sharing::Sharing;
 use crate::timers::{Alarm, Timer, Timers};
+use crate::wire_level::WireLevel;
 use crate::{
-    DialError, Event, PeerId, RunningId, Settlement, StreamEnd, StreamId, Token, Transmit,
-    Undelivered,
+    DialError, Event, LinkChange, LinkState, PeerId, RunningId, Settlement, StreamEnd, StreamId,
+    Token, Transmit, Undelivered,
 };
 
 /// Bytes of the control lane that share one buffer.
@@ -61,7 +62,7 @@ pub(crate) struct Out {
     is_ending: bool,
     pub(crate) reports_unsent: bool,
     /// The extension level that the node announces.
-    pub(crate) wire: u64,
+    pub(crate) wire: WireLevel,
     /// Set by [`Node::refuse_calls`](crate::Node::refuse_calls).
     pub(crate) refuses_calls: bool,
     pub(crate) arena: Arena,
@@ -93,7 +94,7 @@ impl Out {
             interest: Interest::NONE,
             is_ending: false,
             reports_unsent: false,
-            wire: Compact::WIRE - 1,
+            wire: WireLevel::NOTICES,
             refuses_calls: false,
             arena: Arena::default(),
             sharing: Sharing::default(),
@@ -102,8 +103,8 @@ impl Out {
         }
     }
 
-    pub(crate) const fn has_fast_path(&self) -> bool {
-        self.wire >= Compact::WIRE
+    pub(crate) fn has_fast_path(&self) -> bool {
+        self.wire >= WireLevel::COMPACT
     }
 
     /// Time does not go back.
@@ -491,7 +492,12 @@ impl Out {
     }
 
     /// Something moved a link.
-    pub(crate) fn link_changed(&mut self, change: crate::LinkChange, reason: Reason) {
+    pub(crate) fn link_changed(&mut self, change: LinkChange) {
+        let reason = match change.state {
+            LinkState::Online => Reason::Bound,
+            LinkState::Offline => Reason::Offline,
+            LinkState::Dropped => Reason::Dropped,
+        };
         self.app_changed(Report::App {
             app: change.app.clone(),
             reason,

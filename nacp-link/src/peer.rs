@@ -20,7 +20,7 @@ use crate::out::Out;
 use crate::timers::{Alarm, Timer};
 use crate::{AuthorizeId, Source, Transmit};
 use acks::Acks;
-pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN, PATIENCE};
+pub(crate) use acks::{Ack, MAX_JOINED_ACKS, MAX_OVERTAKEN};
 use transfers::Transfers;
 pub(crate) use transfers::{LATELY, RECEIPT, is_within};
 

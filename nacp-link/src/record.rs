@@ -17,10 +17,10 @@ pub(crate) struct Record {
     pub(crate) token: Option<Token>,
     /// The link's epoch in which it was queued.
     pub(crate) epoch: u32,
-    /// When a transport was given it last, if ever.
-    pub(crate) went_out: Option<Instant>,
+    /// When it was last submitted, if ever.
+    pub(crate) submitted_at: Option<Instant>,
     /// Whether the caller has abandoned it, so that it is not replayed.
-    pub(crate) is_given_up: bool,
+    pub(crate) is_cancelled: bool,
     /// Whether it must not be replayed to a new instance of the app.
     pub(crate) is_at_most_once: bool,
     /// Keeps a large payload charged while other links hold it too.

@@ -125,3 +125,18 @@ fn nobody_else_sees_the_fields_of_node_link_and_peer() {
         assert!(!fields.contains("\n    pub"), "{fields}");
     }
 }
+
+#[test]
+fn the_parts_of_a_link_do_not_know_the_link() {
+    let names_link = |code: &str| {
+        code.split(|letter: char| !letter.is_alphanumeric())
+            .any(|word| word == "Link")
+    };
+    let files = files();
+    let knowing = files.iter().filter(|(_, code)| names_link(code));
+    let modules = Vec::from_iter(knowing.filter_map(|(file, _)| file.strip_prefix("link/")));
+    assert_eq!(
+        modules,
+        ["delivery", "lifecycle", "receive", "send", "serve"]
+    );
+}

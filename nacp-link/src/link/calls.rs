@@ -1,108 +1,308 @@
+//! What waits for the app: calls with their response timeouts, and our subscriptions (specification, sections 4.6 and 8).
+
+mod abandoned;
+mod items;
+mod streams;
+
+pub(super) use abandoned::{ABANDON, read_notice};
+pub(super) use items::Items;
+
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use hashbrown::HashMap;
-use nacp_proto::MessageId;
+use nacp_proto::{Body, Message, MessageId, MessageType, Response};
 
-use crate::Token;
-use crate::link::items::Items;
+use super::context::Context;
+use crate::out::Out;
+use crate::record::Record;
+use crate::{Answered, Event, Settlement, StreamEnd, Token, Undelivered};
+use abandoned::Abandoned;
+use streams::Streams;
 
-/// Who waits for an answer of the app.
 #[derive(Debug, Default)]
+#[expect(clippy::box_collection, reason = "it keeps an idle link within 2 KiB")]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
-    #[expect(clippy::box_collection, reason = "it keeps an idle link within 2 KiB")]
-    limits: Option<Box<BTreeSet<(Instant, MessageId)>>>,
+    deadlines: Option<Box<BTreeSet<(Instant, MessageId)>>>,
+    streams: Streams,
+    /// `Some` while a notice of abandoned calls is unanswered.
+    abandoned: Option<Box<Abandoned>>,
+    /// The waiters for the link to be dropped.
+    disconnects: Option<Box<Vec<Token>>>,
+}
+
+/// The waiter for a response.
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) kind: CallKind,
+    pub(super) token: Option<Token>,
+    pub(super) deadline: Option<Instant>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) what: Called,
-    pub(crate) token: Option<Token>,
-    pub(crate) limit: Option<Instant>,
-}
-
-/// What was called, with what its answer needs.
-#[derive(Debug)]
-pub(crate) enum Called {
+pub(super) enum CallKind {
     Ability,
-    /// With its process items so far.
-    Event(Items),
+    /// It counts its progress updates, to which it is subscribed automatically.
+    Job(Items),
     Subscribe,
-    /// Ends this subscription.
+    /// It ends this subscription.
     Unsubscribe(MessageId),
     Unregister,
-    /// A notice of dropped calls.
+    /// A notice of abandoned calls.
     Abandon,
 }
 
+impl Call {
+    /// Creates a call of the link's own, without a token or a timeout.
+    pub(super) const fn internal(kind: CallKind) -> Self {
+        Self {
+            kind,
+            token: None,
+            deadline: None,
+        }
+    }
+}
+
 impl Calls {
-    pub(crate) fn insert(&mut self, id: MessageId, call: Call) {
-        if let Some(limit) = call.limit {
-            self.limits
-                .get_or_insert_default()
-                .insert((limit, id.clone()));
+    pub(super) fn insert(&mut self, id: MessageId, call: Call) {
+        if let Some(at) = call.deadline {
+            let deadlines = self.deadlines.get_or_insert_default();
+            deadlines.insert((at, id.clone()));
         }
         self.waiting.insert(id, call);
     }
 
-    pub(crate) fn remove(&mut self, id: &MessageId) -> Option<Call> {
+    pub(super) fn remove(&mut self, id: &MessageId) -> Option<Call> {
         let call = self.waiting.remove(id)?;
-        if let Some((limit, limits)) = call.limit.zip(self.limits.as_mut()) {
-            limits.remove(&(limit, id.clone()));
+        if let Some((at, deadlines)) = call.deadline.zip(self.deadlines.as_mut()) {
+            deadlines.remove(&(at, id.clone()));
         }
         Some(call)
     }
 
-    /// Detaches the waiter of a timed-out unsubscribe, which stays pending. Returns `None` for any
-    /// other call.
-    pub(crate) fn take_unsubscriber(&mut self, id: &MessageId) -> Option<Option<Token>> {
-        let call = self.waiting.get_mut(id)?;
-        if !matches!(call.what, Called::Unsubscribe(_)) {
+    /// Settles a removed call with its response.
+    #[inline]
+    pub(super) fn complete(&mut self, cx: &Context, call: Call, response: Response, out: &mut Out) {
+        let mut missed = None;
+        match call.kind {
+            CallKind::Job(items) => missed = items.finish(response.seq),
+            CallKind::Subscribe => self.streams.handle_response(cx, &response, out),
+            CallKind::Unsubscribe(of) => self.streams.closed(&of),
+            CallKind::Ability | CallKind::Unregister | CallKind::Abandon => {}
+        }
+        out.settle(
+            call.token,
+            Settlement::Answered(Answered { response, missed }),
+        );
+    }
+
+    /// Passes the items of a notify to their subscription or job. Returns `false` if there is neither.
+    pub(super) fn handle_notify(&mut self, cx: &Context, message: &Message, out: &mut Out) -> bool {
+        let Body::Notify {
+            parent_id,
+            hit_sub_name,
+            payload,
+            seq,
+            joined,
+            ..
+        } = &message.body
+        else {
+            return false;
+        };
+        let numbered = items::numbered(payload, *seq, joined.is_some());
+        if let Some(stream) = self.streams.get_mut(parent_id) {
+            stream.deliver(cx, hit_sub_name, numbered, out);
+            return true;
+        }
+        if self.streams.is_closing(parent_id) {
+            return true;
+        }
+        let Some(Call {
+            kind: CallKind::Job(items),
+            token,
+            ..
+        }) = self.waiting.get_mut(parent_id)
+        else {
+            return false;
+        };
+        for (seq, payload) in numbered {
+            if let Some((item, token)) = items.take(seq).zip(*token) {
+                out.tell(Event::Process {
+                    request: parent_id.clone(),
+                    token,
+                    payload,
+                    missed: item.missed,
+                });
+            }
+        }
+        true
+    }
+
+    // ---- failure
+
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.deadlines.as_ref()?.first().map(|(at, _)| *at)
+    }
+
+    /// Removes the first deadline, and returns the call to cancel. An unsubscribe only loses its waiter, since nothing else
+    /// would end the subscription.
+    pub(super) fn expire_first(&mut self, out: &mut Out) -> Option<MessageId> {
+        let (_, id) = self.deadlines.as_mut()?.pop_first()?;
+        let call = self.waiting.get_mut(&id)?;
+        call.deadline = None;
+        if let CallKind::Unsubscribe(_) = call.kind {
+            out.undelivered(call.token.take(), Undelivered::Timeout);
             return None;
         }
-        if let Some((limit, limits)) = call.limit.take().zip(self.limits.as_mut()) {
-            limits.remove(&(limit, id.clone()));
+        Some(id)
+    }
+
+    /// Removes a call that gets no response, with what depends on it. Returns its token.
+    pub(super) fn end(
+        &mut self,
+        cx: &Context,
+        id: &MessageId,
+        reason: Undelivered,
+        out: &mut Out,
+    ) -> Option<Token> {
+        let call = self.remove(id)?;
+        match &call.kind {
+            CallKind::Subscribe => self
+                .streams
+                .end(cx, id, StreamEnd::Undelivered(reason), out),
+            // If the subscription survives, its next event triggers another unsubscribe.
+            CallKind::Unsubscribe(of) => self.streams.closed(of),
+            CallKind::Abandon => self.abandoned = None,
+            CallKind::Ability | CallKind::Job(_) | CallKind::Unregister => {}
         }
-        Some(call.token.take())
+        call.token
     }
 
-    pub(crate) fn is_unregister(&self, id: &MessageId) -> bool {
-        let call = self.waiting.get(id);
-        call.is_some_and(|call| matches!(call.what, Called::Unregister))
+    /// Settles an undelivered record, and its call.
+    pub(super) fn fail(
+        &mut self,
+        cx: &Context,
+        record: Record,
+        reason: Undelivered,
+        out: &mut Out,
+    ) {
+        let token = self.end(cx, &record.id, reason, out);
+        if out.reports_unsent
+            && record.submitted_at.is_none()
+            && matches!(
+                record.message_type,
+                MessageType::Request | MessageType::Signal
+            )
+            && let Some(token) = token.or(record.token)
+        {
+            out.tell(Event::Unsent(token));
+        }
+        out.undelivered(record.token, reason);
+        out.undelivered(token, reason);
     }
 
-    pub(crate) fn get_mut(&mut self, id: &MessageId) -> Option<&mut Call> {
-        self.waiting.get_mut(id)
+    pub(super) fn fail_all(
+        &mut self,
+        cx: &Context,
+        records: Vec<Record>,
+        reason: Undelivered,
+        out: &mut Out,
+    ) {
+        for record in records {
+            self.fail(cx, record, reason, out);
+        }
     }
 
-    /// Resets the item counters of pending calls, whose handlers will start again.
-    pub(crate) fn restart_items(&mut self) {
+    /// Settles a call that was acknowledged but gets no response.
+    pub(super) fn reject(
+        &mut self,
+        cx: &Context,
+        id: &MessageId,
+        reason: Undelivered,
+        out: &mut Out,
+    ) {
+        let token = self.end(cx, id, reason, out);
+        out.unanswered(token, reason);
+    }
+
+    /// Rejects every call, and ends every subscription.
+    pub(super) fn reject_all(&mut self, cx: &Context, reason: Undelivered, out: &mut Out) {
+        for id in self.ids(|_| true) {
+            self.reject(cx, &id, reason, out);
+        }
+        for id in self.streams.confirmed() {
+            self.streams
+                .end(cx, &id, StreamEnd::Undelivered(reason), out);
+        }
+    }
+
+    /// Prepares for an app that has lost its state: the remaining jobs start again, and it serves no subscription.
+    pub(super) fn begin_session(&mut self) {
         for call in self.waiting.values_mut() {
-            if let Called::Event(items) = &mut call.what {
+            if let CallKind::Job(items) = &mut call.kind {
                 *items = Items::default();
             }
         }
+        self.streams.forget_closing();
     }
 
-    pub(crate) fn next_limit(&self) -> Option<Instant> {
-        self.limits.as_ref()?.first().map(|(at, _)| *at)
+    // ---- disconnecting
+
+    pub(super) fn await_disconnect(&mut self, token: Option<Token>) {
+        self.disconnects.get_or_insert_default().extend(token);
     }
 
-    /// The call whose limit comes first.
-    pub(crate) fn first_limited(&self) -> Option<MessageId> {
-        self.limits.as_ref()?.first().map(|(_, id)| id.clone())
+    pub(super) fn complete_disconnects(&mut self, out: &mut Out) {
+        for token in self
+            .disconnects
+            .take()
+            .into_iter()
+            .flat_map(|tokens| *tokens)
+        {
+            out.delivered(Some(token));
+        }
     }
 
-    pub(crate) fn len(&self) -> usize {
+    // ---- getters
+
+    fn kind_of(&self, id: &MessageId) -> Option<&CallKind> {
+        self.waiting.get(id).map(|call| &call.kind)
+    }
+
+    pub(super) fn is_ability(&self, id: &MessageId) -> bool {
+        matches!(self.kind_of(id), Some(CallKind::Ability))
+    }
+
+    pub(super) fn is_unregister(&self, id: &MessageId) -> bool {
+        matches!(self.kind_of(id), Some(CallKind::Unregister))
+    }
+
+    pub(super) fn job_token(&self, id: &MessageId) -> Option<Token> {
+        let call = self.waiting.get(id)?;
+        call.token.filter(|_| matches!(call.kind, CallKind::Job(_)))
+    }
+
+    /// Returns the matching calls in a reproducible order.
+    pub(super) fn ids(&self, matches: impl Fn(&MessageId) -> bool) -> Vec<MessageId> {
+        let mut ids = Vec::from_iter(self.waiting.keys().filter(|id| matches(id)).cloned());
+        ids.sort_unstable();
+        ids
+    }
+
+    pub(super) fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// The calls that are meant, in a fixed order.
-    pub(crate) fn ids(&self, is_meant: impl Fn(&MessageId) -> bool) -> Vec<MessageId> {
-        let ids = self.waiting.keys().filter(|id| is_meant(id));
-        let mut ids: Vec<MessageId> = ids.cloned().collect();
-        ids.sort_unstable();
-        ids
+    pub(super) fn is_empty(&self) -> bool {
+        self.len() + self.streams.len() == 0
+    }
+
+    pub(super) const fn streams(&self) -> &Streams {
+        &self.streams
+    }
+
+    pub(super) const fn streams_mut(&mut self) -> &mut Streams {
+        &mut self.streams
     }
 }

@@ -1,55 +1,183 @@
-use crate::{Cause, LinkState};
+//! What each change of state does to the parts of a link (specification, sections 4 and 11).
 
-/// Where a cause moves a link (specification, section 4); `None` if it changes nothing. A dropped link is no more.
-///
-/// ```text
-///            Registered       Disconnected, Fault, AckTimeout,
-/// dropped ───────────────▶ online ── HeartbeatTimeout, Reintroduced ──▶ offline
-///                           │  ▲                                         │  │
-///                           │  └────────────── Registered ───────────────┘  │
-///             Unregistered, │                             GraceEnded,       │
-///            Disconnecting, │                             NoRoute, and as   │
-///  LimitReached, Terminated ▼                             from online       ▼
-///                         dropped ◀─────────────────────────────────────────┘
-/// ```
-pub(crate) const fn next(state: LinkState, cause: Cause) -> Option<LinkState> {
-    use LinkState::{Dropped, Offline, Online};
-    match (state, cause) {
-        (Offline, Cause::Registered) => Some(Online),
-        (
-            Online,
-            Cause::Disconnected
-            | Cause::Fault
-            | Cause::AckTimeout
-            | Cause::HeartbeatTimeout
-            | Cause::Reintroduced,
-        ) => Some(Offline),
-        (Offline, Cause::GraceEnded | Cause::NoRoute)
-        | (
-            Online | Offline,
-            Cause::Unregistered | Cause::Disconnecting | Cause::LimitReached | Cause::Terminated,
-        ) => Some(Dropped),
-        (Online | Offline | Dropped, _) => None,
+use std::time::Instant;
+
+use nacp_proto::PeerInfo;
+
+use super::Link;
+use super::outbound::Evidence;
+use super::session::Continuity;
+use super::state::{Route, Trigger};
+use crate::out::Out;
+use crate::report::Reason;
+use crate::{Cause, Event, LinkChange, Token, Undelivered};
+
+impl Link {
+    /// Binds the app to a route. The grace period ends, heartbeats start afresh, and the backlog is replayed in order.
+    pub(crate) fn come_online(
+        &mut self,
+        route: Route,
+        resumed: Option<bool>,
+        first_heartbeat: Option<Instant>,
+        out: &mut Out,
+    ) {
+        self.rewind(None, out);
+        self.liveness.start(first_heartbeat);
+        self.cx.session.come_online(&self.cx.app, out);
+        self.repeat_progress();
+        self.transition(Trigger::Bind { route }, Cause::Registered, resumed, out);
+        out.touch(self.cx.key);
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// Returns unacknowledged messages to the head of the backlog, stops heartbeats, and starts the grace period. Waiters and
+    /// subscriptions stay. Returns `false` if the link was not online.
+    pub(crate) fn go_offline(&mut self, cause: Cause, out: &mut Out) -> bool {
+        if !self.cx.state.is_online() {
+            return false;
+        }
+        let is_closed = cause == Cause::Disconnected && self.own_peer().is_some();
+        self.rewind(is_closed.then_some(Evidence::Disconnect), out);
+        self.liveness.stop();
+        self.cx.session.introduction_mut().restart(out.now());
+        let grace = out.after(self.cx.config.reconnect_grace);
+        self.transition(Trigger::Lose { grace }, cause, None, out);
+        self.enforce_caps(out);
+        out.touch(self.cx.key);
+        true
+    }
 
-    const TABLE: &str = include_str!("lifecycle.table");
+    /// Forgets the app: fails its messages and our calls, and ends the subscriptions and handlers of both sides. The ids for
+    /// deduplication go with the link.
+    pub(crate) fn drop_all(mut self, cause: Cause, out: &mut Out) {
+        let reason = if cause == Cause::NoRoute {
+            Undelivered::NoRoute
+        } else {
+            Undelivered::PeerGone
+        };
+        out.timers.clear(&mut self.alarm);
+        self.calls
+            .fail_all(&self.cx, self.outbound.drain(), reason, out);
+        self.calls.reject_all(&self.cx, reason, out);
+        self.inbound.cancel(&self.cx, None, reason, out);
+        // Wakes the senders that wait for capacity, or for the app's return.
+        out.tell(Event::Room(self.cx.app.clone()));
+        self.transition(Trigger::Drop, cause, None, out);
+        self.calls.complete_disconnects(out);
+    }
 
-    #[test]
-    fn every_state_and_cause_is_in_the_table() {
-        let states = [LinkState::Online, LinkState::Offline];
-        let mut printed = String::new();
-        for state in states {
-            for cause in Cause::ALL {
-                let (from, why) = (state.as_str(), cause.as_str());
-                let outcome = next(state, *cause).map_or("-", LinkState::as_str);
-                printed.push_str(&format!("{from:<8} {why:<17} {outcome}\n"));
+    /// Unregisters after the queued messages, if the link is online. The token settles when the link is dropped.
+    pub(crate) fn leave(&mut self, token: Option<Token>, out: &mut Out) {
+        out.touch(self.cx.key);
+        self.calls.await_disconnect(token);
+        let was_leaving = self.is_leaving();
+        let deadline = out.after(self.cx.config.response_timeout);
+        self.transition(Trigger::Leave { deadline }, Cause::Disconnecting, None, out);
+        if self.is_leaving() && !was_leaving {
+            self.send_unregister(out);
+        }
+    }
+
+    fn transition(&mut self, trigger: Trigger, cause: Cause, resumed: Option<bool>, out: &mut Out) {
+        if let Some(state) = self.cx.state.apply(trigger) {
+            out.link_changed(LinkChange {
+                app: self.cx.app.clone(),
+                state,
+                cause,
+                resumed,
+                is_gateway: self.cx.session.is_gateway(),
+            });
+        }
+    }
+
+    /// Returns everything that the last connection left unacknowledged to the backlog.
+    fn rewind(&mut self, evidence: Option<Evidence>, out: &mut Out) {
+        self.flush_events(out);
+        if self.outbound.end_connection()
+            && let Some(evidence) = evidence
+        {
+            self.blame(evidence, out);
+        }
+        self.outbound.rewind();
+        self.cx.session.reset_sentinel();
+    }
+
+    // ---- the app has lost its state
+
+    /// Records the app's register information before its new route is used.
+    ///
+    /// Returns whether it kept its session; `None` if a foreign app must still be checked.
+    pub(crate) fn identify(&mut self, info: PeerInfo, out: &mut Out) -> Option<bool> {
+        self.rewind(None, out);
+        let continuity = self.cx.session.identify(info);
+        match continuity {
+            Continuity::Unknown => return None,
+            Continuity::New | Continuity::Kept => {}
+            Continuity::Lost => {
+                out.register_warning(&self.cx.app, Reason::SessionLost);
+                self.end_session(out);
+            }
+            Continuity::Restarted => {
+                out.register_warning(&self.cx.app, Reason::SessionLost);
+                self.outbound.forget_accepted();
+                self.inbound.forget_ids();
+                self.blame(Evidence::Restart, out);
+                self.end_session(out);
+                // Last, because handlers are cancelled under the ids that they were given.
+                self.cx.session.begin_generation();
             }
         }
-        assert_eq!(printed, TABLE, "\n{printed}");
+        Some(continuity == Continuity::Kept)
+    }
+
+    /// Starts a check with each heartbeat. Behind a gateway, no disconnect reveals that a foreign app has restarted.
+    pub(crate) fn renew_sentinel(&mut self, out: &mut Out) {
+        if self.gateway().is_some() && !self.is_leaving() {
+            self.cx.session.renew_sentinel(out.now());
+            out.touch(self.cx.key);
+        }
+    }
+
+    /// Handles the result of asking a foreign app for its session. A timeout counts as a loss.
+    pub(crate) fn sentinel_checked(&mut self, is_kept: bool, out: &mut Out) {
+        self.cx.session.finish_check(is_kept);
+        if !is_kept {
+            // It may or may not have restarted, so nothing that it may have received is replayed.
+            self.blame(Evidence::Restart, out);
+            out.register_warning(&self.cx.app, Reason::SessionLost);
+            self.end_session(out);
+        }
+        self.cx.session.begin_epoch();
+        out.touch(self.cx.key);
+    }
+
+    /// Ends what depended on the app's lost state, and renews our subscriptions.
+    fn end_session(&mut self, out: &mut Out) {
+        let Self {
+            cx,
+            outbound,
+            inbound,
+            calls,
+            ..
+        } = self;
+        let (reason, epoch) = (Undelivered::SessionLost, cx.session.epoch());
+        let subscriptions = calls.streams().confirmed();
+        for id in &subscriptions {
+            // A renewal may still be pending from an earlier loss.
+            drop((calls.remove(id), outbound.remove(id)));
+        }
+        calls.fail_all(cx, outbound.drain_unrepeatable(), reason, out);
+        // What arrived in this epoch may belong to the app's new session.
+        inbound.cancel(cx, Some(epoch), reason, out);
+        // Nothing will answer the calls that were acknowledged.
+        let lost = calls.ids(|id| !outbound.holds(id));
+        calls.fail_all(cx, outbound.drain_obsolete(epoch, &lost), reason, out);
+        for id in &lost {
+            calls.reject(cx, id, reason, out);
+        }
+        calls.begin_session();
+        for id in &subscriptions {
+            self.resubscribe(id, out);
+        }
+        out.touch(self.cx.key);
     }
 }

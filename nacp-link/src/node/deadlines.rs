@@ -34,22 +34,24 @@ impl Node {
             return;
         };
         let late = self.out.now().saturating_duration_since(at);
-        let is_late = late >= LATE && !link.has_looked_again(at);
+        let is_late = late >= LATE && !link.liveness().was_postponed_to(at);
         match due {
             Due::Grace => self.drop_link(key, Cause::GraceEnded),
             Due::Leaving => self.drop_link_and_close(key, Cause::Disconnecting, Close::Abort),
             Due::Ack => self.limit_passed(key, Cause::AckTimeout, is_late),
-            Due::HeartbeatLimit => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
-            Due::Heartbeat => match link.beat_due(&self.out) {
-                BeatDue::Free => {
+            Due::HeartbeatTimeout => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
+            Due::Heartbeat => match link.liveness_mut().heartbeat_due(&self.out) {
+                LastHeartbeat::Answered => {
                     link.renew_sentinel(&mut self.out);
                     self.beat(key, None);
                 }
-                BeatDue::Unanswered => self.limit_passed(key, Cause::HeartbeatTimeout, is_late),
-                BeatDue::Waits => {}
+                LastHeartbeat::Unanswered => {
+                    self.limit_passed(key, Cause::HeartbeatTimeout, is_late)
+                }
+                LastHeartbeat::Unsent => {}
             },
             Due::Introduction => self.send_introduction(key, None),
-            Due::Sentinel if is_late => link.look_again(&self.out),
+            Due::Sentinel if is_late => link.liveness_mut().postpone(&self.out),
             Due::Sentinel => link.sentinel_checked(false, &mut self.out),
             Due::Call => link.call_timed_out(&mut self.out),
             // Whatever is due has the link looked at.
@@ -62,14 +64,15 @@ impl Node {
         if let Some(link) = self.links.get_mut(key)
             && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
         {
-            link.beat(limit, peer, &mut self.out);
+            link.send_heartbeat(limit, peer, &mut self.out);
         }
     }
 
     /// Is the connection of this app alive? That is known within `takeover_probe`.
     pub(super) fn challenge(&mut self, key: LinkKey) {
         let (link, limit) = (self.links.get(key), self.config.takeover_probe);
-        let is_probed = link.is_none_or(|link| link.own_peer().is_none() || link.is_probing());
+        let is_probed =
+            link.is_none_or(|link| link.own_peer().is_none() || link.liveness().is_challenging());
         if !is_probed && !limit.is_zero() {
             self.beat(key, Some(limit));
         }

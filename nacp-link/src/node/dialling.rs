@@ -197,7 +197,7 @@ impl Node {
             Some(key) => {
                 self.bind(peer, key, info, true);
                 if let Some(link) = self.links.get_mut(key) {
-                    link.read_legacy_session(payload);
+                    link.session_mut().read_legacy(payload);
                 }
                 self.handle_kept(peer);
             }

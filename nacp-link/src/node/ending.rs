@@ -30,9 +30,8 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return self.out.delivered(token);
         };
-        if link.leave(token, &mut self.out) {
-            link.unregister(&mut self.out);
-        } else if link.state() != LinkState::Online {
+        link.leave(token, &mut self.out);
+        if link.state() != LinkState::Online {
             self.drop_link(key, Cause::Disconnecting);
         }
     }

@@ -87,10 +87,14 @@ impl Node {
             let own = link.own_peer().and_then(|peer| self.peers.get(peer));
             let is_moving = own.is_some_and(|peer| peer.has_moved(LATELY, now));
             Debt {
-                group: link.unread(is_moving || link.has_moved(LATELY, now), now),
-                outgoing: link.outgoing(),
-                shared: link.shared(),
-                ..debt(Debtor::Link(key), link.source(), link.account())
+                group: link.unread(is_moving || link.liveness().has_moved(LATELY, now), now),
+                outgoing: link.outbound().own_cost(),
+                shared: link.outbound().shared_cost(),
+                ..debt(
+                    Debtor::Link(key),
+                    link.memory().source(),
+                    link.memory().account(),
+                )
             }
         });
         let strangers = self.unregistered.iter();
@@ -109,9 +113,9 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return 0;
         };
-        let (own, shared) = (link.outgoing(), self.out.sharing.used());
+        let (own, shared) = (link.outbound().own_cost(), self.out.sharing.used());
         link.evict_notifies(bytes, &mut self.out);
-        let own = own.saturating_sub(link.outgoing());
+        let own = own.saturating_sub(link.outbound().own_cost());
         debt.own = debt.own.saturating_sub(own);
         own + shared.saturating_sub(self.out.sharing.used())
     }

@@ -132,7 +132,7 @@ impl Node {
 
     fn line(&self, app: AppId, is_here: bool) -> Line {
         let link = self.link_of(&app).filter(|_| is_here);
-        let info = link.and_then(|link| link.peer_info());
+        let info = link.and_then(|link| link.session().info());
         let member = info.map(|info| Member {
             instance: info.native.map(|native| native.instance.0),
             decl: info.decl.clone(),
@@ -287,7 +287,7 @@ impl Node {
         let Some(peer) = link.own_peer() else {
             return;
         };
-        let own = link.native().map(|native| native.instance.0);
+        let own = link.session().native().map(|native| native.instance.0);
         let is_same = own.is_some() && own == instance;
         self.challenge(key);
         if !is_same && gateway.0 < self.instance.0 {

@@ -32,7 +32,7 @@ impl Node {
         let Some(link) = self.links.get(key) else {
             return;
         };
-        if !link.says_gateway() {
+        if !link.session().is_gateway() {
             // It may have been one before it was restarted.
             return self.gateways.retain(|gateway| *gateway != key);
         }
@@ -87,7 +87,8 @@ impl Node {
         }
         let key = self.open_link(app, false).ok_or(Undelivered::NoRoute)?;
         if let Some(link) = self.links.get_mut(key) {
-            link.begin_grace(&mut self.out);
+            link.introduction().begin(self.out.now());
+            self.out.touch(key);
         }
         Ok(key)
     }
@@ -100,9 +101,9 @@ impl Node {
         };
         let Some(by) = by.or_else(|| link.introduction().next_of(&open)) else {
             // Until a gateway is back.
-            return link.introduction().rest();
+            return link.introduction().stop();
         };
-        let (app, id) = (link.app().clone(), link.id());
+        let (app, id) = (link.app().clone(), link.session().id());
         let payload = self.native(id).to_payload();
         let way = self.links.get(by).and_then(|gateway| gateway.own_peer());
         let Some(peer) = way.and_then(|way| self.peers.get_mut(way)) else {
@@ -151,13 +152,15 @@ impl Node {
         let is_free = match decoded.body() {
             Some(Body::Ack { .. }) => known.is_some(),
             Some(Body::Response(response)) => known.is_some_and(|link| {
-                is_no_route(&response.outcome) || link.is_introduced_by(&response.parent_id)
+                is_no_route(&response.outcome)
+                    || link.session().introduction().is_ours(&response.parent_id)
             }),
             Some(_) | None => false,
         };
         // What a native app sends, which its ids tell, counts only by the way that both sides know.
         let is_by_way = known.is_some_and(|link| link.peer() == Some(peer));
-        let is_native = id.sequence().is_some() && !known.is_some_and(Link::is_foreign);
+        let is_native =
+            id.sequence().is_some() && !known.is_some_and(|link| link.session().is_foreign());
         if is_native && !is_by_way && !is_free {
             let asks = matches!(
                 decoded.body(),
@@ -167,12 +170,11 @@ impl Node {
                 // It knows us, and we have forgotten it.
                 let _ = self.find_or_open_link(from);
             }
-            if let Some(link) = self
-                .by_app
-                .get(from)
-                .and_then(|key| self.links.get_mut(*key))
+            if let Some(&key) = self.by_app.get(from)
+                && let Some(link) = self.links.get_mut(key)
+                && link.session_mut().buffer_early(inbound, &self.config)
             {
-                link.buffer_early(inbound, &mut self.out);
+                self.out.touch(key);
             }
             self.introduce_if_idle(from, gateway);
             return None;
@@ -235,7 +237,7 @@ impl Node {
             app,
             gateway,
             native,
-            made,
+            stamp,
             ..
         } = &introduced;
         let Ok(key) = self.find_or_open_link(app) else {
@@ -248,7 +250,7 @@ impl Node {
         else {
             return;
         };
-        if link.introduction().is_outdated(*made) {
+        if link.introduction().is_outdated(*stamp) {
             return;
         }
         let ours = link.introduction().unanswered_by();
@@ -256,7 +258,7 @@ impl Node {
             // Of two that cross on two gateways only one counts.
             return self.send_introduction(key, Some(*gateway));
         }
-        if link.knows(native) {
+        if link.session().matches(native) {
             self.come_online_by(key, *gateway, Some(true));
         } else {
             self.take_offline(key, Cause::Reintroduced);
@@ -267,7 +269,7 @@ impl Node {
                 self.send_introduction(key, Some(*gateway));
             }
         }
-        if let Some(id) = self.links.get(key).map(|link| link.id()) {
+        if let Some(id) = self.links.get(key).map(|link| link.session().id()) {
             let payload = self.own_info(Some(id)).to_introduction();
             let response = Response::ok(introduced.id.clone(), payload);
             self.answer_introduction(&introduced, response);
@@ -302,12 +304,12 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return false;
         };
-        if !link.is_introduced_by(&response.parent_id) {
+        if !link.session().introduction().is_ours(&response.parent_id) {
             // Whoever has acknowledged the call is there, and may say so for a reason of its own.
             return gateway != key
                 && is_no_route(&response.outcome)
-                && link.is_unacknowledged(&response.parent_id)
-                && !link.is_farewell(&response.parent_id);
+                && link.outbound().is_unacknowledged(&response.parent_id)
+                && !link.is_unregister(&response.parent_id);
         }
         link.introduction().answered();
         let is_online = link.state() == LinkState::Online;
@@ -318,7 +320,9 @@ impl Node {
             PeerInfo::from_introduction(&response.payload),
         ) {
             // Later ones tell nothing new, unless the app has forgotten us in between, or came by another way.
-            let is_known = info.native.is_none_or(|native| link.knows(&native));
+            let is_known = info
+                .native
+                .is_none_or(|native| link.session().matches(&native));
             let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
             let is_there = is_online && is_known && link.gateway() == Some(gateway);
             if is_small && link.own_peer().is_none() && !is_there {
@@ -338,7 +342,7 @@ impl Node {
                 self.send_introduction(key, Some(gateway));
             }
         } else if let Some(link) = self.links.get_mut(key) {
-            let resumed = link.learn(info, &mut self.out);
+            let resumed = link.identify(info, &mut self.out);
             self.come_online_by(key, gateway, resumed);
         }
     }
@@ -347,7 +351,7 @@ impl Node {
     fn come_online_by(&mut self, key: LinkKey, gateway: LinkKey, resumed: Option<bool>) {
         let way = self.links.get(gateway).and_then(|by| {
             let max_message_bytes = by.max_message_bytes();
-            Some(Way {
+            Some(Route {
                 peer: by.own_peer()?,
                 gateway: Some(gateway),
                 max_message_bytes,
@@ -357,7 +361,7 @@ impl Node {
         let first = interval.and_then(|interval| self.out.after(interval));
         if let (Some(way), Some(link)) = (way, self.links.get_mut(key)) {
             link.come_online(way, resumed, first, &mut self.out);
-            for decoded in link.take_early() {
+            for decoded in link.session_mut().take_early() {
                 self.handle(way.peer, gateway, key, decoded, false);
             }
         }
@@ -372,7 +376,7 @@ impl Node {
         link.introduction().has_no_route(gateway);
         let mut may_lead = |other: &LinkKey| link.introduction().may_lead(*other);
         let next = open.into_iter().find(&mut may_lead);
-        let is_nowhere = !all.iter().any(may_lead) && !link.is_known();
+        let is_nowhere = !all.iter().any(may_lead) && !link.session().is_identified();
         if next.is_some() {
             self.send_introduction(key, next);
         } else if is_nowhere {
@@ -387,7 +391,7 @@ impl Node {
         let Inbound { bytes, decoded } = inbound;
         let message_type = decoded.message_type();
         if let Some(link) = self.links.get_mut(source) {
-            link.count_other_input();
+            link.liveness_mut().count_other_input();
         }
         if !self.config.is_gateway || message_type == Some(MessageType::Register) {
             return self.drop_relayed(Some(peer), &decoded);
@@ -546,7 +550,7 @@ impl Introduced {
             gateway,
             peer,
             native,
-            made: Made {
+            stamp: Stamp {
                 by: native.instance,
                 at: *time,
             },

@@ -56,7 +56,7 @@ impl Node {
     pub fn here(&self, app: &AppId) -> Option<&PeerInfo> {
         let link = self.link_of(app)?;
         let is_here = link.state() == LinkState::Online && link.gateway().is_none();
-        link.peer_info().filter(|_| is_here)
+        link.session().info().filter(|_| is_here)
     }
 
     /// Returns this node's native gateways that are online.
@@ -75,7 +75,7 @@ impl Node {
 
     /// Returns how many messages to a connection's app are queued or unacknowledged.
     pub fn unacknowledged(&self, peer: PeerId) -> usize {
-        self.link_at(peer).map_or(0, Link::waiting)
+        self.link_at(peer).map_or(0, |link| link.outbound().len())
     }
 
     /// Returns whether more messages to a connection's app are likely to follow soon, so that delaying a write may batch them.

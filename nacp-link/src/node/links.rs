@@ -16,7 +16,7 @@ impl Node {
     /// The id of the link to an app, or the one that it will have.
     pub(super) fn link_id(&mut self, app: &AppId) -> LinkId {
         if let Some(link) = self.link_of(app) {
-            return link.id();
+            return link.session().id();
         }
         let out = &mut self.out;
         *self
@@ -39,7 +39,8 @@ impl Node {
         let (app, config) = (app.clone(), Arc::clone(&self.config));
         let named = app.clone();
         let account = self.memory.of_app(&app);
-        let make = |key| Box::new(Link::new((key, id), app, &account, config));
+        let grace = self.out.after(config.reconnect_grace);
+        let make = |key| Box::new(Link::new((key, id), app, grace, &account, config));
         let key = self.links.insert_with_key(make);
         self.by_app.insert(named, key);
         Some(key)
@@ -70,7 +71,7 @@ impl Node {
             return false;
         }
         let links = self.links.iter().filter_map(|(key, link)| {
-            let parts = link.account().payer()?.parts();
+            let parts = link.memory().account().payer()?.parts();
             let is_meant = parts > 1 && is_meant(link) && !self.gateways.contains(&key);
             is_meant.then_some((parts, key))
         });
@@ -94,7 +95,7 @@ impl Node {
         Native {
             instance: self.instance,
             link,
-            wire: self.out.wire,
+            wire: self.out.wire.0,
             max_message_bytes: self
                 .config
                 .max_message_bytes
@@ -106,7 +107,7 @@ impl Node {
     /// shows it that its requests are forgotten. Returns whether it did.
     pub(super) fn drop_if_displaced(&mut self, app: &AppId, theirs: Option<Native>) -> bool {
         let found = self.find(app).zip(theirs);
-        let displaced = found.filter(|((_, link), theirs)| link.has_displaced(theirs));
+        let displaced = found.filter(|((_, link), theirs)| link.session().has_displaced(theirs));
         let Some(((key, _), _)) = displaced else {
             return false;
         };
@@ -125,15 +126,15 @@ impl Node {
             let account = self.memory.of_source(source);
             link.belongs_to(source, &account, self.memory.outboxes_of(source));
         }
-        known.belongs_to(link.account());
+        known.belongs_to(link.memory().account());
         self.unregistered.retain(|other| *other != peer);
         known.enter(Stage::Bound(key), None, &mut self.out);
         let native = info.native.is_some();
         self.out.transmit(Transmit::Registered { peer, native });
-        link.begin_epoch();
-        let resumed = link.learn(info, &mut self.out);
+        link.session_mut().begin_epoch();
+        let resumed = link.identify(info, &mut self.out);
         // The app resends these on its own connection.
-        drop(link.take_early());
+        drop(link.session_mut().take_early());
         let interval = self.config.heartbeat_interval;
         let first = interval.and_then(|interval| {
             // The acceptor's heartbeats fall between the dialler's.
@@ -144,15 +145,15 @@ impl Node {
             };
             self.out.after(wait)
         });
-        let way = Way {
+        let route = Route {
             peer,
             gateway: None,
             max_message_bytes: u64::MAX,
         };
-        link.come_online(way, resumed, first, &mut self.out);
+        link.come_online(route, resumed, first, &mut self.out);
         let app = link.app().clone();
         // A gateway's connection also carries ACKs for the apps behind it.
-        if link.is_compact(&self.out) && !link.says_gateway() {
+        if link.is_compact(&self.out) && !link.session().is_gateway() {
             known.use_compact_acks();
         }
         self.finish_dial(&app, peer);
@@ -190,7 +191,10 @@ impl Node {
         if self.gateways.contains(&key) {
             self.gateway_lost(key);
         }
-        let claims = self.links.get_mut(key).map(|link| link.take_claims());
+        let claims = self
+            .links
+            .get_mut(key)
+            .map(|link| link.session_mut().take_claims());
         self.decide_all(claims.unwrap_or_default());
     }
 
@@ -208,10 +212,9 @@ impl Node {
         self.link_ids.remove(&app);
         let was_gateway = self.gateways.contains(&key);
         self.gateways.retain(|gateway| *gateway != key);
-        let (own, claims) = (link.own_peer(), link.take_claims());
+        let (own, claims) = (link.own_peer(), link.session_mut().take_claims());
+        let account = link.memory().account().clone();
         link.drop_all(cause, &mut self.out);
-        let account = link.account().clone();
-        drop(link);
         self.memory.dropped(&app, account);
         if let Some(peer) = own {
             self.close_peer(peer, how);

@@ -3,9 +3,6 @@
 use super::*;
 use crate::peer::LATELY;
 
-/// The first `wire` level whose apps all ignore a receipt if they do not understand it.
-const WIRE: u64 = 2;
-
 impl Node {
     /// Reports that more bytes of an incomplete message have arrived, which defers timeouts on both sides.
     pub fn handle_progress(&mut self, now: Instant, peer: PeerId) {
@@ -18,9 +15,9 @@ impl Node {
         if let Stage::Bound(key) = *known.stage()
             && let Some(link) = self.links.get_mut(key)
         {
-            link.count_other_input();
+            link.liveness_mut().count_other_input();
             if is_receipt_due {
-                if link.native().is_some_and(|native| native.wire >= WIRE) {
+                if link.session().supports(WireLevel::NOTICES) {
                     known.send_receipt((&self.config.app_id, link.app()), &mut self.out);
                 }
                 self.announce_transfer(peer, key);
@@ -39,7 +36,7 @@ impl Node {
             known.handle_receipt(self.out.now());
             self.announce_transfer(peer, key);
         } else if link.peer() == Some(peer) {
-            link.handle_receipt(self.out.now());
+            link.liveness_mut().handle_receipt(self.out.now());
         }
     }
 
@@ -71,7 +68,7 @@ impl Node {
                 return link.is_delayed(route, &mut self.out);
             }
             // An app that registers again must not wait for the transfer that its crash has ended.
-            let window = if link.is_claimed() {
+            let window = if link.session().is_claimed() {
                 LATELY
             } else {
                 self.config.ack_timeout
@@ -79,10 +76,10 @@ impl Node {
             route.is_receiving(now) || route.has_moved(window, now)
         });
         if is_late || is_delayed {
-            return link.look_again(&self.out);
+            return link.liveness_mut().postpone(&self.out);
         }
         if cause == Cause::AckTimeout {
-            link.report_ack_timeout(&mut self.out);
+            link.outbound().report_ack_timeout(&mut self.out);
         } else {
             link.report_heartbeat_ack_timeout(&mut self.out);
         }
@@ -93,7 +90,7 @@ impl Node {
     /// incomplete one on the app's own connection, or its gateway's report of such bytes. `None` unless the link is online.
     pub fn activity(&self, app: &AppId) -> Option<u64> {
         let link = self.link_of(app)?;
-        (link.state() == LinkState::Online).then(|| link.activity())
+        (link.state() == LinkState::Online).then(|| link.liveness().activity())
     }
 
     /// Sends an app a heartbeat that overtakes large messages, so that the [`activity`](Self::activity) changes on both sides.

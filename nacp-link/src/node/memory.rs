@@ -125,7 +125,7 @@ impl Node {
 
     /// Returns the account that is charged for memory held for an app, including memory outside the node.
     pub fn account_of(&self, app: &AppId) -> Option<&Account> {
-        self.link_of(app).map(|link| link.account())
+        self.link_of(app).map(|link| link.memory().account())
     }
 
     /// Relayed bytes are charged to their sender, which must not be disconnected because a destination is slow. So near the
@@ -142,7 +142,7 @@ impl Node {
             && self
                 .links
                 .get(source)
-                .is_some_and(|link| link.account().used() > self.memory.step());
+                .is_some_and(|link| link.memory().account().used() > self.memory.step());
         if is_at_risk
             && let Some(peer) = self.peers.get_mut(to)
             && peer.note_relay_progress(source, self.out.now()) > RELAY_ALLOWANCE

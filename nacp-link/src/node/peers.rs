@@ -106,7 +106,7 @@ impl Node {
         };
         while let Some(link) = known.accept_control(accepted.control, &mut self.out) {
             if let Some(link) = self.links.get_mut(link) {
-                link.beat_accepted(&mut self.out);
+                link.heartbeat_accepted(&mut self.out);
             }
         }
         while let Some(of) = known.accept_bulk(accepted.bulk) {

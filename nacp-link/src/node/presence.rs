@@ -9,10 +9,8 @@ use super::Node;
 use crate::fabric::Place;
 use crate::ids::{LinkKey, hex};
 use crate::peer::Stage;
+use crate::wire_level::WireLevel;
 use crate::{Cause, LinkState, PeerId};
-
-/// The first `wire` level that understands notices.
-const WIRE: u64 = 2;
 
 const PRESENCE: &str = "NApp.presence";
 
@@ -47,7 +45,9 @@ impl Node {
             return None;
         };
         let link = self.links.get(*key)?;
-        (link.native()?.wire >= WIRE).then(|| link.app())
+        link.session()
+            .supports(WireLevel::NOTICES)
+            .then(|| link.app())
     }
 
     fn presence_of(&self, app: &AppId) -> Presence {
@@ -102,7 +102,10 @@ impl Node {
         else {
             return false;
         };
-        let native = self.links.get(sender).and_then(|link| link.native());
+        let native = self
+            .links
+            .get(sender)
+            .and_then(|link| link.session().native());
         if target_sub_name != PRESENCE || native.is_none() {
             return false;
         }
@@ -122,13 +125,13 @@ impl Node {
             return;
         };
         if link.state() == LinkState::Online {
-            let known = link.native().map(|native| hex(native.instance));
+            let known = link.session().native().map(|native| hex(native.instance));
             let is_unchanged = known.is_some() && known == presence.instance;
             if link.gateway() != Some(gateway) || is_unchanged {
                 return;
             }
             if !presence.is_online {
-                link.begin_epoch();
+                link.session_mut().begin_epoch();
             }
             self.take_offline(key, Cause::Disconnected);
         }

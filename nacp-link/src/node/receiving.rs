@@ -147,7 +147,7 @@ impl Node {
         let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
             return;
         };
-        link.count_in();
+        link.liveness_mut().count_message();
         if let Some(Body::Ack { parent_id, more }) = decoded.body() {
             if *parent_id == RECEIPT {
                 return self.handle_receipt(peer, key);
@@ -170,8 +170,9 @@ impl Node {
                 Some(Body::Response(response)) => Some(&response.parent_id),
                 Some(_) | None => None,
             };
-            let heartbeat = answered.and_then(|id| link.heartbeat_answered(id, &self.out));
-            let when = if !link.knows_additions() {
+            let heartbeat =
+                answered.and_then(|id| link.liveness_mut().heartbeat_answered(id, &self.out));
+            let when = if !link.session().supports(WireLevel::BATCHES) {
                 Ack::AtOnce
             } else if answered.is_some() && heartbeat.is_none() {
                 match is_compact {
@@ -187,15 +188,17 @@ impl Node {
             };
             let id = decoded.envelope().id;
             known.acknowledge(link.app(), id.clone(), when, &mut self.out);
-            if let Some(is_probe) = heartbeat {
+            if let Some(is_challenge) = heartbeat {
                 // Nothing to remember: a repeat finds no heartbeat that waits for it.
-                if is_probe {
+                if is_challenge {
                     self.refuse_claims(key);
                 }
                 return;
             }
             // This response is what reveals a new instance, whose ids may repeat those of the old one.
-            if !link.is_new(id) && !answered.is_some_and(|id| link.awaits_introduction(id)) {
+            if !link.is_new(id)
+                && !answered.is_some_and(|id| link.session().introduction().awaits(id))
+            {
                 return;
             }
         }
@@ -259,7 +262,7 @@ impl Node {
     fn tell_decl(&mut self, key: LinkKey, message: &Message) {
         let payload = self.config.decl.to_payload();
         if let Some(link) = self.links.get_mut(key) {
-            link.answer_decl(message.id.clone(), payload, &mut self.out);
+            link.reply_ok(message.id.clone(), payload, &mut self.out);
         }
     }
 

@@ -152,7 +152,7 @@ impl Node {
         let is_of_app = |asked: &&mut Asked| matches!(asked, Asked::Introduction(known) if known.app == introduced.app);
         if let Some(asked) = self.asked.values_mut().find(is_of_app) {
             // The answer goes to its latest.
-            if !matches!(asked, Asked::Introduction(known) if introduced.made.is_before(&known.made))
+            if !matches!(asked, Asked::Introduction(known) if introduced.stamp.is_before(&known.stamp))
             {
                 *asked = Asked::Introduction(introduced);
             }
@@ -257,14 +257,17 @@ impl Node {
         }
         if let Some(link) = self.links.get_mut(key) {
             self.out.register_warning(link.app(), Reason::TakeoverProbe);
-            link.claim(peer);
+            link.session_mut().claim(peer);
         }
         self.challenge(key);
     }
 
     /// The older connection has answered.
     pub(super) fn refuse_claims(&mut self, key: LinkKey) {
-        let claims = self.links.get_mut(key).map(|link| link.take_claims());
+        let claims = self
+            .links
+            .get_mut(key)
+            .map(|link| link.session_mut().take_claims());
         for peer in claims.into_iter().flatten() {
             self.refuse_applicant(peer, Reason::AppIdInUse);
         }
@@ -300,7 +303,9 @@ impl Node {
             self.gateways.retain(|gateway| *gateway != key);
         }
         let link = self.links.get(key).filter(|_| is_native);
-        let payload = self.own_info(link.map(|link| link.id())).to_payload();
+        let payload = self
+            .own_info(link.map(|link| link.session().id()))
+            .to_payload();
         let session = self.links.get(key).and_then(|link| link.legacy_session());
         let payload = session
             .and_then(|session| session.add_to_response(&payload, self.instance))
@@ -325,7 +330,7 @@ impl Node {
         let Some((applicant, (key, link))) = applicant.zip(self.find(app)) else {
             return;
         };
-        let both = applicant.register.info.native.zip(link.native());
+        let both = applicant.register.info.native.zip(link.session().native());
         if both.is_none_or(|(new, old)| new.instance != old.instance) {
             self.drop_link(key, Cause::Disconnecting);
         }
@@ -350,7 +355,10 @@ impl Node {
             Some(register) => {
                 let is_native = register.info.native.is_some();
                 let link = self.links.get_mut(key);
-                let link = link.map(|link| link.refresh(register.info.decl));
+                let link = link.map(|link| {
+                    link.session_mut().set_decl(register.info.decl);
+                    link.session().id()
+                });
                 self.tell_of(&app, true);
                 let payload: Payload = self.own_info(link.filter(|_| is_native)).to_payload();
                 Response::ok(id.clone(), payload)

@@ -33,7 +33,7 @@ impl Node {
     ) -> Result<T, E> {
         let link = self.links.get_mut(link).ok_or(Undelivered::PeerGone)?;
         let sent = send(link, &mut self.out);
-        let is_small = link.may_defer_update();
+        let is_small = link.outbound().may_defer_update(&self.config);
         self.update_or_defer(is_small);
         sent
     }
@@ -47,7 +47,7 @@ impl Node {
     ) -> Result<(), E> {
         self.out.set_now(now);
         let link = self.links.get(running.link);
-        if !link.is_some_and(|link| link.is_current(running)) {
+        if !link.is_some_and(|link| link.session().is_current(running)) {
             return Err(Undelivered::Discarded.into());
         }
         self.send(running.link, |link, out| send(link, &running.request, out))
@@ -174,11 +174,11 @@ impl Node {
     ) {
         self.out.set_now(now);
         let link = self.links.get_mut(running.link);
-        let Some(link) = link.filter(|link| link.is_current(running)) else {
+        let Some(link) = link.filter(|link| link.session().is_current(running)) else {
             return self.out.undelivered(token, Undelivered::Discarded);
         };
         link.respond(&running.request, answer, token, &mut self.out);
-        let is_small = link.may_defer_update();
+        let is_small = link.outbound().may_defer_update(&self.config);
         self.update_or_defer(is_small);
     }
 
@@ -186,7 +186,7 @@ impl Node {
     /// memory stays accounted.
     pub fn set_exempt(&mut self, running: &RunningId, is_exempt: bool) {
         let link = self.links.get_mut(running.link);
-        if let Some(link) = link.filter(|link| link.is_current(running)) {
+        if let Some(link) = link.filter(|link| link.session().is_current(running)) {
             link.set_exempt(&running.request, is_exempt);
         }
     }
@@ -275,8 +275,9 @@ impl Node {
     /// [`LinkInfo::round_trip`](crate::LinkInfo::round_trip).
     pub fn measure(&mut self, now: Instant, most: usize) {
         self.out.set_now(now);
-        let links = self.links.iter();
-        let due = links.filter(|(_, link)| link.may_be_measured(&self.out));
+        let due = self.links.iter().filter(|(_, link)| {
+            link.state() == LinkState::Online && link.liveness().is_round_trip_stale(self.out.now())
+        });
         let due: Vec<_> = due.map(|(key, _)| key).take(most).collect();
         for key in due {
             self.beat(key, None);

@@ -31,12 +31,8 @@ impl Node {
             let Some(link) = self.links.get_mut(key) else {
                 continue;
             };
-            link.send_joined(&mut self.out);
-            link.send_reports(&mut self.out);
-            link.weigh();
-            link.tell_room(&mut self.out);
-            link.set_alarm(&mut self.out);
-            if let Some(peer) = link.wants_turn()
+            link.update(&mut self.out);
+            if let Some(peer) = link.ready_at()
                 && self
                     .peers
                     .get_mut(peer)
@@ -59,12 +55,12 @@ impl Node {
                 continue;
             };
             match link.submit(peer, &mut self.out) {
-                Turn::Sent => peer.pass_turn(),
+                Submission::Sent => peer.pass_turn(),
                 // It stays the first, so that a large message gets its room.
-                Turn::NoRoom => return,
-                Turn::Done => {
+                Submission::NoRoom => return,
+                Submission::Done => {
                     peer.leave_line();
-                    if link.is_foreign() {
+                    if link.session().is_foreign() {
                         // The sentinel's timeout may have started.
                         link.set_alarm(&mut self.out);
                     }

@@ -6,6 +6,7 @@ use nacp_proto::{AppId, Body, Compact, Encoded, MessageId};
 
 use super::Peer;
 use crate::out::Out;
+use crate::wire_level::PATIENCE;
 
 /// The most ids in an ACK's `more`.
 pub(crate) const MAX_JOINED_ACKS: usize = 256;
@@ -18,9 +19,6 @@ const MAX_BYTES_AHEAD: u64 = 16 << 10;
 
 /// How long a deferred ACK waits for a response that replaces it, or for other traffic.
 const ACK_DELAY: Duration = Duration::from_millis(1);
-
-/// How long the ACK of a response waits for a message to travel with, if its sender tolerates that.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(500);
 
 /// No message overtakes an ACK this old, since the next one might not come in time.
 const MAX_OVERTAKEN_AGE: Duration = Duration::from_millis(100);

@@ -1,3 +1,5 @@
+//! Finds an app through our gateways, where an introduction replaces the register (specification, section 9).
+
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -9,71 +11,70 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_DOUBLED: Duration = Duration::from_secs(4);
 const STEADY_PAUSE: Duration = Duration::from_secs(10);
 
-/// Introductions that are remembered. On a slow line the answer to the first comes when others have
-/// followed it.
+/// The introductions that are remembered. On a slow connection, retries follow before the first response arrives.
 const MAX_SENT: usize = 16;
 
-/// When an introduction was made: by which of its app's starts, and by the clock of that.
+/// The instance that sent an introduction, and the time on its clock.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Made {
+pub(crate) struct Stamp {
     pub(crate) by: Instance,
     pub(crate) at: Option<f64>,
 }
 
-impl Made {
-    /// Whether the same start of the app has made it before another one.
+impl Stamp {
+    /// Returns whether the same instance sent it before `other`.
     pub(crate) fn is_before(&self, other: &Self) -> bool {
         let times = self.at.zip(other.at);
         self.by == other.by && times.is_some_and(|(at, other)| at < other)
     }
 }
 
-/// Our introductions to an app that has no connection here (specification, section 9).
+/// Our introductions to an app that has no connection here.
 #[derive(Debug, Default)]
 pub(crate) struct Introduction {
-    /// The last ones, with the gateways that they went by.
+    /// The last ones, each with its gateway.
     sent: VecDeque<(MessageId, LinkKey)>,
     is_unanswered: bool,
     /// When the next is due while the app is offline.
     next: Option<Instant>,
     pause: Option<Duration>,
-    /// The number of the gateway whose turn it is, round and round those that are online.
+    /// The round-robin position among the online gateways.
     turn: usize,
     /// Gateways that do not know the app.
     no_route: Vec<LinkKey>,
-    /// The newest of the app's.
-    heard: Option<Made>,
+    /// The app's newest introduction.
+    received: Option<Stamp>,
 }
 
 impl Introduction {
-    /// The app must be found: the next introduction is due.
+    /// Schedules an introduction now, and resets the backoff.
     pub(crate) fn begin(&mut self, now: Instant) {
         (self.next, self.pause) = (Some(now), None);
     }
 
-    /// The app is offline: what was under way counts for nothing.
-    pub(crate) fn begin_anew(&mut self, now: Instant) {
-        let heard = self.heard;
+    /// As [`begin`](Self::begin), and ignores the responses to earlier ones.
+    pub(crate) fn restart(&mut self, now: Instant) {
+        let received = self.received;
         *self = Self {
-            heard,
+            received,
             ..Self::default()
         };
         self.begin(now);
     }
 
-    /// A gateway is back, and goes first.
+    /// As [`begin`](Self::begin), starting with a gateway that has come online.
     pub(crate) fn begin_by(&mut self, now: Instant, gateway: LinkKey, turn: usize) {
         self.begin(now);
         self.turn = turn;
         self.no_route.retain(|known| *known != gateway);
     }
 
-    /// The app is online, or nothing leads to it.
-    pub(crate) const fn rest(&mut self) {
+    /// Stops retrying, because the app is online or no gateway is.
+    pub(crate) const fn stop(&mut self) {
         self.next = None;
     }
 
-    /// One has gone out. The gateway of an earlier one that was not answered.
+    /// Records an introduction, and schedules its retry. Returns the gateway of the last one if that is unanswered.
     pub(crate) fn sent(&mut self, now: Instant, id: MessageId, by: LinkKey) -> Option<LinkKey> {
         let pause = self.pause.unwrap_or(FIRST_PAUSE);
         self.next = now.checked_add(pause);
@@ -92,40 +93,45 @@ impl Introduction {
         unanswered
     }
 
-    /// Whether this is one whose answer counts: the latest, or one before it that went the same way. Of two
-    /// ways the other side takes the later, too.
+    /// Returns whether its response counts: it is the latest, or no other gateway was tried since. The app also chooses the
+    /// later of two routes.
     pub(crate) fn is_ours(&self, introduction: &MessageId) -> bool {
         let latest = self.sent.back().map(|(_, by)| *by);
-        let mut same_way = self
+        let mut same_route = self
             .sent
             .iter()
             .rev()
             .take_while(|(_, by)| Some(*by) == latest);
-        same_way.any(|(id, _)| id == introduction)
+        same_route.any(|(id, _)| id == introduction)
     }
 
-    /// One that counts has been answered.
+    /// Returns whether its response counts, and would be the first.
+    pub(crate) fn awaits(&self, introduction: &MessageId) -> bool {
+        self.is_unanswered && self.is_ours(introduction)
+    }
+
     pub(crate) const fn answered(&mut self) {
         self.is_unanswered = false;
     }
 
-    /// The gateway that the latest one went by, while none is answered.
+    /// Returns the gateway of the latest one, until one is answered.
     pub(crate) fn unanswered_by(&self) -> Option<LinkKey> {
         let latest = self.sent.back().filter(|_| self.is_unanswered);
         latest.map(|(_, by)| *by)
     }
 
-    /// The gateway whose turn it is, of those that are online.
+    /// Returns which of the online gateways to try next.
     pub(crate) fn next_of(&self, open: &[LinkKey]) -> Option<LinkKey> {
         let turn = self.turn.checked_rem(open.len())?;
         open.get(turn).copied()
     }
 
-    /// Whether a newer introduction of the app has come before this one, by a faster gateway. The newest counts on both sides.
-    pub(crate) fn is_outdated(&mut self, made: Made) -> bool {
-        let is_outdated = self.heard.is_some_and(|newest| made.is_before(&newest));
+    /// Records an introduction of the app's. Returns whether a newer one has overtaken it through a faster gateway.
+    /// The newest counts on both sides.
+    pub(crate) fn is_outdated(&mut self, stamp: Stamp) -> bool {
+        let is_outdated = self.received.is_some_and(|newest| stamp.is_before(&newest));
         if !is_outdated {
-            self.heard = Some(made);
+            self.received = Some(stamp);
         }
         is_outdated
     }

@@ -1,15 +1,19 @@
-/// How far a stream of numbered items has come (specification, section 11).
+//! Detects gaps and duplicates among events or progress updates (specification, section 11).
+
+use nacp_proto::Payload;
+
+/// The position in a stream of numbered items.
 #[derive(Debug, Default)]
 pub(crate) struct Items {
     next: u64,
     missed: u64,
     /// Whether any number of items may be missing before the next one.
     has_gap: bool,
-    /// Whether that was ever so, or the other side does not count.
+    /// Whether that was ever so, or the app does not number its items.
     is_uncertain: bool,
 }
 
-/// One item that is new.
+/// An item that is not a duplicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Item {
     /// How many before it did not arrive; `None` if that cannot be known.
@@ -27,7 +31,7 @@ impl Items {
         }
     }
 
-    /// Takes the next item's number; `None` if the item has come before.
+    /// Records an item's number. Returns `None` for a duplicate.
     pub(crate) fn take(&mut self, seq: Option<u64>) -> Option<Item> {
         let Some(seq) = seq else {
             self.is_uncertain = true;
@@ -42,11 +46,23 @@ impl Items {
         })
     }
 
-    /// How many are missing in all, when there were `total`.
+    /// Returns how many of `total` items are missing, if that is known.
     pub(crate) fn finish(&self, total: Option<u64>) -> Option<u64> {
         let behind = total?.saturating_sub(self.next);
         (!self.is_uncertain).then(|| self.missed.saturating_add(behind))
     }
+}
+
+/// Returns the items of one notify, each with its number.
+pub(super) fn numbered(
+    payload: &Payload,
+    first: Option<u64>,
+    is_batch: bool,
+) -> impl Iterator<Item = (Option<u64>, Payload)> {
+    let single = (!is_batch).then(|| payload.clone());
+    let batch = is_batch.then(|| payload.items()).into_iter().flatten();
+    let numbers = (0..).map(move |n| first.map(|first| first.saturating_add(n)));
+    numbers.zip(single.into_iter().chain(batch))
 }
 
 #[cfg(test)]

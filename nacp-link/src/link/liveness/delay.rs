@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use nacp_proto::MessageId;
 use nacp_queue::Place;
 
-use crate::link::Link;
-use crate::link::beating::heartbeat;
+use super::{Liveness, heartbeat};
+use crate::link::context::Context;
 use crate::out::Out;
 use crate::peer::{Peer, is_within};
 
@@ -22,7 +22,7 @@ pub(super) struct Delay {
     is_overtaken: bool,
 }
 
-impl Link {
+impl Liveness {
     /// The gateway has sent a receipt in the app's name.
     pub(crate) fn handle_receipt(&mut self, now: Instant) {
         self.delay.get_or_insert_default().receipt = Some(now);
@@ -35,25 +35,30 @@ impl Link {
     }
 
     /// Returns whether a slow transfer on either connection explains the timeout that has expired.
-    pub(crate) fn is_delayed(&mut self, route: &mut Peer, out: &mut Out) -> bool {
-        let (now, window) = (out.now(), self.config.ack_timeout);
-        let limits = [
-            self.outbox.next_deadline(),
-            self.heartbeat.limit(),
-            self.heartbeat.next(),
-        ];
+    pub(crate) fn is_delayed(
+        &self,
+        cx: &Context,
+        ack_deadline: Option<Instant>,
+        route: &Peer,
+        now: Instant,
+    ) -> bool {
+        let window = cx.config.ack_timeout;
+        let deadlines = [ack_deadline, self.deadline(), self.next_heartbeat()];
         // Our own connection says nothing of the app, so it must not excuse a silent one for ever.
-        let first = limits.into_iter().flatten().min();
+        let first = deadlines.into_iter().flatten().min();
         let is_route_busy =
-            route.has_moved(window, now) && is_within(first, self.config.reconnect_grace, now);
-        (is_route_busy || self.has_moved(window, now)) && !self.is_record_lost(route, out)
+            route.has_moved(window, now) && is_within(first, cx.config.reconnect_grace, now);
+        is_route_busy || self.has_moved(window, now)
     }
 
     /// Sends a marker after an overdue record: a heartbeat that overtakes nothing. If it arrives first, the record is lost.
-    fn is_record_lost(&mut self, route: &mut Peer, out: &mut Out) -> bool {
-        let Some((place, _)) = self.outbox.due(out.now()) else {
-            return false;
-        };
+    pub(crate) fn is_lost(
+        &mut self,
+        cx: &Context,
+        place: Place,
+        route: &mut Peer,
+        out: &mut Out,
+    ) -> bool {
         let delay = self.delay.get_or_insert_default();
         let known = delay.marker.take().filter(|(_, marked)| *marked == place);
         delay.is_overtaken &= known.is_some();
@@ -61,16 +66,16 @@ impl Link {
         let (id, _) = delay
             .marker
             .insert(known.unwrap_or_else(|| (out.id_at(place), place)));
-        if !delay.is_overtaken && !is_within(delay.marked, self.config.ack_timeout, out.now()) {
+        if !delay.is_overtaken && !is_within(delay.marked, cx.config.ack_timeout, out.now()) {
             delay.marked = Some(out.now());
-            let message = out.message(id.clone(), &self.app, heartbeat(out));
+            let message = out.message(id.clone(), &cx.app, heartbeat::request(out));
             route.resend_bulk(message.encode(), out);
         }
         delay.is_overtaken
     }
 
     /// Handles an ACK or a response that nothing else waits for. Returns `false` unless it is for a marker.
-    pub(super) fn marker_arrived(&mut self, id: &MessageId) -> bool {
+    pub(crate) fn marker_arrived(&mut self, id: &MessageId) -> bool {
         let Some(delay) = &mut self.delay else {
             return false;
         };

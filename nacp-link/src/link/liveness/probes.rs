@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use nacp_proto::MessageId;
 
-use crate::link::Link;
-use crate::link::beating::heartbeat;
+use super::{Liveness, heartbeat};
+use crate::link::context::Context;
 use crate::out::Out;
 use crate::peer::{LATELY, Peer, is_within};
 
@@ -21,12 +21,20 @@ pub(super) struct Probes {
     waits_since: Option<Instant>,
 }
 
-impl Link {
+impl Probes {
+    pub(super) fn handle_ack(&mut self, id: &MessageId) {
+        if self.open.back() == Some(id) {
+            self.waits_since = None;
+        }
+    }
+}
+
+impl Liveness {
     /// Sends a probe, unless the last one may still be answered promptly.
-    pub(crate) fn probe(&mut self, peer: &mut Peer, out: &mut Out) {
+    pub(crate) fn probe(&mut self, cx: &Context, peer: &mut Peer, out: &mut Out) {
         let probes = self.probes.get_or_insert_default();
         // A gateway may have dropped the last one, and a transfer may be delaying its ACK.
-        let (now, window) = (out.now(), self.config.ack_timeout);
+        let (now, window) = (out.now(), cx.config.ack_timeout);
         let is_delayed = peer.is_receiving(now) || peer.has_moved(LATELY, now);
         if is_within(probes.waits_since, window, now) && !is_delayed {
             return;
@@ -34,21 +42,13 @@ impl Link {
         if probes.open.len() == MAX_OPEN {
             probes.open.pop_front();
         }
-        let id = peer.send_control(&self.app, heartbeat(out), out);
+        let id = peer.send_control(&cx.app, heartbeat::request(out), out);
         probes.open.push_back(id);
         probes.waits_since = Some(out.now());
     }
 
-    pub(super) fn probe_acked(&mut self, id: &MessageId) {
-        if let Some(probes) = &mut self.probes
-            && probes.open.back() == Some(id)
-        {
-            probes.waits_since = None;
-        }
-    }
-
     /// Handles a response. Returns `false` if it answers no probe.
-    pub(super) fn probe_answered(&mut self, id: &MessageId) -> bool {
+    pub(crate) fn probe_answered(&mut self, id: &MessageId) -> bool {
         let Some(probes) = &mut self.probes else {
             return false;
         };

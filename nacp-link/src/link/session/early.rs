@@ -5,8 +5,8 @@
 
 use nacp_proto::{Decoded, Inbound, Message};
 
-use crate::link::Link;
-use crate::out::Out;
+use super::Session;
+use crate::Config;
 
 #[derive(Debug, Default)]
 pub(super) struct Early {
@@ -17,18 +17,19 @@ pub(super) struct Early {
 /// Beyond this count, or `relay_max_bytes`, messages stay unacknowledged and the sender retries.
 const MAX_MESSAGES: usize = 4096;
 
-impl Link {
-    /// Buffers a message if the app has not identified itself yet.
-    pub(crate) fn buffer_early(&mut self, inbound: &Inbound, out: &mut Out) {
-        if self.is_known() {
-            return;
+impl Session {
+    /// Buffers a message if the app has not identified itself yet. Returns whether it did.
+    pub(crate) fn buffer_early(&mut self, inbound: &Inbound, config: &Config) -> bool {
+        if self.is_identified() {
+            return false;
         }
         let early = self.early.get_or_insert_default();
-        if early.messages.len() < MAX_MESSAGES && early.bytes < self.config.relay_max_bytes {
+        let fits = early.messages.len() < MAX_MESSAGES && early.bytes < config.relay_max_bytes;
+        if fits {
             early.bytes += inbound.bytes.len() as u64;
             early.messages.push(inbound.bytes.clone());
-            out.touch(self.key);
         }
+        fits
     }
 
     /// Empties the buffer. Returns its messages in order if the app turned out to be foreign.

@@ -1,0 +1,75 @@
+//! What every part of a link reads: who the app is, how it is reached, and its limits.
+
+use std::sync::Arc;
+
+use nacp_proto::{AppId, MessageId};
+
+use super::memory::Memory;
+use super::session::Session;
+use super::state::State;
+use crate::ids::{LinkKey, RunningId, StreamId, SubscriptionId};
+use crate::out::Out;
+use crate::wire_level::WireLevel;
+use crate::{Config, Undelivered, Wish};
+
+#[derive(Debug)]
+pub(crate) struct Context {
+    pub(super) key: LinkKey,
+    pub(super) app: AppId,
+    pub(super) config: Arc<Config>,
+    pub(super) state: State,
+    pub(super) session: Session,
+    pub(super) memory: Memory,
+}
+
+impl Context {
+    /// Fails once we have unregistered.
+    pub(super) const fn accepts_sends(&self) -> Result<(), Undelivered> {
+        if self.state.is_leaving() {
+            return Err(Undelivered::PeerGone);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the app has the permission for an action.
+    pub(super) fn may(&self, action: Wish<'_>) -> bool {
+        self.config.may(&self.app, action)
+    }
+
+    /// Returns the largest message that both the app and its route accept.
+    pub(super) fn max_message_bytes(&self) -> u64 {
+        let (native, route) = (self.session.native(), self.state.route());
+        let own = native.map_or(u64::MAX, |native| native.max_message_bytes);
+        route.map_or(own, |route| own.min(route.max_message_bytes))
+    }
+
+    /// Returns whether the present route carries compact messages.
+    pub(super) fn is_compact(&self, out: &Out) -> bool {
+        out.has_fast_path()
+            && self.state.own_peer().is_some()
+            && self.session.supports(WireLevel::COMPACT)
+    }
+
+    /// Returns whether the ACKs of compact responses wait for the next message, in both directions.
+    pub(super) fn is_patient(&self, out: &Out) -> bool {
+        out.wire >= WireLevel::PATIENT_ACKS && self.session.supports(WireLevel::PATIENT_ACKS)
+    }
+
+    pub(super) const fn stream_id(&self, number: u64) -> StreamId {
+        let link = self.key;
+        StreamId { link, number }
+    }
+
+    pub(super) const fn running_id(&self, request: MessageId) -> RunningId {
+        RunningId {
+            link: self.key,
+            generation: self.session.generation(),
+            request,
+        }
+    }
+
+    pub(super) const fn subscription_id(&self, subscribe: MessageId) -> SubscriptionId {
+        let link = self.key;
+        SubscriptionId { link, subscribe }
+    }
+}

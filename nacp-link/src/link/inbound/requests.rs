@@ -1,0 +1,212 @@
+//! The app's requests, from their admission to their response (specification, section 8).
+
+use nacp_proto::{Envelope, MessageId, MessageType, RequestKind, Response, Signal, Text};
+
+use super::{Inbound, Progress};
+use crate::link::context::Context;
+use crate::link::memory::cost_of_headers;
+use crate::out::Out;
+use crate::peer::MAX_OVERTAKEN;
+use crate::report::{MessageReport, Reason, Subject};
+use crate::{Answer, Event, Requested, Undelivered, Wish};
+
+/// A request that one of our handlers is serving.
+#[derive(Debug)]
+pub(crate) struct Running {
+    kind: RequestKind,
+    /// Whether a limit other than `max_requests` bounds it.
+    is_exempt: bool,
+    /// Its bytes that the app's connection is not charged for.
+    retained: u64,
+    /// The session's epoch in which it arrived.
+    pub(super) epoch: u32,
+    /// The progress updates so far.
+    pub(super) items: u64,
+    /// The newest of them. Boxed, because queued jobs and ability calls have none.
+    pub(super) progress: Option<Box<Progress>>,
+    /// Whether it is in [`Inbound::progress_due`].
+    pub(super) is_due: bool,
+}
+
+impl Running {
+    pub(crate) const fn kind(&self) -> RequestKind {
+        self.kind
+    }
+
+    /// Returns the number of progress updates, if it is a job.
+    pub(crate) fn items(&self) -> Option<u64> {
+        (self.kind == RequestKind::Event).then_some(self.items)
+    }
+
+    pub(crate) fn progress(&self) -> Option<&Progress> {
+        self.progress.as_deref()
+    }
+}
+
+/// Why a request reaches no handler.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Rejection {
+    /// It is running already, although its id has left the deduplication window.
+    Duplicate,
+    Unavailable(&'static str),
+    Forbidden,
+}
+
+impl Rejection {
+    /// Counts the rejection, and returns its response if it has one.
+    pub(crate) fn respond(self, to: &Requested, out: &mut Out) -> Option<Response> {
+        let (id, kind) = (to.id.clone(), Some(to.kind));
+        let response = match self {
+            Self::Duplicate => return None,
+            Self::Unavailable(error) => {
+                out.totals.count(Reason::ProcessorRejected);
+                let (outcome, payload) = Answer::unavailable(error).into_parts();
+                Response {
+                    outcome,
+                    ..Response::ok(id, payload)
+                }
+            }
+            Self::Forbidden => {
+                out.totals.count(Reason::Forbidden);
+                Response::not_ok(id, Reason::Forbidden.as_str())
+            }
+        };
+        Some(Response { kind, ..response })
+    }
+}
+
+impl Inbound {
+    /// Starts to serve a request. `unread` is the number of responses that the app has not acknowledged.
+    #[inline]
+    pub(crate) fn admit(
+        &mut self,
+        cx: &Context,
+        requested: &Requested,
+        unread: usize,
+        out: &mut Out,
+    ) -> Result<(), Rejection> {
+        let (kind, target) = (
+            requested.kind,
+            requested.target.as_deref().unwrap_or_default(),
+        );
+        if let Some(error) = self.unavailability(cx, kind, target, unread, out) {
+            return Err(Rejection::Unavailable(error));
+        }
+        if self.running.contains_key(&requested.id) {
+            return Err(Rejection::Duplicate);
+        }
+        if Wish::of(kind, target).is_some_and(|action| !cx.may(action)) {
+            return Err(Rejection::Forbidden);
+        }
+        let mut retained = cost_of_headers(requested.options.as_deref());
+        if cx.state.own_peer().is_none() {
+            // The message itself is charged to the gateway that brought it.
+            retained += requested.payload.len() as u64;
+        }
+        if retained > 0 {
+            self.retained += retained;
+            out.touch(cx.key);
+        }
+        let running = Running {
+            kind,
+            is_exempt: false,
+            retained,
+            epoch: cx.session.epoch(),
+            items: 0,
+            progress: None,
+            is_due: false,
+        };
+        self.running.insert(requested.id.clone(), running);
+        Ok(())
+    }
+
+    /// Returns why a request cannot be served now.
+    fn unavailability(
+        &self,
+        cx: &Context,
+        kind: RequestKind,
+        target: &str,
+        unread: usize,
+        out: &Out,
+    ) -> Option<&'static str> {
+        // The app may be deferring the ACKs of responses that it has read.
+        let deferred = if cx.is_compact(out) { MAX_OVERTAKEN } else { 0 };
+        let running = self.running.len().saturating_sub(self.exempt);
+        if running + unread.saturating_sub(deferred.into()) >= cx.config.max_requests {
+            Some("too many open requests from this caller: retry later or raise max_requests")
+        } else if cx.memory.exceeds_share() {
+            Some("too much memory is held for this caller: retry later or raise memory_max")
+        } else if out.refuses_calls && kind == RequestKind::Ability && !target.starts_with("NApp.")
+        {
+            Some("the app is shutting down and accepts no more calls")
+        } else {
+            None
+        }
+    }
+
+    #[inline]
+    pub(crate) fn finish(&mut self, request: &MessageId) -> Option<Running> {
+        let running = self.running.remove(request)?;
+        self.retained -= running.retained;
+        self.exempt -= usize::from(running.is_exempt);
+        Some(running)
+    }
+
+    pub(crate) fn set_exempt(&mut self, request: &MessageId, is_exempt: bool) {
+        if let Some(running) = self.running.get_mut(request) {
+            self.exempt -= usize::from(std::mem::replace(&mut running.is_exempt, is_exempt));
+            self.exempt += usize::from(is_exempt);
+        }
+    }
+
+    /// Fails if the request has finished or is not a job.
+    pub(crate) fn job(&mut self, request: &MessageId) -> Result<&mut Running, Undelivered> {
+        let running = self.running.get_mut(request);
+        let job = running.filter(|running| running.kind == RequestKind::Event);
+        job.ok_or(Undelivered::Discarded)
+    }
+
+    /// Passes a signal to its job.
+    pub(crate) fn handle_signal(
+        &self,
+        cx: &Context,
+        request: &MessageId,
+        signal: &Signal,
+        out: &mut Out,
+    ) -> Result<(), Reason> {
+        let running = self.running.get(request).ok_or(Reason::NoEventProcessor)?;
+        if running.kind == RequestKind::Ability {
+            return Err(Reason::ProcessorRejected);
+        }
+        out.tell(Event::Signal {
+            running: cx.running_id(request.clone()),
+            from: cx.app.clone(),
+            signal: signal.clone(),
+        });
+        Ok(())
+    }
+
+    /// Notifies an ability's handler that its caller has dropped the call.
+    pub(crate) fn handle_abandoned(&self, cx: &Context, request: MessageId, out: &mut Out) {
+        if self.running.get(&request).map(Running::kind) == Some(RequestKind::Ability) {
+            let running = cx.running_id(request);
+            out.tell(Event::Abandoned { running });
+        }
+    }
+}
+
+/// Reports a request that found no handler. Its body is no longer available.
+pub(crate) fn report_no_processor(cx: &Context, request: &MessageId, out: &mut Out) {
+    let subject = Subject {
+        envelope: Envelope {
+            id: request.clone(),
+            from: cx.app.clone(),
+            to: cx.config.app_id.clone(),
+            time: None,
+        },
+        type_name: Text::from_static(MessageType::Request.as_str()),
+        body: None,
+    };
+    let (report, reason) = (MessageReport::RequestError, Reason::NoProcessor);
+    out.report_message(report, None, reason, subject);
+}

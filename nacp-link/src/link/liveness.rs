@@ -1,0 +1,84 @@
+//! Whether the app is still reachable (specification, sections 4.7 and 4.8).
+
+mod delay;
+mod heartbeat;
+mod probes;
+
+pub(crate) use heartbeat::{HEARTBEAT, LastHeartbeat};
+
+use std::time::{Duration, Instant};
+
+use nacp_proto::MessageId;
+
+use crate::out::Out;
+use delay::Delay;
+use heartbeat::Heartbeat;
+use probes::Probes;
+
+/// A timeout that says nothing about the app yet is judged again so much later.
+const POSTPONEMENT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct Liveness {
+    heartbeat: Heartbeat,
+    probes: Option<Box<Probes>>,
+    delay: Option<Box<Delay>>,
+    /// No timeout counts against the app before this time.
+    postponed_until: Option<Instant>,
+    messages: u64,
+    /// Counts what else has arrived: parts of messages, and messages for other apps.
+    other_input: u64,
+}
+
+impl Liveness {
+    /// Starts afresh on a new route.
+    pub(super) fn start(&mut self, first_heartbeat: Option<Instant>) {
+        self.heartbeat.reset(first_heartbeat);
+        (self.probes, self.delay, self.postponed_until) = (None, None, None);
+    }
+
+    /// Stops sending heartbeats, and waiting for the last one.
+    pub(super) fn stop(&mut self) {
+        self.heartbeat.reset(None);
+        self.postponed_until = None;
+    }
+
+    /// Handles the ACK of a message that no outbox holds.
+    pub(super) fn handle_ack(&mut self, id: &MessageId) {
+        self.heartbeat.handle_ack(id);
+        if let Some(probes) = &mut self.probes {
+            probes.handle_ack(id);
+        }
+    }
+
+    /// Postpones the timeouts that count against the app, because a transfer is advancing or this node was suspended.
+    pub(crate) fn postpone(&mut self, out: &Out) {
+        self.postponed_until = out.after(POSTPONEMENT);
+    }
+
+    /// Returns when a deadline takes effect.
+    pub(super) fn postponed(&self, deadline: Option<Instant>) -> Option<Instant> {
+        deadline.map(|at| self.postponed_until.map_or(at, |until| at.max(until)))
+    }
+
+    pub(crate) fn was_postponed_to(&self, at: Instant) -> bool {
+        self.postponed_until == Some(at)
+    }
+
+    pub(crate) const fn count_message(&mut self) {
+        self.messages += 1;
+    }
+
+    pub(crate) const fn count_other_input(&mut self) {
+        self.other_input += 1;
+    }
+
+    pub(super) const fn messages(&self) -> u64 {
+        self.messages
+    }
+
+    /// Returns a counter that changes whenever anything arrives.
+    pub(crate) const fn activity(&self) -> u64 {
+        self.messages + self.other_input
+    }
+}

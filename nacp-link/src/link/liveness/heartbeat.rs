@@ -1,0 +1,163 @@
+//! Periodic heartbeats, and challenges: heartbeats with a response timeout of their own (specification, section 4.7).
+
+use std::time::{Duration, Instant};
+
+use nacp_proto::{Body, MessageId, MessageType, RequestKind, Text};
+
+use super::{Liveness, POSTPONEMENT};
+use crate::link::context::Context;
+use crate::out::Out;
+use crate::peer::Peer;
+use crate::report::{MessageReport, Reason};
+
+/// The ability that a heartbeat calls.
+pub(crate) const HEARTBEAT: &str = "NApp.heartbeat";
+
+/// A round trip is not measured again within this time.
+const FRESH: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub(super) struct Heartbeat {
+    next: Option<Instant>,
+    /// Boxed, because an idle link rarely has one.
+    pending: Option<Box<Pending>>,
+    last_sent: Option<Instant>,
+    round_trip: Option<Duration>,
+}
+
+/// A heartbeat without a response.
+#[derive(Debug)]
+struct Pending {
+    id: MessageId,
+    is_accepted: bool,
+    is_acknowledged: bool,
+    is_challenge: bool,
+    /// For its ACK, or for the response to a challenge.
+    deadline: Option<Instant>,
+}
+
+/// The status of the last heartbeat when the next is due.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LastHeartbeat {
+    Answered,
+    Unanswered,
+    /// The transport has not accepted it, so no response can be missing. The next is postponed.
+    Unsent,
+}
+
+impl Heartbeat {
+    pub(super) fn reset(&mut self, next: Option<Instant>) {
+        (self.next, self.pending) = (next, None);
+    }
+
+    pub(super) fn handle_ack(&mut self, id: &MessageId) {
+        if let Some(pending) = self.pending.as_mut().filter(|pending| pending.id == *id) {
+            pending.is_acknowledged = true;
+            if !pending.is_challenge {
+                pending.deadline = None;
+            }
+        }
+    }
+}
+
+impl Liveness {
+    /// The `timeout` of a challenge starts now, because it also asks whether the transport still accepts anything.
+    pub(crate) fn send_heartbeat(
+        &mut self,
+        cx: &Context,
+        timeout: Option<Duration>,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) {
+        self.heartbeat.pending = Some(Box::new(Pending {
+            id: peer.beat(cx.key, &cx.app, request(out), out),
+            is_accepted: timeout.is_some(),
+            is_acknowledged: false,
+            is_challenge: timeout.is_some(),
+            deadline: timeout.and_then(|timeout| out.after(timeout)),
+        }));
+        let interval = cx.config.heartbeat_interval;
+        self.heartbeat.next = interval.and_then(|interval| out.after(interval));
+        self.heartbeat.last_sent = Some(out.now());
+    }
+
+    /// Starts the heartbeat's ACK timeout.
+    pub(crate) fn heartbeat_accepted(&mut self, cx: &Context, out: &mut Out) {
+        let (timeout, interval) = (cx.config.ack_timeout, cx.config.heartbeat_interval);
+        if let Some(pending) = &mut self.heartbeat.pending
+            && !pending.is_accepted
+        {
+            pending.is_accepted = true;
+            pending.deadline = out.after(timeout).filter(|_| !pending.is_acknowledged);
+        }
+        // Otherwise the next heartbeat is due first, and finds this one unanswered.
+        if interval.is_some_and(|interval| timeout < interval) {
+            out.beat_accepted(cx.key, timeout);
+        }
+    }
+
+    /// Handles a response. Returns `None` unless it answers the pending heartbeat, and then whether that was a challenge.
+    pub(crate) fn heartbeat_answered(&mut self, id: &MessageId, out: &Out) -> Option<bool> {
+        let heartbeat = &mut self.heartbeat;
+        let pending = heartbeat.pending.take_if(|pending| pending.id == *id)?;
+        heartbeat.round_trip = heartbeat
+            .last_sent
+            .map(|at| out.now().saturating_duration_since(at));
+        Some(pending.is_challenge)
+    }
+
+    pub(crate) fn heartbeat_due(&mut self, out: &Out) -> LastHeartbeat {
+        match &self.heartbeat.pending {
+            None => LastHeartbeat::Answered,
+            Some(pending) if pending.is_accepted => LastHeartbeat::Unanswered,
+            Some(_) => {
+                self.heartbeat.next = out.after(POSTPONEMENT);
+                LastHeartbeat::Unsent
+            }
+        }
+    }
+
+    /// Reports the pending heartbeat if its ACK timeout has expired.
+    pub(crate) fn report_ack_timeout(&self, cx: &Context, out: &mut Out) {
+        if let Some(pending) = &self.heartbeat.pending
+            && !pending.is_challenge
+            && pending.deadline.is_some_and(|at| at <= out.now())
+        {
+            let subject = out.subject(pending.id.clone(), &cx.app, MessageType::Request);
+            out.report_message(MessageReport::AckWarning, None, Reason::Timeout, subject);
+        }
+    }
+
+    pub(crate) const fn next_heartbeat(&self) -> Option<Instant> {
+        self.heartbeat.next
+    }
+
+    /// Returns the deadline of the pending heartbeat.
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.heartbeat.pending.as_ref()?.deadline
+    }
+
+    pub(crate) fn is_challenging(&self) -> bool {
+        let pending = self.heartbeat.pending.as_ref();
+        pending.is_some_and(|pending| pending.is_challenge)
+    }
+
+    /// Returns whether another heartbeat would give a better round-trip time.
+    pub(crate) fn is_round_trip_stale(&self, now: Instant) -> bool {
+        let is_old = |sent| now.saturating_duration_since(sent) >= FRESH;
+        self.heartbeat.pending.is_none() && self.heartbeat.last_sent.is_none_or(is_old)
+    }
+
+    pub(crate) const fn round_trip(&self) -> Option<Duration> {
+        self.heartbeat.round_trip
+    }
+}
+
+pub(super) fn request(out: &Out) -> Body {
+    Body::Request {
+        kind: RequestKind::Ability,
+        target: Some(Text::from_static(HEARTBEAT)),
+        payload: out.heartbeat(),
+        options: None,
+    }
+}

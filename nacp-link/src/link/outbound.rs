@@ -1,0 +1,206 @@
+//! The messages for the app, until they are acknowledged (specification, section 5).
+//!
+//! ```text
+//!  push ──▶ backlog ── submit ──▶ in flight ── accept ──▶ ack-pending ── acknowledge ──▶
+//!              ▲                      │                        │
+//!              └─────── rewind ───────┴────────────────────────┘
+//! ```
+//!
+//! A notify leaves when the transport accepts it. A replay has the same ids, by which the app deduplicates it.
+
+mod capacity;
+mod encoding;
+mod poison;
+mod submission;
+
+pub(crate) use capacity::{Unread, cap_reason, evicting_rank};
+pub(crate) use poison::Evidence;
+pub(crate) use submission::{Acceptance, Submission};
+
+use std::time::Instant;
+
+use nacp_proto::{Account, Body, MessageId, MessageType};
+use nacp_queue::{Caps, Load, Outbox, Part, Place};
+
+use super::context::Context;
+use crate::Config;
+use crate::out::{self, Out};
+use crate::record::Record;
+use crate::report::{MessageReport, Reason};
+use capacity::Backpressure;
+use poison::PoisonDetector;
+
+#[derive(Debug)]
+pub(crate) struct Outbound {
+    outbox: Outbox<Record>,
+    /// Counts the rewinds, so that acceptance on an earlier connection starts no timeout.
+    connection: u32,
+    poison: PoisonDetector,
+    backpressure: Backpressure,
+    /// Counts the payloads that are charged once for all links that hold them.
+    shared: Option<Account>,
+    submitted: u64,
+    replayed: u64,
+}
+
+impl Outbound {
+    pub(super) fn new(config: &Config) -> Self {
+        let caps = Caps::new(config.queue_max_count, config.queue_max_bytes);
+        Self {
+            outbox: Outbox::new(caps.unwrap_or(Caps::NONE)),
+            connection: 0,
+            poison: PoisonDetector::default(),
+            backpressure: Backpressure::default(),
+            shared: None,
+            submitted: 0,
+            replayed: 0,
+        }
+    }
+
+    // ---- acknowledgement
+
+    /// Settles a record on its ACK or response. Returns `false` if there is no such record.
+    pub(super) fn acknowledge(&mut self, cx: &Context, id: &MessageId, out: &mut Out) -> bool {
+        let Some(record) = self.remove(id) else {
+            return false;
+        };
+        self.poison.acknowledged();
+        if let Some(sent) = record.submitted_at
+            && !encoding::has_patient_ack(cx, &record, out)
+        {
+            out.acknowledged(sent);
+        }
+        out.delivered(record.token);
+        out.touch(cx.key);
+        true
+    }
+
+    pub(super) fn ack_deadline(&self) -> Option<Instant> {
+        self.outbox.next_deadline()
+    }
+
+    /// Returns the record whose ACK timeout has expired.
+    pub(super) fn overdue(&self, now: Instant) -> Option<Place> {
+        self.outbox.due(now).map(|(place, _)| place)
+    }
+
+    pub(crate) fn report_ack_timeout(&self, out: &mut Out) {
+        if let Some((_, record)) = self.outbox.iter().next() {
+            out.report_encoded(MessageReport::AckWarning, &record.encoded, Reason::Timeout);
+        }
+    }
+
+    // ---- single records
+
+    fn place_of(&self, id: &MessageId) -> Option<Place> {
+        let place = Place::from_bits(id.sequence()?);
+        (self.outbox.get(place)?.id == *id).then_some(place)
+    }
+
+    fn get_mut(&mut self, id: &MessageId) -> Option<&mut Record> {
+        self.outbox.get_mut(self.place_of(id)?)
+    }
+
+    pub(super) fn holds(&self, id: &MessageId) -> bool {
+        self.place_of(id).is_some()
+    }
+
+    /// Returns whether nothing shows yet that the app has read a message.
+    pub(crate) fn is_unacknowledged(&self, id: &MessageId) -> bool {
+        out::is_aside(id) || self.holds(id)
+    }
+
+    /// Returns whether a record is waiting for its first submission.
+    pub(super) fn is_unsent(&self, id: &MessageId) -> bool {
+        let record = self.place_of(id).and_then(|place| self.outbox.get(place));
+        record.is_some_and(|record| record.submitted_at.is_none())
+    }
+
+    /// Returns whether a notify has left, and may be sent again: only a native app recognises a repeat, by its number.
+    pub(super) fn needs_repeat(&self, cx: &Context, notify: &MessageId) -> bool {
+        cx.session.native().is_some() && !self.holds(notify)
+    }
+
+    pub(super) fn remove(&mut self, id: &MessageId) -> Option<Record> {
+        self.outbox.remove(self.place_of(id)?)
+    }
+
+    pub(super) fn remove_at(&mut self, place: Place) -> Option<Record> {
+        self.outbox.remove(place)
+    }
+
+    /// Keeps a message from being sent or replayed. Returns `true` if it was never submitted.
+    pub(super) fn cancel(&mut self, id: &MessageId) -> bool {
+        let part = self.place_of(id).and_then(|place| self.outbox.part(place));
+        if part == Some(Part::Backlog) {
+            return self
+                .remove(id)
+                .is_some_and(|record| record.submitted_at.is_none());
+        }
+        if let Some(record) = self.get_mut(id) {
+            (record.is_cancelled, record.token) = (true, None);
+        }
+        false
+    }
+
+    pub(super) fn set_at_most_once(&mut self, id: &MessageId) {
+        if let Some(record) = self.get_mut(id) {
+            record.is_at_most_once = true;
+        }
+    }
+
+    // ---- the end of the link, or of the app's session
+
+    pub(super) fn drain(&mut self) -> Vec<Record> {
+        self.outbox.drain()
+    }
+
+    /// A new instance of the app has received nothing, so accepted records may be replayed to it.
+    pub(super) fn forget_accepted(&mut self) {
+        self.outbox.forget_accepted();
+    }
+
+    /// Removes what must not be replayed to an app that can no longer deduplicate it.
+    pub(super) fn drain_unrepeatable(&mut self) -> Vec<Record> {
+        let mut records = self.outbox.drain_accepted();
+        let may_have_run =
+            |_, record: &Record| record.submitted_at.is_some() && record.is_at_most_once;
+        records.extend(self.outbox.extract(may_have_run));
+        records
+    }
+
+    /// Removes the responses and notifies from before `epoch`, and the signals for lost calls.
+    pub(super) fn drain_obsolete(&mut self, epoch: u32, lost: &[MessageId]) -> Vec<Record> {
+        self.outbox.extract(|_, record| {
+            if record.message_type == MessageType::Signal {
+                let body = out::read(&record.encoded).map(|message| message.body);
+                return matches!(body, Some(Body::Signal { parent_id, .. }) if lost.contains(&parent_id));
+            }
+            let is_reply = matches!(record.message_type, MessageType::Response | MessageType::Notify);
+            is_reply && record.epoch != epoch
+        })
+    }
+
+    // ---- counts
+
+    pub(crate) fn len(&self) -> usize {
+        self.outbox.len()
+    }
+
+    /// Returns the number of records outside the caps, which are mostly responses.
+    pub(super) fn exempt(&self) -> usize {
+        self.outbox.exempt()
+    }
+
+    pub(super) fn load(&self, part: Part) -> Load {
+        self.outbox.load(part)
+    }
+
+    pub(super) const fn submitted(&self) -> u64 {
+        self.submitted
+    }
+
+    pub(super) const fn replayed(&self) -> u64 {
+        self.replayed
+    }
+}

@@ -1,0 +1,206 @@
+//! Submission to the transport, acceptance, and rewinding after a disconnect (specification, section 5).
+
+use std::time::{Duration, Instant};
+
+use nacp_proto::Encoded;
+use nacp_queue::{Load, Place, Rank};
+
+use super::{Evidence, Outbound};
+use crate::OverflowPolicy;
+use crate::link::context::Context;
+use crate::out::Out;
+use crate::peer::{Peer, Submitter};
+
+/// The most records from the oldest unacknowledged one on. It is well within the app's deduplication window of 4096 ids.
+const MAX_SPAN: usize = 1024;
+
+/// The span towards a foreign app. The reference implementation remembers `queueMaxCount` ids, 1024 by default, for all its peers
+/// together.
+const FOREIGN_SPAN: usize = 32;
+
+/// Behind a gateway: the bytes that may be unacknowledged, or one larger message. The gateway buffers none of them for an app
+/// that does not read.
+const RELAYED_WINDOW: u64 = 4 << 20;
+
+/// Behind a gateway, each so many unacknowledged bytes get one ACK timeout, because other apps share the route.
+const RELAYED_STEP: u64 = 1 << 20;
+
+/// The result of a link's turn at its connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Submission {
+    /// It has submitted a record, and may have more.
+    Sent,
+    /// The connection has no room for the next record.
+    NoRoom,
+    /// It has nothing to submit now.
+    Done,
+}
+
+/// What became of a record that the transport has accepted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Acceptance {
+    /// It was submitted to an earlier connection.
+    Stale,
+    /// It is a notify, which needs no ACK.
+    Delivered,
+    /// It waits for its ACK until this deadline.
+    AckPending(Option<Instant>),
+}
+
+impl Outbound {
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.outbox.peek().is_some()
+    }
+
+    /// Submits the oldest record of the backlog. Fails with its place if it is too large for the present route.
+    #[inline]
+    pub(crate) fn submit(
+        &mut self,
+        cx: &Context,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) -> Result<Submission, Place> {
+        while let Some(next) = self.outbox.peek() {
+            let place = next.place;
+            if next.record.is_cancelled {
+                self.outbox.remove(place);
+                continue;
+            }
+            let encoded = self.for_route(cx, next.record, out);
+            let bytes = encoded.len() as u64;
+            if bytes > cx.max_message_bytes() {
+                return Err(place);
+            }
+            if !self.may_submit(cx, next.record.rank, bytes, next.span) {
+                break;
+            }
+            let ignores_window = cx.config.is_strict() && self.has_memory(cx);
+            if !ignores_window && !peer.has_room_for(bytes, &cx.config.legacy) {
+                return Ok(Submission::NoRoom);
+            }
+            self.hand_over(cx, place, encoded, peer, out);
+            return Ok(Submission::Sent);
+        }
+        Ok(Submission::Done)
+    }
+
+    /// Returns whether ack-pending, the app's deduplication window and its gateway have room for one more record.
+    fn may_submit(&self, cx: &Context, rank: Rank, bytes: u64, span: Load) -> bool {
+        let (in_flight, pending) = (self.outbox.in_flight(), self.outbox.ack_pending());
+        if self.poison.is_isolating() {
+            return in_flight.count + pending.count == 0;
+        }
+        let unacknowledged = in_flight.bytes.saturating_add(pending.bytes);
+        let fits_gateway = rank == Rank::Droppable
+            || cx.state.gateway().is_none()
+            || unacknowledged == 0
+            || unacknowledged.saturating_add(bytes) <= RELAYED_WINDOW;
+        let fits_window = match cx.config.overflow {
+            OverflowPolicy::Strict => true,
+            _ if cx.session.is_foreign() && span.count > FOREIGN_SPAN => false,
+            // Evicted records do not shorten the span, and its ACKs may never come.
+            OverflowPolicy::Evict => span.count <= 3 * MAX_SPAN,
+            OverflowPolicy::EvictOffline | OverflowPolicy::Wait => {
+                let most = cx.config.queue_max_count.min(MAX_SPAN);
+                span.count <= 1 || (span.count <= most && span.bytes <= cx.config.queue_max_bytes)
+            }
+        };
+        fits_gateway && fits_window
+    }
+
+    fn hand_over(
+        &mut self,
+        cx: &Context,
+        place: Place,
+        encoded: Encoded,
+        peer: &mut Peer,
+        out: &mut Out,
+    ) {
+        self.outbox.submit();
+        let Some(record) = self.outbox.get_mut(place) else {
+            return;
+        };
+        let is_replay = record.submitted_at.replace(out.now()).is_some();
+        out.totals.sent(Some(record.message_type));
+        if is_replay {
+            out.totals.replay();
+            self.replayed += 1;
+        }
+        self.submitted += 1;
+        out.outbound_encoded(peer.id(), &encoded);
+        let submitter = Submitter::Record {
+            link: cx.key,
+            place,
+            connection: self.connection,
+        };
+        peer.submit(encoded, submitter, out);
+    }
+
+    pub(crate) const fn is_current(&self, connection: u32) -> bool {
+        connection == self.connection
+    }
+
+    /// Moves a record to ack-pending, or settles a notify.
+    #[inline]
+    pub(crate) fn accept(
+        &mut self,
+        cx: &Context,
+        place: Place,
+        connection: u32,
+        out: &mut Out,
+    ) -> Acceptance {
+        if !self.is_current(connection) {
+            self.outbox.accepted_before(place);
+            return Acceptance::Stale;
+        }
+        let deadline = out.after(self.ack_timeout(cx, place));
+        let Some(notify) = self.outbox.accept(place, deadline) else {
+            return Acceptance::AckPending(deadline);
+        };
+        out.delivered(notify.token);
+        Acceptance::Delivered
+    }
+
+    fn ack_timeout(&self, cx: &Context, place: Place) -> Duration {
+        let timeout = cx.config.ack_timeout;
+        if cx.state.gateway().is_none() {
+            return timeout;
+        }
+        let record = self.outbox.get(place);
+        let bytes = record.map_or(0, |record| record.encoded.len() as u64);
+        let unacknowledged = self.outbox.ack_pending().bytes.saturating_add(bytes);
+        let steps = unacknowledged.div_ceil(RELAYED_STEP).max(1);
+        timeout.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX))
+    }
+
+    // ---- the end of a connection
+
+    /// Updates the search for a poison message. Returns whether the connection left any record unacknowledged.
+    pub(crate) fn end_connection(&mut self) -> bool {
+        let counts = (
+            self.outbox.in_flight().count,
+            self.outbox.ack_pending().count,
+        );
+        if counts == (0, 0) {
+            self.poison.ended_idle();
+            return false;
+        }
+        let first = self.outbox.iter().next().map(|(place, _)| place);
+        self.poison.ended_busy(first.filter(|_| counts == (0, 1)));
+        true
+    }
+
+    /// Returns the suspect if this evidence makes it a poison message.
+    pub(crate) fn blame(&mut self, cx: &Context, evidence: Evidence) -> Option<Place> {
+        match cx.config.legacy.poison_limit {
+            Some(limit) => self.poison.count_disconnect(limit),
+            None => self.poison.strike(evidence),
+        }
+    }
+
+    /// Returns the ack-pending and in-flight records to the head of the backlog, in order.
+    pub(crate) fn rewind(&mut self) {
+        self.outbox.set_back();
+        self.connection = self.connection.wrapping_add(1);
+    }
+}

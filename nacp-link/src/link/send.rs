@@ -1,0 +1,228 @@
+//! What we ask of the app: requests, signals and subscriptions, and their cancellation (specification, section 8).
+
+use nacp_proto::{Body, MessageId, RequestKind, Signal, Text};
+use nacp_queue::Rank;
+
+use super::Link;
+use super::calls::{ABANDON, Call, CallKind, Items};
+use crate::out::Out;
+use crate::wire_level::WireLevel;
+use crate::{Refused, Request, StreamEnd, Token, Undelivered};
+
+impl Link {
+    /// Queues a message, and registers the waiter for its response.
+    pub(super) fn call(
+        &mut self,
+        body: Body,
+        rank: Rank,
+        call: Call,
+        out: &mut Out,
+    ) -> Result<MessageId, Refused> {
+        let id = self.enqueue(body, rank, None, out)?;
+        self.calls.insert(id.clone(), call);
+        Ok(id)
+    }
+
+    pub(crate) fn request(
+        &mut self,
+        request: &Request,
+        token: Token,
+        out: &mut Out,
+    ) -> Result<MessageId, Refused> {
+        self.cx.accepts_sends()?;
+        let call = Call {
+            kind: match request.kind {
+                RequestKind::Ability => CallKind::Ability,
+                RequestKind::Event => CallKind::Job(Items::default()),
+            },
+            token: Some(token),
+            deadline: request.limit.and_then(|timeout| out.after(timeout)),
+        };
+        let mut body = request.to_body();
+        if let Body::Request { options, .. } = &mut body
+            && self.cx.session.is_foreign()
+        {
+            *options = None;
+        }
+        self.call(body, Rank::Usual, call, out)
+    }
+
+    pub(crate) fn set_at_most_once(&mut self, id: &MessageId) {
+        self.outbound.set_at_most_once(id);
+    }
+
+    pub(crate) fn signal(
+        &mut self,
+        request: &MessageId,
+        signal: &Signal,
+        token: Option<Token>,
+        out: &mut Out,
+    ) -> Result<MessageId, Refused> {
+        self.cx.accepts_sends()?;
+        self.enqueue(signal_body(request, signal), Rank::Usual, token, out)
+    }
+
+    pub(super) fn send_unregister(&mut self, out: &mut Out) {
+        // It is small and never waits for capacity, so it cannot be refused.
+        let call = Call::internal(CallKind::Unregister);
+        let _ = self.call(Body::Unregister, Rank::Exempt, call, out);
+    }
+
+    pub(crate) fn is_unregister(&self, id: &MessageId) -> bool {
+        self.calls.is_unregister(id)
+    }
+
+    // ---- subscriptions
+
+    /// Returns the subscription's number.
+    pub(crate) fn subscribe(
+        &mut self,
+        pattern: &Text,
+        token: Token,
+        out: &mut Out,
+    ) -> Result<u64, Refused> {
+        self.cx.accepts_sends()?;
+        let call = Call {
+            kind: CallKind::Subscribe,
+            token: Some(token),
+            deadline: out.after(self.cx.config.response_timeout),
+        };
+        let id = self.call(subscribe_body(pattern), Rank::Usual, call, out)?;
+        Ok(self.calls.streams_mut().open(id, pattern.clone()))
+    }
+
+    /// Renews a subscription that the app has lost. Its reader keeps the stream.
+    pub(super) fn resubscribe(&mut self, old: &MessageId, out: &mut Out) {
+        let Some(stream) = self.calls.streams_mut().remove(old) else {
+            return;
+        };
+        let call = Call::internal(CallKind::Subscribe);
+        match self.call(subscribe_body(stream.pattern()), Rank::Exempt, call, out) {
+            Ok(id) => self.calls.streams_mut().renew(id, stream),
+            Err(_) => stream.end(&self.cx, StreamEnd::Undelivered(Undelivered::TooLarge), out),
+        }
+    }
+
+    /// Ends a subscription. If its subscribe was never transmitted, nothing is sent.
+    pub(crate) fn unsubscribe(&mut self, number: u64, token: Option<Token>, out: &mut Out) {
+        let Some(id) = self.calls.streams().id_of(number) else {
+            return out.delivered(token);
+        };
+        if let Some(call) = self.calls.remove(&id) {
+            out.undelivered(call.token, Undelivered::Discarded);
+        }
+        if self.outbound.cancel(&id) {
+            self.calls.streams_mut().remove(&id);
+            out.touch(self.cx.key);
+            return out.delivered(token);
+        }
+        self.send_unsubscribe(id, token, out);
+    }
+
+    /// Ends a subscription that the app serves although it has no reader here. Returns `false` if that is not possible now.
+    pub(super) fn unsubscribe_orphan(&mut self, id: &MessageId, out: &mut Out) -> bool {
+        if self.calls.streams().knows(id) {
+            return true;
+        }
+        let may_send = self.calls.streams().may_close_orphan() && !self.is_leaving();
+        if may_send {
+            self.send_unsubscribe(id.clone(), None, out);
+        }
+        may_send
+    }
+
+    fn send_unsubscribe(&mut self, id: MessageId, token: Option<Token>, out: &mut Out) {
+        self.calls.streams_mut().close(id.clone());
+        let call = Call {
+            kind: CallKind::Unsubscribe(id.clone()),
+            token,
+            deadline: token.and_then(|_| out.after(self.cx.config.response_timeout)),
+        };
+        let body = Body::Unsubscribe { target_sub_id: id };
+        if let Err(Refused::Undelivered(reason)) = self.call(body, Rank::Exempt, call, out) {
+            out.undelivered(token, reason);
+        }
+    }
+
+    // ---- timeouts and cancellation
+
+    /// Fails the call whose deadline comes first.
+    pub(crate) fn call_timed_out(&mut self, out: &mut Out) {
+        let Some(id) = self.calls.expire_first(out) else {
+            return;
+        };
+        let is_acknowledged = !self.outbound.holds(&id);
+        self.outbound.cancel(&id);
+        let token = self.calls.end(&self.cx, &id, Undelivered::Timeout, out);
+        if is_acknowledged {
+            out.unanswered(token, Undelivered::Timeout);
+        } else {
+            out.undelivered(token, Undelivered::Timeout);
+        }
+        out.touch(self.cx.key);
+    }
+
+    /// Removes a request and its waiter if it was never transmitted. Returns whether it did.
+    pub(crate) fn withdraw(&mut self, id: &MessageId, out: &mut Out) -> bool {
+        let is_unsent = self.outbound.is_unsent(id);
+        if is_unsent {
+            self.abandon(id, out);
+        }
+        is_unsent
+    }
+
+    /// Stops waiting for a request's response or a signal's ACK.
+    pub(crate) fn abandon(&mut self, id: &MessageId, out: &mut Out) {
+        self.calls.remove(id);
+        self.outbound.cancel(id);
+        out.touch(self.cx.key);
+    }
+
+    /// As [`abandon`](Self::abandon), and notifies the app if it may be handling an ability call.
+    pub(crate) fn abandon_call(&mut self, id: &MessageId, out: &mut Out) {
+        let may_be_running = self.calls.is_ability(id) && !self.outbound.is_unsent(id);
+        self.abandon(id, out);
+        if may_be_running
+            && self.cx.session.supports(WireLevel::NOTICES)
+            && self.calls.queue_abandoned(id)
+        {
+            self.send_abandoned(out);
+        }
+    }
+
+    /// Sends the next notice. No other may be unanswered, so that notices take one place in the outbox at most.
+    pub(super) fn send_abandoned(&mut self, out: &mut Out) {
+        let Some((payload, rest)) = self.calls.take_notice() else {
+            return;
+        };
+        // The strict policy exempts nothing from the caps, and a notice is not worth an eviction.
+        let would_evict = self.cx.config.is_strict()
+            && !self.outbound.has_room_for(&self.cx, payload.len() as u64);
+        if would_evict || self.is_leaving() {
+            return;
+        }
+        let body = Body::Request {
+            kind: RequestKind::Ability,
+            target: Some(Text::from_static(ABANDON)),
+            payload,
+            options: None,
+        };
+        let call = Call::internal(CallKind::Abandon);
+        if self.call(body, Rank::Exempt, call, out).is_ok() {
+            self.calls.notice_sent(rest);
+        }
+    }
+}
+
+pub(crate) fn signal_body(request: &MessageId, signal: &Signal) -> Body {
+    Body::Signal {
+        parent_id: request.clone(),
+        signal: signal.clone(),
+    }
+}
+
+pub(crate) fn subscribe_body(pattern: &Text) -> Body {
+    Body::Subscribe {
+        target_sub_name: pattern.clone(),
+    }
+}
