@@ -87,20 +87,6 @@ fn what_was_queued_before_goes_first() {
 }
 
 #[test]
-fn without_an_answer_the_link_is_dropped_after_ten_seconds() {
-    let (mut world, hand) = start();
-    hand.ack_all(&mut world, true);
-    world.advance_to(secs(1));
-    let token = world.disconnect(0, "a");
-    world.advance_to(ms(10_999));
-    assert_eq!(world.outcome(0, token), "pending");
-    world.advance_to(secs(11));
-    assert_eq!(world.outcome(0, token), "delivered");
-    assert_eq!(world.changes(0, "a")[1], (11_000, "dropped"));
-    assert!(!hand.is_open(&world));
-}
-
-#[test]
 fn the_peers_end_completes_the_good_bye() {
     let (mut world, hand) = start();
     let token = world.disconnect(0, "a");

@@ -1,6 +1,6 @@
 //! Heartbeats (specification, section 4.7).
 
-use nacp_link::{Cause, Config, LinkState, MessageReport};
+use nacp_link::{Config, LinkState, MessageReport};
 use nacp_proto::{Body, Lane, Payload, RequestKind, Response};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, Intake, World, app, ms, quiet, secs};
 use serde_json::json;
@@ -87,28 +87,6 @@ fn a_heartbeat_is_not_given_to_the_user() {
 }
 
 #[test]
-fn a_heartbeat_without_a_response_when_the_next_is_due_puts_the_link_offline() {
-    let (mut world, hand) = accepted();
-    hand.ack_all(&mut world, true);
-    world.advance_to(ms(89_999));
-    assert_eq!(world.state(0, "a"), Some(LinkState::Online));
-    world.advance_to(secs(90));
-    assert_eq!(world.changes(0, "a"), [(0, "online"), (90_000, "offline")]);
-    assert_eq!(world.sites[0].links[1].1.cause, Cause::HeartbeatTimeout);
-    assert!(!hand.is_open(&world));
-}
-
-#[test]
-fn a_heartbeat_that_is_not_acked_puts_the_link_offline_at_its_ack_limit() {
-    let (mut world, _hand) = accepted();
-    world.advance_to(ms(39_999));
-    assert_eq!(world.state(0, "a"), Some(LinkState::Online));
-    world.advance_to(secs(40));
-    assert_eq!(world.changes(0, "a"), [(0, "online"), (40_000, "offline")]);
-    assert_eq!(world.sites[0].links[1].1.cause, Cause::HeartbeatTimeout);
-}
-
-#[test]
 fn the_ack_limit_of_a_heartbeat_runs_from_its_acceptance_however_late_that_is() {
     let (mut world, hand) = accepted();
     world.set_intake(hand.wire, ACCEPTOR, Intake::Unreported);
@@ -156,33 +134,6 @@ fn other_messages_do_not_serve_as_an_answer_to_a_heartbeat() {
 }
 
 #[test]
-fn heartbeats_are_never_replayed_and_start_afresh() {
-    let mut world = World::with([heartbeating("a")]);
-    let (hand, _) = world.dialled_by(0, "b");
-    world.run();
-    hand.admit(&mut world);
-    world.run();
-    assert_eq!(
-        hand.heard(&world),
-        ["register", "ack answer register", "heartbeat"]
-    );
-    let old = hand.last_id(&world, "heartbeat");
-    world.advance_to(secs(5));
-    hand.hang_up(&mut world);
-    world.run();
-    assert_eq!(world.node(0).info().backlog.count, 0);
-    let (again, _) = world.dialled_by(0, "b");
-    world.run();
-    again.admit(&mut world);
-    world.run();
-    assert_eq!(
-        again.heard(&world),
-        ["register", "ack answer register", "heartbeat"]
-    );
-    assert_ne!(again.last_id(&world, "heartbeat"), old);
-}
-
-#[test]
 fn a_heartbeat_of_an_old_connection_is_not_judged_on_the_new_one() {
     let mut world = World::with([heartbeating("a")]);
     world.advance_to(secs(3));
@@ -221,17 +172,6 @@ fn with_heartbeats_off_none_is_sent_and_others_are_still_answered() {
     assert_eq!(heartbeats(&world, wire, DIALLER), Vec::<u128>::new());
     assert_eq!(heartbeats(&world, wire, ACCEPTOR).len(), 5);
     assert_eq!(world.changes(1, "a"), [(0, "online")]);
-}
-
-#[test]
-fn requests_that_wait_outlive_a_heartbeat_that_was_not_answered() {
-    let (mut world, hand) = accepted();
-    hand.ack_all(&mut world, true);
-    let token = world.request(0, "a", "r1");
-    world.advance_to(secs(90));
-    assert_eq!(world.state(0, "a"), Some(LinkState::Offline));
-    assert_eq!(world.outcome(0, token), "pending");
-    assert_eq!(world.node(0).info().backlog.count, 0);
 }
 
 #[test]

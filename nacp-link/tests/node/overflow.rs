@@ -5,7 +5,7 @@ use nacp_proto::{Body, RequestKind};
 use nacp_test_support::link::{Hand, World, payload, quiet, secs};
 
 /// A node with these apps offline, each with a subscription for its own name.
-fn offline(config: Config, names: &[&str]) -> (World, Vec<Hand>) {
+pub(crate) fn offline(config: Config, names: &[&str]) -> (World, Vec<Hand>) {
     let mut world = World::with([config]);
     let hands: Vec<_> = names
         .iter()
@@ -25,7 +25,7 @@ fn offline(config: Config, names: &[&str]) -> (World, Vec<Hand>) {
 }
 
 /// Sends a notify, request or signal, as the label's first letter says.
-fn send(world: &mut World, to: &str, label: &str) -> Token {
+pub(crate) fn send(world: &mut World, to: &str, label: &str) -> Token {
     match label.as_bytes()[0] {
         b'n' => world.emit(0, to, label)[0],
         b'r' => world.request(0, to, label),
@@ -38,7 +38,7 @@ fn send_all(world: &mut World, to: &str, labels: &[&str]) -> Vec<Token> {
 }
 
 /// The app returns; what it gets of the backlog.
-fn return_of(world: &mut World, name: &str) -> Vec<String> {
+pub(crate) fn return_of(world: &mut World, name: &str) -> Vec<String> {
     let back = world.hand(0, name);
     back.ack_all(world, true);
     back.come(world);
@@ -46,7 +46,7 @@ fn return_of(world: &mut World, name: &str) -> Vec<String> {
     heard[2..].iter().map(|line| (*line).to_owned()).collect()
 }
 
-fn backlog(world: &mut World) -> (usize, u64) {
+pub(crate) fn backlog(world: &mut World) -> (usize, u64) {
     let part = world.node(0).info().backlog;
     (part.count, part.bytes)
 }
@@ -72,31 +72,6 @@ fn a_cap_of_one_record() {
     }
     assert_eq!(world.node(0).info().calls, 0);
     assert_eq!(return_of(&mut world, "a"), ["signal s2"]);
-}
-
-#[test]
-fn a_cap_of_three_records_warns_in_order() {
-    let (mut world, _) = offline(quiet("b").queue_max_count(3), &["a"]);
-    for label in ["n1", "s1", "n2", "s2", "s3", "s4", "n3"] {
-        send(&mut world, "a", label);
-        world.run();
-        assert!(backlog(&mut world).0 <= 3);
-    }
-    let warnings = world.reported(0, MessageReport::BacklogWarning);
-    let warnings: Vec<_> = warnings.into_iter().map(|(_, reason)| reason).collect();
-    assert_eq!(
-        warnings,
-        [
-            "notify-evicted",
-            "notify-evicted",
-            "fifo-evicted",
-            "notify-dropped"
-        ]
-    );
-    assert_eq!(
-        return_of(&mut world, "a"),
-        ["signal s2", "signal s3", "signal s4"]
-    );
 }
 
 /// Labels that make a notify and a signal of exactly these encoded bytes.

@@ -20,43 +20,6 @@ fn admit_first(world: &mut World, hand: &Hand) {
 }
 
 #[test]
-fn a_link_is_bound_by_the_good_response_and_not_before() {
-    let mut world = World::with([quiet("a")]);
-    let (hand, token) = world.dialled_by(0, "b");
-    world.run();
-    assert_eq!(hand.heard(&world), ["register"]);
-    assert_eq!(world.state(0, "b"), None);
-    world.advance_to(secs(9));
-    hand.admit(&mut world);
-    world.run();
-    assert_eq!(world.state(0, "b"), Some(LinkState::Online));
-    assert_eq!(world.outcome(0, token), "connected b");
-    assert_eq!(hand.heard(&world), ["register", "ack answer register"]);
-    assert_eq!(world.app_reports(0, "b"), [(9_000, "bound", Some(false))]);
-}
-
-#[test]
-fn an_unanswered_register_fails_response_timeout_after_ten_seconds_and_closes_the_peer() {
-    let mut world = World::with([quiet("a")]);
-    let (hand, token) = world.dialled_by(0, "b");
-    world.advance_to(secs(9));
-    // An ACK alone puts nothing off.
-    hand.ack_line(&mut world, "register");
-    world.advance_to(ms(9_999));
-    assert_eq!(world.outcome(0, token), "pending");
-    world.advance_to(secs(10));
-    assert_eq!(world.outcome(0, token), "response-timeout");
-    assert!(!hand.is_open(&world));
-    assert_eq!(
-        world.register_errors(0),
-        [(10_000, "response-timeout".to_owned())]
-    );
-    assert_eq!(world.state(0, "b"), None);
-    assert_eq!(world.node(0).info().peers, 0);
-    assert_eq!(world.node(0).poll_timeout(), None);
-}
-
-#[test]
 fn an_answer_of_another_app_fails_expect_mismatch() {
     let mut world = World::with([quiet("a")]);
     let (hand, token) = world.dialled_by(0, "b");

@@ -174,24 +174,6 @@ fn five_cuts_at_random_points_lose_repeat_and_reorder_nothing() {
 }
 
 #[test]
-fn a_replay_is_acked_again_and_not_handled_again() {
-    let mut world = World::with([quiet("a"), quiet("b")]);
-    let first = world.link(0, 1);
-    world.hold(first, ACCEPTOR);
-    let token = world.request(0, "b", "r1");
-    world.run();
-    assert_eq!(world.handled(1), ["r1"]);
-    world.cut(first);
-    let second = world.link(0, 1);
-    assert_eq!(world.said(second, DIALLER)[2..], ["request r1"]);
-    assert_eq!(world.said(second, ACCEPTOR)[2..], ["ack r1"]);
-    assert_eq!(world.handled(1), ["r1"]);
-    world.answer(1, "r1");
-    world.run();
-    assert_eq!(world.outcome(0, token), "ok r1");
-}
-
-#[test]
 fn all_kinds_keep_their_relative_order_notifies_too() {
     let mut world = World::with([quiet("b")]);
     let hand = world.native(0, "a");

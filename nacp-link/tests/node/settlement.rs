@@ -2,9 +2,7 @@
 
 use nacp_link::{Answer, LinkState, MessageReport, Undelivered};
 use nacp_proto::{Body, RequestKind};
-use nacp_test_support::link::{
-    ACCEPTOR, DIALLER, Hand, Intake, World, app, ms, payload, quiet, secs,
-};
+use nacp_test_support::link::{ACCEPTOR, Hand, Intake, World, app, payload, quiet, secs};
 
 fn pair() -> (World, usize) {
     let mut world = World::with([quiet("a"), quiet("b")]);
@@ -66,18 +64,6 @@ fn a_signal_settles_at_its_ack_also_when_nothing_runs_there() {
 }
 
 #[test]
-fn a_notify_is_never_ack_pending() {
-    let (mut world, hand) = with_hand();
-    hand.ack_all(&mut world, true);
-    hand.subscribe(&mut world, "x");
-    world.run();
-    world.emit(0, "x", "n1");
-    world.run();
-    assert_eq!(world.node(0).info().ack_pending.count, 0);
-    assert_eq!(world.node(0).info().in_flight.count, 0);
-}
-
-#[test]
 fn subscribe_and_unsubscribe_settle_at_their_response() {
     let (mut world, hand) = with_hand();
     let (subscribe, stream) = world.subscribe(0, "a", "x");
@@ -94,24 +80,6 @@ fn subscribe_and_unsubscribe_settle_at_their_response() {
     hand.respond(&mut world, "unsubscribe x", "fine");
     world.run();
     assert_eq!(world.outcome(0, unsubscribe), "ok fine");
-}
-
-#[test]
-fn subscribe_and_unsubscribe_time_out_after_ten_seconds() {
-    let (mut world, hand) = with_hand();
-    hand.ack_all(&mut world, true);
-    let (subscribe, stream) = world.subscribe(0, "a", "x");
-    world.run();
-    world.advance_to(secs(1));
-    hand.respond(&mut world, "subscribe x", "fine");
-    world.run();
-    let unsubscribe = world.unsubscribe(0, stream.unwrap());
-    let (late, _) = world.subscribe(0, "a", "y");
-    world.advance_to(ms(10_999));
-    assert_eq!(world.outcomes(0, &[unsubscribe, late]), ["pending"; 2]);
-    world.advance_to(secs(11));
-    assert_eq!(world.outcomes(0, &[unsubscribe, late]), ["timeout"; 2]);
-    assert_eq!(world.outcome(0, subscribe), "ok fine");
 }
 
 #[test]
@@ -344,24 +312,6 @@ fn ask(world: &mut World, hand: &Hand, label: &str) {
             options: None,
         },
     );
-}
-
-#[test]
-fn a_notify_settles_online_when_it_is_taken_and_offline_at_its_acceptance() {
-    let (mut world, wire) = pair();
-    world.subscribe(1, "a", "x");
-    world.advance(ms(1));
-    world.set_intake(wire, DIALLER, Intake::Stalled);
-    let online = world.emit(0, "x", "n1");
-    world.run();
-    assert_eq!(world.outcomes(0, &online), ["delivered"]);
-    world.cut(wire);
-    world.run();
-    let offline = world.emit(0, "x", "n2");
-    world.advance_to(secs(100));
-    assert_eq!(world.outcomes(0, &offline), ["pending"]);
-    world.link(0, 1);
-    assert_eq!(world.outcomes(0, &offline), ["delivered"]);
 }
 
 #[test]

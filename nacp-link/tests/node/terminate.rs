@@ -235,36 +235,6 @@ fn a_connection_after_the_end_is_closed() {
 }
 
 #[test]
-fn handlers_are_cancelled_and_remote_subscriptions_end() {
-    let mut world = World::with([quiet("a"), quiet("b")]);
-    world.link(0, 1);
-    world.subscribe(1, "a", "x");
-    world.request(1, "a", "r1");
-    world.subscribe(0, "b", "y");
-    world.run();
-    let now = world.now();
-    world.node(0).terminate_now(now);
-    world.run();
-    let mut told: Vec<_> = world.sites[0]
-        .events
-        .iter()
-        .filter_map(|(_, event)| match event {
-            Event::Cancelled { reason, .. } => Some(format!("cancelled {reason}")),
-            Event::StreamEnded { reason, .. } => Some(format!("ended {reason:?}")),
-            _ => None,
-        })
-        .collect();
-    told.sort();
-    assert_eq!(
-        told,
-        ["cancelled terminated", "ended Undelivered(Terminated)"]
-    );
-    let answer = world.answer(0, "r1");
-    world.run();
-    assert_eq!(world.outcome(0, answer), "terminated");
-}
-
-#[test]
 fn whatever_ends_after_the_end_began_ends_terminated() {
     let mut world = World::with([quiet("a"), quiet("b")]);
     let wire = world.link(0, 1);

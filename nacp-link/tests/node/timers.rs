@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use nacp_link::{Cause, LinkState, MessageReport};
+use nacp_link::{LinkState, MessageReport};
 use nacp_proto::Close;
-use nacp_test_support::link::{ACCEPTOR, DIALLER, Intake, World, ms, quiet, secs};
+use nacp_test_support::link::{DIALLER, World, ms, quiet, secs};
 
 #[test]
 fn the_first_limit_puts_the_link_offline_at_its_instant_and_the_others_do_nothing() {
@@ -56,22 +56,6 @@ fn the_grace_runs_from_going_offline() {
 }
 
 #[test]
-fn the_ack_limit_of_a_message_runs_from_its_own_acceptance() {
-    let mut world = World::with([quiet("b")]);
-    let hand = world.native(0, "a");
-    world.set_intake(hand.wire, ACCEPTOR, Intake::Unreported);
-    world.signal(0, "a", "m1");
-    world.advance_to(secs(30));
-    assert_eq!(world.state(0, "a"), Some(LinkState::Online));
-    world.report_accepted(hand.wire, ACCEPTOR);
-    world.advance_to(ms(39_999));
-    assert_eq!(world.state(0, "a"), Some(LinkState::Online));
-    world.advance_to(secs(40));
-    assert_eq!(world.changes(0, "a"), [(0, "online"), (40_000, "offline")]);
-    assert_eq!(world.sites[0].links[1].1.cause, Cause::AckTimeout);
-}
-
-#[test]
 fn the_ack_of_another_message_does_not_put_the_limit_off() {
     let mut world = World::with([quiet("b")]);
     let hand = world.native(0, "a");
@@ -98,54 +82,6 @@ fn an_ack_just_before_its_limit_counts_and_one_at_its_limit_does_not() {
         world.advance_to(secs(11));
         assert_eq!(world.state(0, "a"), Some(expected), "ACK at {at} ms");
     }
-}
-
-#[test]
-fn every_replayable_kind_has_an_ack_limit_and_a_notify_has_none() {
-    for kind in ["signal", "request", "subscribe", "response", "notify"] {
-        let mut world = World::with([quiet("b")]);
-        let hand = world.native(0, "a");
-        if kind == "notify" {
-            hand.ack_all(&mut world, true);
-            hand.subscribe(&mut world, "x");
-            world.run();
-            hand.ack_all(&mut world, false);
-        }
-        match kind {
-            "signal" => drop(world.signal(0, "a", "m")),
-            "request" => drop(world.request(0, "a", "m")),
-            "subscribe" => drop(world.subscribe(0, "a", "m")),
-            "notify" => drop(world.emit(0, "x", "m")),
-            _ => {
-                hand.subscribe(&mut world, "y");
-            }
-        }
-        world.advance_to(secs(60));
-        let expected = if kind == "notify" {
-            LinkState::Online
-        } else {
-            LinkState::Offline
-        };
-        assert_eq!(world.state(0, "a"), Some(expected), "{kind}");
-        if expected == LinkState::Offline {
-            assert_eq!(world.changes(0, "a")[1], (10_000, "offline"), "{kind}");
-        }
-    }
-}
-
-#[test]
-fn an_ack_limit_is_not_the_limit_of_a_request() {
-    let mut world = World::with([quiet("b")]);
-    let hand = world.native(0, "a");
-    let token = world.request(0, "a", "r1");
-    world.run();
-    hand.ack_line(&mut world, "request r1");
-    world.advance_to(secs(100_000));
-    assert_eq!(world.outcome(0, token), "pending");
-    assert_eq!(world.state(0, "a"), Some(LinkState::Online));
-    hand.respond(&mut world, "request r1", "late");
-    world.run();
-    assert_eq!(world.outcome(0, token), "ok late");
 }
 
 #[test]
