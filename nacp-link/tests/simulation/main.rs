@@ -6,6 +6,8 @@
 //!
 //! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 2000, `NACP_SIM_FROM=n` begins there.
 //! - `NACP_SIM_SEED=n` runs one seed, shrinks its failure, and prints the trace.
+//!
+//! Seeds only sample the lifecycle. [`enumeration`] tries all short schedules of a smaller model.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "a simulation reacts to what it looks for"
@@ -18,6 +20,7 @@
 
 mod accounting;
 mod checks;
+mod enumeration;
 mod neighbour;
 mod plan;
 mod run;
@@ -39,12 +42,17 @@ fn number(name: &str) -> Option<u64> {
 /// Runs a plan, as far as it gets.
 fn run(plan: &Plan, is_told: bool) -> Run {
     let mut run = Run::new(plan.clone(), is_told);
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run.finish())) {
+    catching(&mut run, Run::finish);
+    run
+}
+
+/// Turns a panic into a failed property.
+fn catching(run: &mut Run, work: impl FnOnce(&mut Run)) {
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| work(run))) {
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
         run.checks.fail("a panic", text.unwrap_or_default());
     }
-    run
 }
 
 /// What goes wrong with a plan.

@@ -117,6 +117,8 @@ pub(crate) struct Plan {
     pub(crate) gateways: Vec<Host>,
     /// Whether the gateways share their apps.
     pub(crate) has_fabric: bool,
+    /// Whether a host may start as a release before `wire` 3.
+    pub(crate) has_older: bool,
     /// Who keeps dialling whom.
     pub(crate) dials: Vec<(Host, Host)>,
     pub(crate) line: Line,
@@ -203,6 +205,7 @@ impl Plan {
             hosts,
             gateways,
             has_fabric,
+            has_older: true,
             dials,
             line,
             cap,

@@ -9,7 +9,7 @@ use nacp_link::{
 };
 use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 use nacp_test_support::link::{
-    CLOSES, DIALLER, Dice, KILLS, World, app, ms, payload, secs, text_of,
+    CLOSES, DIALLER, Dice, Intake, KILLS, World, app, ms, payload, secs, text_of,
 };
 
 use super::checks::{Checks, Kind, Life, Sent, Stream};
@@ -63,6 +63,8 @@ pub(crate) struct Run {
     pub(crate) checks: Checks,
     /// What is told besides the messages.
     pub(crate) notes: Vec<(Duration, String)>,
+    /// Whether a new connection accepts and delivers nothing by itself.
+    pub(super) is_stepped: bool,
     pub(super) lives: Vec<Life>,
     due: BTreeMap<(Duration, u64), Due>,
     count: u64,
@@ -92,6 +94,7 @@ impl Run {
             world,
             checks: Checks::default(),
             notes: Vec::new(),
+            is_stepped: false,
             lives: vec![0; hosts],
             due: BTreeMap::new(),
             count: 0,
@@ -139,16 +142,21 @@ impl Run {
         while self.checks.failure.is_none() && self.world.at() < end {
             let next = self.due.first_key_value().map_or(end, |((at, _), _)| *at);
             self.world.tick_to(next.min(end));
+            self.run_due();
+        }
+    }
+
+    /// Reacts to the nodes' events, and runs what is due at this instant.
+    pub(super) fn run_due(&mut self) {
+        self.look();
+        while let Some(entry) = self.due.first_entry()
+            && entry.key().0 <= self.world.at()
+            && self.checks.failure.is_none()
+        {
+            let due = entry.remove();
+            self.happen(due);
+            self.world.run();
             self.look();
-            while let Some(entry) = self.due.first_entry()
-                && entry.key().0 <= self.world.at()
-                && self.checks.failure.is_none()
-            {
-                let due = entry.remove();
-                self.happen(due);
-                self.world.run();
-                self.look();
-            }
         }
     }
 
@@ -167,6 +175,9 @@ impl Run {
                     self.checks.handled(self.lives[host], number);
                 }
             }
+        }
+        // Without a delay, a settlement and its cause at another host fall in the same instant.
+        for host in 0..self.lives.len() {
             while let Some(token) = self.world.sites[host]
                 .order
                 .get(self.seen[host][2])
@@ -365,7 +376,7 @@ impl Run {
             .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
         // Any restart may be an upgrade or a rollback.
-        let is_older = self.random(host, 4).is_zero();
+        let is_older = self.plan.has_older && self.random(host, 4).is_zero();
         self.world.sites[host].is_older = is_older;
         if !is_older {
             self.world.node(host).enable_fast_path();
@@ -387,7 +398,7 @@ impl Run {
         }
     }
 
-    fn connect(&mut self, host: Host, to: Host) {
+    pub(super) fn connect(&mut self, host: Host, to: Host) {
         if self.down.contains(&host) {
             return self.after(secs(1), Due::Connect(host, to));
         }
@@ -422,6 +433,9 @@ impl Run {
             let salt = (host * 16 + to * 2 + end) as u64;
             way.jitter = Dice::new(self.plan.seed ^ salt << 32).next() | 1;
             (way.delay, way.room, way.speed) = (line.delay, line.room, line.speed);
+            if self.is_stepped {
+                (way.intake, way.passes) = (Intake::Stalled, 0);
+            }
         }
         let flaps = self.flaps.entry((host.min(to), host.max(to))).or_default();
         if *flaps > 0 {

@@ -16,6 +16,19 @@ impl Run {
         self.run_until(self.plan.healed());
         self.flaps.clear();
         self.run_until(self.plan.healed() + 2 * HEARTBEAT + secs(20));
+        self.check_recovery();
+        self.check_dropped_calls();
+        let before = self.sent();
+        self.run_until(self.world.at() + 3 * HEARTBEAT);
+        if self.checks.failure.is_none() {
+            self.check_quiet(before);
+            self.check_rest();
+            self.check_restart();
+        }
+    }
+
+    /// Both sides are online, new calls succeed, and every send has settled.
+    pub(super) fn check_recovery(&mut self) {
         if let Some(text) = self.disagreement() {
             self.checks.fail("no common view", &text);
         }
@@ -27,14 +40,6 @@ impl Run {
         self.run_until(self.world.at() + secs(60));
         if let Some(text) = self.checks.unsettled() {
             self.checks.fail("never settled", &text);
-        }
-        self.check_dropped_calls();
-        let before = self.sent();
-        self.run_until(self.world.at() + 3 * HEARTBEAT);
-        if self.checks.failure.is_none() {
-            self.check_quiet(before);
-            self.check_rest();
-            self.check_restart();
         }
     }
 
@@ -109,7 +114,7 @@ impl Run {
         }
     }
 
-    fn check_rest(&mut self) {
+    pub(super) fn check_rest(&mut self) {
         for (a, b) in self.pairs() {
             let Some(link) = self.link(a, b) else {
                 return self

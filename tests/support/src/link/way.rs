@@ -119,6 +119,11 @@ impl Way {
         }
     }
 
+    /// Returns the number of messages, parts and closes that have not arrived yet.
+    pub fn in_transit(&self) -> usize {
+        self.line.len()
+    }
+
     pub(super) const fn is_open(&self) -> bool {
         !self.swallows && self.passes > 0
     }
