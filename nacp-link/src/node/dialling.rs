@@ -192,8 +192,10 @@ impl Node {
             // The app was told the id of that link: the attempt dials anew.
             return;
         }
-        let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
-        match self.open_link(app, true).filter(|_| is_small) {
+        if info.decl.encoded_len() > self.config.max_decl_bytes {
+            return self.fail_dial(id, Reason::LimitReached.into());
+        }
+        match self.open_link(app, true) {
             Some(key) => {
                 self.bind(peer, key, info, true);
                 if let Some(link) = self.links.get_mut(key) {

@@ -1,7 +1,7 @@
 //! Registering, the dialling side (specification, section 4.1).
 
 use nacp_link::{DialError, LinkState, MessageReport, Settlement};
-use nacp_proto::{AppId, Body, Close, Register, Response, Version};
+use nacp_proto::{AppId, Body, Close, Entry, Register, Response, Version};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, World, app, ms, payload, quiet, secs};
 
 fn register_of(world: &World, hand: &Hand) -> Register {
@@ -325,4 +325,24 @@ fn a_refusal_ends_both_ends_of_the_connection() {
     assert_eq!(world.node(0).info().peers, 0);
     assert_eq!(world.node(1).info().peers, 0);
     assert_eq!(world.said(wire, ACCEPTOR).len(), 2);
+}
+
+#[test]
+fn a_response_that_declares_too_much_leaves_no_link() {
+    let mut world = World::with([quiet("a").max_decl_bytes(100)]);
+    let (hand, token) = world.dialled_by(0, "b");
+    world.run();
+    let mut info = hand.info();
+    info.decl.events.push(Entry {
+        name: "x".repeat(101).into(),
+        ..Entry::default()
+    });
+    let response = Response::ok(hand.last_id(&world, "register"), info.to_payload());
+    hand.say(&mut world, Body::Response(response));
+    world.run();
+    let call = world.request(0, "b", "r1");
+    assert_eq!(
+        world.outcomes(0, &[token, call]),
+        ["limit-reached", "no-route"]
+    );
 }
