@@ -201,8 +201,18 @@ async fn connect_within(
     } else {
         TcpSocket::new_v6()
     }?;
+    connect_from(socket, addr, options, limit).await
+}
+
+async fn connect_from(
+    socket: TcpSocket,
+    addr: SocketAddr,
+    options: &Options,
+    limit: Duration,
+) -> io::Result<Connection> {
     socket::prepare(&socket, options)?;
     let stream = timeout(limit, socket.connect(dialable(addr))).await??;
+    socket::refuse_self_connection(&stream)?;
     Connection::from_tcp(stream, options)
 }
 
@@ -230,6 +240,18 @@ fn dialable(mut addr: SocketAddr) -> SocketAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    #[cfg(target_os = "linux")]
+    async fn a_connection_to_itself_is_refused_and_frees_the_port() {
+        // No other socket has this loopback address, so none takes the port meanwhile.
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 54, 1], 0).into()).unwrap();
+        let addr = socket.local_addr().unwrap();
+        let result = connect_from(socket, addr, &Options::default(), Duration::MAX).await;
+        assert_eq!(result.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+        std::net::TcpListener::bind(addr).unwrap();
+    }
 
     #[test]
     fn every_address_is_tried_within_the_timeout() {

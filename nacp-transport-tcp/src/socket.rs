@@ -18,6 +18,17 @@ pub(crate) fn prepare(socket: &TcpSocket, options: &Options) -> io::Result<()> {
     }
 }
 
+/// A socket that dials an unused local port may be given that same port, and then connects to itself.
+pub(crate) fn refuse_self_connection(stream: &TcpStream) -> io::Result<()> {
+    if !matches!((stream.local_addr(), stream.peer_addr()), (Ok(local), Ok(peer)) if local == peer)
+    {
+        return Ok(());
+    }
+    // An orderly close would leave the port in TIME_WAIT, where its server cannot bind it.
+    SockRef::from(stream).set_linger(Some(Duration::ZERO))?;
+    Err(io::ErrorKind::ConnectionRefused.into())
+}
+
 /// Sets what a connected socket needs.
 pub(crate) fn tune(stream: &TcpStream, options: &Options) -> io::Result<()> {
     stream.set_nodelay(true)?;
