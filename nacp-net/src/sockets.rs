@@ -27,11 +27,12 @@ use crate::ws::{IpRange, Origins, WebEndpoint};
 /// | `ws://HOST[:PORT][/PATH]` | WebSocket | `ws` |
 /// | `wss://HOST[:PORT][/PATH]` | WebSocket over TLS | `tls`, `ws` |
 ///
-/// Schemes are case-insensitive, and a network address may end with a slash.
+/// Schemes are case-insensitive, and a network address may end with a slash. Of a host name's addresses, one that has failed
+/// is tried last.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct Sockets {
-    options: Options,
+    tcp: tcp::Dialler,
     #[cfg(feature = "tls")]
     encryption: Encryption,
     #[cfg(feature = "ws")]
@@ -44,15 +45,12 @@ pub struct Sockets {
 impl Sockets {
     /// Creates a transport with these socket options.
     pub fn new(options: Options) -> Self {
-        Self {
-            options,
-            ..Self::default()
-        }
+        Self::default().options(|_| options)
     }
 
     /// Changes the socket options.
     pub fn options(mut self, set: impl FnOnce(Options) -> Options) -> Self {
-        self.options = set(self.options);
+        self.tcp.options = set(self.tcp.options);
         self
     }
 
@@ -112,30 +110,36 @@ impl Sockets {
 impl Transport for Sockets {
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError> {
         let url: SocketUrl = target.address().parse()?;
-        let options = &self.options;
+        let tcp = &self.tcp;
         match (url.scheme(), url.host()) {
-            (Scheme::Tcp, Some(host)) => Ok(tcp::connect(host, options, stages).await?.into()),
+            (Scheme::Tcp, Some(host)) => Ok(tcp.connect(host, stages).await?.into()),
             #[cfg(unix)]
-            (Scheme::Unix, _) => unix::dial(url.path(), options).await,
+            (Scheme::Unix, _) => unix::dial(url.path(), &tcp.options).await,
             #[cfg(feature = "tls")]
             (Scheme::Tls, Some(host)) => {
-                self.encryption
-                    .dial(host, target.app(), options, stages)
-                    .await
+                self.encryption.dial(host, target.app(), tcp, stages).await
             }
             #[cfg(feature = "ws")]
             (Scheme::Ws | Scheme::Wss, Some(host))
                 if cfg!(feature = "tls") || !url.is_encrypted() =>
             {
-                self.web(&url).dial(host, target, options, stages).await
+                self.web(&url).dial(host, target, tcp, stages).await
             }
             (scheme, _) => Err(unavailable(scheme)),
         }
     }
 
+    fn attempt_failed(&self, target: &Target) {
+        if let Ok(url) = target.address().parse::<SocketUrl>()
+            && let Some(host) = url.host()
+        {
+            self.tcp.order().failed(host);
+        }
+    }
+
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
         let url = SocketUrl::to_listen_on(address)?;
-        let options = self.options.clone();
+        let options = self.tcp.options.clone();
         match (url.scheme(), url.host()) {
             (Scheme::Tcp, Some(host)) => tcp::listen(host, options).await,
             #[cfg(unix)]

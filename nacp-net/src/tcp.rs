@@ -1,23 +1,44 @@
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
 use nacp_transport_tcp::{Address, Connection, Options, connect_to_any, resolve};
 
+use crate::address_order::AddressOrder;
 use crate::channel::Channel;
 use crate::error::TransportError;
 use crate::stages::{ConnectStage, Stages};
 use crate::transport::Listener;
 
-pub(crate) async fn connect(
-    host: &Address,
-    options: &Options,
-    stages: &Stages,
-) -> Result<Connection, TransportError> {
-    let addrs = resolve(host).await?;
-    stages.tell(|| ConnectStage::Resolved {
-        addrs: addrs.clone(),
-    });
-    Ok(connect_to_any(&addrs, options).await?)
+/// Opens the TCP connections of every scheme. Clones share what they learn about addresses.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Dialler {
+    pub(crate) options: Options,
+    order: Arc<Mutex<AddressOrder>>,
+}
+
+impl Dialler {
+    pub(crate) async fn connect(
+        &self,
+        host: &Address,
+        stages: &Stages,
+    ) -> Result<Connection, TransportError> {
+        self.order().begin(host);
+        let mut addrs = resolve(host).await?;
+        self.order().sort(host, &mut addrs);
+        stages.tell(|| ConnectStage::Resolved {
+            addrs: addrs.clone(),
+        });
+        let connection = connect_to_any(&addrs, &self.options).await?;
+        if let Some(addr) = connection.peer_addr() {
+            self.order().connected(host, &addrs, addr);
+        }
+        Ok(connection)
+    }
+
+    pub(crate) fn order(&self) -> MutexGuard<'_, AddressOrder> {
+        self.order.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 pub(crate) async fn listen(

@@ -22,7 +22,7 @@ use crate::handshake::{Handshake, HandshakeListener};
 use crate::headers::HttpHeaders;
 use crate::stages::Stages;
 use crate::target::Target;
-use crate::tcp;
+use crate::tcp::Dialler;
 use crate::transport::Listener;
 use crate::url::SocketUrl;
 
@@ -41,18 +41,18 @@ impl WebEndpoint {
         &self,
         host: &Address,
         target: &Target,
-        options: &Options,
+        tcp: &Dialler,
         stages: &Stages,
     ) -> Result<Channel, TransportError> {
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
             let encrypt = encryption.client(host, target.app()).await?;
-            let connection = tcp::connect(host, options, stages).await?;
+            let connection = tcp.connect(host, stages).await?;
             let connection =
                 connection.layer(async |stream| self.connect(encrypt(stream).await?, target).await);
             return Ok(Channel::from(connection.await?).private());
         }
-        let connection = tcp::connect(host, options, stages).await?;
+        let connection = tcp.connect(host, stages).await?;
         self.connect_unencrypted(connection, target).await
     }
 

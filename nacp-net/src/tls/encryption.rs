@@ -15,7 +15,7 @@ use crate::channel::{Channel, Proof};
 use crate::error::{TlsError, TransportError};
 use crate::handshake::{Handshake, HandshakeListener};
 use crate::stages::Stages;
-use crate::tcp;
+use crate::tcp::Dialler;
 use crate::transport::Listener;
 use crate::validity::Validity;
 
@@ -36,11 +36,11 @@ impl Encryption {
         &self,
         host: &Address,
         app: Option<&AppId>,
-        options: &Options,
+        tcp: &Dialler,
         stages: &Stages,
     ) -> Result<Channel, TransportError> {
         let encrypt = self.client(host, app).await?;
-        let connection = tcp::connect(host, options, stages).await?;
+        let connection = tcp.connect(host, stages).await?;
         let connection = connection.layer(async |stream| encrypt(stream).await);
         Ok(Channel::from(connection.await?).private())
     }

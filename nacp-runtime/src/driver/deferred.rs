@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -11,6 +12,7 @@ use tokio::sync::oneshot;
 
 use super::Driver;
 use super::start_queue::Queue;
+use crate::attempt::Attempt;
 use crate::inbox::Inbox;
 use crate::peer::PeerIo;
 use crate::queue::{Pace, Pushed};
@@ -51,6 +53,7 @@ pub(super) enum Wake {
     Sender(Arc<WaitQueue>),
     Call(Arc<Inbox>),
     Members,
+    AttemptFailed(Arc<Attempt>),
     /// A value whose destructor may run user code.
     Drop(Box<dyn Any + Send>),
 }
@@ -123,6 +126,11 @@ impl Deferred {
                 Wake::Sender(queue) => queue.changed.notify_one(),
                 Wake::Call(inbox) => inbox.status.wake(),
                 Wake::Members => driver.members_changed.notify_waiters(),
+                Wake::AttemptFailed(attempt) => {
+                    // A panic in a custom transport must not lose the other wakes.
+                    let report = || driver.options.transport.attempt_failed(&attempt.target);
+                    let _ = catch_unwind(AssertUnwindSafe(report));
+                }
                 Wake::Drop(value) => drop(value),
             }
         }

@@ -250,6 +250,14 @@ impl State {
             if let Settlement::Connected(app) = &settlement {
                 self.keep_online(driver, app, &attempt);
             }
+            // After `appId-in-use`, this server is the one that has our session.
+            if let Settlement::DialFailed(error) = &settlement
+                && !matches!(error.as_str(), "appId-in-use" | "terminated")
+            {
+                deferred
+                    .wakes
+                    .push(Wake::AttemptFailed(Arc::clone(&attempt)));
+            }
             deferred.wakes.push(Wake::Drop(Box::new(attempt)));
         }
         deferred
