@@ -14,6 +14,7 @@ mod parameter;
 mod passfile;
 mod pooler;
 mod position;
+mod ranking;
 mod reader;
 mod schema;
 mod session;

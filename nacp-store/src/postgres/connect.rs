@@ -14,6 +14,7 @@ use super::error::ConnectStoreErrorKind::{Refused, Unavailable};
 use super::error::Fault;
 use super::host::Host;
 use super::passfile::{self, Lookup};
+use super::ranking::Ranking;
 use super::settings::Settings;
 use super::task::Task;
 
@@ -23,15 +24,19 @@ pub(super) struct Connection {
     pub(super) task: Task,
 }
 
-/// Tries the hosts in order, and skips those that are read-only. Each address has its own timeout and its own error.
+/// Tries the hosts in order, starting with the last good one, and skips those that are read-only.
+/// Each address has its own timeout and its own error.
 pub(super) async fn connect(settings: &Settings) -> Result<Connection, Fault> {
     let tls = settings.tls.connector().await?;
     let mut failures = Vec::new();
-    for host in order(settings, settings.hosts.iter().collect()) {
+    let hosts = (0..settings.hosts.len()).collect();
+    for index in order(settings, &settings.host_ranking, hosts) {
+        let (host, host_trial) = (&settings.hosts[index], settings.host_ranking.begin(index));
         let addresses = match resolve(settings, host).await {
-            Ok(addresses) => order(settings, addresses),
+            Ok(addresses) => order(settings, &settings.address_ranking, addresses),
             Err(fault) => {
                 failures.push((host.to_string(), fault));
+                host_trial.finish(false);
                 continue;
             }
         };
@@ -40,19 +45,27 @@ pub(super) async fn connect(settings: &Settings) -> Result<Connection, Fault> {
                 Some(address) if addresses.len() > 1 => format!("{host} at {address}"),
                 _ => host.to_string(),
             };
-            match log_in(settings, host, *address, &tls).await {
-                Ok(connection) => return Ok(connection),
+            let trial = settings.address_ranking.begin(*address);
+            let result = log_in(settings, host, *address, &tls).await;
+            trial.finish(result.is_ok());
+            match result {
+                Ok(connection) => {
+                    host_trial.finish(true);
+                    return Ok(connection);
+                }
                 Err(fault) => failures.push((name, fault)),
             }
         }
+        host_trial.finish(false);
     }
     Err(Fault::of_hosts(failures))
 }
 
-fn order<T>(settings: &Settings, mut items: Vec<T>) -> Vec<T> {
+fn order<T: Copy + Eq>(settings: &Settings, ranking: &Ranking<T>, mut items: Vec<T>) -> Vec<T> {
     if settings.shuffles_hosts {
         items.sort_by_cached_key(|_| RandomState::new().hash_one(()));
     }
+    ranking.sort(&mut items);
     items
 }
 

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use tokio_postgres::config::{ChannelBinding, TargetSessionAttrs};
 use super::conninfo::Parameters;
 use super::error::{Fault, invalid};
 use super::host::Host;
+use super::ranking::Ranking;
 use super::tls::Tls;
 
 const LEASE: Duration = Duration::from_secs(5);
@@ -23,6 +25,9 @@ pub(super) struct Settings {
     pub(super) config: Config,
     pub(super) hosts: Vec<Host>,
     pub(super) shuffles_hosts: bool,
+    /// By index in `hosts`.
+    pub(super) host_ranking: Ranking<usize>,
+    pub(super) address_ranking: Ranking<Option<IpAddr>>,
     /// The time for dialling one address and completing the handshake.
     pub(super) connect_timeout: Duration,
     /// The password file, unless a password is set.
@@ -53,6 +58,8 @@ impl Settings {
         let order = parameters.choice("load_balance_hosts", &["disable", "random"])?;
         Ok(Self {
             shuffles_hosts: order == Some("random"),
+            host_ranking: Ranking::new(),
+            address_ranking: Ranking::new(),
             connect_timeout: limit.unwrap_or(2 * DIAL_TIMEOUT),
             passfile: passfile.filter(|_| config.get_password().is_none()),
             tls: Tls::new(&parameters, &hosts)?,

@@ -67,13 +67,16 @@ async fn each_host_has_its_own_timeout_and_its_own_error() {
     // It accepts connections and never responds, like a frozen server.
     let frozen = server.folder().join("frozen");
     fs::create_dir(&frozen).unwrap();
-    let _listener = std::os::unix::net::UnixListener::bind(frozen.join(".s.PGSQL.5432")).unwrap();
+    let listener = std::os::unix::net::UnixListener::bind(frozen.join(".s.PGSQL.5432")).unwrap();
     let (up, down) = (server.folder(), server.folder().join("down"));
     let url = |password: &str, hosts: [&std::path::Path; 2]| {
         let hosts = hosts.map(|host| host.display().to_string().replace('/', "%2F") + ":5432");
         format!("postgres://nacp:{password}@{}/nacp", hosts.join(","))
     };
     assert_eq!(refusal(&url("secret", [&frozen, up])).await, None);
+    listener.set_nonblocking(true).unwrap();
+    let dials = listener.incoming().map_while(Result::ok).count();
+    assert_eq!(dials, 1, "later sessions start at the good host");
 
     let error = PostgresStore::connect(&url("wrong", [up, &down])).await;
     let error = error.unwrap_err();
