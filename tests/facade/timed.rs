@@ -20,6 +20,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 struct Flaky {
     network: MemoryTransport,
     dials: Arc<Mutex<Vec<Instant>>>,
+    failures: Arc<Mutex<usize>>,
     mode: Arc<Mutex<Mode>>,
 }
 
@@ -60,6 +61,10 @@ impl Transport for Flaky {
         }
     }
 
+    fn attempt_failed(&self, _: &Target) {
+        *self.failures.lock().unwrap() += 1;
+    }
+
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
         self.network.listen(address).await
     }
@@ -73,6 +78,7 @@ async fn pair(name: &str) -> Result<(NApp, NApp, Flaky), Box<dyn std::error::Err
     let flaky = Flaky {
         network,
         dials: Arc::default(),
+        failures: Arc::default(),
         mode: Arc::new(Mutex::new(Mode::Works)),
     };
     let client = net.node(name).transport(flaky.clone());
@@ -269,5 +275,20 @@ async fn addresses_are_tried_in_turn_and_a_silent_one_for_4_seconds() -> Outcome
     {}
     let waited = start.elapsed();
     assert!(waited <= Duration::from_secs(8), "{waited:?}");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transport_learns_of_each_failed_attempt() -> Outcome {
+    let (server, client, flaky) = pair("client").await?;
+    client.disconnect("server").await?;
+    for (mode, failures) in [(Mode::Fails, 1), (Mode::Closes, 2), (Mode::Works, 2)] {
+        flaky.set(mode);
+        assert_eq!(
+            client.connect(target(&server)).await.is_ok(),
+            mode == Mode::Works
+        );
+        assert_eq!(*flaky.failures.lock().unwrap(), failures);
+    }
     Ok(())
 }
