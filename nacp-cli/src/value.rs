@@ -14,6 +14,7 @@ mod from_json;
 pub(crate) mod input;
 pub(crate) mod items;
 pub(crate) mod label;
+pub(crate) mod overflow;
 pub(crate) mod share;
 pub(crate) mod size;
 mod syntax;

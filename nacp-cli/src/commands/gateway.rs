@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use nacp::OverflowPolicy;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -12,6 +13,7 @@ use crate::error::failure::{Failure, Stop};
 use crate::service::{Config, Role, Service, Status};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
+use crate::value::overflow::overflow;
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli gateway                        listen on 127.0.0.1:7420
@@ -25,7 +27,7 @@ A minimal file:
 
 All keys:
   top level     name listen metrics memory-max grace origins trusted-proxies
-                everybody
+                overflow everybody
   [tls]         keys ca cert key
   [apps.NAME]   secret-file user offer
   [nats]        servers network user password-file token-file nkey-file
@@ -41,6 +43,10 @@ docs/guide/service.md describes each key."#;
 pub(crate) struct GatewayArgs {
     /// Configuration file, in TOML
     pub(crate) config: Option<PathBuf>,
+
+    /// At a full queue: evict-offline (default), wait, evict or strict
+    #[arg(long, value_name = "POLICY", value_parser = overflow, hide_short_help = true)]
+    pub(crate) overflow: Option<OverflowPolicy>,
 
     /// Do everything that a start does except listen, then exit
     #[arg(long, requires = "config")]
@@ -58,7 +64,8 @@ pub(crate) async fn run(
     let load = move || Config::load(Role::Gateway, args.config.as_deref());
     let mut service = Service::prepare(load, output.notes()).await?;
     let config = service.config();
-    let builder = service.builder().gateway();
+    let overflow = args.overflow.or(config.overflow).unwrap_or_default();
+    let builder = service.builder().gateway().overflow(overflow);
     let (builder, nats) = match &config.nats {
         Some(nats) => {
             let (builder, status) = nats.attach(builder, &config.folder).await?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clap::Args;
 use nacp::proto::AppId;
-use nacp::{Cause, Certificates, LinkChange, NApp};
+use nacp::{Cause, Certificates, LinkChange, NApp, OverflowPolicy};
 use serde::Serialize;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -23,6 +23,7 @@ use crate::service::store_file::open_store_file;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::duration::duration;
+use crate::value::overflow::overflow;
 use crate::value::share::share;
 use friend::Friend;
 use trouble::Trouble;
@@ -83,6 +84,10 @@ pub(crate) struct ServeArgs {
     #[arg(long, hide_short_help = true)]
     pub(crate) gateway: bool,
 
+    /// At a full queue: evict-offline (default), wait, evict or strict
+    #[arg(long, value_name = "POLICY", value_parser = overflow, hide_short_help = true)]
+    pub(crate) overflow: Option<OverflowPolicy>,
+
     /// Delay every response
     #[arg(long, value_name = "TIME", value_parser = duration)]
     pub(crate) latency: Option<Duration>,
@@ -115,7 +120,9 @@ pub(crate) async fn run(
     (args.tls).check_to_listen(&args.own, std::slice::from_ref(&args.listen))?;
     let (tls, is_closed) = (args.tls.to_tls(&args.own), args.tls.knows_apps());
     let builder = NApp::builder(args.own).listen(args.listen).tls(tls);
-    let mut builder = builder.origins(args.origins);
+    let mut builder = builder
+        .origins(args.origins)
+        .overflow(args.overflow.unwrap_or_default());
     if args.gateway {
         builder = builder.gateway();
     }

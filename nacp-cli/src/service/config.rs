@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nacp::net::{IpRange, text};
 use nacp::transport::Address;
-use nacp::{AppId, Tls};
+use nacp::{AppId, OverflowPolicy, Tls};
 use serde::Deserialize;
 
 use super::addresses::is_local;
@@ -55,6 +55,8 @@ pub(crate) struct Config {
     pub(super) memory_max: Option<u64>,
     #[serde(deserialize_with = "values::duration")]
     pub(super) grace: Option<Duration>,
+    #[serde(deserialize_with = "values::overflow")]
+    pub(crate) overflow: Option<OverflowPolicy>,
     #[serde(deserialize_with = "values::origins")]
     pub(super) origins: Vec<String>,
     #[serde(deserialize_with = "values::ranges")]
@@ -158,6 +160,10 @@ impl Config {
             (
                 self.listen.is_empty(),
                 "`listen` must have at least one address",
+            ),
+            (
+                !is_gateway && self.overflow.is_some(),
+                "`overflow` is only for a gateway: a hub must not evict results",
             ),
             (
                 self.memory_max.is_some_and(|bytes| bytes < MIN_MEMORY),
@@ -265,6 +271,7 @@ impl Config {
                 keep(&mut self.memory_max, &running.memory_max),
             ),
             ("grace", keep(&mut self.grace, &running.grace)),
+            ("overflow", keep(&mut self.overflow, &running.overflow)),
             ("origins", keep(&mut self.origins, &running.origins)),
             (
                 "trusted-proxies",

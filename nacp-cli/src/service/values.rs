@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use hyper::Uri;
-use nacp::AppId;
 use nacp::net::IpRange;
 use nacp::transport::Address;
+use nacp::{AppId, OverflowPolicy};
 use serde::{Deserialize, Deserializer, de};
 
 use crate::client::target::{Place, address_to_listen_on};
@@ -65,6 +65,12 @@ pub(super) fn size<'de, D: Deserializer<'de>>(source: D) -> Result<Option<u64>, 
 
 pub(super) fn duration<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Duration>, D::Error> {
     scalar(source, value::duration::duration)
+}
+
+pub(super) fn overflow<'de, D: Deserializer<'de>>(
+    source: D,
+) -> Result<Option<OverflowPolicy>, D::Error> {
+    scalar(source, value::overflow::overflow)
 }
 
 pub(super) fn address<'de, D: Deserializer<'de>>(source: D) -> Result<Option<Address>, D::Error> {

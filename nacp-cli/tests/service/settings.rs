@@ -21,6 +21,7 @@ async fn a_reload_names_the_keys_that_need_a_restart_and_applies_the_rest() {
         ("metrics", "'127.0.0.1:0'"),
         ("memory-max", "'2GiB'"),
         ("grace", "'1s'"),
+        ("overflow", "'strict'"),
         ("origins", "['*']"),
         ("trusted-proxies", "['127.0.0.1']"),
         ("nats", &nats),
@@ -81,6 +82,38 @@ async fn grace_limits_how_long_an_offline_app_is_remembered() {
             ))
             .await;
     }
+}
+
+#[tokio::test]
+async fn overflow_selects_the_policy_and_the_flag_overrides_the_key() {
+    let folder = Folder::new();
+    folder.write("strict.toml", format!("{OPEN}overflow = 'strict'"));
+    // Only a policy that evicts while online announces `wire` 2.
+    for (command, wire) in [
+        ("serve 127.0.0.1:0", 4),
+        ("serve 127.0.0.1:0 --overflow strict", 2),
+        ("gateway strict.toml", 2),
+        ("gateway strict.toml --overflow wait", 4),
+    ] {
+        let service = folder.spawn(&mut folder.command(command));
+        let (sender, answers) = std::sync::mpsc::channel();
+        let client = app("a").start().await.unwrap();
+        let address = service.started["address"]
+            .as_str()
+            .unwrap_or_else(|| service.address());
+        let connect = client.connect(address).on_stage(move |stage| {
+            if let nacp::ConnectStage::Answered {
+                answer: Ok(info), ..
+            } = stage
+            {
+                sender.send(info.native.unwrap().wire).unwrap();
+            }
+        });
+        connect.await.unwrap();
+        assert_eq!(answers.try_recv(), Ok(wire), "{command}");
+    }
+    folder.assert_run("hub strict.toml --store s --job j", 2, "only for a gateway");
+    folder.assert_run("serve --overflow drop", 2, "wait, evict or strict");
 }
 
 /// Returns the status of a WebSocket handshake from a page behind a proxy.
