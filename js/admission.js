@@ -2,7 +2,7 @@
 // Bounds on peers that have not authenticated yet (specification, sections 6 and 10).
 
 import { ofLargestSource } from "./collections.js";
-import { backgroundTimer } from "./timer.js";
+import { Deadline, backgroundTimer } from "./timer.js";
 
 /** The delay of a refusal doubles from the first value to the second, in milliseconds. */
 const [MIN_DELAY, MAX_DELAY] = [100, 5000];
@@ -114,8 +114,9 @@ class SourceThrottle {
    */
   async #decide(admit) {
     const expired = Symbol("expired");
+    /** @type {Deadline | undefined} */
     let timer;
-    const deadline = new Promise((resolve) => (timer = backgroundTimer(() => resolve(expired), ADMIT_TIMEOUT)));
+    const deadline = new Promise((resolve) => (timer = new Deadline(() => resolve(expired), ADMIT_TIMEOUT, backgroundTimer)));
     try {
       const verdict = await Promise.race([admit(), deadline]);
       // Unlike `unauthorized`, this reason lets the peer retry.
@@ -125,7 +126,7 @@ class SourceThrottle {
       this.#log(error);
       return "unauthorized";
     } finally {
-      clearTimeout(timer);
+      timer?.cancel();
     }
   }
 

@@ -3,7 +3,7 @@
 
 import { ABANDON, Notices, onAbort } from "./abandon.js";
 import { RequestError } from "./error.js";
-import { backgroundTimer } from "./timer.js";
+import { Deadline, backgroundTimer } from "./timer.js";
 
 /** @typedef {import("./job.js").Job} Job */
 /** @typedef {{ parentId: string, isOk: boolean, whyNotOk?: string, seq: number | undefined, isJoined: boolean | undefined }} ResponseMeta */
@@ -17,7 +17,7 @@ import { backgroundTimer } from "./timer.js";
  * @property {(answer: Answer) => void} resolve
  * @property {(error: unknown) => void} reject
  * @property {(reason: string) => void} lose Ends a call that nobody will answer.
- * @property {ReturnType<typeof setTimeout>} [timer]
+ * @property {Deadline} [timer]
  * @property {() => void} [unwatch] Stops watching the caller's signal.
  */
 
@@ -90,7 +90,7 @@ export class Calls {
       if (job) this.scheduleProbe(job.probeInterval);
       sent?.(id);
       if (timeout !== undefined) {
-        call.timer = setTimeout(() => {
+        call.timer = new Deadline(() => {
           this.#sender.outbox.giveUp(id);
           call.reject(new RequestError("timeout"));
         }, timeout);
@@ -174,7 +174,7 @@ export class Calls {
   #add(id, { type, job, resolve, reject }) {
     /** @type {<T>(done: (outcome: T) => void) => (outcome: T) => void} */
     const over = (done) => (outcome) => {
-      clearTimeout(call.timer);
+      call.timer?.cancel();
       call.unwatch?.();
       this.#byId.delete(id);
       done(outcome);

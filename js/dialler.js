@@ -71,7 +71,7 @@ export class Dialler {
     // Whoever answers at an address alone has only said who it is.
     const auth = named === undefined ? undefined : this.#napp.auth;
     if (auth !== undefined && !addresses.every(isPrivate)) throw new RequestError("exposed");
-    const until = Date.now() + this.#napp.options.connectTimeout;
+    const until = performance.now() + this.#napp.options.connectTimeout;
     /** @param {number} limit */
     const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share));
     const app = named ?? (await this.#try(until, ask));
@@ -127,9 +127,9 @@ export class Dialler {
     let wait = FIRST_WAIT;
     while (this.#wishes.get(wish.link.app) === wish) {
       if (wish.link.isDirect) {
-        const since = Date.now();
+        const since = performance.now();
         await new Promise((resolve) => this.#napp.waiting.add(resolve));
-        if (Date.now() - since > wait) wait = FIRST_WAIT;
+        if (performance.now() - since > wait) wait = FIRST_WAIT;
         if (!wish.link.isDirect) rotate(place().addresses);
         continue;
       }
@@ -153,9 +153,9 @@ export class Dialler {
     for (let wait = FIRST_WAIT; ; wait = Math.min(2 * wait, IMPATIENT_WAIT)) {
       try {
         if (this.#napp.isClosed) throw new RequestError("terminated");
-        return await attempt(Math.min(until - Date.now(), LONGEST_TRY));
+        return await attempt(Math.min(until - performance.now(), LONGEST_TRY));
       } catch (error) {
-        if (!canHeal(error) || Date.now() + wait >= until) throw error;
+        if (!canHeal(error) || performance.now() + wait >= until) throw error;
       }
       await sleep(wait);
     }
@@ -240,9 +240,9 @@ export class Dialler {
  * @param {(address: string, share: number) => Promise<T>} attempt
  */
 async function tryEach(addresses, limit, attempt) {
-  const until = Date.now() + limit;
+  const until = performance.now() + limit;
   for (let left = addresses.length; ; left--) {
-    const time = until - Date.now();
+    const time = until - performance.now();
     try {
       return await attempt(addresses[0], left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
     } catch (error) {

@@ -1,6 +1,8 @@
 // @ts-check
 // Detects a dead connection by asking the peer at intervals, with at most one heartbeat awaited at a time.
 
+import { Deadline } from "./timer.js";
+
 /** Milliseconds until an overdue heartbeat is looked at again, while a transfer may be holding its response up. */
 const RECHECK_AFTER = 1000;
 
@@ -17,7 +19,7 @@ const RECHECK_AFTER = 1000;
 export class Heartbeat {
   /** @type {Beat | undefined} */
   #unanswered;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  /** @type {Deadline | undefined} */
   #timer;
   #napp;
   #sender;
@@ -49,7 +51,7 @@ export class Heartbeat {
   }
 
   stop() {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#unanswered?.answer(false);
     this.#unanswered = undefined;
   }
@@ -74,8 +76,10 @@ export class Heartbeat {
   async isAlive(limit) {
     const { channel } = this.#sender;
     const { answered, answer } = this.#unanswered ?? this.send();
-    setTimeout(answer, limit, false);
-    if (await answered) return true;
+    const deadline = new Deadline(() => answer(false), limit);
+    const isAlive = await answered;
+    deadline.cancel();
+    if (isAlive) return true;
     if (this.#sender.channel === channel) this.#events.ondead("takeover");
     return false;
   }
@@ -96,8 +100,8 @@ export class Heartbeat {
 
   /** @param {number} delay */
   #schedule(delay) {
-    clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#beat(), delay);
+    this.#timer?.cancel();
+    this.#timer = new Deadline(() => this.#beat(), delay);
   }
 
   /** The peer must have answered the last heartbeat when the next one is due, unless a transfer holds the answer up. */

@@ -8,7 +8,7 @@ import { explainRefusal, unsupported } from "./scheduling.js";
 import { MAY_COME_BACK, Signals } from "./signals.js";
 import { Stream } from "./stream.js";
 import { Submission, derivedKey } from "./submission.js";
-import { MAX_TIMER } from "./timer.js";
+import { Deadline, MAX_TIMER } from "./timer.js";
 
 /** Milliseconds before a resubmission is repeated at a worker that is draining or overloaded. */
 const UNAVAILABLE_DELAY = 1000;
@@ -165,9 +165,9 @@ export class Job extends Stream {
     if (until === Infinity) return this.#link.online();
     let timer;
     const late = new Promise((_, reject) => {
-      timer = setTimeout(reject, Math.min(until - performance.now(), MAX_TIMER), error);
+      timer = new Deadline(() => reject(error), Math.min(until - performance.now(), MAX_TIMER));
     });
-    return Promise.race([this.#link.online(), late]).finally(() => clearTimeout(timer));
+    return Promise.race([this.#link.online(), late]).finally(() => timer.cancel());
   }
 
   /** Resolves once the job no longer depends on this caller. Without a key, or at a worker that ignores keys, that is its success. */

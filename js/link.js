@@ -18,7 +18,7 @@ import { CHUNK, Sender } from "./sender.js";
 import { Sentinel } from "./sentinel.js";
 import { Subscription } from "./stream.js";
 import { Subscriptions } from "./subscriptions.js";
-import { MAX_TIMER } from "./timer.js";
+import { Deadline, MAX_TIMER } from "./timer.js";
 import { parseMeta } from "./validation.js";
 
 export class Link extends Queries {
@@ -329,7 +329,7 @@ export class Link extends Queries {
     this.#theirs = { ...theirs, own: before.own };
     this.#refusal = undefined;
     this.decl = theirs.decl;
-    clearTimeout(this.#graceTimer);
+    this.#graceTimer?.cancel();
     this.#sender.discardOversized();
     if (hasForgotten) {
       // The new session may reuse message ids.
@@ -354,7 +354,7 @@ export class Link extends Queries {
     // It was told goodbye, or is about to be.
     if (this.#refusal) return this.drop("peer-gone");
     const channel = this.#unbind();
-    this.#graceTimer = setTimeout(() => this.drop("peer-gone"), this.#napp.options.grace);
+    this.#graceTimer = new Deadline(() => this.drop("peer-gone"), this.#napp.options.grace);
     this.#become("offline");
     channel.close(reason);
   }
@@ -447,7 +447,7 @@ export class Link extends Queries {
   /** Takes the connection away, with all that belongs to it alone. */
   #unbind() {
     const channel = this.#sender.unbind();
-    clearTimeout(this.#graceTimer);
+    this.#graceTimer?.cancel();
     this.#heartbeat.stop();
     this.#calls.stopProbing();
     this.#sentinel.stopWaiting();

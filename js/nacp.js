@@ -15,7 +15,7 @@ import { Memory } from "./memory.js";
 import { accept } from "./registering.js";
 import { Router } from "./router.js";
 import { dial, listen } from "./sockets.js";
-import { MAX_TIMER } from "./timer.js";
+import { Deadline, MAX_TIMER } from "./timer.js";
 import { fits } from "./validation.js";
 
 export { Tagged } from "./cbor.js";
@@ -37,8 +37,8 @@ const DRAIN_TIMEOUT = 30_000;
 /** Resolves like `promise`, or with `false` after `limit` milliseconds. */
 function within(limit, promise) {
   let timer;
-  const deadline = new Promise((resolve) => (timer = setTimeout(resolve, Math.min(limit, MAX_TIMER), false)));
-  return Promise.race([promise, deadline]).finally(() => clearTimeout(timer));
+  const deadline = new Promise((resolve) => (timer = new Deadline(() => resolve(false), Math.min(limit, MAX_TIMER))));
+  return Promise.race([promise, deadline]).finally(() => timer.cancel());
 }
 
 /** An app: it calls others, and is called. */

@@ -9,6 +9,7 @@ import { LONGEST_END, WebChannel } from "./channel.js";
 import { unreachable } from "./error.js";
 import { appsOf, covers } from "./names.js";
 import { Cutter, MAX_MESSAGE } from "./frames.js";
+import { Deadline } from "./timer.js";
 
 const ws = await import("ws").catch(() => undefined);
 
@@ -120,11 +121,11 @@ function createWebServer({ origins, options }, accept) {
   const timers = new WeakMap();
   return createHttpServer((_, response) => response.writeHead(426, { upgrade: "websocket", connection: "close" }).end("Upgrade Required"))
     .on("connection", (stream) => {
-      timers.set(stream, setTimeout(() => stream.destroy(), options.handshakeTimeout));
-      stream.once("close", () => clearTimeout(timers.get(stream)));
+      timers.set(stream, new Deadline(() => stream.destroy(), options.handshakeTimeout));
+      stream.once("close", () => timers.get(stream).cancel());
     })
     .on("upgrade", (request, stream, head) => upgrader.handleUpgrade(request, stream, head, (socket) => {
-      clearTimeout(timers.get(stream));
+      timers.get(stream).cancel();
       accept(new WebChannel(socket, stream), stream);
     }));
 }

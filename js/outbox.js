@@ -4,6 +4,7 @@
 import { FULL } from "./channel.js";
 import { MIB, flowOf } from "./flow.js";
 import { frames } from "./frames.js";
+import { Deadline } from "./timer.js";
 
 /** Unacknowledged bytes through a gateway, which drops messages instead of applying backpressure. */
 const RELAY_WINDOW = 4 * MIB;
@@ -167,7 +168,7 @@ export class Outbox {
   unbind() {
     this.#channel = this.#flow = this.#full = this.#probe = this.#marker = undefined;
     this.#receiptAt = -Infinity;
-    clearTimeout(this.#watch);
+    this.#watch?.cancel();
     this.#watch = undefined;
     this.#out.clear();
     this.#outBytes = 0;
@@ -252,7 +253,7 @@ export class Outbox {
   #startWatch() {
     if (this.#watch) return;
     this.#flow?.lookAtSending();
-    this.#watch = setTimeout(this.#look, this.ackTimeout, performance.now() + this.ackTimeout);
+    this.#watch = new Deadline(this.#look, this.ackTimeout);
   }
 
   /** What has waited longest for its ACK, as `{ sentAt, end }`. */
@@ -287,17 +288,14 @@ export class Outbox {
   }
 
   /** Whether the oldest has been out for too long. */
-  #look = (due) => {
+  #look = () => {
     this.#watch = undefined;
     const oldest = this.#oldest;
     if (!oldest || !this.#channel) return;
     const deadline = Math.max(oldest.sentAt, this.#movedAt(oldest.sentAt)) + this.#scale(oldest) * this.ackTimeout;
     const left = Math.min(deadline - performance.now(), this.ackTimeout);
-    // This process may have slept, and the answers lie there.
-    const wasAsleep = performance.now() > due + 50;
-    if (left <= 0 && !wasAsleep) return void this.onstalled?.();
+    if (left <= 0) return void this.onstalled?.();
     this.#mark();
-    const next = Math.max(left, 1000);
-    this.#watch = setTimeout(this.#look, next, performance.now() + next);
+    this.#watch = new Deadline(this.#look, Math.max(left, 1000));
   };
 }

@@ -8,6 +8,7 @@ import { RequestError } from "./error.js";
 import { flowOf } from "./flow.js";
 import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "./frames.js";
 import { LimitError } from "./limits.js";
+import { Deadline } from "./timer.js";
 import { hasEnvelope, parsePeer } from "./validation.js";
 
 /** How long an old connection may take to prove that it lives when its app comes by another. */
@@ -91,7 +92,7 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
     let isOver = false;
     const end = (settle, outcome) => {
       isOver = true;
-      clearTimeout(timer);
+      timer.cancel();
       settle(outcome);
     };
     const fail = (error) => {
@@ -99,7 +100,7 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       opening.abort();
       channel?.close();
     };
-    const timer = setTimeout(fail, limit, "response-timeout");
+    const timer = new Deadline(() => fail("response-timeout"), limit);
     signal?.addEventListener("abort", () => fail("session-lost"));
     napp.open(address, opening.signal, { tls: napp.tls, app: to, headers }).then((opened) => {
       // It may have taken too long.
@@ -126,17 +127,17 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
 /** Somebody has connected, and must register soon. */
 export function accept(napp, channel) {
   if (napp.isClosed) return channel.close();
-  const timer = setTimeout(() => channel.close("handshake-timeout"), napp.options.handshakeTimeout);
+  const timer = new Deadline(() => channel.close("handshake-timeout"), napp.options.handshakeTimeout);
   let hasGone = false;
   channel.onclose = () => {
     hasGone = true;
-    clearTimeout(timer);
+    timer.cancel();
   };
   channel.limit = channel.allowance = MAX_FIRST;
   read(channel, (bytes) => {
     const register = parse(napp, bytes, new DecodeBudget(REGISTER_MEMORY + 32 * napp.limits.maxDeclBytes, REGISTER_ENTRIES));
     if (register.type !== "register") return;
-    clearTimeout(timer);
+    timer.cancel();
     Object.assign(register, { peer: undefined, refusal: undefined }, parsePeer(register.payload, napp.limits.maxDeclBytes));
     const early = [];
     read(channel, buffer(early, 4 * MAX_FIRST));

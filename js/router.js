@@ -8,6 +8,7 @@ import { RECEIPT, isNativeId, unqueuedId } from "./ids.js";
 import { Introduction } from "./introduction.js";
 import { reserveLink } from "./registering.js";
 import { Relay, Uplink } from "./relay.js";
+import { Deadline } from "./timer.js";
 import { parseIntroduction } from "./validation.js";
 
 /** @typedef {import("./link.js").Link} Link */
@@ -29,6 +30,8 @@ export class Router {
   /** @type {WeakSet<Link>} The links that have been uplinks. A dropped link forgets what its peer announced. */
   #gateways = new WeakSet();
   #hasGateway = false;
+  /** The date of the latest introduction. */
+  #introducedAt = 0;
   #napp;
 
   /** @param {import("./internal.js").App} napp */
@@ -63,14 +66,15 @@ export class Router {
     this.#wanted.set(link, interest);
     interest.calls += 1;
     if (link.state !== "online" && !this.#introductions.get(link)?.isUnanswered) this.#search(link);
+    /** @type {Deadline | undefined} */
     let timer;
-    const deadline = new Promise((_, reject) => (timer = setTimeout(() => reject(this.#unreachable(link)), timeout)));
+    const deadline = new Promise((_, reject) => (timer = new Deadline(() => reject(this.#unreachable(link)), timeout)));
     try {
       await Promise.race([link.online(), deadline]);
       interest.isReached = true;
       return link;
     } finally {
-      clearTimeout(timer);
+      timer?.cancel();
       if (--interest.calls === 0 && !interest.isReached && this.#wanted.delete(link)) this.#abandon(link, "no-route");
     }
   }
@@ -315,7 +319,9 @@ export class Router {
     const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#napp.session(link));
     message.id = unqueuedId(message.id);
     introduction.sent(message.id, uplink);
-    this.#send(uplink, message);
+    // The app ignores an introduction that is dated before another, and the wall clock can be set back.
+    this.#introducedAt = Math.max(this.#introducedAt, Date.now());
+    this.#send(uplink, { ...message, t: this.#introducedAt });
   }
 
   /**

@@ -1,6 +1,8 @@
 // @ts-check
 // A foreign app does not tell whether it still knows this one. It is asked to end a subscription that it should have.
 
+import { Deadline } from "./timer.js";
+
 /** @typedef {Set<string>} Served The ids of the peer's requests and subscriptions that had state here at some moment. */
 
 /**
@@ -16,7 +18,7 @@
 export class Sentinel {
   /** @type {Marker | undefined} */
   #marker;
-  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  /** @type {Deadline | undefined} */
   #timer;
   #napp;
   #sender;
@@ -89,7 +91,7 @@ export class Sentinel {
       this.forget();
       onchecked(knowsUs, served);
     };
-    this.#timer = setTimeout(marker.answered, this.#napp.options.responseTimeout, false);
+    this.#timer = new Deadline(() => marker.answered?.(false), this.#napp.options.responseTimeout);
     this.#sender.writeControl(marker.check.bytes);
   }
 
@@ -105,7 +107,7 @@ export class Sentinel {
 
   /** Cancels the timeout of the check, which the next connection repeats. */
   stopWaiting() {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
   }
 
   forget() {

@@ -1,7 +1,42 @@
 // @ts-check
 
+import { queueTask } from "./turn.js";
+
 /** The longest time that a timer takes, in milliseconds. */
 export const MAX_TIMER = 2 ** 31 - 1;
+
+/** A timer that fires this many milliseconds late shows that the process was suspended or blocked (specification, rule 4.3.2). */
+const LATE = 50;
+const MAX_DEFERRAL = 1000;
+
+/** A timeout that lets waiting input cancel it first. An event loop runs its overdue timers before it reads its sockets. */
+export class Deadline {
+  /** @type {(() => void) | undefined} */
+  #onexpired;
+  #timer;
+
+  /**
+   * @param {() => void} onexpired
+   * @param {number} delay In milliseconds.
+   * @param {typeof backgroundTimer} startTimer
+   */
+  constructor(onexpired, delay, startTimer = setTimeout) {
+    const dueAt = performance.now() + Math.max(delay, 0);
+    const expireAfterPoll = () => queueTask(() => this.#onexpired?.());
+    this.#onexpired = onexpired;
+    this.#timer = startTimer(() => {
+      const lateness = performance.now() - dueAt;
+      // What has piled up may take more than one poll to read.
+      if (lateness >= LATE) this.#timer = startTimer(expireAfterPoll, Math.min(lateness, MAX_DEFERRAL));
+      else expireAfterPoll();
+    }, Math.max(delay, 0));
+  }
+
+  cancel() {
+    clearTimeout(this.#timer);
+    this.#onexpired = undefined;
+  }
+}
 
 /**
  * Like `setTimeout`, but does not keep a Node process alive.

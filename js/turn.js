@@ -5,7 +5,7 @@
 const LONGEST_TURN = 1;
 
 /** @type {(callback: () => void) => void} Timers are the last resort: they are slow, and throttled in background tabs. */
-const queueTask = Reflect.get(globalThis, "setImmediate") ?? (typeof MessageChannel === "function" ? postTask : (callback) => setTimeout(callback));
+export const queueTask = Reflect.get(globalThis, "setImmediate") ?? (typeof MessageChannel === "function" ? postTask : (callback) => setTimeout(callback));
 
 /** @param {() => void} callback */
 function postTask(callback) {

@@ -13,6 +13,7 @@ import { frames } from "../frames.js";
 import { NApp } from "../nacp.js";
 import { TcpChannel } from "../node.js";
 import { Wire, WireApp, dialled, made, native, never } from "./apps.js";
+import { virtualTime } from "./scenario.js";
 
 test("a message that cannot be answered ends its connection, and nothing else", async () => {
   const worker = made(NApp, "worker");
@@ -118,15 +119,14 @@ test("a WebSocket tells later that it has room, and never when it is closed", ()
 });
 
 test("a dial that takes too long leaves no connection behind", async (t) => {
-  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  const advance = virtualTime(t);
   const server = createServer((socket) => socket.resume());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const connected = once(server, "connection");
   const caller = made(NApp, "caller", { connectTimeout: 50 });
   const refused = assert.rejects(caller.connect(`worker@ws://127.0.0.1:${server.address().port}`), { reason: "response-timeout" });
   const [socket] = await connected;
-  t.mock.timers.tick(50);
-  await Promise.all([refused, once(socket, "close")]);
+  await Promise.all([refused, once(socket, "close"), advance(50)]);
   assert.equal(caller.links.size, 0);
   server.close();
 });
@@ -311,8 +311,10 @@ test("an app that does not say whether it knows this one has forgotten it, also 
       await wire.hearsType("unsubscribe");
     }
     mock.timers.tick(9999);
+    await new Promise(setImmediate);
     assert.equal(wire.heard.some(({ type }) => type === "subscribe"), false);
     mock.timers.tick(1);
+    await new Promise(setImmediate);
     assert.equal(wire.heard.some(({ type }) => type === "subscribe"), true);
   } finally {
     mock.timers.reset();

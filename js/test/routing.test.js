@@ -283,3 +283,12 @@ for (const isWanted of [true, false]) {
     assert.deepEqual([app.links.get("peer").state, app.links.get("peer").id], ["online", shown()]);
   });
 }
+
+test("an introduction is not dated before the last one when the clock is set back", async (t) => {
+  const { app, wire, advance } = await setUp(t);
+  const now = t.mock.method(Date, "now", () => 5000);
+  watch(app.reach("peer"));
+  now.mock.mockImplementation(() => 1000);
+  await advance(1000);
+  assert.deepEqual(introductions(wire).map((message) => message.t), [5000, 5000]);
+});
