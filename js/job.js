@@ -9,6 +9,7 @@ import { MAY_COME_BACK, Signals } from "./signals.js";
 import { Stream } from "./stream.js";
 import { Submission, derivedKey } from "./submission.js";
 import { Deadline, MAX_TIMER } from "./timer.js";
+import { rejectCooperatively } from "./turn.js";
 
 /** Milliseconds before a resubmission is repeated at a worker that is draining or overloaded. */
 const UNAVAILABLE_DELAY = 1000;
@@ -72,7 +73,7 @@ export class Job extends Stream {
     this.name = name === "NApp.join" ? argument : name;
     this.#response = this.#follow(name, argument).then(
       (result) => (this.#finish(), result),
-      (error) => (this.#finish(error), this.#warnIfUnnoticed(name, error), Promise.reject(error)),
+      (error) => (this.#finish(error), this.#warnIfUnnoticed(name, error), rejectCooperatively(error)),
     );
     // Whoever does not ask for the answer need not hear that there is none.
     this.#response.catch(() => {});
@@ -213,7 +214,11 @@ export class Job extends Stream {
     await Promise.race([confirmed, ended]);
   }
 
-  async #steer(kind, value) {
+  #steer(kind, value) {
+    return this.#sendSignal(kind, value).catch(rejectCooperatively);
+  }
+
+  async #sendSignal(kind, value) {
     // The value is copied, because the signal may be encoded much later.
     if (this.#options.key && !this.hasEnded) return this.#signals.send(kind, value === undefined ? undefined : new Encoded(value));
     if (this.lost) throw new RequestError(this.lost);

@@ -19,6 +19,7 @@ import { Sentinel } from "./sentinel.js";
 import { Subscription } from "./stream.js";
 import { Subscriptions } from "./subscriptions.js";
 import { Deadline, MAX_TIMER } from "./timer.js";
+import { rejectCooperatively } from "./turn.js";
 import { parseMeta } from "./validation.js";
 
 export class Link extends Queries {
@@ -86,8 +87,12 @@ export class Link extends Queries {
 
   /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
   async request(name, argument = {}, { timeout, headers, signal } = {}) {
-    signal?.throwIfAborted();
-    return (await this.ask("ability", name, argument, { timeout, headers, signal })).payload;
+    try {
+      signal?.throwIfAborted();
+      return (await this.ask("ability", name, argument, { timeout, headers, signal })).payload;
+    } catch (error) {
+      return rejectCooperatively(error);
+    }
   }
 
   /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
@@ -104,7 +109,7 @@ export class Link extends Queries {
 
   /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
   subscribe(pattern) {
-    return this.#subscriptions.add(pattern, this.#napp.options.responseTimeout);
+    return this.#subscriptions.add(pattern, this.#napp.options.responseTimeout).catch(rejectCooperatively);
   }
 
   /** Asks what the other side declares now, with the JSON Schemas that it has. */
@@ -122,7 +127,7 @@ export class Link extends Queries {
       // A link that was dropped may have a successor.
       const link = this.#refusal ? this : this.#napp.link(this.app);
       if (link.state === "online") return link;
-      if (link.#refusal) throw new RequestError(link.#refusal);
+      if (link.#refusal) return rejectCooperatively(new RequestError(link.#refusal));
       await new Promise((resolve) => this.#napp.waiting.add(resolve));
     }
   }

@@ -16,6 +16,7 @@ import { accept } from "./registering.js";
 import { Router } from "./router.js";
 import { dial, listen } from "./sockets.js";
 import { Deadline, MAX_TIMER } from "./timer.js";
+import { rejectCooperatively } from "./turn.js";
 import { fits } from "./validation.js";
 
 export { Tagged } from "./cbor.js";
@@ -113,7 +114,7 @@ export class NApp {
 
   /** Gets an app online, and keeps it so: `[APP@]ADDRESS`. Resolves with its `Link`. */
   connect(target, options) {
-    return this.#dialler.connect(target, options);
+    return this.#dialler.connect(target, options).catch(rejectCooperatively);
   }
 
   /** Gets an app online through the connected gateways, and keeps it so. Resolves with its `Link`. */
@@ -122,8 +123,8 @@ export class NApp {
       throw new RangeError(`app id must be a string of 1 to ${PROTOCOL.maxNameBytes} bytes, other than \`*\``);
     }
     if (app === this.app) throw new RequestError("self-addressed");
-    if (this.isClosed) throw new RequestError("terminated");
-    return this.router.reach(app, Math.min(timeout, MAX_TIMER));
+    if (this.isClosed) return rejectCooperatively(new RequestError("terminated"));
+    return this.router.reach(app, Math.min(timeout, MAX_TIMER)).catch(rejectCooperatively);
   }
 
   /** Lets others connect, under Node. Resolves with the address. */

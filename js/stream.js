@@ -1,6 +1,7 @@
 // What comes bit by bit and is read by `for await`.
 
 import { Queue } from "./collections.js";
+import { cooperate } from "./turn.js";
 
 /** Droppable items that may wait for their reader, and their estimated bytes. Beyond either, the oldest are dropped. */
 const [MAX_ITEMS, MAX_BYTES] = [1024, 256 << 20];
@@ -85,7 +86,7 @@ export class Stream {
       item.taken?.();
       return Promise.resolve({ value: item.value, done: false });
     }
-    if (this.hasEnded) return Promise.resolve({ value: undefined, done: true });
+    if (this.hasEnded) return cooperate().then(() => ({ value: undefined, done: true }));
     return new Promise((resolve) => this.#readers.push(resolve));
   }
 

@@ -1,5 +1,5 @@
 // @ts-check
-// Lets a handler that computes give way to I/O and timers.
+// Lets a handler that computes, or a loop that never waits, give way to I/O and timers.
 
 /** Milliseconds that a handler keeps the event loop across pause points. */
 const LONGEST_TURN = 1;
@@ -32,4 +32,29 @@ export class Turn {
     await new Promise((resolve) => queueTask(() => queueTask(() => resolve(undefined))));
     this.#startedAt = performance.now();
   }
+}
+
+/** Operations that may end without waiting in one iteration of the event loop, as in tokio. */
+const BUDGET = 128;
+let spent = 0;
+/** @type {Promise<unknown> | undefined} */
+let refilled;
+
+/**
+ * Resolves at once, or in a later task if the budget is spent. Awaiting only settled promises would starve the I/O and the timers that
+ * could end a loop.
+ */
+export async function cooperate() {
+  if (++spent === 1) refilled = new Promise((resolve) => queueTask(() => resolve((spent = 0))));
+  if (spent > BUDGET) await refilled;
+}
+
+/**
+ * Rejects with `error`, within the budget of `cooperate`.
+ * @param {unknown} error
+ * @returns {Promise<never>}
+ */
+export async function rejectCooperatively(error) {
+  await cooperate();
+  throw error;
 }

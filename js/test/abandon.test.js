@@ -311,7 +311,7 @@ for (const [when, batch, rounds, cuts] of [["in turn", 100, 7, false], ["all at 
       if (batch === LIMIT) await assert.rejects(link.request("echo"), { reason: "processor-rejected" });
       if (cuts) caller.cut();
       controller.abort({ reason: "mine" });
-      await settled();
+      await eventually(() => calls.at(-1).state !== "pending");
       assert.deepEqual(new Set(calls.map(({ state }) => state)), new Set(["mine"]));
       // A response counts as an open request until it is acknowledged.
       await eventually(() => ended === started && worker.links.get("caller").waiting === 0);
