@@ -60,6 +60,10 @@ export class Unregistered {
     }
     return () => void this.#connections.delete(connection);
   }
+
+  abortAll() {
+    for (const { abort } of this.#connections) abort();
+  }
 }
 
 /** Slows down credential guessing without delaying other sources. */

@@ -5,10 +5,13 @@ import { isLocal, parseTarget } from "./address.js";
 import { RequestError } from "./error.js";
 import { bind, register } from "./registering.js";
 import { checkHttpHeaders } from "./sockets.js";
+import { Sleeper } from "./timer.js";
 import { parsePeer } from "./validation.js";
 
-/** What another try does not change: answers, and that this app does not want it any more. */
-const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway", "expect-mismatch", "malformed", "no-route", "terminated"]);
+/** The refusals that end reconnecting, if the app itself sends them (specification, rule 4.1.7). */
+const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway"]);
+/** Reasons that point to a mistake in the configuration: `connect` fails at once, and a reconnect warns. */
+const MISCONFIGURED = new Set([...FINAL, "expect-mismatch", "malformed", "no-route", "terminated"]);
 /** How long one try to register may take. */
 const LONGEST_TRY = 10_000;
 /** The same, if another address remains to be tried. */
@@ -27,6 +30,15 @@ const IMPATIENT_WAIT = 1000;
  * @property {Link} link
  * @property {Place} [place] Set once the app has been online.
  * @property {number} calls How many calls of `connect` are getting it online.
+ * @property {Sleeper} sleeper Closed once the app is no longer wanted.
+ */
+
+/**
+ * An unfinished register.
+ * @typedef {object} Pending
+ * @property {() => boolean} isObsolete
+ * @property {AbortController} controller
+ * @property {string} [sentTo] The app, once the register is on its way.
  */
 
 /**
@@ -43,10 +55,10 @@ const IMPATIENT_WAIT = 1000;
 export class Dialler {
   /** @type {Map<string, Wish>} */
   #wishes = new Map();
-  /** @type {Set<string>} The apps that a register of ours is on its way to. */
-  #dialling = new Set();
-  /** @type {Set<{ link: Link, id: string, controller: AbortController }>} The unfinished registers, with the link id that each names. */
+  /** @type {Set<Pending>} */
   #pending = new Set();
+  /** For the calls of `connect` that do not know their app yet. */
+  #sleeper = new Sleeper();
   #napp;
 
   /** @param {import("./internal.js").App & Host} napp */
@@ -74,13 +86,15 @@ export class Dialler {
     const until = performance.now() + this.#napp.options.connectTimeout;
     /** @param {number} limit */
     const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share));
-    const app = named ?? (await this.#try(until, ask));
+    const app = named ?? (await this.#try(until, this.#sleeper, ask));
+    if (this.#napp.links.get(app)?.isLeaving) await this.#awaitGoodbye(app, until);
+    this.#checkWanted(this.#sleeper);
     const place = { addresses, auth, headers };
-    const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0 };
+    const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0, sleeper: new Sleeper() };
     this.#wishes.set(app, wish);
     wish.calls += 1;
     try {
-      const isThere = await this.#try(until, (limit) => this.#attempt(wish.link, place, limit));
+      const isThere = await this.#try(until, wish.sleeper, (limit) => this.#attempt(wish, place, limit));
       const isFirst = !wish.place;
       if (isThere || isFirst) wish.place = place;
       if (isFirst) this.#napp.keep(wish);
@@ -88,7 +102,7 @@ export class Dialler {
       if (!isThere) this.#napp.router.update(wish.link);
       return wish.link;
     } catch (error) {
-      if (wish.calls === 1 && !wish.place) this.#stopDialling(wish.link, /** @type {RequestError} */ (error).reason);
+      if (wish.calls === 1 && !wish.place && !wish.sleeper.isClosed) this.#stopDialling(wish.link, /** @type {RequestError} */ (error).reason);
       throw error;
     } finally {
       wish.calls -= 1;
@@ -102,20 +116,27 @@ export class Dialler {
 
   /** @param {string} app */
   isDialling(app) {
-    return this.#dialling.has(app);
+    return [...this.#pending].some(({ sentTo }) => sentTo === app);
   }
 
   /** @param {Link} link */
   forget(link) {
-    if (this.redials(link)) this.#wishes.delete(link.app);
+    if (!this.redials(link)) return;
+    this.#wishes.get(link.app)?.sleeper.close();
+    this.#wishes.delete(link.app);
+    this.update();
   }
 
-  /**
-   * Abandons the registers for a session that the link has dropped. The peer would resume it, and replay its messages in vain.
-   * @param {Link} link
-   */
-  update(link) {
-    for (const pending of this.#pending) if (pending.link === link && pending.id !== link.id) pending.controller.abort();
+  /** Ends all dials and the waits between them. */
+  close() {
+    this.#sleeper.close();
+    for (const { sleeper } of this.#wishes.values()) sleeper.close();
+    this.update();
+  }
+
+  /** Abandons the registers that have become obsolete. */
+  update() {
+    for (const { isObsolete, controller } of this.#pending) if (isObsolete()) controller.abort();
   }
 
   /**
@@ -123,42 +144,68 @@ export class Dialler {
    * @param {Wish} wish One that has a `place`.
    */
   async keep(wish) {
+    const { link, sleeper } = wish;
     const place = () => /** @type {Place} */ (wish.place);
     let wait = FIRST_WAIT;
-    while (this.#wishes.get(wish.link.app) === wish) {
-      if (wish.link.isDirect) {
+    while (!sleeper.isClosed) {
+      if (link.isDirect) {
         const since = performance.now();
-        await new Promise((resolve) => this.#napp.waiting.add(resolve));
+        while (link.isDirect) await new Promise((resolve) => this.#napp.waiting.add(resolve));
         if (performance.now() - since > wait) wait = FIRST_WAIT;
-        if (!wish.link.isDirect) rotate(place().addresses);
-        continue;
+        rotate(place().addresses);
       }
-      await sleep(Math.random() * wait);
+      await sleeper.sleep(Math.random() * wait);
       wait = Math.min(2 * wait, LONGEST_WAIT);
-      await this.#attempt(wish.link, place(), LONGEST_TRY).catch((error) => {
-        if (canHeal(error) || this.#wishes.get(wish.link.app) !== wish) return;
-        this.#stopDialling(wish.link, error.reason);
-        if (wish.link.state !== "online") this.#napp.cancelAttempts(wish.link, error.reason ?? "no-route");
-      });
+      await this.#attempt(wish, place(), LONGEST_TRY).catch((error) => sleeper.isClosed || this.#redialFailed(link, error));
     }
+  }
+
+  /**
+   * @param {Link} link
+   * @param {RequestError} error
+   */
+  #redialFailed(link, error) {
+    if (canHeal(error)) return;
+    this.#napp.warn({ name: "nacp:internal:register:error", reason: error.reason ?? "unreachable", app: link.app, error });
+    if (!(error instanceof FinalRefusal)) return;
+    this.#stopDialling(link, error.reason);
+    if (link.state !== "online") this.#napp.cancelAttempts(link, error.reason);
+  }
+
+  /**
+   * Waits until a link that is disconnecting has been dropped. It is still online, but would fail all calls.
+   * @param {string} app
+   * @param {number} until
+   */
+  #awaitGoodbye(app, until) {
+    return this.#try(until, this.#sleeper, async () => {
+      this.#checkWanted(this.#sleeper);
+      if (this.#napp.links.get(app)?.isLeaving) throw new RequestError("response-timeout");
+    });
   }
 
   /**
    * Tries until it succeeds, or cannot, or the time is over.
    * @template T
    * @param {number} until
+   * @param {Sleeper} sleeper
    * @param {(limit: number) => Promise<T>} attempt
    */
-  async #try(until, attempt) {
+  async #try(until, sleeper, attempt) {
     for (let wait = FIRST_WAIT; ; wait = Math.min(2 * wait, IMPATIENT_WAIT)) {
       try {
-        if (this.#napp.isClosed) throw new RequestError("terminated");
         return await attempt(Math.min(until - performance.now(), LONGEST_TRY));
       } catch (error) {
+        this.#checkWanted(sleeper);
         if (!canHeal(error) || performance.now() + wait >= until) throw error;
       }
-      await sleep(wait);
+      await sleeper.sleep(wait);
     }
+  }
+
+  /** @param {Sleeper} sleeper */
+  #checkWanted({ isClosed }) {
+    if (isClosed) throw new RequestError(this.#napp.isClosed ? "terminated" : "no-route");
   }
 
   /**
@@ -168,55 +215,66 @@ export class Dialler {
    * @returns {Promise<string>}
    */
   async #ask({ address, headers }, limit) {
+    this.#checkWanted(this.#sleeper);
     const payload = { isGateway: false, decl: this.#napp.decl };
-    const { answer, channel } = await register(this.#napp, { address, headers, to: "*", payload, limit, sent: undefined, signal: undefined });
+    const { answer, channel } = await this.#exchange({ address, headers, to: "*", payload, limit }, () => this.#sleeper.isClosed);
     channel.close();
     return answer.from;
   }
 
   /**
-   * @param {Link} link
+   * @param {Wish} wish
    * @param {Place} place
    * @param {number} limit
    */
-  #attempt(link, { addresses, auth, headers }, limit) {
-    return tryEach(addresses, limit, (address, share) => this.#register(link, { address, auth, headers }, share));
+  #attempt(wish, { addresses, auth, headers }, limit) {
+    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share));
   }
 
   /**
    * Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another.
-   * @param {Link} link
+   * @param {Wish} wish
    * @param {{ address: string } & Omit<Place, "addresses">} where
    * @param {number} limit
    */
-  async #register(link, { address, auth, headers }, limit) {
+  async #register({ link, sleeper }, { address, auth, headers }, limit) {
+    this.#checkWanted(sleeper);
     if (link.isDirect) return false;
-    if (!this.redials(link)) throw new RequestError(this.#napp.isClosed ? "terminated" : "no-route");
     const { id, app } = link;
     // Version 0.1 of the Rust crates ends a session unless the register names it.
     const { session } = link.peer;
     const payload = { ...this.#napp.describe(link), auth, ...(session && { holds: [session] }) };
-    const sent = () => this.#dialling.add(app);
-    const pending = { link, id, controller: new AbortController() };
-    const { signal } = pending.controller;
-    this.#pending.add(pending);
+    // The peer would resume a session that the link has dropped, and replay its messages in vain.
+    const isObsolete = () => sleeper.isClosed || link.id !== id;
     try {
-      const { answer, early, channel } = await register(this.#napp, { address, headers, to: app, payload, limit, sent, signal });
-      const { isOk, whyNotOk } = answer.meta;
+      const { answer, early, channel } = await this.#exchange({ address, headers, to: app, payload, limit }, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
+      const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
-      if (isOk && peer && this.redials(link) && !link.isDirect && link.id === id && !link.dropIfDisplaced(peer)) {
+      if (!error && !isObsolete() && !link.isDirect && !link.dropIfDisplaced(peer)) {
         bind(this.#napp, channel, link, { ...peer, size: answer.size }, early);
         return true;
       }
       channel.close();
-      if (isOk) throw new RequestError(refusal ?? "session-lost");
-      throw new RequestError(typeof whyNotOk === "string" ? whyNotOk : "refused");
+      throw error ?? new RequestError("session-lost");
     } catch (error) {
-      if (link.isDirect) return false;
+      if (link.isDirect && !sleeper.isClosed) return false;
       throw error;
+    }
+  }
+
+  /**
+   * Dials and sends a register, which `update` abandons once it is obsolete.
+   * @param {{ address: string, headers: Place["headers"], to: string, payload: object, limit: number }} request
+   * @param {() => boolean} isObsolete
+   */
+  async #exchange(request, isObsolete) {
+    /** @type {Pending} */
+    const pending = { isObsolete, controller: new AbortController() };
+    this.#pending.add(pending);
+    try {
+      return await register(this.#napp, { ...request, sent: () => (pending.sentTo = request.to), signal: pending.controller.signal });
     } finally {
-      this.#dialling.delete(app);
       this.#pending.delete(pending);
     }
   }
@@ -230,6 +288,20 @@ export class Dialler {
     if (!link.channel?.gateway && !this.#napp.router.wants(link)) link.giveUp(reason);
     else this.forget(link);
   }
+}
+
+/** Its reason alone does not show that the app has sent it: the bytes of another protocol cause `version-mismatch` too. */
+class FinalRefusal extends RequestError {}
+
+/**
+ * Returns the error for the response to a register, unless `app` has accepted that.
+ * @param {{ from: string, meta: { isOk?: unknown, whyNotOk?: unknown } }} response
+ * @param {string} app
+ */
+function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
+  if (isOk) return from === app ? undefined : new RequestError("expect-mismatch");
+  const reason = typeof whyNotOk === "string" ? whyNotOk : "refused";
+  return from === app && FINAL.has(reason) ? new FinalRefusal(reason) : new RequestError(reason);
 }
 
 /**
@@ -247,7 +319,7 @@ async function tryEach(addresses, limit, attempt) {
       return await attempt(addresses[0], left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
     } catch (error) {
       rotate(addresses);
-      if (left === 1 || !canHeal(error)) throw error;
+      if (left === 1 || error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
     }
   }
 }
@@ -259,15 +331,10 @@ function rotate(addresses) {
 
 /** @param {unknown} error */
 function canHeal(error) {
-  return error instanceof RequestError && !FINAL.has(error.reason);
+  return error instanceof RequestError && !MISCONFIGURED.has(error.reason);
 }
 
 /** @param {string} address */
 function isPrivate(address) {
   return /^(wss|tls):\/\//.test(address) || isLocal(address);
-}
-
-/** @param {number} time In milliseconds. */
-function sleep(time) {
-  return new Promise((resolve) => setTimeout(resolve, time));
 }

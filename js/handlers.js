@@ -86,6 +86,7 @@ export class Handlers {
   /** Stops all attempts. Returns a function to call after the goodbyes, which reports the outcomes that no hub has received. */
   close() {
     this.#checkDrained();
+    this.#keyed.close();
     return this.#attempts.close();
   }
 

@@ -109,7 +109,7 @@ export class Job extends Stream {
         const isUnavailable = isResubmission && error.payload?.isUnavailable === true;
         if (!key || !(isUnavailable || MAY_COME_BACK.has(error.reason))) throw error;
         this.lose(error.reason);
-        if (isUnavailable) await new Promise((resolve) => setTimeout(resolve, Math.min(UNAVAILABLE_DELAY, until - performance.now())));
+        if (isUnavailable) await this.#link.sleep(Math.min(UNAVAILABLE_DELAY, until - performance.now()));
         // The form of the next request depends on the worker, which is known only while the link exists.
         do this.#link = await this.#back(error, until);
         while (this.#link.state === "dropped");

@@ -71,6 +71,7 @@ export class KeyedJobs {
   #active = new Map();
   #count = 0;
   #bytes = 0;
+  #isClosed = false;
   #discarded = new DedupWindow(MAX_DISCARDED);
   #limits;
   #onevict;
@@ -160,11 +161,17 @@ export class KeyedJobs {
   finish(job, state, outcome) {
     if (this.#jobs.get(job.id) !== job) return;
     this.#deactivate(job);
-    const timer = backgroundTimer(() => this.#discard(job), RETENTION);
+    const timer = this.#isClosed ? undefined : backgroundTimer(() => this.#discard(job), RETENTION);
     Object.assign(job, { state, outcome, timer, run: undefined, isReported: state === "aborted" });
     this.#account(job, 1);
     while (this.#count > this.#limits.maxResults) this.#evict("maxResults", ({ jobs }) => jobs.size);
     while (this.#count > 1 && this.#bytes > this.#limits.maxResultBytes) this.#evict("maxResultBytes", ({ bytes }) => bytes);
+  }
+
+  /** Cancels the retention timers, which would keep a closed app and its outcomes in memory. */
+  close() {
+    this.#isClosed = true;
+    for (const { timer } of this.#jobs.values()) clearTimeout(timer);
   }
 
   /**

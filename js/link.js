@@ -124,6 +124,7 @@ export class Link extends Queries {
   /** Completes with the link when the other app is online, at once if it is. Rejects if it is not waited for any more. */
   async online() {
     for (;;) {
+      if (this.#napp.isClosed && this.state === "dropped") this.#refusal ??= "terminated";
       // A link that was dropped may have a successor.
       const link = this.#refusal ? this : this.#napp.link(this.app);
       if (link.state === "online") return link;
@@ -161,6 +162,11 @@ export class Link extends Queries {
   /** A dropped link knows nothing about its peer, so it is neither native nor foreign. */
   get isForeign() {
     return this.state !== "dropped" && !this.isNative;
+  }
+
+  /** Resolves after `time` milliseconds, or once this app has closed. */
+  sleep(time) {
+    return this.#napp.sleeper.sleep(time);
   }
 
   /** Decodes a value that the peer has sent inside a byte string. */

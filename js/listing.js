@@ -3,6 +3,7 @@
 
 import { failure } from "./error.js";
 import { allows } from "./names.js";
+import { backgroundTimer } from "./timer.js";
 
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {import("./run.js").Run} Run */
@@ -100,7 +101,7 @@ function halts(run) {
       run.onhalt.delete(settle);
       resolve(hasHalted);
     };
-    const timer = setTimeout(settle, CONTROL_TIMEOUT, false);
+    const timer = backgroundTimer(() => settle(false), CONTROL_TIMEOUT);
     run.onhalt.add(settle);
   });
 }

@@ -15,7 +15,7 @@ import { Memory } from "./memory.js";
 import { accept } from "./registering.js";
 import { Router } from "./router.js";
 import { dial, listen } from "./sockets.js";
-import { Deadline, MAX_TIMER } from "./timer.js";
+import { Deadline, MAX_TIMER, Sleeper } from "./timer.js";
 import { rejectCooperatively } from "./turn.js";
 import { fits } from "./validation.js";
 
@@ -56,6 +56,9 @@ export class NApp {
   throttle = new Throttle();
   /** Who waits for a link to change. */
   waiting = new Set();
+  /** Accepted channels whose register has not been answered. */
+  handshakes = new Set();
+  sleeper = new Sleeper();
   isClosed = false;
   /** Called with a link whenever its state has changed: also of an app that has come by itself. */
   onlink;
@@ -130,6 +133,10 @@ export class NApp {
   /** Lets others connect, under Node. Resolves with the address. */
   async listen(address) {
     const server = await listen(normalizeAddress(address), this);
+    if (this.isClosed) {
+      server.close();
+      return rejectCooperatively(new RequestError("terminated"));
+    }
     if (!server.isLoopback && !server.requiresCertificate && !this.admit) {
       console.warn(`nacp: listening on ${server.address} without authentication: set \`admit\`, or bind to loopback`);
     }
@@ -155,12 +162,16 @@ export class NApp {
     this.isClosed = true;
     const reportDiscarded = this.handlers.close();
     for (const server of this.#servers) server.close();
+    for (const channel of this.handshakes) channel.close();
+    this.unregistered.abortAll();
+    this.#dialler.close();
     const links = [...this.#links.values()];
     const leave = (link) => link.disconnect("terminated");
     // A gateway must first carry the last messages to the apps behind it.
     const inUse = new Set(links.map((link) => link.channel?.gateway).filter(Boolean));
     await Promise.all(links.filter((link) => !inUse.has(link)).map(leave));
     await Promise.all([...inUse].map(leave));
+    this.sleeper.close();
     reportDiscarded();
   }
 
@@ -222,7 +233,7 @@ export class NApp {
   }
 
   changed(link) {
-    this.#dialler.update(link);
+    this.#dialler.update();
     this.router.update(link);
     this.#tidy(link);
     call(this.onlink, link);

@@ -128,9 +128,9 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
 export function accept(napp, channel) {
   if (napp.isClosed) return channel.close();
   const timer = new Deadline(() => channel.close("handshake-timeout"), napp.options.handshakeTimeout);
-  let hasGone = false;
+  napp.handshakes.add(channel);
   channel.onclose = () => {
-    hasGone = true;
+    napp.handshakes.delete(channel);
     timer.cancel();
   };
   channel.limit = channel.allowance = MAX_FIRST;
@@ -141,7 +141,7 @@ export function accept(napp, channel) {
     Object.assign(register, { peer: undefined, refusal: undefined }, parsePeer(register.payload, napp.limits.maxDeclBytes));
     const early = [];
     read(channel, buffer(early, 4 * MAX_FIRST));
-    decide(napp, channel, register, (refusal) => hasGone || answer(napp, channel, register, early, refusal));
+    decide(napp, channel, register, (refusal) => napp.handshakes.delete(channel) && answer(napp, channel, register, early, refusal));
   });
 }
 

@@ -2,6 +2,7 @@
 // Sends the checkpoints and the log of one attempt to its hub (specification, section 16.3).
 
 import { MAY_COME_BACK } from "./signals.js";
+import { Sleeper } from "./timer.js";
 
 /** Milliseconds before a report is repeated, and between reports that carry only log text. */
 const INTERVAL = 200;
@@ -32,6 +33,7 @@ export class Reporter {
   #timer;
   /** @type {ReturnType<typeof setTimeout> | undefined} Commits log text. */
   #ageTimer;
+  #sleeper = new Sleeper();
   /** @type {Error | undefined} */
   #closedBy;
   #send;
@@ -83,6 +85,7 @@ export class Reporter {
    */
   close(error) {
     this.#closedBy ??= error;
+    this.#sleeper.close();
     clearTimeout(this.#timer);
     clearTimeout(this.#ageTimer);
     for (const checkpoint of [this.#inFlight, this.#next]) checkpoint?.settle(error);
@@ -129,7 +132,7 @@ export class Reporter {
     while (!this.#closedBy) {
       const error = await this.#sendOnce(header, checkpoint);
       if (!MAY_COME_BACK.has(error?.reason) && error?.payload?.isUnavailable !== true) return error;
-      await new Promise((resolve) => setTimeout(resolve, INTERVAL));
+      await this.#sleeper.sleep(INTERVAL);
     }
     return this.#closedBy;
   }

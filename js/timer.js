@@ -49,3 +49,33 @@ export function backgroundTimer(callback, delay) {
   /** @type {{ unref?: () => void }} */ (timer).unref?.();
   return timer;
 }
+
+/** Waits between retries, which their owner ends when it closes. */
+export class Sleeper {
+  /** @type {Set<() => void>} */
+  #wakers = new Set();
+  isClosed = false;
+
+  /**
+   * Resolves after `time` milliseconds, or once this is closed.
+   * @param {number} time
+   * @returns {Promise<void>}
+   */
+  sleep(time) {
+    return new Promise((resolve) => {
+      if (this.isClosed) return resolve();
+      const wake = () => {
+        clearTimeout(timer);
+        this.#wakers.delete(wake);
+        resolve();
+      };
+      const timer = setTimeout(wake, time);
+      this.#wakers.add(wake);
+    });
+  }
+
+  close() {
+    this.isClosed = true;
+    for (const wake of this.#wakers) wake();
+  }
+}

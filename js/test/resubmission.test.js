@@ -14,7 +14,7 @@ async function caller(t, { wire: version = 2, status = {}, times, ...options } =
   const { app, connect } = scenario(t, times);
   const info = (instance) => native(crypto.randomUUID(), { instance, wire: version });
   const first = info("1");
-  const session = { wire: await connect(first), link: app.links.get("peer") };
+  const session = { app, wire: await connect(first), link: app.links.get("peer") };
   const job = session.link.run("film", 7, { key: "k", ...options });
   Object.assign(session, {
     job,
@@ -154,6 +154,17 @@ test("a resubmission to an unavailable worker is repeated after a second", async
   assert.equal(session.requests().length, 1);
   await advance(1);
   assert.equal(session.requests().length, 2);
+});
+
+test("close ends the wait for an unavailable worker", async (t) => {
+  virtualTime(t);
+  const session = await caller(t);
+  await session.reconnect("2");
+  session.wire.answer(session.job, { isUnavailable: true }, { isOk: false, whyNotOk: "processor-rejected" });
+  const response = watch(session.job.response());
+  await session.app.close();
+  await settled();
+  assert.equal(response.state, "terminated");
 });
 
 for (const [what, next, skipRepeats, expected, counts] of [

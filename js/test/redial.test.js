@@ -1,0 +1,72 @@
+// What ends reconnecting, and what does not (specification, rule 4.1.7).
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Wire, WireApp, dialled, made, native } from "./apps.js";
+import { settled, virtualTime, watch } from "./scenario.js";
+
+const refusal = (name, whyNotOk) => (wire) => Object.assign(wire, { name }).answer(wire.heard[0], {}, { isOk: false, whyNotOk });
+
+for (const [cause, respond, reason, isFinal] of [
+  ["another app's refusal", refusal("other", "expect-mismatch"), "expect-mismatch", false],
+  ["another app's `unauthorized`", refusal("other", "unauthorized"), "unauthorized", false],
+  ["another app's acceptance", (wire) => Object.assign(wire, { name: "other" }).admit(native("9")), "expect-mismatch", false],
+  ["an HTTP response", (wire) => wire.onframe(Buffer.from("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n")), "version-mismatch", false],
+  ["`malformed`", refusal("worker", "malformed"), "malformed", false],
+  ...["unauthorized", "version-mismatch", "dual-gateway"].map((why) => [`\`${why}\``, refusal("worker", why), why, true]),
+]) {
+  test(`${cause} is reported, and ${isFinal ? "ends" : "does not end"} reconnecting`, async (t) => {
+    const advance = virtualTime(t);
+    const { caller, wire, link } = await dialled();
+    const warnings = [];
+    caller.onwarning = ({ name, reason, app }) => warnings.push([name, reason, app]);
+    wire.cut();
+    const online = watch(link.online());
+    await advance(100);
+    respond(await caller.dials());
+    caller.dials().then((next) => next.admit(native("1")));
+    await advance(200);
+    assert.deepEqual([online.state, warnings], [isFinal ? reason : "resolved", [["nacp:internal:register:error", reason, "worker"]]]);
+    await caller.close();
+  });
+}
+
+test("connect passes over a listed address at which another app answers", async () => {
+  const caller = made(WireApp, "caller");
+  const connecting = caller.connect("worker@other,worker");
+  await settled();
+  refusal("other", "expect-mismatch")(await caller.dials());
+  caller.dials().then((wire) => wire.admit(native("1")));
+  assert.equal((await connecting).state, "online");
+  await caller.close();
+});
+
+test("a connection that outlasts the delay resets the backoff, although other links change meanwhile", async (t) => {
+  const advance = virtualTime(t);
+  t.mock.method(Math, "random", () => 0.99);
+  const { caller, wire } = await dialled();
+  wire.cut();
+  await advance(99);
+  const second = await caller.dials();
+  await second.admit(native("1"));
+  await advance(150);
+  await new Wire("other", "caller").register(caller, native("1"));
+  await advance(150);
+  second.cut();
+  const third = watch(caller.dials());
+  await advance(99);
+  assert.equal(third.state, "resolved");
+  await caller.close();
+});
+
+test("connect during a goodbye resolves with a new link", async (t) => {
+  const advance = virtualTime(t);
+  const { caller, link } = await dialled();
+  link.disconnect();
+  const connecting = caller.connect("worker@worker");
+  await advance(100);
+  await (await caller.dials()).admit(native("2"));
+  assert.deepEqual([(await connecting).state, link.state], ["online", "dropped"]);
+  await caller.close();
+});
