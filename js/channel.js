@@ -2,7 +2,7 @@
 // Connections that carry frames. Each has `send(frame)`, `written` (bytes that it was given), `unsent` (those that wait here),
 // `drained(callback)`, `close()`, `limit` (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that
 // was accepted has an `allowance`, too: how many bytes may still come, and a `source` and `onregistered()`. Where single reads are
-// visible, `onbytes(length)` precedes them.
+// visible, `onbytes(length)` precedes them. One that was dialled may have `demote()`, after which its IP address is tried last.
 
 import { MAX_MESSAGE } from "./frames.js";
 import { backgroundTimer } from "./timer.js";

@@ -255,6 +255,7 @@ export class Dialler {
         bind(this.#napp, channel, link, { ...peer, size: answer.size }, early);
         return true;
       }
+      if (error && error.reason !== "appId-in-use") channel.demote?.();
       channel.close();
       throw error ?? new RequestError("session-lost");
     } catch (error) {

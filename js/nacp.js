@@ -58,6 +58,8 @@ export class NApp {
   waiting = new Set();
   /** Accepted channels whose register has not been answered. */
   handshakes = new Set();
+  /** The record of failed IP addresses that `Connector` keeps across dials. */
+  failedEndpoints = new Set();
   sleeper = new Sleeper();
   isClosed = false;
   /** Called with a link whenever its state has changed: also of an app that has come by itself. */

@@ -1,11 +1,13 @@
 // What Node has and browsers have not: TCP, and servers.
 
+import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
-import { createServer, connect, isIP } from "node:net";
-import { checkServerIdentity, connect as connectTls, createServer as createTlsServer } from "node:tls";
+import { createServer, isIP } from "node:net";
+import { checkServerIdentity, connect as connectTls, createSecureContext, createServer as createTlsServer } from "node:tls";
 import { isLocal } from "./address.js";
 import { sourceOf } from "./admission.js";
 import { LONGEST_END, WebChannel } from "./channel.js";
+import { Connector } from "./connector.js";
 import { unreachable } from "./error.js";
 import { appsOf, covers } from "./names.js";
 import { Cutter, MAX_MESSAGE } from "./frames.js";
@@ -19,10 +21,19 @@ function fromWs(name) {
   return ws[name];
 }
 
-export function dialWeb(address, security) {
+/** Returns a WebSocket that is connecting, and the `demote` of its channel. */
+export function dialWeb(address, signal, security) {
   // Node writes one byte for each character of a header.
   const headers = Object.entries(security.headers ?? {}).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]);
-  return new (fromWs("WebSocket"))(address, { ...clientOptions(security), headers: Object.fromEntries(headers) });
+  const connector = new Connector(signal, security.failed);
+  const tls = address.startsWith("wss:") && clientOptions(security);
+  const createConnection = ({ host, port }, done) => {
+    const connecting = connector.connect(host, Number(port)).then((socket) => (tls ? startTls(socket, host, tls) : socket));
+    connecting.then((socket) => done(null, socket), done);
+  };
+  // The TLS options also apply if something replaces `createConnection`.
+  const socket = new (fromWs("WebSocket"))(address, { ...tls, createConnection, headers: Object.fromEntries(headers) });
+  return { socket, demote: connector.demote };
 }
 
 /** A private CA certifies apps, so the certificate of `app` is valid on any host, and that of another app on none. */
@@ -34,16 +45,31 @@ function clientOptions({ tls: { ca, cert, key } = {}, app }) {
     const problem = app === "*" ? "name the expected app, as in APP@ADDRESS" : `expected \`${app}\``;
     return new Error(`the server's certificate is for \`${apps.byUri[0]}\`: ${problem}`);
   };
-  return { ca, cert, key, checkServerIdentity: ca ? checkApp : checkServerIdentity };
+  // An invalid key throws here, before it could be taken for a failure of the network.
+  const secureContext = createSecureContext({ ca, cert, key });
+  return { ca, cert, key, secureContext, checkServerIdentity: ca ? checkApp : checkServerIdentity };
 }
 
-export function dialTls(address, signal, security) {
-  return new Promise((resolve, reject) => {
-    const { host, port } = parts(address.slice("tls://".length));
-    const socket = connectTls({ host, port, servername: isIP(host) ? undefined : host, signal, ...clientOptions(security) });
-    socket.once("error", ({ message, code }) => reject(unreachable(address, `: ${message || code}`)));
-    socket.once("secureConnect", () => resolve(new TcpChannel(socket.setNoDelay())));
-  });
+function startTls(socket, host, options) {
+  return connectTls({ socket, host, servername: isIP(host) ? undefined : host, ...options });
+}
+
+export async function dialTls(address, signal, security) {
+  const { host, port } = parts(address.slice("tls://".length));
+  const options = clientOptions(security);
+  const connector = new Connector(signal, security.failed);
+  try {
+    const socket = startTls(await connector.connect(host, port), host, options).on("error", () => {});
+    await once(socket, "secureConnect", { signal });
+    return Object.assign(new TcpChannel(socket), { demote: connector.demote });
+  } catch (error) {
+    throw dialError(address, error, error.message || error.code);
+  }
+}
+
+/** A port that is out of range is the caller's mistake, and is not retried. */
+function dialError(address, error, cause) {
+  return error instanceof RangeError ? error : unreachable(address, `: ${cause}`);
 }
 
 /** Host and port of `HOST:PORT`, `[IPv6]:PORT`. */
@@ -53,12 +79,14 @@ function parts(address) {
   return { host: host.replace(/^\[(.*)\]$/, "$1"), port: Number(port) };
 }
 
-export function dialTcp(address, signal) {
-  return new Promise((resolve, reject) => {
-    const socket = connect({ ...parts(address), noDelay: true, signal });
-    socket.once("error", ({ code }) => reject(unreachable(address, `: ${code}`)));
-    socket.once("connect", () => resolve(new TcpChannel(socket)));
-  });
+export async function dialTcp(address, signal, { failed }) {
+  const { host, port } = parts(address);
+  const connector = new Connector(signal, failed);
+  try {
+    return Object.assign(new TcpChannel(await connector.connect(host, port)), { demote: connector.demote });
+  } catch (error) {
+    throw dialError(address, error, error.code);
+  }
 }
 
 /** Accepts connections for an app. Returns `{ address, isLoopback, requiresCertificate, close() }`. */

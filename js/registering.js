@@ -102,7 +102,7 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
     };
     const timer = new Deadline(() => fail("response-timeout"), limit);
     signal?.addEventListener("abort", () => fail("session-lost"));
-    napp.open(address, opening.signal, { tls: napp.tls, app: to, headers }).then((opened) => {
+    napp.open(address, opening.signal, { tls: napp.tls, app: to, headers, failed: napp.failedEndpoints }).then((opened) => {
       // It may have taken too long.
       if (isOver) return opened.close();
       channel = opened;
@@ -201,7 +201,11 @@ function answer(napp, channel, register, early, refusal) {
 
 /** The app is online by this connection. */
 export function bind(napp, channel, link, theirs, early, greet) {
-  channel.onclose = (reason) => link.lose(reason);
+  channel.onclose = (reason) => {
+    // After any other disconnect, the same address is the one most likely to have the session.
+    if (reason === "ack-timeout" || reason === "heartbeat-timeout") channel.demote?.();
+    link.lose(reason);
+  };
   channel.limit = napp.limits.maxMessageBytes;
   // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
   const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);

@@ -45,10 +45,10 @@ export async function dial(address, signal, security = {}) {
   if (!isWeb && (!isNode || address.includes("://"))) {
     throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
   }
-  if (!isWeb) return (await import("./node.js")).dialTcp(address, signal);
+  if (!isWeb) return (await import("./node.js")).dialTcp(address, signal, security);
   // The standard WebSocket takes neither TLS options nor headers.
   const isStandard = globalThis.WebSocket && !security.headers && !(isNode && security.tls && address.startsWith("wss:"));
-  const socket = isStandard ? new WebSocket(address) : (await import("./node.js")).dialWeb(address, security);
+  const { socket, demote } = isStandard ? { socket: new WebSocket(address) } : (await import("./node.js")).dialWeb(address, signal, security);
   let stream;
   if (!isStandard) socket.once("upgrade", (response) => (stream = response.socket));
   signal.addEventListener("abort", () => socket.close());
@@ -58,7 +58,7 @@ export async function dial(address, signal, security = {}) {
     const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
     socket.onerror = socket.onclose = ({ message }) => reject(unreachable(address, message ? `: ${message}` : why));
   });
-  return new WebChannel(socket, stream);
+  return Object.assign(new WebChannel(socket, stream), { demote });
 }
 
 /** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */

@@ -1,5 +1,7 @@
 // Helpers for tests that play the peer of an app through a `Wire`.
 
+import { install } from "@sinonjs/fake-timers";
+
 import { NApp } from "../nacp.js";
 import { Wire, made, native } from "./apps.js";
 
@@ -37,12 +39,18 @@ export function scenario(t, options) {
 /** Replaces timers and the monotonic clock. Returns a function that advances both by some milliseconds. */
 export function virtualTime(t) {
   let now = 0;
-  t.mock.timers.enable({ apis: ["setTimeout"] });
+  // With the mock timers of Node 20, clearing a timer of an earlier test cancels one of this test.
+  const clock = install({ toFake: ["setTimeout", "clearTimeout"], shouldClearNativeTimers: true });
+  t.after(() => {
+    // A spy on `setTimeout` would otherwise restore the fake one afterwards.
+    t.mock.reset();
+    clock.uninstall();
+  });
   t.mock.method(performance, "now", () => now);
   return async (time) => {
     await settled();
     now += time;
-    t.mock.timers.tick(time);
+    clock.tick(time);
     await settled();
   };
 }

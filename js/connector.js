@@ -1,0 +1,154 @@
+// @ts-check
+/// <reference types="node" />
+// Makes a TCP connection to one of a host's addresses, under Node (RFC 8305). Node's own selection abandons an address when it starts
+// the next, so it cannot reach a distant host, and it does not remember failures.
+
+import dns from "node:dns";
+import net from "node:net";
+import { platform } from "node:process";
+
+/** Milliseconds until the next address starts beside those that are still connecting, as the RFC recommends. */
+const ATTEMPT_DELAY = 250;
+/** The same before an address that has failed. A frozen host nearby would otherwise overtake a distant one every time. */
+const FAILED_DELAY = 2000;
+const MAX_FAILED = 1024;
+
+/** One dial. */
+export class Connector {
+  /** @type {string[]} */
+  #waiting = [];
+  /** @type {Map<net.Socket, string>} The sockets that are connecting, in order, or the one that has connected. */
+  #sockets = new Map();
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+  #port = 0;
+  #signal;
+  #failed;
+
+  /**
+   * @param {AbortSignal} signal Destroys the connection and counts it as failed, also after `connect` has resolved.
+   * @param {Set<string>} failed The endpoints that have failed, least recent first. An app's dials share it.
+   */
+  constructor(signal, failed = new Set()) {
+    this.#signal = signal;
+    this.#failed = failed;
+  }
+
+  /**
+   * Resolves with the first socket that connects. Rejects with the error of the address that the resolver prefers.
+   * @param {string} host
+   * @param {number} port
+   * @returns {Promise<net.Socket>}
+   */
+  async connect(host, port) {
+    const addresses = net.isIP(host) ? [host] : await lookUp(host);
+    this.#signal.throwIfAborted();
+    this.#port = port;
+    const failed = [...this.#failed];
+    this.#waiting = [...addresses].sort((one, other) => failed.indexOf(this.#endpoint(one)) - failed.indexOf(this.#endpoint(other)));
+    return new Promise((resolve, reject) => {
+      this.#signal.addEventListener("abort", () => {
+        this.demote();
+        this.#closeOthers();
+        reject(this.#signal.reason);
+      });
+      const errors = new Map();
+      this.#startNext(resolve, (address, error) => {
+        if (errors.set(address, error).size === addresses.length) reject(errors.get(addresses[0]));
+      });
+    });
+  }
+
+  /** Makes later dials try the address of this connection last. */
+  demote = () => {
+    for (const address of this.#sockets.values()) this.#recordFailure(address);
+  };
+
+  /**
+   * @param {(socket: net.Socket) => void} onconnected
+   * @param {(address: string, error: Error) => void} onfailed
+   */
+  #startNext(onconnected, onfailed) {
+    clearTimeout(this.#timer);
+    const address = this.#waiting.shift();
+    if (address === undefined) return;
+    const startNext = () => this.#startNext(onconnected, onfailed);
+    const socket = net.connect({ host: address, port: this.#port, noDelay: true });
+    this.#sockets.set(socket, address);
+    /** @param {Error} error */
+    const fail = (error) => {
+      this.#sockets.delete(socket);
+      this.#recordFailure(address);
+      onfailed(address, error);
+      startNext();
+    };
+    socket.on("error", () => {}).once("error", fail).once("connect", () => {
+      socket.off("error", fail);
+      if (isSelfConnected(socket)) return fail(reset(socket));
+      this.#choose(socket);
+      onconnected(socket);
+    });
+    const [next] = this.#waiting;
+    if (next) this.#timer = setTimeout(startNext, this.#failed.has(this.#endpoint(next)) ? FAILED_DELAY : ATTEMPT_DELAY);
+  }
+
+  /** @param {net.Socket} winner The addresses that it has overtaken count as failed. */
+  #choose(winner) {
+    for (const [socket, address] of this.#sockets) {
+      if (socket === winner) break;
+      this.#recordFailure(address);
+    }
+    this.#closeOthers(winner);
+  }
+
+  /** @param {net.Socket} [kept] */
+  #closeOthers(kept) {
+    clearTimeout(this.#timer);
+    this.#waiting = [];
+    for (const socket of this.#sockets.keys()) if (socket !== kept) this.#sockets.delete(socket.destroy());
+  }
+
+  /** @param {string} address */
+  #recordFailure(address) {
+    this.#failed.delete(this.#endpoint(address));
+    const [oldest] = this.#failed.add(this.#endpoint(address));
+    if (this.#failed.size > MAX_FAILED) this.#failed.delete(oldest);
+  }
+
+  /** @param {string} address */
+  #endpoint(address) {
+    return `${address} ${this.#port}`;
+  }
+}
+
+/**
+ * Resolves a name with the options of `net.connect`, and alternates the address families.
+ * @param {string} host
+ */
+async function lookUp(host) {
+  /** @type {dns.LookupAddress[]} */
+  const found = await new Promise((resolve, reject) => {
+    dns.lookup(host, { all: true, hints: platform === "win32" ? 0 : dns.ADDRCONFIG }, (error, all) => (error ? reject(error) : resolve(all)));
+  });
+  const addresses = [...new Set(found.map(({ address }) => address))];
+  const preferred = addresses.filter((address) => net.isIP(address) === found[0].family);
+  const others = addresses.filter((address) => net.isIP(address) !== found[0].family);
+  return addresses.flatMap((_, at) => [preferred[at], others[at]]).filter(Boolean);
+}
+
+/**
+ * A dial to a free local port can be given that port as its own, and then keeps the server from binding it.
+ * @param {net.Socket} socket
+ */
+function isSelfConnected({ localAddress, localPort, remoteAddress, remotePort }) {
+  return localPort !== undefined && localPort === remotePort && localAddress === remoteAddress;
+}
+
+/**
+ * Frees the port of a self-connected socket, which closing would leave in TIME_WAIT. Returns the error of a port without a listener.
+ * @param {net.Socket} socket
+ */
+function reset(socket) {
+  socket.resetAndDestroy();
+  return Object.assign(new Error("connect ECONNREFUSED: the socket connected to itself"), { code: "ECONNREFUSED" });
+}
