@@ -245,13 +245,13 @@ export class Dialler {
     const { session } = link.peer;
     const payload = { ...this.#napp.describe(link), auth, ...(session && { holds: [session] }) };
     // The peer would resume a session that the link has dropped, and replay its messages in vain.
-    const isObsolete = () => sleeper.isClosed || link.id !== id;
+    const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id;
     try {
       const { answer, early, channel } = await this.#exchange({ address, headers, to: app, payload, limit }, isObsolete);
       const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
       const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
       // It may have come by itself meanwhile, or this side has forgotten what it has told there.
-      if (!error && !isObsolete() && !link.isDirect && !link.dropIfDisplaced(peer)) {
+      if (!error && !isObsolete() && !link.dropIfDisplaced(peer)) {
         bind(this.#napp, channel, link, { ...peer, size: answer.size }, early);
         return true;
       }

@@ -192,7 +192,7 @@ test("an answer to a register that was forgotten meanwhile makes nobody online",
   const again = await second.hearsType("register");
   assert.notEqual(again.payload.link, register.payload.link);
   second.answer(again, native("2"));
-  assert.equal((await connecting).state, "online");
+  assert.equal((await (await connecting).online()).peer.link, "2");
 });
 
 test("a link that is dropped while it dials does not register its old session", async () => {
@@ -207,15 +207,6 @@ test("a link that is dropped while it dials does not register its old session", 
   assert.equal(await Promise.race([slow.closes(), slow.hearsType("register")]), "closed");
   await (await caller.dials()).admit(native("2"));
   assert.equal(await link.online(), link);
-});
-
-test("who is only about to be dialled may come by himself", async () => {
-  const app = made(NApp, "a", { connectTimeout: 50 });
-  app.open = never;
-  const connecting = app.connect("b@b");
-  const wire = new Wire("b", "a");
-  assert.equal(await wire.register(app, native("1")), undefined);
-  assert.equal((await connecting).state, "online");
 });
 
 test("of two that come by one name, the second finds the first", async () => {

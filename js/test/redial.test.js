@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Wire, WireApp, dialled, made, native } from "./apps.js";
+import { Wire, WireApp, dialled, made, native, never } from "./apps.js";
 import { settled, virtualTime, watch } from "./scenario.js";
 
 const refusal = (name, whyNotOk) => (wire) => Object.assign(wire, { name }).answer(wire.heard[0], {}, { isOk: false, whyNotOk });
@@ -69,4 +69,16 @@ test("connect during a goodbye resolves with a new link", async (t) => {
   await (await caller.dials()).admit(native("2"));
   assert.deepEqual([(await connecting).state, link.state], ["online", "dropped"]);
   await caller.close();
+});
+
+test("connect resolves as soon as the app registers by itself, and abandons its dial", async (t) => {
+  virtualTime(t);
+  const app = made(WireApp, "a");
+  const open = t.mock.method(app, "open", never);
+  const connecting = watch(app.connect("b@b"));
+  assert.equal(await new Wire("b", "a").register(app, native("1")), undefined);
+  await settled();
+  const [, signal] = open.mock.calls[0].arguments;
+  assert.deepEqual([connecting.state, signal.aborted], ["resolved", true]);
+  await app.close();
 });
