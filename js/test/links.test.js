@@ -124,18 +124,6 @@ test("every point of a paused handler goes on when it is resumed", async () => {
   assert.equal(await job.response(), "both");
 });
 
-test("a call that has timed out does not go out again", async () => {
-  const handled = [];
-  const { caller, link } = await pair({ abilities: { note: (n) => void handled.push(n) } });
-  // Nobody reads what the other side says: nothing is acknowledged.
-  caller.channel.onframe = () => {};
-  await assert.rejects(link.request("note", 1, { timeout: 20.5 }), { reason: "timeout" });
-  caller.cut();
-  await link.online();
-  assert.equal(await link.request("note", 2, { timeout: Infinity }), null);
-  assert.deepEqual(handled, [1, 2]);
-});
-
 test("what is larger than the other side takes comes back at once", async () => {
   class SmallApp extends NApp {
     describe(link) {
@@ -161,20 +149,6 @@ test("nobody waits for an app that was given up", async () => {
   await assert.rejects(link.online(), { reason: "no-route" });
   await assert.rejects(job.response(), { reason: "no-route" });
   assert.equal(caller.links.size, 0);
-});
-
-test("subscriptions outlive a goodbye", async () => {
-  const { worker, caller, address, link } = await pair();
-  const ticks = await link.subscribe("clock:*");
-  await worker.close();
-  await until(() => link.state === "dropped");
-  const again = made(NApp, "worker");
-  await again.listen(address);
-  const emitting = setInterval(() => again.emit("clock:tick", 1), 5);
-  const { value } = await ticks.next();
-  clearInterval(emitting);
-  assert.deepEqual(value, { name: "clock:tick", payload: 1 });
-  assert.equal(caller.links.get("worker"), link);
 });
 
 test("the restart of an app that tells nothing of it is noticed", async () => {

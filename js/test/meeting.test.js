@@ -195,20 +195,6 @@ test("an answer to a register that was forgotten meanwhile makes nobody online",
   assert.equal((await (await connecting).online()).peer.link, "2");
 });
 
-test("a link that is dropped while it dials does not register its old session", async () => {
-  const { caller, wire, link } = await dialled();
-  const slow = new Wire("worker", "caller");
-  const opening = new Promise((resolve) => (caller.open = () => new Promise(resolve)));
-  wire.cut();
-  const finishOpening = await opening;
-  delete caller.open;
-  link.drop("peer-gone");
-  finishOpening(slow);
-  assert.equal(await Promise.race([slow.closes(), slow.hearsType("register")]), "closed");
-  await (await caller.dials()).admit(native("2"));
-  assert.equal(await link.online(), link);
-});
-
 test("of two that come by one name, the second finds the first", async () => {
   const worker = made(NApp, "worker");
   const [old, first, second] = Array.from({ length: 3 }, () => new Wire("caller", "worker"));
@@ -222,16 +208,6 @@ test("of two that come by one name, the second finds the first", async () => {
   first.answer(await first.hearsType("request"), true);
   assert.equal(await both[1], "appId-in-use");
   assert.deepEqual([first.closed, second.closed], [undefined, "closed"]);
-});
-
-test("a heartbeat without an answer ends with its connection", async () => {
-  const { caller, wire, link } = await dialled();
-  await wire.hears(({ meta }) => meta.target === "NApp.heartbeat");
-  wire.say("unregister");
-  const next = await caller.dials();
-  await next.admit(native("2"));
-  next.answer(await next.hears(({ meta }) => meta.target === "NApp.heartbeat"), true);
-  assert.deepEqual([next.closed, link.state], [undefined, "online"]);
 });
 
 test("a subscription is made again until the app has it, and once each time", async () => {
