@@ -369,7 +369,7 @@ export class NApp<Api = unknown> {
    * Jobs that have not started are handed back at once. Another call without the option ends the wait.
    */
   drain(options?: { timeout?: number; finishWithin?: number }): Promise<boolean>;
-  /** Unregisters from all peers and closes the listeners, which lets a Node process exit. */
+  /** Unregisters from all peers, ends unfinished handshakes and closes the listeners, which lets a Node process exit. */
   close(): Promise<void>;
 }
 
