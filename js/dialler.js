@@ -124,18 +124,26 @@ export class Dialler {
     if (!this.redials(link)) return;
     this.#wishes.get(link.app)?.sleeper.close();
     this.#wishes.delete(link.app);
-    this.update();
+    this.#abandonObsolete();
   }
 
   /** Ends all dials and the waits between them. */
   close() {
     this.#sleeper.close();
     for (const { sleeper } of this.#wishes.values()) sleeper.close();
-    this.update();
+    this.#abandonObsolete();
   }
 
-  /** Abandons the registers that have become obsolete. */
-  update() {
+  /**
+   * Reacts to a change in the state of a link.
+   * @param {Link} link
+   */
+  update(link) {
+    if (link.isDirect) this.#wishes.get(link.app)?.sleeper.wake();
+    this.#abandonObsolete();
+  }
+
+  #abandonObsolete() {
     for (const { isObsolete, controller } of this.#pending) if (isObsolete()) controller.abort();
   }
 
@@ -265,7 +273,7 @@ export class Dialler {
   }
 
   /**
-   * Dials and sends a register, which `update` abandons once it is obsolete.
+   * Dials and sends a register, which is abandoned once it is obsolete.
    * @param {{ address: string, headers: Place["headers"], to: string, payload: object, limit: number }} request
    * @param {() => boolean} isObsolete
    */

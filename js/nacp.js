@@ -235,7 +235,7 @@ export class NApp {
   }
 
   changed(link) {
-    this.#dialler.update();
+    this.#dialler.update(link);
     this.router.update(link);
     this.#tidy(link);
     call(this.onlink, link);

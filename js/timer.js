@@ -74,8 +74,13 @@ export class Sleeper {
     });
   }
 
+  /** Ends the current sleeps. */
+  wake() {
+    for (const wake of this.#wakers) wake();
+  }
+
   close() {
     this.isClosed = true;
-    for (const wake of this.#wakers) wake();
+    this.wake();
   }
 }

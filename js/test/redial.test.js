@@ -82,3 +82,16 @@ test("connect resolves as soon as the app registers by itself, and abandons its 
   assert.deepEqual([connecting.state, signal.aborted], ["resolved", true]);
   await app.close();
 });
+
+test("connect also resolves if the app registers between two attempts", async (t) => {
+  virtualTime(t);
+  const app = made(WireApp, "a");
+  const connecting = watch(app.connect("b@b"));
+  await settled();
+  (await app.dials()).cut();
+  await settled();
+  await new Wire("b", "a").register(app, native("1"));
+  await settled();
+  assert.equal(connecting.state, "resolved");
+  await app.close();
+});

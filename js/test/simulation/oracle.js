@@ -15,7 +15,7 @@ export class Oracle {
   #droppedSessions = new Set();
   #losses = 0;
   #connects = 0;
-  #connectEndedAt;
+  #connectFailures = new Set();
   #lastHandled = new Map();
   #startedJobs = new Set();
   #failedCalls = new Set();
@@ -97,8 +97,8 @@ export class Oracle {
     return ({ value, reason }) => {
       if (!reason) return this.#expect(value === n, "8.1.3: a job receives its own response");
       // A first `connect` that fails gives the app up, with its own reason.
-      const isConnecting = this.#connects > 0 || this.#since(this.#connectEndedAt) === 0;
-      const isGivenUp = reason === "no-route" || reason === "terminated" || isConnecting;
+      const isFromConnect = this.#connects > 0 || this.#connectFailures.has(reason);
+      const isGivenUp = reason === "no-route" || reason === "terminated" || isFromConnect;
       this.#expect(isGivenUp || this.#since(startedAt) >= timeout, `15.3: a keyed job outlives ${reason}`);
     };
   }
@@ -108,7 +108,7 @@ export class Oracle {
     this.#connects += 1;
     return ({ reason }) => {
       this.#connects -= 1;
-      this.#connectEndedAt = this.#process.now();
+      this.#connectFailures.add(reason);
       this.#expectWithin(startedAt, connectTimeout, "4.1.2: connect ends by its timeout");
       if (!["unreachable", "response-timeout", "transport-closed", "appId-in-use", "session-lost"].includes(reason)) return;
       this.#expect(this.#since(startedAt) >= connectTimeout - CONNECT_PAUSE, "4.1.2: connect tries until its timeout");
