@@ -314,7 +314,8 @@ function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
 }
 
 /**
- * Tries each address once, within `limit` milliseconds in all. The one that succeeds is left at the front.
+ * Tries each address once, within `limit` milliseconds in all. The one that succeeds is left at the front. A failure that can heal is
+ * reported in preference, so that one wrong address does not end the retries of the others.
  * @template T
  * @param {string[]} addresses
  * @param {number} limit
@@ -322,13 +323,16 @@ function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
  */
 async function tryEach(addresses, limit, attempt) {
   const until = performance.now() + limit;
+  let transient;
   for (let left = addresses.length; ; left--) {
     const time = until - performance.now();
     try {
       return await attempt(addresses[0], left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
     } catch (error) {
       rotate(addresses);
-      if (left === 1 || error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
+      if (error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
+      if (canHeal(error)) transient = error;
+      if (left === 1) throw transient ?? error;
     }
   }
 }

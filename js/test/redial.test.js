@@ -42,6 +42,20 @@ test("connect passes over a listed address at which another app answers", async 
   await caller.close();
 });
 
+test("connect retries a listed address although another app answers at the last one", async (t) => {
+  const advance = virtualTime(t);
+  const caller = made(WireApp, "caller");
+  const connecting = watch(caller.connect("worker@worker,other"));
+  await settled();
+  (await caller.dials()).cut();
+  await settled();
+  refusal("other", "expect-mismatch")(await caller.dials());
+  caller.dials().then((wire) => wire.admit(native("1")));
+  await advance(100);
+  assert.equal(connecting.state, "resolved");
+  await caller.close();
+});
+
 test("a connection that outlasts the delay resets the backoff, although other links change meanwhile", async (t) => {
   const advance = virtualTime(t);
   t.mock.method(Math, "random", () => 0.99);
