@@ -11,6 +11,8 @@ import { platform } from "node:process";
 const ATTEMPT_DELAY = 250;
 /** The same before an address that has failed. A frozen host nearby would otherwise overtake a distant one every time. */
 const FAILED_DELAY = 2000;
+/** How long silent addresses are awaited once another has refused. Its server may be starting, and only a new dial finds out. */
+const REFUSED_WAIT = 2000;
 const MAX_FAILED = 1024;
 
 /** One dial. */
@@ -21,12 +23,15 @@ export class Connector {
   #sockets = new Map();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
+  /** @type {(() => void) | undefined} Set once an address has refused. */
+  #giveUp;
   #port = 0;
   #signal;
   #failed;
 
   /**
-   * @param {AbortSignal} signal Destroys the connection and counts it as failed, also after `connect` has resolved.
+   * @param {AbortSignal} signal Destroys the connection and counts it as failed, also after `connect` has resolved. With the reason
+   *   `obsolete` it does not count.
    * @param {Set<string>} failed The endpoints that have failed, least recent first. An app's dials share it.
    */
   constructor(signal, failed = new Set()) {
@@ -48,12 +53,19 @@ export class Connector {
     this.#waiting = [...addresses].sort((one, other) => failed.indexOf(this.#endpoint(one)) - failed.indexOf(this.#endpoint(other)));
     return new Promise((resolve, reject) => {
       this.#signal.addEventListener("abort", () => {
-        this.demote();
+        if (this.#signal.reason !== "obsolete") this.demote();
         this.#closeOthers();
         reject(this.#signal.reason);
       });
       const errors = new Map();
       this.#startNext(resolve, (address, error) => {
+        if (error.code === "ECONNREFUSED") {
+          this.#giveUp = () => {
+            this.demote();
+            this.#closeOthers();
+            reject(error);
+          };
+        }
         if (errors.set(address, error).size === addresses.length) reject(errors.get(addresses[0]));
       });
     });
@@ -66,12 +78,12 @@ export class Connector {
 
   /**
    * @param {(socket: net.Socket) => void} onconnected
-   * @param {(address: string, error: Error) => void} onfailed
+   * @param {(address: string, error: NodeJS.ErrnoException) => void} onfailed
    */
   #startNext(onconnected, onfailed) {
     clearTimeout(this.#timer);
     const address = this.#waiting.shift();
-    if (address === undefined) return;
+    if (address === undefined) return this.#awaitRest();
     const startNext = () => this.#startNext(onconnected, onfailed);
     const socket = net.connect({ host: address, port: this.#port, noDelay: true });
     this.#sockets.set(socket, address);
@@ -85,11 +97,17 @@ export class Connector {
     socket.on("error", () => {}).once("error", fail).once("connect", () => {
       socket.off("error", fail);
       if (isSelfConnected(socket)) return fail(reset(socket));
+      this.#failed.delete(this.#endpoint(address));
       this.#choose(socket);
       onconnected(socket);
     });
     const [next] = this.#waiting;
     if (next) this.#timer = setTimeout(startNext, this.#failed.has(this.#endpoint(next)) ? FAILED_DELAY : ATTEMPT_DELAY);
+    else this.#awaitRest();
+  }
+
+  #awaitRest() {
+    if (this.#giveUp && this.#sockets.size > 0) this.#timer = setTimeout(this.#giveUp, REFUSED_WAIT);
   }
 
   /** @param {net.Socket} winner The addresses that it has overtaken count as failed. */

@@ -101,7 +101,10 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       channel?.close();
     };
     const timer = new Deadline(() => fail("response-timeout"), limit);
-    signal?.addEventListener("abort", () => fail("session-lost"));
+    signal?.addEventListener("abort", () => {
+      opening.abort("obsolete");
+      fail("session-lost");
+    });
     napp.open(address, opening.signal, { tls: napp.tls, app: to, headers, failed: napp.failedEndpoints }).then((opened) => {
       // It may have taken too long.
       if (isOver) return opened.close();

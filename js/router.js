@@ -320,7 +320,7 @@ export class Router {
     message.id = unqueuedId(message.id);
     introduction.sent(message.id, uplink);
     // The app ignores an introduction that is dated before another, and the wall clock can be set back.
-    this.#introducedAt = Math.max(this.#introducedAt, Date.now());
+    this.#introducedAt = Math.max(this.#introducedAt + 1, Date.now());
     this.#send(uplink, { ...message, t: this.#introducedAt });
   }
 

@@ -42,7 +42,7 @@ async function start(sockets, failed = new Set()) {
   const [controller, before] = [new AbortController(), sockets.length];
   const dialling = watch(dial("svc.test:1", controller.signal, { failed }));
   while (sockets.length === before) await settled();
-  return Object.assign(dialling, { abort: () => controller.abort() });
+  return Object.assign(dialling, { abort: (reason) => controller.abort(reason) });
 }
 
 for (const scheme of ["", "ws://", "tls://", "wss://"]) {
@@ -122,6 +122,28 @@ test("an overtaken address is closed, and then starts 2 s after the other", asyn
   await advance(1);
   dialling.abort();
   assert.deepEqual(sockets.map(({ host, destroyed }) => [host, destroyed]), [[SECOND, true], [FIRST, true]]);
+});
+
+for (const refusing of [0, 1]) {
+  test(`a silent address delays the refusal of address ${refusing} by 2 s`, async (t) => {
+    const sockets = intercept(t, [V6, FIRST]);
+    const advance = virtualTime(t);
+    const dialling = await start(sockets);
+    await advance(250 * refusing);
+    await once(fail(sockets[refusing], "ECONNREFUSED"), "error");
+    await advance(1999);
+    assert.equal(sockets[1 - refusing].destroyed, false);
+    await advance(1);
+    assert.deepEqual([dialling.state, sockets[1 - refusing].destroyed], ["unreachable", true]);
+  });
+}
+
+test("a connection clears its address's failure, and an obsolete dial records none", async (t) => {
+  const [sockets, failed] = [intercept(t, [FIRST]), new Set([`${FIRST} 1`])];
+  const dialling = await start(sockets, failed);
+  sockets[0].emit("connect");
+  dialling.abort("obsolete");
+  assert.deepEqual([...failed], []);
 });
 
 test("only the last 1024 failed addresses are remembered", async (t) => {

@@ -284,11 +284,11 @@ for (const isWanted of [true, false]) {
   });
 }
 
-test("an introduction is not dated before the last one when the clock is set back", async (t) => {
+test("an introduction is dated after the last one when the clock is set back", async (t) => {
   const { app, wire, advance } = await setUp(t);
   const now = t.mock.method(Date, "now", () => 5000);
   watch(app.reach("peer"));
   now.mock.mockImplementation(() => 1000);
   await advance(1000);
-  assert.deepEqual(introductions(wire).map((message) => message.t), [5000, 5000]);
+  assert.deepEqual(introductions(wire).map((message) => message.t), [5000, 5001]);
 });
