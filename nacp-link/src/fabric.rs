@@ -344,6 +344,8 @@ impl Fabric {
             }
             is_there
         });
+        // The maps' order is random, and outputs must be reproducible.
+        gone.sort_unstable();
         for app in &gone {
             self.look_after(app, until);
         }
@@ -367,7 +369,8 @@ impl Fabric {
     pub(crate) fn give_up_silent(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
         let is_over = |claim: &Claim| claim.until.is_some_and(|end| end <= now);
         let silent = self.claims.iter().filter(|(_, claim)| is_over(claim));
-        let silent: Vec<_> = silent.map(|(app, _)| app.clone()).collect();
+        let mut silent: Vec<_> = silent.map(|(app, _)| app.clone()).collect();
+        silent.sort_unstable();
         for app in &silent {
             if let Some(gateway) = self.places.get(app).copied() {
                 self.forget(gateway, app, until);
