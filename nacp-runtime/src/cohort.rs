@@ -30,7 +30,7 @@ pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
     members: Vec<Member<K, T>>,
     deliver: impl Fn(Vec<(K, T)>) + Send + Sync + 'static,
 ) -> Vec<Member<K, T>> {
-    debug_assert!(members.len() <= MAX_MEMBERS);
+    assert!(members.len() <= MAX_MEMBERS);
     let cohort = Arc::new(Cohort::new(members, deliver));
     if let Some(watchdog) = scheduler.watchdog() {
         let (watching, mut polling) = (

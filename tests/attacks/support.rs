@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use nacp::proto::Payload;
 use nacp::{AppId, NApp};
+use nacp_test_support::IS_RELEASE;
 use nacp_test_support::hand::Hand;
 use nacp_test_support::stopwatch::Stopwatch;
 use tokio::net::TcpStream;
@@ -15,7 +16,7 @@ use crate::victim::{MEMORY, Victim, secret};
 const PATIENCE: Duration = Duration::from_millis(100);
 
 /// An optimized build measures the figures of `SECURITY.md`, with longer attacks and an honest app that never pauses.
-pub(crate) const IS_MEASURING: bool = !cfg!(debug_assertions);
+pub(crate) const IS_MEASURING: bool = IS_RELEASE;
 
 pub(crate) fn app(name: &str) -> AppId {
     AppId::new(name).unwrap()

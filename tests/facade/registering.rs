@@ -10,6 +10,7 @@ use nacp::{
     Applicant, Channel, Decision, HandlerError, JobContext, LinkState, MemoryTransport, NApp,
     Payload, Reconnect, RegisterPolicy, RequestKind,
 };
+use nacp_test_support::IS_RELEASE;
 use nacp_test_support::hand::{Hand, ack_of, fresh_id, request, response_to, signal_to};
 use nacp_test_support::wire::Wire;
 
@@ -105,7 +106,7 @@ async fn what_comes_in_one_write_with_the_register_answer_is_handled_in_order() 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_comes_in_one_read_with_the_register_answer_is_handled_in_order() -> Outcome {
     // Tasks in whatever order two threads take them.
-    let rounds = if cfg!(debug_assertions) { 200 } else { 1000 };
+    let rounds = if IS_RELEASE { 1000 } else { 200 };
     all_in_one_write(&Net::Tcp, rounds).await
 }
 

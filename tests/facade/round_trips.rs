@@ -122,10 +122,9 @@ impl Table {
         }
     }
 
-    /// Checks a value by itself and in every kind of container.
-    fn row<T: Data>(&mut self, value: &T, buffered: ByDefault) {
+    /// Checks a value by itself and in the containers that serde reads without its buffer.
+    fn unbuffered<T: Data>(&mut self, value: &T) {
         let value = || value.clone();
-        let field = || Field { value: value() };
         let plain = (
             vec![Some(Newtype(value()))],
             External::Newtype(value()),
@@ -135,6 +134,13 @@ impl Table {
         );
         self.check(&value(), ByDefault::Survives);
         self.check(&plain, ByDefault::Survives);
+    }
+
+    /// Checks a value by itself and in every kind of container.
+    fn row<T: Data>(&mut self, value: &T, buffered: ByDefault) {
+        self.unbuffered(value);
+        let value = || value.clone();
+        let field = || Field { value: value() };
         self.check(&Internal::Struct { value: value() }, buffered);
         self.check(&Internal::Newtype(field()), buffered);
         self.check(&Untagged::Newtype(value()), buffered);
@@ -156,6 +162,12 @@ fn survives<T: Data>(value: &T) -> Table {
     let mut table = Table::default();
     table.row(value, ByDefault::Survives);
     table
+}
+
+fn survives_unbuffered<T: Data>(value: &T) {
+    let mut table = Table::default();
+    table.unbuffered(value);
+    table.assert_passed(2);
 }
 
 fn keyed<K: Ord>(key: K) -> BTreeMap<K, u8> {
@@ -180,7 +192,7 @@ fn numbers_text_and_bytes_survive_in_every_container() {
     let system = (OsString::from("a"), CString::from(c"a"));
     survives(&(unsigned, signed, floats, bytes, text, system)).assert_passed(7);
     // serde's buffer has no 128-bit integers, so these survive JSON only outside it.
-    survives(&([1 << 40, u128::MAX], [-1 - (1 << 63), i128::MIN])).assert_passed(2);
+    survives_unbuffered(&([1 << 40, u128::MAX], [-1 - (1 << 63), i128::MIN]));
 }
 
 #[test]
@@ -220,8 +232,8 @@ fn every_json_map_key_survives() {
         keyed(Some(1)),
         keyed(EpochMillis(1)),
     );
-    survives(&scalars).assert_passed(2);
-    survives(&(keyed(u128::MAX), keyed(i128::MIN))).assert_passed(2);
+    survives_unbuffered(&scalars);
+    survives_unbuffered(&(keyed(u128::MAX), keyed(i128::MIN)));
     let (mut table, rest) = (Table::default(), keyed(IP));
     table.check(&Flat { id: 1, rest }, ByDefault::Survives);
     table.assert_passed(1);

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use nacp_test_support::IS_RELEASE;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::{sleep, timeout};
 
-const KILLS: u32 = if cfg!(debug_assertions) { 40 } else { 200 };
+const KILLS: u32 = if IS_RELEASE { 200 } else { 40 };
 const FRAME: usize = 4096;
 /// There are always so many frames left until the last kill.
 const AHEAD: usize = 2000;

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use nacp::{HandlerError, LinkState, NApp, Payload, Reconnect};
+use nacp_test_support::IS_RELEASE;
 use nacp_test_support::hand::request;
 use nacp_test_support::wire::Wire;
 
@@ -274,7 +275,7 @@ fn send(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_futures_tear_no_frame_and_leave_no_waiter() -> Outcome {
-    let rounds = if cfg!(debug_assertions) { 200 } else { 1000 };
+    let rounds = if IS_RELEASE { 1000 } else { 200 };
     give_up_half_way(Net::Tcp, rounds, None).await
 }
 

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use nacp_test_support::IS_RELEASE;
 use nacp_test_support::dice::Dice;
 use nacp_test_support::nats::Server;
 use tokio::time::{Instant, sleep, timeout};
@@ -13,7 +14,7 @@ use crate::process::{Gateway, Process, stop};
 use crate::support::{Outcome, seeded};
 
 /// The long runs are optimized, and can afford more processes.
-const CALLERS: usize = if cfg!(debug_assertions) { 6 } else { 20 };
+const CALLERS: usize = if IS_RELEASE { 20 } else { 6 };
 const WORKERS: usize = 3 * CALLERS;
 
 /// Every call must have ended so long after everything is up again: an un-ACKed message is missed after 10 s, and an

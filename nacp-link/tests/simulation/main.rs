@@ -4,7 +4,7 @@
 //! faults. Each plan runs with and without a hostile peer, and honest apps must observe the same in
 //! both runs.
 //!
-//! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 2000, `NACP_SIM_FROM=n` begins there.
+//! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 500, `NACP_SIM_FROM=n` begins there.
 //! - `NACP_SIM_SEED=n` runs one seed, shrinks its failure, and prints the trace.
 //!
 //! Seeds only sample the lifecycle. [`enumeration`] tries all short schedules of a smaller model.
@@ -32,7 +32,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use plan::Plan;
 use run::Run;
 
-const SEEDS: u64 = 2000;
+/// The mutation tests need at most 400.
+const SEEDS: u64 = 500;
 const SHARDS: u64 = 2;
 
 fn number(name: &str) -> Option<u64> {

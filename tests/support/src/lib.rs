@@ -39,3 +39,6 @@ pub mod postgres;
 pub mod stopwatch;
 #[cfg(feature = "apps")]
 pub mod wire;
+
+/// Whether the tests were built with `--release`, and can afford larger loads.
+pub const IS_RELEASE: bool = !cfg!(debug_assertions);
