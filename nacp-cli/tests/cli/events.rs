@@ -487,7 +487,7 @@ fn a_job_that_does_not_answer_an_abort_is_left_by_a_second_ctrl_c_and_ends_with_
         let address = server(move |stream| {
             let mut peer = FakePeer::new(stream, "stubborn");
             peer.accept();
-            while let Some(message) = peer.recv() {
+            while let Some(message) = peer.recv_past_heartbeats() {
                 peer.ack(&message);
                 sender.send(message.message_type()).unwrap();
             }

@@ -124,7 +124,7 @@ fn after_sigterm_a_call_unregisters_even_if_its_job_ignores_the_abort() {
     let address = server(move |stream| {
         let mut peer = FakePeer::new(stream, "w");
         peer.accept();
-        while let Some(message) = peer.recv() {
+        while let Some(message) = peer.recv_past_heartbeats() {
             if message.message_type() != MessageType::Ack {
                 peer.ack(&message);
                 let _ = sender.send(message.message_type());

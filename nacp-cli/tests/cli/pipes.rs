@@ -228,7 +228,7 @@ fn the_system_s_request_ends_a_job_within_a_second_whose_peer_answers_nothing() 
     let address = server(move |stream| {
         let mut peer = FakePeer::new(stream, "stuck");
         peer.accept();
-        while let Some(message) = peer.recv() {
+        while let Some(message) = peer.recv_past_heartbeats() {
             if message.message_type().as_str() == "request" {
                 came.send(()).unwrap();
             }

@@ -78,6 +78,18 @@ impl FakePeer {
         }
     }
 
+    /// As [`recv`](Self::recv), but only acknowledges heartbeats. The first precedes the command's own request.
+    pub(crate) fn recv_past_heartbeats(&mut self) -> Option<Message> {
+        loop {
+            let message = self.recv()?;
+            if !matches!(&message.body, Body::Request { target: Some(name), .. } if *name == "NApp.heartbeat")
+            {
+                return Some(message);
+            }
+            self.ack(&message);
+        }
+    }
+
     /// Sends further messages under another name, as a gateway does when it relays.
     pub(crate) fn speak_as(&mut self, app: &AppId) {
         self.app = app.clone();
