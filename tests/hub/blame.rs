@@ -8,6 +8,7 @@ use crate::cluster::{Cluster, Outcome, join, kind, pass, result, secs, submit, w
 
 in_each_topology! {
     a_retry_waits_for_a_worker_on_which_it_has_not_failed,
+    a_new_hub_waits_for_a_healthy_worker_that_dials_the_frozen_one_first,
     a_worker_that_keeps_failing_gets_few_jobs_until_one_succeeds,
     bad_jobs_drain_at_full_speed_on_the_only_worker,
     retries_of_jobs_that_failed_together_are_spread,
@@ -34,6 +35,28 @@ async fn a_retry_waits_for_a_worker_on_which_it_has_not_failed(cluster: &mut Clu
     cluster.restart_hub().await;
     cluster.no_attempt(60).await;
     busy.succeed("done");
+    assert_eq!(cluster.attempt(1).await.napp().app_id().as_str(), "a");
+    Ok(())
+}
+
+async fn a_new_hub_waits_for_a_healthy_worker_that_dials_the_frozen_one_first(
+    cluster: &mut Cluster,
+) -> Outcome {
+    cluster.config.jobs[0].retries = 1;
+    cluster.config.jobs[0].retry_delay = secs(60);
+    let (caller, job, busy) = cluster.running().await;
+    cluster.worker("broken").await;
+    let _second = submit(&caller, "second").await;
+    cluster.attempt(1).await.fail("no such tool");
+    busy.succeed("done");
+    result(job).await?;
+    pass(1).await;
+    cluster.crash("hub").await;
+    cluster.crash("a").await;
+    pass(100).await;
+    cluster.hub().await;
+    cluster.no_attempt(13).await;
+    cluster.worker("a").await;
     assert_eq!(cluster.attempt(1).await.napp().app_id().as_str(), "a");
     Ok(())
 }

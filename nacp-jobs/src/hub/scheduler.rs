@@ -20,6 +20,8 @@ const WINDOW: u64 = 8 << 20;
 
 /// How long a healthy worker is waited for after it has gone, in milliseconds. It outlasts the longest reconnect delay.
 const RETURN_PERIOD: u64 = 5000;
+/// The same after the hub's start, when a worker may first spend a whole connection attempt on a frozen predecessor.
+const RETURN_PERIOD_AT_START: u64 = 10_000 + RETURN_PERIOD;
 /// The most idle such workers remembered for one name. One is enough to hold a retry back.
 const MAX_EXPECTED: usize = 16;
 
@@ -116,13 +118,13 @@ impl Name {
         self.healthy.iter().chain(expected.map(|(app, _)| app))
     }
 
-    fn await_return(&mut self, app: &AppId, now: u64, at_least: u64) {
+    fn await_return(&mut self, app: &AppId, now: u64, period: u64, is_busy: bool) {
         if self.expected.len() >= MAX_EXPECTED {
             self.expected.retain(|_, until| *until > now);
         }
-        if self.expected.len() < MAX_EXPECTED || at_least > 0 {
+        if self.expected.len() < MAX_EXPECTED || is_busy {
             let until = self.expected.entry(app.clone()).or_default();
-            *until = now.saturating_add(RETURN_PERIOD.max(at_least)).max(*until);
+            *until = now.saturating_add(period).max(*until);
         }
     }
 }
@@ -351,17 +353,19 @@ impl Scheduler {
 
     /// Waits for a worker that served this name before the hub's start: briefly, or `at_least` so many milliseconds.
     pub(super) fn await_return(&mut self, app: &AppId, name: &Text, now: u64, at_least: u64) {
-        self.names
-            .entry(name.clone())
-            .or_default()
-            .await_return(app, now, at_least);
+        self.names.entry(name.clone()).or_default().await_return(
+            app,
+            now,
+            RETURN_PERIOD_AT_START.max(at_least),
+            at_least > 0,
+        );
     }
 
     pub(super) fn set_presence(&mut self, app: &AppId, presence: Presence, now: u64) {
         if presence == Presence::Absent {
             let names = self.names.values_mut();
             for name in names.filter(|name| name.healthy.contains(app)) {
-                name.await_return(app, now, 0);
+                name.await_return(app, now, RETURN_PERIOD, false);
             }
         }
         if self
