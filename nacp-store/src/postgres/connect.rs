@@ -31,34 +31,40 @@ pub(super) async fn connect(settings: &Settings) -> Result<Connection, Fault> {
     let mut failures = Vec::new();
     let hosts = (0..settings.hosts.len()).collect();
     for index in order(settings, &settings.host_ranking, hosts) {
-        let (host, host_trial) = (&settings.hosts[index], settings.host_ranking.begin(index));
-        let addresses = match resolve(settings, host).await {
-            Ok(addresses) => order(settings, &settings.address_ranking, addresses),
-            Err(fault) => {
-                failures.push((host.to_string(), fault));
-                host_trial.finish(false);
-                continue;
-            }
-        };
-        for address in &addresses {
-            let name = match address {
-                Some(address) if addresses.len() > 1 => format!("{host} at {address}"),
-                _ => host.to_string(),
-            };
-            let trial = settings.address_ranking.begin(*address);
-            let result = log_in(settings, host, *address, &tls).await;
-            trial.finish(result.is_ok());
-            match result {
-                Ok(connection) => {
-                    host_trial.finish(true);
-                    return Ok(connection);
-                }
-                Err(fault) => failures.push((name, fault)),
-            }
+        let trial = settings.host_ranking.begin(index);
+        let result = connect_to_host(settings, &settings.hosts[index], &tls).await;
+        trial.finish(result.is_ok());
+        match result {
+            Ok(connection) => return Ok(connection),
+            Err(more) => failures.extend(more),
         }
-        host_trial.finish(false);
     }
     Err(Fault::of_hosts(failures))
+}
+
+async fn connect_to_host(
+    settings: &Settings,
+    host: &Host,
+    tls: &MakeRustlsConnect,
+) -> Result<Connection, Vec<(String, Fault)>> {
+    let resolved = resolve(settings, host).await;
+    let addresses = resolved.map_err(|fault| vec![(host.to_string(), fault)])?;
+    let addresses = order(settings, &settings.address_ranking, addresses);
+    let mut failures = Vec::new();
+    for address in &addresses {
+        let name = match address {
+            Some(address) if addresses.len() > 1 => format!("{host} at {address}"),
+            _ => host.to_string(),
+        };
+        let trial = settings.address_ranking.begin(*address);
+        let result = log_in(settings, host, *address, tls).await;
+        trial.finish(result.is_ok());
+        match result {
+            Ok(connection) => return Ok(connection),
+            Err(fault) => failures.push((name, fault)),
+        }
+    }
+    Err(failures)
 }
 
 fn order<T: Copy + Eq>(settings: &Settings, ranking: &Ranking<T>, mut items: Vec<T>) -> Vec<T> {
