@@ -7,8 +7,10 @@ use std::time::Duration;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use thiserror::Error;
 use tokio::net::{TcpSocket, lookup_host};
-use tokio::time::{Instant, timeout};
+use tokio::task::coop::consume_budget;
+use tokio::time::Instant;
 
+use crate::deadline::timeout;
 use crate::{Address, Connection, Options, socket};
 
 /// An error from resolving or connecting to an address.
@@ -147,6 +149,7 @@ pub async fn connect_to_any(
 ///
 /// Dropping the future discards the result, but the lookup may continue on a blocking thread.
 pub async fn resolve(address: &Address) -> Result<Vec<SocketAddr>, ConnectError> {
+    consume_budget().await;
     if address.port() == 0 {
         return Err(ConnectError::PortZero);
     }
@@ -196,6 +199,7 @@ async fn connect_within(
     options: &Options,
     limit: Duration,
 ) -> io::Result<Connection> {
+    consume_budget().await;
     let socket = if addr.is_ipv4() {
         TcpSocket::new_v4()
     } else {

@@ -65,6 +65,8 @@ mod budget;
 mod compat;
 mod connect;
 mod connection;
+#[doc(hidden)]
+pub mod deadline;
 mod fault;
 mod gauge;
 mod io;

@@ -37,6 +37,7 @@ impl Listener {
     ///
     /// Dropping the future has no side effects.
     pub async fn bind(address: &Address, options: Options) -> io::Result<Self> {
+        tokio::task::coop::consume_budget().await;
         let listener = match address.ip() {
             Some(addr) => TcpListener::bind(addr).await?,
             None => {

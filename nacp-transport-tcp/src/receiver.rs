@@ -9,6 +9,7 @@ use nacp_proto::{Account, FrameDecoder, FrameError, Inbound, Message, Reassembly
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::budget::{Budget, Share};
+use crate::deadline::{LATE, READING};
 use crate::reuse::Activity;
 use crate::shared::Shared;
 use crate::{Fault, Options};
@@ -34,6 +35,8 @@ pub struct Receiver {
     quickack: bool,
     share: Option<Share>,
     activity: Activity,
+    /// Whether a late timer has been deferred since the last read.
+    was_late: bool,
 }
 
 /// How the peer's stream ended.
@@ -73,6 +76,7 @@ impl Receiver {
             timer: None,
             away_since: None,
             quickack: false,
+            was_late: false,
             activity: Activity::default(),
             share: options.budget.clone().map(Budget::share),
         }
@@ -94,6 +98,9 @@ impl Receiver {
     pub async fn recv(&mut self) -> Result<Option<&mut Batch>, Fault> {
         self.come_back();
         let received = poll_fn(|cx| self.poll_recv(cx)).await?;
+        if !received {
+            tokio::task::coop::consume_budget().await;
+        }
         if self.decoder.unfinished_messages() > 0 {
             self.away_since = Some(Instant::now());
         }
@@ -218,7 +225,7 @@ impl Receiver {
     fn decode(&mut self) {
         let now = Instant::now().into_std();
         self.activity.note_read(now);
-        self.has_more = false;
+        (self.has_more, self.was_late) = (false, false);
         while self.end.is_none() && !self.has_more {
             match self.decoder.poll_message(now) {
                 Ok(Some(bytes)) => self.take_in(bytes),
@@ -288,6 +295,9 @@ impl Receiver {
             timer.as_mut().reset(due);
         }
         self.activity = Activity::default();
+        if due.elapsed() >= LATE && !std::mem::replace(&mut self.was_late, true) {
+            self.decoder.postpone(due.elapsed() + READING);
+        }
         self.check_timeout(Instant::now().into_std());
         Poll::Ready(())
     }

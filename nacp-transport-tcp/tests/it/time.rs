@@ -180,6 +180,25 @@ async fn reassembly_timeout_can_be_set() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_suspended_receiver_reads_before_it_judges_an_unfinished_message() {
+    let (mut peer, far) = duplex(4000);
+    let (_sender, mut receiver, _writer) = Connection::from_io(far, &Options::default()).split();
+    let start = Instant::now();
+    peer.write_all(&frame(0, 10, b"x")).await.unwrap();
+    let suspension = async {
+        sleep(SECOND).await;
+        advance(59 * SECOND).await;
+        sleep(SECOND / 100).await;
+        peer.write_all(&frame(1, 10, b"x")).await.unwrap();
+    };
+    let fault = tokio::join!(recv(&mut receiver), suspension).0.unwrap_err();
+    assert_eq!(
+        (start.elapsed(), fault.reason()),
+        (90 * SECOND + SECOND / 100, "reassembly-timeout")
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn refused_peer_that_does_not_close_is_closed_after_1_s() {
     let (mut peer, far) = duplex(4000);
     let mut end = End::over(far, &Options::default());
