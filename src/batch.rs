@@ -2,6 +2,7 @@
 
 use nacp_jobs::{Upload, wire};
 use nacp_proto::{AppId, AppIdError, Text};
+use nacp_runtime::{cooperate, cooperate_on_error};
 use serde::Serialize;
 
 use crate::{
@@ -59,7 +60,8 @@ impl Submitter {
         key: Option<&str>,
         argument: &(impl Serialize + ?Sized),
     ) -> Result<Text, RequestError> {
-        self.push_raw(key, self.app.encode(argument)?).await
+        self.push_raw(key, cooperate_on_error(self.app.encode(argument)).await?)
+            .await
     }
 
     /// As [`push`](Self::push), with an encoded argument.
@@ -68,6 +70,7 @@ impl Submitter {
         key: Option<&str>,
         argument: Payload,
     ) -> Result<Text, RequestError> {
+        cooperate().await;
         if self.upload.is_full(&argument) {
             self.flush().await?;
         }
@@ -84,6 +87,7 @@ impl Submitter {
     ///
     /// This method is cancel safe. Jobs whose response is lost, here or through an error, later count as existing.
     pub async fn flush(&mut self) -> Result<&SubmitReport, RequestError> {
+        cooperate().await;
         while let Some(request) = self.upload.next_request() {
             let response = self
                 .app
@@ -147,7 +151,7 @@ impl NApp {
         hub: impl IntoAppId,
         selection: &mut JobSelection,
     ) -> Result<(), RequestError> {
-        let hub = hub.into_app_id()?;
+        let hub = cooperate_on_error(hub.into_app_id()).await?;
         while self.step_selection(&hub, selection).await? {}
         Ok(())
     }
@@ -159,6 +163,7 @@ impl NApp {
         selection: &mut JobSelection,
     ) -> Result<bool, RequestError> {
         let Some(request) = selection.next_request() else {
+            cooperate().await;
             return Ok(false);
         };
         selection.handle_response(&self.call_hub_raw(hub, wire::SELECT, request).await?)?;

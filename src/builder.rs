@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
 use nacp_proto::{AppId, AppIdError, Form, Payload, PayloadError, ReassemblyLimits};
-use nacp_runtime::{Driver, Hub, now, wall_clock};
+use nacp_runtime::{Driver, Hub, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
 use thiserror::Error;
@@ -262,6 +262,13 @@ impl Builder {
         self
     }
 
+    /// Dials `ws://` and `wss://` addresses through an HTTP proxy. Has no effect with a custom [`transport`](Self::transport).
+    #[cfg(feature = "ws")]
+    pub fn proxy(mut self, proxy: crate::Proxy) -> Self {
+        self.sockets = self.sockets.proxy(proxy);
+        self
+    }
+
     /// Replaces the default [`Sockets`] transport.
     pub fn transport(mut self, transport: impl Transport) -> Self {
         self.transport = Some(Arc::new(transport));
@@ -420,6 +427,7 @@ impl Builder {
     }
 
     async fn start_node(self) -> Result<NApp, StartError> {
+        cooperate().await;
         let hub_jobs: Vec<_> = self.hub.iter().flat_map(Hub::entries).collect();
         let (mut decl, handlers) = (self.handlers.decl(), self.handlers.checked(&hub_jobs)?);
         decl.events.extend_from_slice(&hub_jobs);

@@ -15,7 +15,7 @@ use nacp_proto::{
     AppId, AppIdError, Headers, MAX_HEADERS, Outcome as Answered, Payload, PayloadError,
     PayloadReadError, RequestKind, Response, Text, headers_len,
 };
-use nacp_runtime::{Driver, QueuedRequest};
+use nacp_runtime::{Driver, QueuedRequest, cooperate_on_error};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
@@ -241,6 +241,30 @@ enum Stage {
     Waiting(Mutex<BoxFuture<'static, Result<Payload, RequestError>>>),
 }
 
+impl Stage {
+    #[inline]
+    fn send(driver: &Arc<Driver>, request: &nacp_link::Request) -> Self {
+        match driver.try_request(request) {
+            Ok(queued) => Self::Queued(queued),
+            Err(Refused::Undelivered(reason)) => {
+                Self::failed(RequestError::unanswered(&request.to, reason))
+            }
+            Err(Refused::Full) => Self::waiting(Arc::clone(driver), request.clone()),
+        }
+    }
+
+    fn waiting(driver: Arc<Driver>, request: nacp_link::Request) -> Self {
+        Self::Waiting(Mutex::new(Box::pin(async move {
+            let to = request.to.clone();
+            answer(&to, driver.request(request).await)
+        })))
+    }
+
+    fn failed(error: RequestError) -> Self {
+        Self::Waiting(Mutex::new(Box::pin(cooperate_on_error(Err(error)))))
+    }
+}
+
 impl<R> Request<R> {
     pub(crate) fn new(
         driver: Arc<Driver>,
@@ -274,19 +298,9 @@ impl<R> Request<R> {
 
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Payload, RequestError>> {
         if let Stage::New(driver, request) = &mut self.stage {
-            let request = request.as_ref().map_err(RequestError::clone)?;
-            self.stage = match driver.try_request(request) {
-                Ok(queued) => Stage::Queued(queued),
-                Err(Refused::Undelivered(reason)) => {
-                    return Poll::Ready(Err(RequestError::unanswered(&request.to, reason)));
-                }
-                Err(Refused::Full) => {
-                    let (driver, request) = (Arc::clone(driver), request.clone());
-                    Stage::Waiting(Mutex::new(Box::pin(async move {
-                        let to = request.to.clone();
-                        answer(&to, driver.request(request).await)
-                    })))
-                }
+            self.stage = match request {
+                Ok(request) => Stage::send(driver, request),
+                Err(error) => Stage::failed(error.clone()),
             };
         }
         match &mut self.stage {

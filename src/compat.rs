@@ -10,6 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use nacp_proto::{AppId, Payload, PayloadError};
+use nacp_runtime::cooperate_on_error;
 
 use serde::Serialize;
 use subtle::ConstantTimeEq;
@@ -161,7 +162,8 @@ impl JobResponse {
     #[doc(hidden)]
     #[deprecated(note = "use `send` with `Signal::Normal`")]
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-        self.send(self.input(value)?).await
+        self.send(cooperate_on_error(self.input(value)).await?)
+            .await
     }
 }
 

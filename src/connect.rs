@@ -3,7 +3,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use nacp_proto::{AppId, Payload};
-use nacp_runtime::{Dial, Driver};
+use nacp_runtime::{Dial, Driver, cooperate_on_error};
 
 use crate::{ConnectError, ConnectStage, Reconnect, Stages, Target, TargetError};
 
@@ -96,7 +96,11 @@ impl IntoFuture for Connect {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(async move { self.driver.connect(self.target?, self.dial).await })
+        Box::pin(async move {
+            self.driver
+                .connect(cooperate_on_error(self.target).await?, self.dial)
+                .await
+        })
     }
 }
 

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use nacp_proto::{
     AppId, Form, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal,
 };
-use nacp_runtime::Invocation;
+use nacp_runtime::{Invocation, cooperate_on_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -159,7 +159,10 @@ macro_rules! common {
             ///
             /// Once polled, the response is sent even if the future is dropped.
             pub async fn respond<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-                Ok(self.invocation.respond(self.form().encode(value)?).await?)
+                Ok(self
+                    .invocation
+                    .respond(cooperate_on_error(self.form().encode(value)).await?)
+                    .await?)
             }
         }
     };
@@ -227,7 +230,8 @@ impl JobContext {
         &self,
         report: &T,
     ) -> Result<(), SendError> {
-        self.send_progress(self.form().encode(report)?).await
+        self.send_progress(cooperate_on_error(self.form().encode(report)).await?)
+            .await
     }
 
     pub(crate) async fn send_progress(&self, payload: Payload) -> Result<(), SendError> {
@@ -250,7 +254,10 @@ impl JobContext {
     ///
     /// Cancelling withdraws the part unless a link has taken it.
     pub async fn part<T: Serialize + ?Sized>(&self, part: &T) -> Result<(), SendError> {
-        Ok(self.invocation.send_part(self.form().encode(part)?).await?)
+        Ok(self
+            .invocation
+            .send_part(cooperate_on_error(self.form().encode(part)).await?)
+            .await?)
     }
 
     /// Records the state from which a keyed job resumes, replacing the previous one. With a job store or a hub, it completes when
@@ -269,7 +276,7 @@ impl JobContext {
         state: &T,
     ) -> Result<(), CheckpointError> {
         self.invocation
-            .checkpoint(self.invocation.driver().form().encode(state)?)
+            .checkpoint(cooperate_on_error(self.invocation.driver().form().encode(state)).await?)
             .await
             .map_err(|error| CheckpointError::Storage(error.into()))
     }

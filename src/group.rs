@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nacp_jobs::{JobOptions, Placement, Submission};
 use nacp_proto::{AppId, Headers, Payload, PayloadError, RequestKind};
-use nacp_runtime::{Call, Driver};
+use nacp_runtime::{Call, Driver, cooperate_on_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -156,7 +156,7 @@ impl<R: DeserializeOwned + 'static, J: 'static> IntoFuture for AnyRequest<R, J> 
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let mut call = self.dispatch()?;
+            let mut call = cooperate_on_error(self.dispatch()).await?;
             call.cancel_on_drop();
             let (items, mut response) = Job::new(call).split();
             drop(items);

@@ -2,6 +2,7 @@
 
 use nacp_jobs::Failure;
 use nacp_jobs::wire::{self, Selection};
+use nacp_runtime::cooperate_on_error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -30,7 +31,7 @@ impl NApp {
         self.call_hub(
             hub,
             wire::ENQUEUE,
-            wire::enqueue(name, key, self.encode(argument)?),
+            wire::enqueue(name, key, cooperate_on_error(self.encode(argument)).await?),
         )
         .await
     }
@@ -122,7 +123,7 @@ impl NApp {
         ability: &str,
         argument: Payload,
     ) -> Result<Payload, RequestError> {
-        let hub = hub.into_app_id()?;
+        let hub = cooperate_on_error(hub.into_app_id()).await?;
         if hub == *self.app_id() {
             let answer = self.driver().call_hub(ability, &argument).await?;
             return answer

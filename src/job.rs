@@ -14,7 +14,7 @@ use nacp_proto::{
     AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
     Signal, Text,
 };
-use nacp_runtime::{Call, Driver, Item};
+use nacp_runtime::{Call, Driver, Item, cooperate, cooperate_on_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -180,7 +180,7 @@ impl<J> JobRequest<J> {
     }
 
     async fn send(self) -> Result<Job, RequestError> {
-        let mut submission = Submission::new(self.request?);
+        let mut submission = Submission::new(cooperate_on_error(self.request).await?);
         submission.retries = self.retries;
         submission.retry_delay = self.retry_delay;
         submission.resumes = self.resumes;
@@ -387,7 +387,9 @@ impl Job {
     ///
     /// Dropping the future withdraws the signal unless it has been transmitted.
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
-        self.response.send(self.response.input(value)?).await
+        self.response
+            .send(cooperate_on_error(self.response.input(value)).await?)
+            .await
     }
 
     /// Sends every item of a stream as a [`signal`](Self::signal), in order, and completes when all are acknowledged.
@@ -643,6 +645,7 @@ impl JobWatch {
     /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<JobState> {
         if self.last == Some(JobState::Ended) {
+            cooperate().await;
             return None;
         }
         self.last = Some(

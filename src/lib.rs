@@ -83,7 +83,7 @@ pub use nacp_net::{
     TargetError, Transport, TransportError,
 };
 #[cfg(feature = "ws")]
-pub use nacp_net::{HeaderError, RequestHeaders};
+pub use nacp_net::{HeaderError, Proxy, ProxyError, RequestHeaders};
 #[cfg(feature = "tls")]
 pub use nacp_net::{Tls, TlsError};
 pub use nacp_proto::{

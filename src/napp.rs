@@ -7,7 +7,7 @@ use nacp_bus::{Event, ListenerId, Pattern};
 use nacp_jobs::wire::JOIN;
 use nacp_link::{LinkInfo, NodeInfo, Totals, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, PayloadError, Signal, Text};
-use nacp_runtime::{Driver, now};
+use nacp_runtime::{Driver, cooperate_on_error, now};
 use serde::Serialize;
 
 use crate::{
@@ -239,7 +239,12 @@ impl NApp {
         to: impl IntoAppId,
         pattern: &str,
     ) -> Result<Subscription, SubscribeError> {
-        Subscription::make(&self.driver, to.into_app_id()?, pattern).await
+        Subscription::make(
+            &self.driver,
+            cooperate_on_error(to.into_app_id()).await?,
+            pattern,
+        )
+        .await
     }
 
     /// Publishes an event to local listeners, which run sequentially, and to remote subscribers.
@@ -276,10 +281,10 @@ impl NApp {
         name: &str,
         value: &(impl Serialize + ?Sized),
     ) -> Result<usize, NotifyError> {
-        let payload = self.encode(value)?;
+        let payload = cooperate_on_error(self.encode(value)).await?;
         match self
             .driver
-            .notify(&to.into_app_id()?, name, &payload)
+            .notify(&cooperate_on_error(to.into_app_id()).await?, name, &payload)
             .await?
         {
             0 => Err(NotifyError::NotSubscribed),
@@ -305,7 +310,11 @@ impl NApp {
     ) -> Result<(), SendError> {
         Ok(self
             .driver
-            .signal(&to.into_app_id()?, &request, &signal)
+            .signal(
+                &cooperate_on_error(to.into_app_id()).await?,
+                &request,
+                &signal,
+            )
             .await?)
     }
 
@@ -433,7 +442,10 @@ impl NApp {
     ///
     /// Once polled, the disconnect proceeds even if the future is dropped.
     pub async fn disconnect(&self, app: impl IntoAppId) -> Result<(), SendError> {
-        Ok(self.driver.disconnect(&app.into_app_id()?).await?)
+        Ok(self
+            .driver
+            .disconnect(&cooperate_on_error(app.into_app_id()).await?)
+            .await?)
     }
 
     /// Shuts the app down gracefully and waits for the shutdown to finish.

@@ -2,6 +2,7 @@
 
 use nacp_jobs::wire::{Control, HEALTH, JOBS, STEER};
 use nacp_proto::{MessageId, Payload, Signal};
+use nacp_runtime::{cooperate, cooperate_on_error};
 
 use crate::{Health, IntoAppId, JobInfo, JobStage, NApp, Rejection, RequestError};
 
@@ -16,6 +17,7 @@ impl NApp {
     ///
     /// As for [`Request`](crate::Request).
     pub async fn health(&self, app: impl IntoAppId) -> Result<Health, RequestError> {
+        cooperate().await;
         let app = app.into_app_id()?;
         if app == *self.app_id() {
             return Ok(self.driver().health());
@@ -34,6 +36,7 @@ impl NApp {
     ///
     /// As for every [`Request`](crate::Request).
     pub async fn jobs(&self, app: impl IntoAppId) -> Result<Vec<JobInfo>, RequestError> {
+        cooperate().await;
         let app = app.into_app_id()?;
         if app == *self.app_id() {
             return Ok(self.driver().jobs());
@@ -85,7 +88,7 @@ impl NApp {
         app: impl IntoAppId,
         control: Control,
     ) -> Result<Payload, RequestError> {
-        let app = app.into_app_id()?;
+        let app = cooperate_on_error(app.into_app_id()).await?;
         if app == *self.app_id() {
             let answer = self.driver().control_with(&control).await?;
             return answer

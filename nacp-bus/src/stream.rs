@@ -27,7 +27,8 @@ use crate::{Event, ListenerId, Pattern};
 /// dropped. A stream does not keep the bus alive.
 ///
 /// Read it on any executor as a [`Stream`] or with [`recv`](Self::recv), or synchronously with
-/// [`try_recv`](Self::try_recv).
+/// [`try_recv`](Self::try_recv). It knows no runtime, so on tokio a loop that may never wait should wrap `recv` in
+/// `tokio::task::coop::cooperative`.
 ///
 /// # Example
 ///

@@ -2,66 +2,39 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use nacp_transport_tcp::Address;
+/// The failures that are remembered. The oldest is forgotten first.
+const MAX_FAILED: usize = 1024;
 
-/// The names that are remembered. The one that connected longest ago is forgotten first.
-const MAX_HOSTS: usize = 256;
-
-#[derive(Debug, Default)]
-pub(crate) struct AddressOrder(VecDeque<History>);
-
-#[derive(Debug)]
-struct History {
-    host: Address,
-    /// The address of the last connection, until that is reported as failed.
-    connected: Option<SocketAddr>,
-    /// Oldest failure first.
-    failed: Vec<SocketAddr>,
-}
+/// The addresses that have failed, oldest failure first. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct AddressOrder(Arc<Mutex<VecDeque<SocketAddr>>>);
 
 impl AddressOrder {
-    /// Starts a dial, whose failure says nothing about the previous connection.
-    pub(crate) fn begin(&mut self, host: &Address) {
-        if let Some(history) = self.0.iter_mut().find(|history| history.host == *host) {
-            history.connected = None;
-        }
-    }
-
     /// Moves the failed addresses to the end. The others keep the resolver's order.
-    pub(crate) fn sort(&self, host: &Address, addrs: &mut [SocketAddr]) {
-        if let Some(history) = self.0.iter().find(|history| history.host == *host) {
-            addrs.sort_by_key(|addr| history.failed.iter().position(|failed| failed == addr));
-        }
+    pub(crate) fn sort(&self, addrs: &mut [SocketAddr]) {
+        let failed = self.lock();
+        addrs.sort_by_key(|addr| failed.iter().position(|each| each == addr));
     }
 
     /// Records which of the sorted addresses has accepted. Those before it have failed, or were slower.
-    pub(crate) fn connected(&mut self, host: &Address, addrs: &[SocketAddr], addr: SocketAddr) {
-        let known = self.0.iter().position(|history| history.host == *host);
-        let known = known.and_then(|index| self.0.remove(index));
-        let Some(index) = addrs
-            .iter()
-            .position(|each| *each == addr)
-            .filter(|_| addrs.len() > 1)
-        else {
-            return;
-        };
-        let mut failed = known.map(|history| history.failed).unwrap_or_default();
-        failed.retain(|each| addrs[index + 1..].contains(each));
-        failed.extend(&addrs[..index]);
-        self.0.truncate(MAX_HOSTS - 1);
-        self.0.push_front(History {
-            host: host.clone(),
-            connected: Some(addr),
-            failed,
-        });
+    pub(crate) fn connected(&self, addrs: &[SocketAddr], addr: SocketAddr) {
+        let index = addrs.iter().position(|each| *each == addr).unwrap_or(0);
+        addrs[..index].iter().for_each(|each| self.failed(*each));
     }
 
-    /// Records that the last connection to a host has failed at a later stage.
-    pub(crate) fn failed(&mut self, host: &Address) {
-        if let Some(history) = self.0.iter_mut().find(|history| history.host == *host) {
-            history.failed.extend(history.connected.take());
+    pub(crate) fn failed(&self, addr: SocketAddr) {
+        let mut failed = self.lock();
+        failed.retain(|each| *each != addr);
+        if failed.len() == MAX_FAILED {
+            failed.pop_front();
         }
+        failed.push_back(addr);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<SocketAddr>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -69,44 +42,39 @@ impl AddressOrder {
 mod tests {
     use super::*;
 
+    fn addr(port: u16) -> SocketAddr {
+        ([127, 0, 0, 1], port).into()
+    }
+
     /// Dials three addresses, told apart by their ports, of which `refusing` do not accept. Returns their order.
-    fn dial(order: &mut AddressOrder, host: &Address, refusing: &[u16]) -> [u16; 3] {
-        let mut addrs = [1, 2, 3].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-        order.sort(host, &mut addrs);
+    fn dial(order: &AddressOrder, refusing: &[u16]) -> [u16; 3] {
+        let mut addrs = [1, 2, 3].map(addr);
+        order.sort(&mut addrs);
         let accepting = addrs.iter().find(|addr| !refusing.contains(&addr.port()));
-        order.connected(host, &addrs, *accepting.unwrap());
+        order.connected(&addrs, *accepting.unwrap());
         addrs.map(|addr| addr.port())
     }
 
     #[test]
     fn an_address_stays_first_until_it_fails_at_any_stage() {
-        let (order, host) = (&mut AddressOrder::default(), &"svc:1".parse().unwrap());
-        assert_eq!(dial(order, host, &[]), [1, 2, 3]);
-        assert_eq!(dial(order, host, &[1]), [1, 2, 3]);
+        let order = &AddressOrder::default();
+        assert_eq!(dial(order, &[]), [1, 2, 3]);
+        assert_eq!(dial(order, &[1]), [1, 2, 3]);
         for expected in [[2, 3, 1], [3, 1, 2], [1, 2, 3], [2, 3, 1]] {
-            assert_eq!(dial(order, host, &[]), expected);
-            assert_eq!(dial(order, host, &[]), expected);
-            order.failed(host);
+            assert_eq!(dial(order, &[]), expected);
+            assert_eq!(dial(order, &[]), expected);
+            order.failed(addr(expected[0]));
         }
     }
 
     #[test]
-    fn an_outage_of_all_addresses_changes_nothing() {
-        let (order, host) = (&mut AddressOrder::default(), &"svc:1".parse().unwrap());
-        dial(order, host, &[1]);
-        order.begin(host);
-        order.failed(host);
-        assert_eq!(dial(order, host, &[]), [2, 3, 1]);
-    }
-
-    #[test]
-    fn the_oldest_name_is_forgotten() {
-        let order = &mut AddressOrder::default();
-        let host = |number: usize| format!("svc{number}:1").parse().unwrap();
-        for number in 0..=MAX_HOSTS {
-            dial(order, &host(number), &[1]);
-        }
-        assert_eq!(dial(order, &host(1), &[]), [2, 3, 1]);
-        assert_eq!(dial(order, &host(0), &[]), [1, 2, 3]);
+    fn the_oldest_failure_is_forgotten() {
+        let order = &AddressOrder::default();
+        [1, 2]
+            .into_iter()
+            .chain(4..)
+            .take(MAX_FAILED + 1)
+            .for_each(|port| order.failed(addr(port)));
+        assert_eq!(dial(order, &[]), [1, 3, 2]);
     }
 }

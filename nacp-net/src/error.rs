@@ -9,6 +9,8 @@ use thiserror::Error;
 
 #[cfg(feature = "tls")]
 pub use self::tls::TlsError;
+#[cfg(feature = "ws")]
+use crate::proxy::ProxyError;
 
 /// An error from dialling or listening.
 #[derive(Debug, Error)]
@@ -34,6 +36,10 @@ pub enum TransportError {
     /// The target's HTTP headers would be sent unencrypted to another machine.
     #[error("refusing to send the HTTP headers unencrypted: use `wss://` or `expose_http_headers`")]
     Exposed,
+    /// The HTTP proxy is unusable, or did not open a tunnel.
+    #[cfg(feature = "ws")]
+    #[error(transparent)]
+    Proxy(#[from] ProxyError),
 }
 
 impl TransportError {
@@ -42,6 +48,8 @@ impl TransportError {
         match self {
             Self::Address { .. } | Self::Exposed => true,
             Self::Connect(error) => matches!(error, ConnectError::PortZero),
+            #[cfg(feature = "ws")]
+            Self::Proxy(error) => matches!(error, ProxyError::Invalid { .. }),
             Self::Io(error) => matches!(
                 error.kind(),
                 ErrorKind::Unsupported | ErrorKind::InvalidFilename
@@ -60,6 +68,8 @@ impl TransportError {
             Self::Io(error) => error.get_ref()?.downcast_ref(),
             Self::Other(error) => error.downcast_ref(),
             Self::Address { .. } | Self::Connect(_) | Self::Exposed => None,
+            #[cfg(feature = "ws")]
+            Self::Proxy(_) => None,
         }
     }
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use nacp_proto::Source;
+use nacp_transport_tcp::deadline::timeout;
 use nacp_transport_tcp::{Address, Connection, Listener as TcpListener, Options};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::timeout;
 
 use crate::channel::Channel;
 use crate::error::TransportError;

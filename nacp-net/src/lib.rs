@@ -10,6 +10,8 @@ mod error;
 mod handshake;
 mod headers;
 mod memory;
+#[cfg(feature = "ws")]
+mod proxy;
 mod sockets;
 mod stages;
 mod target;
@@ -33,6 +35,8 @@ pub use headers::HttpHeaders;
 pub use memory::MemoryTransport;
 #[cfg(feature = "ws")]
 pub use nacp_transport_ws::{HeaderError, RequestHeaders};
+#[cfg(feature = "ws")]
+pub use proxy::{Proxy, ProxyError};
 pub use sockets::Sockets;
 pub use stages::{ConnectStage, Stages};
 pub use target::{Target, TargetError};

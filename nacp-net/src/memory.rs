@@ -79,6 +79,7 @@ fn channel(stream: PipeEnd, options: &Options) -> Channel {
 #[async_trait]
 impl Transport for MemoryTransport {
     async fn dial(&self, target: &Target, _: &Stages) -> Result<Channel, TransportError> {
+        tokio::task::coop::consume_budget().await;
         let address = target.address();
         let listener = self.lock().listeners.get(address).cloned();
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
@@ -94,6 +95,7 @@ impl Transport for MemoryTransport {
     }
 
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
+        tokio::task::coop::consume_budget().await;
         let (sender, accepted) = mpsc::channel(BACKLOG);
         let mut network = self.lock();
         let listeners = &mut network.listeners;

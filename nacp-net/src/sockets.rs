@@ -2,9 +2,12 @@ use std::io;
 
 use async_trait::async_trait;
 use nacp_transport_tcp::Options;
+use tokio::task::coop::consume_budget;
 
 use crate::channel::Channel;
 use crate::error::TransportError;
+#[cfg(feature = "ws")]
+use crate::proxy::Proxy;
 use crate::stages::Stages;
 use crate::target::Target;
 use crate::tcp;
@@ -39,6 +42,8 @@ pub struct Sockets {
     origins: Origins,
     #[cfg(feature = "ws")]
     trusted_proxies: Vec<IpRange>,
+    #[cfg(feature = "ws")]
+    proxy: Option<Proxy>,
     unix_world_accessible: bool,
 }
 
@@ -88,6 +93,13 @@ impl Sockets {
         self
     }
 
+    /// Dials `ws://` and `wss://` addresses through an HTTP proxy. By default, and for other schemes, hosts are dialled directly.
+    #[cfg(feature = "ws")]
+    pub fn proxy(mut self, proxy: Proxy) -> Self {
+        self.proxy = Some(proxy);
+        self
+    }
+
     /// Creates Unix sockets with mode 0666 instead of 0600. Enable it only if peers are authenticated.
     pub const fn unix_world_accessible(mut self, enabled: bool) -> Self {
         self.unix_world_accessible = enabled;
@@ -98,6 +110,7 @@ impl Sockets {
     fn web(&self, url: &SocketUrl) -> WebEndpoint {
         WebEndpoint {
             url: url.clone(),
+            proxy: self.proxy.clone(),
             origins: self.origins.clone(),
             trusted_proxies: self.trusted_proxies.clone(),
             #[cfg(feature = "tls")]
@@ -109,6 +122,7 @@ impl Sockets {
 #[async_trait]
 impl Transport for Sockets {
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError> {
+        consume_budget().await;
         let url: SocketUrl = target.address().parse()?;
         let tcp = &self.tcp;
         match (url.scheme(), url.host()) {
@@ -129,15 +143,8 @@ impl Transport for Sockets {
         }
     }
 
-    fn attempt_failed(&self, target: &Target) {
-        if let Ok(url) = target.address().parse::<SocketUrl>()
-            && let Some(host) = url.host()
-        {
-            self.tcp.order().failed(host);
-        }
-    }
-
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {
+        consume_budget().await;
         let url = SocketUrl::to_listen_on(address)?;
         let options = self.tcp.options.clone();
         match (url.scheme(), url.host()) {

@@ -1,10 +1,10 @@
 use std::fmt;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use nacp_proto::{AppId, Body, Decoded, Inbound, Outcome, PeerInfo, Text};
-use nacp_transport_tcp::Sender;
+use nacp_transport_tcp::{Address, Sender};
 
 /// A stage of a connection attempt, in order. An attempt that needs several connections repeats the stages for each.
 #[derive(Debug, Clone)]
@@ -12,11 +12,18 @@ use nacp_transport_tcp::Sender;
 pub enum ConnectStage {
     /// Dialling has started.
     Dialling,
+    /// The connection goes through an HTTP proxy, so it is the proxy's name that is resolved.
+    Proxied {
+        /// Its host and port.
+        proxy: Address,
+    },
     /// The host name was resolved. Transports without host names skip this stage.
     Resolved {
         /// Its addresses, in the order in which they are tried.
         addrs: Vec<SocketAddr>,
     },
+    /// The proxy has opened the tunnel.
+    Tunnelled,
     /// The connection is established.
     Connected {
         /// The peer's address, if the transport knows it.
@@ -44,7 +51,10 @@ pub enum ConnectStage {
 pub struct Stages {
     on_stage: Option<Listener<ConnectStage>>,
     on_response: Option<Listener<Inbound>>,
+    on_failure: Option<Arc<Mutex<Option<OnFailure>>>>,
 }
+
+type OnFailure = Box<dyn FnOnce() + Send>;
 
 type Listener<T> = Arc<dyn Fn(T) + Send + Sync>;
 
@@ -53,7 +63,7 @@ impl Stages {
     pub fn new(listener: impl Fn(ConnectStage) + Send + Sync + 'static) -> Self {
         Self {
             on_stage: Some(Arc::new(listener)),
-            on_response: None,
+            ..Self::default()
         }
     }
 
@@ -70,6 +80,33 @@ impl Stages {
             // A panic in the callback must not break the connection.
             let _ = catch_unwind(AssertUnwindSafe(|| listener(stage())));
         }
+    }
+
+    /// Calls `callback` if this attempt fails, while dialling or registering, so that a transport can prefer another server next
+    /// time. It replaces the attempt's previous callback, and must not block.
+    pub fn on_failure(&self, callback: impl FnOnce() + Send + 'static) {
+        self.replace_on_failure(Some(Box::new(callback)));
+    }
+
+    /// Returns a copy for one attempt, whose owner reports its failure with [`failed`](Self::failed).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_attempt(&self) -> Self {
+        Self {
+            on_failure: Some(Arc::default()),
+            ..self.clone()
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn failed(&self) {
+        if let Some(callback) = self.replace_on_failure(None) {
+            let _ = catch_unwind(AssertUnwindSafe(callback));
+        }
+    }
+
+    fn replace_on_failure(&self, callback: Option<OnFailure>) -> Option<OnFailure> {
+        std::mem::replace(&mut *self.on_failure.as_ref()?.lock().ok()?, callback)
     }
 
     /// Reports the stages implied by the peer's first messages, and drops the callback after the register response.

@@ -1,8 +1,7 @@
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use nacp_transport_tcp::{Address, Connection, Options, connect_to_any, resolve};
+use nacp_transport_tcp::{Address, ConnectError, Connection, Options, connect_to_any, resolve};
 
 use crate::address_order::AddressOrder;
 use crate::channel::Channel;
@@ -14,7 +13,7 @@ use crate::transport::Listener;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Dialler {
     pub(crate) options: Options,
-    order: Arc<Mutex<AddressOrder>>,
+    order: AddressOrder,
 }
 
 impl Dialler {
@@ -22,22 +21,19 @@ impl Dialler {
         &self,
         host: &Address,
         stages: &Stages,
-    ) -> Result<Connection, TransportError> {
-        self.order().begin(host);
+    ) -> Result<Connection, ConnectError> {
         let mut addrs = resolve(host).await?;
-        self.order().sort(host, &mut addrs);
+        self.order.sort(&mut addrs);
         stages.tell(|| ConnectStage::Resolved {
             addrs: addrs.clone(),
         });
         let connection = connect_to_any(&addrs, &self.options).await?;
         if let Some(addr) = connection.peer_addr() {
-            self.order().connected(host, &addrs, addr);
+            self.order.connected(&addrs, addr);
+            let order = self.order.clone();
+            stages.on_failure(move || order.failed(addr));
         }
         Ok(connection)
-    }
-
-    pub(crate) fn order(&self) -> MutexGuard<'_, AddressOrder> {
-        self.order.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -22,11 +22,6 @@ pub trait Transport: fmt::Debug + Send + Sync + 'static {
     /// Fails if the address is invalid or the connection cannot be established.
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError>;
 
-    /// Reports that an attempt at the target's current address has failed, while dialling or registering, so that the next
-    /// dial can prefer another server of that name. It must not block. The default implementation does nothing; a wrapper
-    /// should forward it.
-    fn attempt_failed(&self, _target: &Target) {}
-
     /// Listens on an address.
     ///
     /// # Errors

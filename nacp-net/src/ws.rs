@@ -1,5 +1,6 @@
 //! NACP over WebSocket, for browsers and HTTP proxies.
 
+mod dial;
 mod guard;
 mod origins;
 mod proxies;
@@ -16,13 +17,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use self::guard::CloseOnDrop;
 pub(crate) use self::origins::Origins;
 pub use self::proxies::{IpRange, IpRangeError};
-use crate::channel::{Channel, Proof, is_loopback};
+use crate::channel::{Channel, Proof};
 use crate::error::TransportError;
 use crate::handshake::{Handshake, HandshakeListener};
 use crate::headers::HttpHeaders;
-use crate::stages::Stages;
-use crate::target::Target;
-use crate::tcp::Dialler;
+use crate::proxy::Proxy;
 use crate::transport::Listener;
 use crate::url::SocketUrl;
 
@@ -30,6 +29,7 @@ use crate::url::SocketUrl;
 #[derive(Debug)]
 pub(crate) struct WebEndpoint {
     pub(crate) url: SocketUrl,
+    pub(crate) proxy: Option<Proxy>,
     pub(crate) origins: Origins,
     pub(crate) trusted_proxies: Vec<IpRange>,
     #[cfg(feature = "tls")]
@@ -37,39 +37,6 @@ pub(crate) struct WebEndpoint {
 }
 
 impl WebEndpoint {
-    pub(crate) async fn dial(
-        &self,
-        host: &Address,
-        target: &Target,
-        tcp: &Dialler,
-        stages: &Stages,
-    ) -> Result<Channel, TransportError> {
-        #[cfg(feature = "tls")]
-        if let Some(encryption) = &self.encryption {
-            let encrypt = encryption.client(host, target.app()).await?;
-            let connection = tcp.connect(host, stages).await?;
-            let connection =
-                connection.layer(async |stream| self.connect(encrypt(stream).await?, target).await);
-            return Ok(Channel::from(connection.await?).private());
-        }
-        let connection = tcp.connect(host, stages).await?;
-        self.connect_unencrypted(connection, target).await
-    }
-
-    /// Decides by the connected address and not by the host name, which can resolve to any machine.
-    async fn connect_unencrypted(
-        &self,
-        connection: Connection,
-        target: &Target,
-    ) -> Result<Channel, TransportError> {
-        let needs_privacy = !target.http_headers.is_empty() && !target.exposes_http_headers;
-        if needs_privacy && !is_loopback(&connection) {
-            return Err(TransportError::Exposed);
-        }
-        let connection = connection.layer(async |stream| self.connect(stream, target).await);
-        Ok(connection.await?.into())
-    }
-
     pub(crate) async fn listen(
         self,
         host: &Address,
@@ -80,17 +47,6 @@ impl WebEndpoint {
             encryption.server().await?;
         }
         HandshakeListener::bind(host, options, self).await
-    }
-
-    async fn connect<S>(&self, stream: S, target: &Target) -> io::Result<CloseOnDrop<S>>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        let url = self.url.to_string();
-        WebSocket::connect_with_headers(stream, &url, &target.http_headers)
-            .await
-            .map(CloseOnDrop)
-            .map_err(into_io)
     }
 
     async fn upgrade(
@@ -196,37 +152,5 @@ fn into_io(error: UpgradeError) -> io::Error {
         error
     } else {
         io::Error::other(error)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use nacp_transport_ws::RequestHeaders;
-    use tokio::io::duplex;
-
-    use super::*;
-
-    /// Dials over a stream that is not known to be local. No handshake can start on it, so a refusal precedes the request.
-    async fn is_refused_publicly(target: Target) -> bool {
-        let endpoint = WebEndpoint {
-            url: target.address().parse().unwrap(),
-            origins: Origins::default(),
-            trusted_proxies: Vec::new(),
-            #[cfg(feature = "tls")]
-            encryption: None,
-        };
-        let connection = Connection::from_io(duplex(1).0, &Options::default());
-        let dialled = endpoint.connect_unencrypted(connection, &target).await;
-        matches!(dialled, Err(TransportError::Exposed))
-    }
-
-    #[tokio::test]
-    async fn headers_cross_a_readable_connection_only_if_that_is_allowed() {
-        let headers = RequestHeaders::new().with("X-Key", "sesame").unwrap();
-        let plain = Target::at("ws://localhost");
-        let secret = plain.clone().http_headers(headers);
-        assert!(is_refused_publicly(secret.clone()).await);
-        assert!(!is_refused_publicly(secret.expose_http_headers()).await);
-        assert!(!is_refused_publicly(plain).await);
     }
 }

@@ -62,7 +62,7 @@ impl Attempt {
             // An app that is known only by its own word must not get a credential.
             auth: dial.auth.clone().filter(|_| target.app().is_some()),
             reconnect: dial.reconnect,
-            stages: dial.stages.clone(),
+            stages: dial.stages.for_attempt(),
             channel: Mutex::new(take(&dial.channel)),
             fault: Mutex::default(),
             _settle: settled.clone().drop_guard(),

@@ -37,7 +37,7 @@ mod timer;
 use std::any::Any;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -154,6 +154,8 @@ pub struct Driver {
     bus: EventBus<Value>,
     /// The number of subscriptions that remote apps hold here.
     remotes: Arc<AtomicUsize>,
+    /// Whether the last submitted job evicted a message.
+    is_evicting: AtomicBool,
     refusals: Refusals,
     held: Mutex<Held>,
     #[cfg(feature = "metrics")]
@@ -257,6 +259,7 @@ impl Driver {
             options,
             bus: EventBus::new(),
             remotes,
+            is_evicting: AtomicBool::new(false),
             refusals: Refusals::default(),
             #[cfg(feature = "metrics")]
             published: metrics::Published::default(),

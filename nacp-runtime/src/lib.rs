@@ -3,6 +3,7 @@
 
 mod attempt;
 mod backoff;
+mod budget;
 mod clock;
 mod cohort;
 mod compat;
@@ -31,6 +32,8 @@ mod watchdog;
 mod watched;
 
 pub use attempt::Dial;
+#[doc(hidden)]
+pub use budget::{cooperate, cooperate_on_error};
 pub use clock::{now, wall_clock};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]

@@ -152,6 +152,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
             return Poll::Ready(Some(item));
         }
         if state.end.is_some() {
+            budget.made_progress();
             return Poll::Ready(None);
         }
         let replaced = state.reader.replace(cx.waker().clone());

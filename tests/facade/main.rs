@@ -10,6 +10,7 @@ mod support;
 mod addresses;
 mod bad_input;
 mod batches;
+mod budget;
 mod bulk;
 mod calls;
 mod capacity;

@@ -50,6 +50,8 @@ impl Flaky {
 impl Transport for Flaky {
     async fn dial(&self, target: &Target, stages: &Stages) -> Result<Channel, TransportError> {
         self.dials.lock().unwrap().push(Instant::now());
+        let failures = Arc::clone(&self.failures);
+        stages.on_failure(move || *failures.lock().unwrap() += 1);
         let mode = *self.mode.lock().unwrap();
         match mode {
             Mode::Works => self.network.dial(target, stages).await,
@@ -59,10 +61,6 @@ impl Transport for Flaky {
                 Ok(Channel::from_io(ours, &nacp::transport::Options::default()))
             }
         }
-    }
-
-    fn attempt_failed(&self, _: &Target) {
-        *self.failures.lock().unwrap() += 1;
     }
 
     async fn listen(&self, address: &str) -> Result<Box<dyn Listener>, TransportError> {

@@ -18,7 +18,7 @@ pub struct IpRange {
 pub struct IpRangeError(String);
 
 impl IpRange {
-    fn contains(&self, address: IpAddr) -> bool {
+    pub(crate) fn contains(&self, address: IpAddr) -> bool {
         // A dual-stack listener reports IPv4 peers as mapped IPv6 addresses.
         let difference = match (self.address.to_canonical(), address.to_canonical()) {
             (IpAddr::V4(a), IpAddr::V4(b)) => u128::from(a.to_bits() ^ b.to_bits()),

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod addresses;
+mod proxy;
 mod support;
 mod text;
 mod tls;

@@ -8,6 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType,
 use tempfile::TempDir;
 use tokio::io::AsyncReadExt as _;
 
+use crate::proxy::proxy_to;
 use crate::support::{Server, Warnings, dial, encodings};
 
 const ADDRESSES: [&str; 2] = ["tls://127.0.0.1:0", "wss://127.0.0.1:0"];
@@ -220,4 +221,20 @@ async fn a_replaced_ca_no_longer_authenticates() {
         let error = failure(&old.sockets("client"), &server).await;
         assert!(matches!(error.tls(), Some(TlsError::Distrusted)), "{error}");
     }
+}
+
+#[tokio::test]
+async fn certificates_are_checked_from_end_to_end_through_a_proxy() {
+    let ca = Ca::new();
+    let mut server = Server::start(&ca.sockets("server"), ADDRESSES[1]).await;
+    let client = ca.sockets("client").proxy(proxy_to(&server).await);
+    let channel = dial(&client, "server@wss://app.invalid").await.unwrap();
+    assert!(channel.is_private());
+    assert_eq!(
+        server.next().await.unwrap().peer_proof().certificate,
+        [app("client")]
+    );
+    let client = client.proxy(proxy_to(&server).await);
+    let error = dial(&client, "other@wss://app.invalid").await.unwrap_err();
+    assert!(matches!(error.tls(), Some(TlsError::OtherName)), "{error}");
 }

@@ -9,7 +9,7 @@ use futures_util::FutureExt as _;
 use nacp_link::{Authorize, Origin, Source, Verdict};
 use nacp_net::{Channel, Listener, OnRefused, Proof, TransportError, Validity};
 use nacp_proto::{Decl, Payload};
-use tokio::time::timeout;
+use nacp_transport_tcp::deadline::timeout;
 
 use super::Driver;
 use crate::peer::Peer;

@@ -3,15 +3,17 @@
 mod signals;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
 use nacp_jobs::wire::derived_key;
 use nacp_jobs::{CallId, JobState, Outcome, Placement, Submission};
-use nacp_link::{Refused, RunningId, Undelivered};
+use nacp_link::{Reason, Refused, RunningId, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal, Text};
 
 use super::{Driver, State};
+use crate::budget::{cooperate, cooperate_on_error};
 use crate::inbox::{CallStatus, Inbox, Item};
 use crate::waiters::{Pending, delivered};
 
@@ -34,10 +36,17 @@ impl Driver {
     ///
     /// Returns why the request could not be queued.
     pub async fn submit(self: &Arc<Self>, mut submission: Submission) -> Result<Call, Undelivered> {
+        // A link that evicts never makes a loop wait. Otherwise a yield here would only reorder concurrent submissions.
+        if self.is_evicting.load(Ordering::Relaxed) {
+            cooperate().await;
+        }
         let (to, inbox) = (submission.request.to.clone(), self.inbox(&submission));
         let sending = self.send_within(&to, submission.request.limit, |state, now, limit| {
             submission.request.limit = limit;
+            let before = state.evictions();
             let id = state.endpoint.submit(now, &submission)?;
+            self.is_evicting
+                .store(state.evictions() > before, Ordering::Relaxed);
             state.calls.insert(id, Arc::clone(&inbox));
             Ok(id)
         });
@@ -178,7 +187,7 @@ impl Call {
             }
         }
         let request = self.inbox.status.lock().request.clone();
-        let (worker, request) = request.ok_or(Undelivered::Discarded)?;
+        let (worker, request) = cooperate_on_error(request.ok_or(Undelivered::Discarded)).await?;
         self.driver.signal(&worker, &request, &signal).await
     }
 }
@@ -207,6 +216,11 @@ impl CallStatus {
 }
 
 impl State {
+    fn evictions(&self) -> u64 {
+        let totals = self.endpoint.node().totals();
+        totals.count_of(Reason::FifoEvicted) + totals.count_of(Reason::PendingOverflow)
+    }
+
     /// Sends a signal whose token settles only if the endpoint accepts it.
     pub(super) fn signal_request(
         &mut self,

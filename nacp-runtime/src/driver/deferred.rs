@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -126,11 +125,7 @@ impl Deferred {
                 Wake::Sender(queue) => queue.changed.notify_one(),
                 Wake::Call(inbox) => inbox.status.wake(),
                 Wake::Members => driver.members_changed.notify_waiters(),
-                Wake::AttemptFailed(attempt) => {
-                    // A panic in a custom transport must not lose the other wakes.
-                    let report = || driver.options.transport.attempt_failed(&attempt.target);
-                    let _ = catch_unwind(AssertUnwindSafe(report));
-                }
+                Wake::AttemptFailed(attempt) => attempt.stages.failed(),
                 Wake::Drop(value) => drop(value),
             }
         }

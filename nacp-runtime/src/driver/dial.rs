@@ -6,8 +6,8 @@ use std::time::Duration;
 use nacp_link::{DialError, DialId, Origin, Settlement};
 use nacp_net::{ConnectStage, Target, TransportError};
 use nacp_proto::AppId;
+use nacp_transport_tcp::deadline::timeout;
 use tokio::sync::Notify;
-use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Driver, State};

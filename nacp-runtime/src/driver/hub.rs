@@ -12,12 +12,14 @@ use nacp_jobs::{Change, HubConfig, HubIndex, HubPage, HubSchedule, ScheduleError
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Entry, Payload};
 use nacp_store::{HubStorage, StorageError, WriteError};
+use nacp_transport_tcp::deadline::timeout;
 use tokio::task::spawn_blocking;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Driver;
 use super::store::{guarded, to_bytes};
+use crate::budget::cooperate;
 use crate::clock::wall_clock_at;
 
 /// The records loaded with one scan.
@@ -174,6 +176,7 @@ impl Driver {
         let Ok(hub) = self.hub() else {
             return std::future::pending().await;
         };
+        cooperate().await;
         hub.fenced.cancelled().await;
         self.tasks.wait().await;
     }

@@ -10,6 +10,7 @@ use nacp_link::{Answer, LinkInfo, LinkState, NodeInfo, Token, Totals, Undelivere
 use nacp_proto::{AppId, MessageId, Signal};
 
 use super::{Driver, State};
+use crate::budget::cooperate;
 use crate::links::{CAPACITY, LinkWatch, WatchQueue};
 
 impl Driver {
@@ -90,6 +91,7 @@ impl Driver {
     ///
     /// Fails if the node ends first.
     pub async fn wait_online(&self, app: &AppId) -> Result<(), Undelivered> {
+        cooperate().await;
         let mut changes = self.watch_links();
         while self.lock().node().link_state(app) != Some(LinkState::Online) {
             changes.next().await.ok_or(Undelivered::Terminated)?;
@@ -124,6 +126,7 @@ impl Driver {
         &self,
         mut check: impl FnMut(&Directory) -> Option<R>,
     ) -> Option<R> {
+        cooperate().await;
         loop {
             let changed = self.members_changed.notified();
             if let Some(found) = check(self.lock().endpoint.directory()) {

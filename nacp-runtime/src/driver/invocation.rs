@@ -10,6 +10,7 @@ use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 use tokio::time::timeout_at;
 
 use super::Driver;
+use crate::budget::{cooperate, cooperate_on_error};
 use crate::clock::now;
 use crate::pace::TimeSlice;
 use crate::run::{Owner, Run};
@@ -130,6 +131,7 @@ impl Invocation {
     pub async fn respond(&self, result: Payload) -> Result<(), Undelivered> {
         let answer = Answer::ok(result);
         if !self.driver.claim_response(&self.run, &answer) {
+            cooperate().await;
             return Err(Undelivered::Discarded);
         }
         let sending = self
@@ -198,7 +200,7 @@ impl Invocation {
         send: fn(&mut Endpoint, Instant, RunId, Payload, Token),
         item: Payload,
     ) -> Result<(), Undelivered> {
-        let run = self.job()?;
+        let run = cooperate_on_error(self.job()).await?;
         let pending = self
             .driver
             .begin(|state, now, token| send(&mut state.endpoint, now, run, item, token));
@@ -219,6 +221,7 @@ impl Invocation {
     /// Returns the store's error if a write fails while the job is stopping.
     pub async fn checkpoint(&self, checkpoint: Payload) -> Result<(), String> {
         let Ok(run) = self.job() else {
+            cooperate().await;
             return Ok(());
         };
         let storing = self
@@ -277,7 +280,7 @@ impl Invocation {
                 .interrupted
                 .map_or_else(|| Ok(input.is_paused.then_some(input.resumes)), Err)
         };
-        while let Some((resumes, run)) = pause()?.zip(self.job().ok()) {
+        while let Some((resumes, run)) = cooperate_on_error(pause()).await?.zip(self.job().ok()) {
             self.driver
                 .drive(|state, now| state.endpoint.handle_paused(now, run));
             self.run

@@ -7,6 +7,7 @@ use nacp_link::{PeerId, Verdict};
 use nacp_proto::{AppId, Close};
 
 use super::Driver;
+use crate::budget::cooperate;
 use crate::peer::Order;
 use crate::policy::Applicant;
 
@@ -21,6 +22,7 @@ impl Driver {
             .map(|peer| self.revise_peer(peer))
             .buffer_unordered(CONCURRENCY);
         let mut apps: Vec<_> = revised.filter_map(std::future::ready).collect().await;
+        cooperate().await;
         apps.sort_unstable();
         apps.dedup();
         apps

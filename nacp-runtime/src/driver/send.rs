@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 use nacp_jobs::Endpoint;
 use nacp_link::{LinkState, Node, Refused, Request, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal};
+use tokio::task::coop::unconstrained;
 use tokio::time::timeout_at;
 
 use super::{Driver, State};
+use crate::budget::cooperate_on_error;
 use crate::clock::now;
 use crate::waiters::{Pending, delivered};
 
@@ -65,11 +67,12 @@ impl Driver {
             result.ok_or_else(|| state.wait_queues.enter(to))
         });
         let queue = match first {
-            Ok(result) => return result,
+            Ok(result) => return cooperate_on_error(result).await,
             Err(queue) => queue,
         };
         let _queued = Queued { driver: self, to };
-        let _front = queue.front.lock().await;
+        // With a spent budget, the lock would yield before it has taken its place in the queue.
+        let _front = unconstrained(queue.front.lock()).await;
         loop {
             let result = self.drive(|state, now| {
                 // On an offline link it would evict a message that was sent before it.

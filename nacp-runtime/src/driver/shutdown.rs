@@ -10,6 +10,7 @@ use nacp_store::JobStorage;
 use tokio::time::timeout;
 
 use super::{Driver, Options, State};
+use crate::budget::cooperate;
 use crate::clock::wall_clock;
 
 /// How long interrupted handlers have for a last checkpoint after the links have closed.
@@ -96,6 +97,7 @@ impl Driver {
     async fn within(&self, limit: Duration, handlers: impl Future<Output = ()>) -> bool {
         let waiting = self.released.run_until_cancelled(handlers);
         let has_ended = timeout(limit, waiting).await.is_ok();
+        cooperate().await;
         if !has_ended {
             tracing::debug!(?limit, "shutting down with handlers still running");
         }

@@ -1,18 +1,14 @@
 //! The tasks that drive the endpoint when no connection or caller does.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use nacp_transport_tcp::deadline::sleep_until;
+use tokio::time::Instant;
 
 use super::Driver;
 use super::deferred::Deferred;
 use crate::clock::now;
 use crate::watchdog::Watchdog;
-
-/// The last part of a long sleep is slept apart: a process that was stopped meanwhile wakes past its deadlines, which
-/// may judge the other side, and reads what lies in its sockets first.
-const READING: Duration = Duration::from_millis(20);
 
 /// The node's own task: calls it when its next deadline is due.
 pub(super) async fn run(driver: Arc<Driver>) {
@@ -23,14 +19,9 @@ pub(super) async fn run(driver: Arc<Driver>) {
             state.armed.map(Instant::from_std)
         };
         let sleeping = async {
-            let Some(due) = due else {
-                return std::future::pending().await;
-            };
-            if let Some(before) = due.checked_sub(READING).filter(|at| *at > Instant::now()) {
-                sleep_until(before).await;
-                sleep_until(due.max(Instant::now() + READING)).await;
-            } else {
-                sleep_until(due).await;
+            match due {
+                Some(due) => sleep_until(due).await,
+                None => std::future::pending().await,
             }
         };
         tokio::select! {

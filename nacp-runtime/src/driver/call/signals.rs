@@ -9,6 +9,7 @@ use nacp_link::Undelivered;
 use nacp_proto::{AppId, MessageId, Payload, Signal};
 
 use super::Call;
+use crate::budget::cooperate;
 use crate::waiters::{Pending, delivered};
 
 /// The most signals that are queued under one lock.
@@ -27,6 +28,7 @@ impl Call {
     ///
     /// Returns why the first unacknowledged signal failed. Later ones are withdrawn unless they have been transmitted.
     pub async fn signal_all(&self, inputs: impl Stream<Item = Payload>) -> Result<(), Undelivered> {
+        cooperate().await;
         let mut inputs = pin!(inputs.fuse());
         let mut window = Window {
             call: self,

@@ -1,0 +1,182 @@
+//! Dials a WebSocket, directly or through an HTTP proxy.
+
+use std::error::Error as _;
+use std::io;
+use std::sync::Once;
+
+use nacp_transport_tcp::{Address, Connection, LayeredStream};
+use nacp_transport_ws::WebSocket;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::{CloseOnDrop, WebEndpoint, into_io};
+use crate::channel::{Channel, is_loopback};
+use crate::error::TransportError;
+use crate::proxy::{Proxy, Server, add_hint, unused_hint};
+use crate::stages::{ConnectStage, Stages};
+use crate::target::Target;
+use crate::tcp::Dialler;
+
+impl WebEndpoint {
+    pub(crate) async fn dial(
+        &self,
+        host: &Address,
+        target: &Target,
+        tcp: &Dialler,
+        stages: &Stages,
+    ) -> Result<Channel, TransportError> {
+        let (proxy, unused_variable) = match &self.proxy {
+            Some(proxy) => (proxy.server_for(&self.url)?, None),
+            None => (None, Proxy::variable_for(&self.url)),
+        };
+        let route = Route {
+            host,
+            proxy,
+            unused_variable,
+            stages,
+        };
+        #[cfg(feature = "tls")]
+        if let Some(encryption) = &self.encryption {
+            let encrypt = encryption.client(host, target.app()).await?;
+            let layered = route.connect(tcp).await?.layer(async |stream| {
+                self.connect(encrypt(route.tunnel(stream).await?).await?, target)
+                    .await
+            });
+            return Ok(route.channel(layered.await)?.private());
+        }
+        let connection = route.connect(tcp).await?;
+        route.check_privacy(&connection, target)?;
+        let layered = connection
+            .layer(async |stream| self.connect(route.tunnel(stream).await?, target).await);
+        route.channel(layered.await)
+    }
+
+    async fn connect<S>(&self, stream: S, target: &Target) -> io::Result<CloseOnDrop<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let url = self.url.to_string();
+        WebSocket::connect_with_headers(stream, &url, &target.http_headers)
+            .await
+            .map(CloseOnDrop)
+            .map_err(into_io)
+    }
+}
+
+/// The way to a host, below TLS.
+struct Route<'a> {
+    host: &'a Address,
+    proxy: Option<Server>,
+    /// The variable that names a proxy for this host, if the option is off.
+    unused_variable: Option<&'static str>,
+    stages: &'a Stages,
+}
+
+impl Route<'_> {
+    async fn connect(&self, tcp: &Dialler) -> Result<Connection, TransportError> {
+        let Some(proxy) = &self.proxy else {
+            return self.connect_directly(tcp).await;
+        };
+        self.stages.tell(|| ConnectStage::Proxied {
+            proxy: proxy.address.clone(),
+        });
+        tcp.connect(&proxy.address, self.stages)
+            .await
+            .map_err(|error| {
+                let cause = error
+                    .source()
+                    .map(|cause| format!(": {cause}"))
+                    .unwrap_or_default();
+                proxy
+                    .failed(io::Error::other(format!("{error}{cause}")))
+                    .into()
+            })
+    }
+
+    async fn connect_directly(&self, tcp: &Dialler) -> Result<Connection, TransportError> {
+        static WARNING: Once = Once::new();
+        let Some(variable) = self.unused_variable else {
+            return Ok(tcp.connect(self.host, self.stages).await?);
+        };
+        // Behind a firewall that drops packets the attempt times out first, and has no error to carry the hint.
+        self.stages
+            .on_failure(|| WARNING.call_once(|| tracing::warn!("{}", unused_hint(variable))));
+        tcp.connect(self.host, self.stages)
+            .await
+            .map_err(|mut error| {
+                add_hint(&mut error, &unused_hint(variable));
+                error.into()
+            })
+    }
+
+    async fn tunnel(&self, mut stream: LayeredStream) -> io::Result<LayeredStream> {
+        if let Some(proxy) = &self.proxy {
+            proxy
+                .tunnel(&mut stream, self.host)
+                .await
+                .map_err(io::Error::other)?;
+            self.stages.tell(|| ConnectStage::Tunnelled);
+        }
+        Ok(stream)
+    }
+
+    /// Decides by the connected address, because a name can resolve to any machine. A local proxy also leads to any.
+    fn is_local(&self, connection: &Connection) -> bool {
+        self.proxy.is_none() && is_loopback(connection)
+    }
+
+    fn check_privacy(
+        &self,
+        connection: &Connection,
+        target: &Target,
+    ) -> Result<(), TransportError> {
+        let needs_privacy = !target.http_headers.is_empty() && !target.exposes_http_headers;
+        if needs_privacy && !self.is_local(connection) {
+            return Err(TransportError::Exposed);
+        }
+        Ok(())
+    }
+
+    fn channel(&self, layered: io::Result<Connection>) -> Result<Channel, TransportError> {
+        let connection = layered.map_err(|error| {
+            error
+                .downcast()
+                .map_or_else(TransportError::from, TransportError::Proxy)
+        })?;
+        let is_local = self.is_local(&connection);
+        let mut channel = Channel::from(connection);
+        (channel.is_private, channel.is_trusted) = (is_local, is_local);
+        if self.proxy.is_some() {
+            // A policy must not take the peer for a process on the proxy's machine.
+            channel.remote = Some(self.host.to_string());
+        }
+        Ok(channel)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nacp_transport_tcp::Options;
+    use nacp_transport_ws::RequestHeaders;
+    use tokio::io::duplex;
+
+    use super::*;
+
+    #[test]
+    fn headers_cross_a_readable_connection_only_if_that_is_allowed() {
+        let route = Route {
+            host: &"localhost:80".parse().unwrap(),
+            proxy: None,
+            unused_variable: None,
+            stages: &Stages::default(),
+        };
+        let connection = Connection::from_io(duplex(1).0, &Options::default());
+        let headers = RequestHeaders::new().with("X-Key", "sesame").unwrap();
+        let plain = Target::at("ws://localhost");
+        let secret = plain.clone().http_headers(headers);
+        let targets = [secret.clone(), secret.expose_http_headers(), plain];
+        assert_eq!(
+            targets.map(|target| route.check_privacy(&connection, &target).is_ok()),
+            [false, true, true]
+        );
+    }
+}
