@@ -46,6 +46,8 @@ pub(crate) struct Context {
     auth_file: Option<PathBuf>,
     auth_env: Option<String>,
     pub(crate) http_headers_file: Option<PathBuf>,
+    #[serde(default, deserialize_with = "parsed")]
+    pub(crate) proxy: Option<nacp::Proxy>,
     #[serde(flatten)]
     pub(crate) tls: TlsArgs,
     /// What the paths are relative to.

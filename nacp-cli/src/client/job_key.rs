@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
+use nacp::transport::deadline::timeout_at;
 use nacp::{AppId, NApp, RequestError};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 /// How long such a job waits for an unreachable hub: the default reconnect grace period, as without a key.

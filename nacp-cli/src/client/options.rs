@@ -1,9 +1,11 @@
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use nacp::proto::{AppId, ChunkSize};
 
+use crate::client::config::Secret;
 use crate::client::target::Target;
 use crate::client::tls::TlsArgs;
 use crate::value::duration::duration;
@@ -84,6 +86,10 @@ pub(crate) struct DialArgs {
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub(crate) http_headers_file: Option<PathBuf>,
 
+    /// Dial ws:// and wss:// through this HTTP proxy; `env` uses https_proxy and the related variables
+    #[arg(long, global = true, env = "NACP_PROXY", hide_env = true, value_name = "URL", value_parser = secret, hide_short_help = true)]
+    pub(crate) proxy: Option<Secret>,
+
     /// Largest frame to send [default: 256KiB, and 100MiB to a TypeScript app]
     #[arg(
         long,
@@ -100,6 +106,11 @@ pub(crate) struct DialArgs {
 
     #[command(flatten)]
     pub(crate) tls: TlsArgs,
+}
+
+/// Leaves the parsing for later, because clap would quote an invalid value.
+fn secret(text: &str) -> Result<Secret, Infallible> {
+    Ok(Secret::new(text.to_owned()))
 }
 
 fn chunk_size(text: &str) -> Result<ChunkSize, String> {

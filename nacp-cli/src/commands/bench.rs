@@ -12,7 +12,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use nacp::proto::AppId;
-use tokio::time::timeout_at;
+use nacp::transport::deadline::timeout_at;
 
 use crate::client::dial::{Plan, Session};
 use crate::client::options::DialArgs;

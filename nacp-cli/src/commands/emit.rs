@@ -7,11 +7,12 @@ use std::time::Duration;
 use clap::Args;
 use nacp::proto::AppId;
 use nacp::transport::Address;
+use nacp::transport::deadline::{sleep_until, timeout_at};
 use nacp::{Builder, NApp, NotifyError, Payload};
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::Instant;
 
 use crate::client::dial::{Plan, Session};
 use crate::client::options::DialArgs;

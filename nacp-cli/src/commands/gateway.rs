@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 use nacp::OverflowPolicy;
+use nacp::transport::deadline::timeout;
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::error::failure::{Failure, Stop};
 use crate::service::{Config, Role, Service, Status};

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use nacp::transport::deadline::timeout;
 use nacp::transport::{Address, Options, connect};
 use serde::Serialize;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::client::dial::CONNECT_TIMEOUT;
 use crate::client::target::{address_to_dial, address_to_listen_on};

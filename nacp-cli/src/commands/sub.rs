@@ -11,9 +11,10 @@ use futures_util::StreamExt;
 use futures_util::future::try_join_all;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use nacp::proto::AppId;
+use nacp::transport::deadline::timeout_at;
 use nacp::{LinkState, Notification, StreamEnd, SubscribeError, Subscription, Undelivered};
 use serde::Serialize;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::client::dial::{Plan, Session, not_subscribed, wait_until};
 use crate::client::options::DialArgs;

@@ -280,6 +280,26 @@ async fn a_job_that_falls_silent_after_a_part_was_acknowledged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_answer_that_waits_after_a_suspension_beats_the_timeout() {
+    let answer = async |_: nacp::AbilityContext, payload| {
+        tokio::time::advance(TIMEOUT * 2).await;
+        Ok(payload)
+    };
+    let app = NApp::builder("w")
+        .listen("127.0.0.1:0")
+        .ability_raw("work", answer);
+    let app = app.start().await.unwrap();
+    let plan = plan("w", app.listen_addrs()[0]);
+    let session = Session::start(&plan, |builder| builder).await.unwrap();
+    session.connect(plan.deadline()).await.unwrap();
+    let call = session.node.request::<u32>("w", "work", &7);
+    assert_eq!(
+        session.answer("call", plan.deadline(), call).await.unwrap(),
+        7
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_job_whose_app_does_not_return_has_lost_its_link() {
     let app = native().await;
     let plan = plan("w", app.listen_addrs()[0]);

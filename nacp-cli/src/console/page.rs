@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use http_body_util::Full;
@@ -9,12 +10,12 @@ use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use nacp::transport::Options;
 use nacp::websocket::{WebSocket, is_same_origin, respond};
-use nacp::{Channel, Sockets, Stages, Transport as _, TransportError};
+use nacp::{Channel, Sockets, Transport as _, TransportError};
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
-use tokio::io::copy_bidirectional;
 use uuid::Uuid;
 
+use super::bridge::{Attempt, bridge};
 use super::files;
 use crate::client::dial::Plan;
 use crate::error::reasons;
@@ -26,6 +27,8 @@ pub(crate) struct Page {
     plan: Plan,
     target: nacp::Target,
     sockets: Sockets,
+    /// The number of failed attempts, which selects the next address.
+    failures: Arc<AtomicUsize>,
     /// The secret URL prefix that grants access.
     token: String,
     /// Why the app could not be reached, the last time.
@@ -61,7 +64,12 @@ impl Page {
         }
         Self {
             target: target.http_headers(plan.http_headers.clone()),
-            sockets: Sockets::new(options).tls(plan.tls.clone()),
+            sockets: plan
+                .proxy
+                .iter()
+                .cloned()
+                .fold(Sockets::new(options).tls(plan.tls.clone()), Sockets::proxy),
+            failures: Arc::default(),
             token: Uuid::new_v4().simple().to_string(),
             failure: Mutex::default(),
             plan,
@@ -124,33 +132,35 @@ impl Page {
         };
         let dialled = self.dial().await;
         *self.lock() = dialled.as_ref().err().cloned();
-        let channel = match dialled {
-            Ok(channel) => channel,
+        let (channel, attempt) = match dialled {
+            Ok(dialled) => dialled,
             Err(failure) => return refused(StatusCode::BAD_GATEWAY, &failure),
         };
         let upgraded = hyper::upgrade::on(&mut request);
         tokio::spawn(async move {
             if let Ok(stream) = upgraded.await {
-                let mut page = WebSocket::server(TokioIo::new(stream));
-                // Either end may go whenever it likes.
-                let _ = copy_bidirectional(&mut page, &mut channel.into_stream()).await;
+                let page = WebSocket::server(TokioIo::new(stream));
+                bridge(page, channel.into_stream(), attempt).await;
             }
         });
         response.map(|()| Full::default())
     }
 
-    async fn dial(&self) -> Result<Channel, String> {
-        let (mut target, stages) = (self.target.clone(), Stages::default());
-        let mut dialled = self.sockets.dial(&target, &stages).await;
+    async fn dial(&self) -> Result<(Channel, Attempt), String> {
+        let dial = async || {
+            let (attempt, mut target) = (Attempt::new(&self.failures), self.target.clone());
+            target.rotate(attempt.number);
+            Ok((self.sockets.dial(&target, &attempt.stages).await?, attempt))
+        };
+        let mut dialled = dial().await;
         for _ in &self.plan.target.fallbacks {
             if dialled.is_err() {
-                target.rotate(1);
-                dialled = self.sockets.dial(&target, &stages).await;
+                dialled = dial().await;
             }
         }
         let needs_privacy = self.plan.auth.is_some() && !self.plan.exposes_auth;
         match dialled {
-            Ok(channel) if channel.is_private() || !needs_privacy => Ok(channel),
+            Ok(dialled) if dialled.0.is_private() || !needs_privacy => Ok(dialled),
             Ok(_) | Err(TransportError::Exposed) => Err(EXPOSED.to_owned()),
             Err(error) => Err(error.to_string()),
         }

@@ -12,6 +12,7 @@ use nacp::transport::Address;
 use nacp::{AppId, NApp};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
+use tokio::task::unconstrained;
 use tokio::time::sleep;
 
 use super::nats::Status;
@@ -130,7 +131,7 @@ impl Monitor {
             };
         };
         // An app's own health is known at once.
-        let health = node.health(node.app_id()).now_or_never();
+        let health = unconstrained(node.health(node.app_id())).now_or_never();
         if let Some(error) = health.and_then(|health| health.ok()?.store_error) {
             return unavailable(&format!("the store is failing: {error}\n"));
         }

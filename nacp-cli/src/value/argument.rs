@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use nacp::Payload;
+use nacp::transport::deadline::timeout;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 
 use crate::error::failure::Failure;
 use crate::escape::escaped;

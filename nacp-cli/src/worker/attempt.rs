@@ -5,10 +5,11 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
+use nacp::transport::deadline::timeout;
 use nacp::{JobContext, Payload, Signal};
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::StdoutMode;
 use super::checkpoint::Checkpoint;

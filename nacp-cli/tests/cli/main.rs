@@ -20,6 +20,7 @@ mod gateway;
 mod help;
 mod history;
 mod hosts;
+mod http_proxy;
 mod hub_guide;
 mod input;
 mod interrupts;

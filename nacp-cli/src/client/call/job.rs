@@ -6,8 +6,10 @@ use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, Shared};
 use nacp::proto::AppId;
 use nacp::proto::Form;
+use nacp::transport::deadline::{sleep_until, timeout_at};
 use nacp::{Job, JobQuery, JobState, JobWatch, Payload, SendError};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::task::unconstrained;
+use tokio::time::Instant;
 
 use super::items::{Items, View};
 use super::{Call, Called, Key, Mode};
@@ -85,7 +87,7 @@ pub(super) async fn run(
         Ok(false) => {
             let answer = async {
                 let answer = response.response_raw().await;
-                let is_accepted = response.accepted().now_or_never() == Some(Ok(()));
+                let is_accepted = unconstrained(response.accepted()).now_or_never() == Some(Ok(()));
                 let error = answer.as_ref().err();
                 has_no_job = error.is_some_and(|error| job_key::rules_out_job(error, is_accepted));
                 answer
@@ -211,7 +213,7 @@ impl Running<'_> {
                     if matches!(state, JobState::Waits { .. }) {
                         self.check_start().await;
                     }
-                    self.has_reported |= self.job.accepted().now_or_never() == Some(Ok(()));
+                    self.has_reported |= unconstrained(self.job.accepted()).now_or_never() == Some(Ok(()));
                     self.show_status(state, output);
                 }
                 item = self.job.next() => match item {

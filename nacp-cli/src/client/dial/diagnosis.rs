@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nacp::transport::{Attempt, ConnectError as TcpError};
 use nacp::websocket::UpgradeError;
-use nacp::{ConnectError, DialError, TlsError, TransportError};
+use nacp::{ConnectError, DialError, Proxy, ProxyError, TlsError, TransportError};
 
 use super::{Seen, stranger};
 use crate::client::target::{Place, Target};
@@ -26,6 +26,7 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
     }
     match error {
         ConnectError::Transport(TransportError::Connect(error)) => unreachable(error),
+        ConnectError::Transport(TransportError::Proxy(error)) => not_tunnelled(error),
         ConnectError::Transport(TransportError::Io(_)) if seen.connected.is_some() => closed(),
         ConnectError::Transport(error) => not_dialled(error, target),
         ConnectError::Fault { reason } => {
@@ -109,6 +110,56 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     failure
 }
 
+fn not_tunnelled(error: &ProxyError) -> Failure {
+    let hint = match error {
+        ProxyError::Invalid { .. } => return Failure::usage(error.to_string()),
+        ProxyError::Refused { status: 407, .. } => {
+            "check the credentials in http://USER:PASSWORD@HOST:PORT; only Basic authentication is supported"
+        }
+        ProxyError::Refused { status: 500.., .. } => {
+            "the proxy cannot reach the host: check the address, and that the app is running"
+        }
+        ProxyError::Refused { .. } => {
+            "the proxy must allow CONNECT to this host and port; many allow only port 443"
+        }
+        ProxyError::Failed { .. } | _ => "check the proxy's host and port",
+    };
+    Failure::new(
+        Exit::CannotConnect,
+        "proxy",
+        "unreachable",
+        error.to_string(),
+    )
+    .hint(hint)
+}
+
+/// Extends the hint if the host was dialled directly, although the user has a proxy.
+pub(super) fn mention_proxy(failure: Failure, target: &Target, has_proxy: bool) -> Failure {
+    if !matches!(
+        &*failure.reason,
+        "unresolvable" | "connection-refused" | "connect-timeout" | "unreachable"
+    ) {
+        return failure;
+    }
+    let mut urls = target
+        .places()
+        .filter_map(|place| place.to_string().parse().ok());
+    let advice = if has_proxy {
+        let is_direct = target
+            .places()
+            .all(|place| matches!(place, Place::Tcp(_) | Place::Tls(_)));
+        is_direct.then(|| "the proxy applies only to ws:// and wss://".to_owned())
+    } else {
+        let variable = urls.find_map(|url| Proxy::variable_for(&url));
+        variable.map(|name| format!("pass `--proxy env` to use {name}"))
+    };
+    match (advice, failure.hint.clone()) {
+        (Some(advice), Some(hint)) => failure.hint(format!("{advice}; otherwise {hint}")),
+        (Some(advice), None) => failure.hint(advice),
+        (None, _) => failure,
+    }
+}
+
 /// No address came of the name, or none of its addresses could be connected to.
 fn unreachable(error: &TcpError) -> Failure {
     match error {
@@ -181,6 +232,10 @@ pub(super) fn late(seen: &Seen, target: &Target, limit: Duration) -> Failure {
         "resolve" => {
             let message = format!("{address} was not resolved within {limit:?}");
             Failure::new(Exit::CannotConnect, "resolve", "unresolvable", message).hint(NO_RESOLVER)
+        }
+        "proxy" => {
+            let message = format!("the proxy did not open a tunnel to {address} within {limit:?}");
+            Failure::new(Exit::CannotConnect, "proxy", "connect-timeout", message).hint(NO_ANSWER)
         }
         "connect" => {
             let message = format!("cannot connect to {address}: no answer within {limit:?}");

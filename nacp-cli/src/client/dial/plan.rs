@@ -3,8 +3,9 @@ use std::time::Duration;
 
 use nacp::proto::{AppId, ChunkSize};
 use nacp::transport::Options;
-use nacp::{RequestHeaders, Tls};
-use tokio::time::{Instant, sleep_until};
+use nacp::transport::deadline::sleep_until;
+use nacp::{Proxy, ProxyError, RequestHeaders, Tls};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::client::config::{Context, Secret};
@@ -36,6 +37,7 @@ pub(crate) struct Plan {
     pub(crate) connect_timeout: Duration,
     pub(crate) auth: Option<Secret>,
     pub(crate) http_headers: RequestHeaders,
+    pub(crate) proxy: Option<Proxy>,
     pub(crate) exposes_auth: bool,
     pub(crate) chunk_size: Option<ChunkSize>,
     pub(crate) tls: Tls,
@@ -63,6 +65,7 @@ impl Plan {
         let connect_timeout = args.connect_timeout.or(context.connect_timeout);
         let auth = secret(args, &context)?;
         let http_headers = http_headers(args, &context)?;
+        let proxy = proxy(args, &context).map_err(|error| Failure::usage(error.to_string()))?;
         let own = args.own.clone().or(context.own);
         let is_named = own.is_some();
         let own = own.unwrap_or(id);
@@ -78,6 +81,7 @@ impl Plan {
         Ok(Self {
             auth,
             http_headers,
+            proxy,
             exposes_auth: args.expose_auth,
             chunk_size: args.chunk_size,
             tls: tls.to_tls(&own),
@@ -101,6 +105,7 @@ impl Plan {
             connect_timeout: CONNECT_TIMEOUT,
             auth: None,
             http_headers: RequestHeaders::new(),
+            proxy: None,
             exposes_auth: false,
             chunk_size: None,
             tls: Tls::new(),
@@ -142,6 +147,15 @@ fn secret(args: &DialArgs, context: &Context) -> Result<Option<Secret>, Failure>
     match env::var("NACP_AUTH") {
         Ok(secret) => Ok(Some(Secret::new(secret))),
         Err(_) => context.secret(),
+    }
+}
+
+/// An empty value turns the context's proxy off.
+fn proxy(args: &DialArgs, context: &Context) -> Result<Option<Proxy>, ProxyError> {
+    match args.proxy.as_ref().map(|url| url.reveal().trim()) {
+        Some("") => Ok(None),
+        Some(url) => url.parse().map(Some),
+        None => Ok(context.proxy.clone()),
     }
 }
 

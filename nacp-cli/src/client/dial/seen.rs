@@ -2,7 +2,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use nacp::proto::{AppId, Inbound};
-use nacp::transport::{Close, Sender};
+use nacp::transport::{Address, Close, Sender};
 use nacp::{ConnectStage, PeerInfo, Report};
 use serde::Deserialize;
 
@@ -13,6 +13,8 @@ const OF_THE_LINE: [&str; 3] = ["transport-error", "write-stalled", "reassembly-
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     pub(crate) began: Option<Instant>,
+    pub(crate) proxy: Option<Address>,
+    pub(crate) tunnelled: Option<Instant>,
     pub(crate) resolved: Option<Resolved>,
     pub(crate) connected: Option<Connected>,
     /// Whether the other side has acknowledged the register.
@@ -62,6 +64,8 @@ impl Seen {
                     ..Self::default()
                 }
             }
+            ConnectStage::Proxied { proxy } => self.proxy = Some(proxy),
+            ConnectStage::Tunnelled => self.tunnelled = Some(at),
             ConnectStage::Resolved { addrs } => self.resolved = Some(Resolved { at, addrs }),
             ConnectStage::Connected {
                 remote,
@@ -142,7 +146,10 @@ impl Seen {
     pub(crate) fn stage(&self) -> (&'static str, Option<Instant>) {
         match (&self.resolved, &self.connected) {
             (_, Some(connected)) => ("register", Some(connected.at)),
-            (Some(resolved), None) => ("connect", Some(resolved.at)),
+            (resolved, None) if self.proxy.is_some() && self.tunnelled.is_none() => {
+                ("proxy", resolved.as_ref().map(|it| it.at).or(self.began))
+            }
+            (Some(resolved), None) => ("connect", self.tunnelled.or(Some(resolved.at))),
             (None, None) => ("resolve", self.began),
         }
     }

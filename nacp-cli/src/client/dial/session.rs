@@ -10,13 +10,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use nacp::proto::AppId;
+use nacp::transport::deadline::timeout_at;
 use nacp::{
     Builder, LinkInfo, LinkState, NApp, Reconnect, RequestError, RequestHeaders, SubscribeError,
     Undelivered,
 };
 use tokio::sync::watch;
 use tokio::task::unconstrained;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::{Plan, Seen, diagnosis, stranger};
 use crate::client::target::{Place, Target};
@@ -35,6 +36,7 @@ pub(crate) struct Session {
     pub(crate) target: Target,
     http_headers: RequestHeaders,
     has_credential: bool,
+    has_proxy: bool,
     seen: Arc<watch::Sender<Seen>>,
     timeout: Duration,
     reconnect: Reconnect,
@@ -69,6 +71,9 @@ impl Session {
         if let Some(secret) = &plan.auth {
             builder = builder.auth(secret.reveal());
         }
+        if let Some(proxy) = &plan.proxy {
+            builder = builder.proxy(proxy.clone());
+        }
         if plan.exposes_auth {
             builder = builder.expose_auth();
         }
@@ -85,6 +90,7 @@ impl Session {
             target: plan.target.clone(),
             http_headers: plan.http_headers.clone(),
             has_credential: plan.auth.is_some(),
+            has_proxy: plan.proxy.is_some(),
             seen,
             timeout: plan.timeout,
             reconnect: Reconnect::OFF,

@@ -7,12 +7,12 @@ use super::stage::{Stage, Stages};
 use crate::client::dial::{Seen, Session};
 use crate::ui::output::Output;
 
-/// Shows what there is of `resolve` and `connect`, once.
+/// Shows what there is of `resolve`, `proxy` and `connect`, once.
 pub(super) fn show(session: &Session, stages: &mut Stages, output: &mut Output) -> io::Result<()> {
     // Whoever writes must not hold up the node, which tells more meanwhile.
     let passed = {
         let seen = session.seen();
-        [resolve(&seen), connect(&seen)]
+        [resolve(&seen), proxy(&seen), connect(&seen)]
     };
     for stage in passed.into_iter().flatten() {
         if !stages.has(stage.name) {
@@ -29,8 +29,19 @@ fn resolve(seen: &Seen) -> Option<Stage> {
     Some(Stage::ok("resolve", took, addrs.join(", ")))
 }
 
+fn proxy(seen: &Seen) -> Option<Stage> {
+    let took = seen
+        .tunnelled?
+        .checked_duration_since(seen.resolved.as_ref()?.at);
+    Some(Stage::ok("proxy", took, seen.proxy.as_ref()?.to_string()))
+}
+
 fn connect(seen: &Seen) -> Option<Stage> {
     let (resolved, connected) = (seen.resolved.as_ref()?, seen.connected.as_ref()?);
+    if let Some(tunnelled) = seen.tunnelled {
+        let took = connected.at.checked_duration_since(tunnelled);
+        return Some(Stage::ok("connect", took, "through the proxy"));
+    }
     let took = connected.at.checked_duration_since(resolved.at);
     let remote = connected.remote?;
     let from = connected.local;

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use nacp::proto::AppId;
+use nacp::transport::deadline::timeout_at;
 use nacp::{Decl, Payload};
-use tokio::time::timeout_at;
 use uuid::Uuid;
 
 use super::Checks;

@@ -2,9 +2,9 @@ use std::future::IntoFuture;
 use std::time::Instant;
 
 use nacp::proto::AppId;
+use nacp::transport::deadline::timeout_at;
 use nacp::{LinkState, LinkWatch};
 use serde::Serialize;
-use tokio::time::timeout_at;
 
 use super::stage::{Context, Stage};
 use crate::error::exit::Exit;

@@ -4,8 +4,9 @@
 //! subscription that matches this event therefore sends notifies forever.
 
 use nacp::bus::Pattern;
+use nacp::transport::deadline::timeout_at;
 use nacp::{AppId, NApp, SubscribeError};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 const OUTBOUND_NOTIFY: &str = "nacp:outbound:notify";
 

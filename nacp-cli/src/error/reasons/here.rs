@@ -27,7 +27,7 @@ pub(super) const HERE: &[Known] = &[
     Known {
         word: "unreachable",
         met: Met::Here,
-        meaning: "The operating system has no route to the address.",
+        meaning: "The operating system has no route to the address, or the proxy opened no tunnel.",
         heals: "When the network is back.",
         advice: "check the address and this machine's network",
     },

@@ -75,7 +75,8 @@ pub(crate) fn command() -> Command {
     let binary = cargo_bin_cmd!("nacp-cli").get_program().to_owned();
     let mut command = Command::new(binary);
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("NACP_") {
+        let upper = name.to_string_lossy().to_uppercase();
+        if upper.starts_with("NACP_") || upper.ends_with("_PROXY") {
             command.env_remove(name);
         }
     }

@@ -8,9 +8,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nacp::transport::deadline::timeout_at;
 use nacp::{AppId, ConnectError, ConnectStage, DialError, Stages, TlsError};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::Session;
 use crate::client::dial::{Seen, diagnosis};
@@ -40,7 +41,7 @@ impl Session {
             // The node would retry, in case the name belongs to its own dead connection. A new process has none.
             () = self.wait_for(Seen::is_in_use) => return Err(diagnosis::refused("appId-in-use")),
         };
-        match route {
+        let registered = match route {
             Ok(Ok(Route::Direct(app))) => Ok(app),
             Ok(Ok(Route::Gateway(gateway))) => self.behind(&gateway, deadline).await,
             Err(_) | Ok(Err(ConnectError::Register(DialError::ResponseTimeout))) => {
@@ -57,7 +58,9 @@ impl Session {
                     false => failure,
                 })
             }
-        }
+        };
+        registered
+            .map_err(|failure| diagnosis::mention_proxy(failure, &self.target, self.has_proxy))
     }
 
     async fn route(&self) -> Result<Route, ConnectError> {
