@@ -56,6 +56,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--as", dest="name", default=os.environ.get("NACP_AS"), metavar="ID", help="this app's id [env: NACP_AS]")
     add("--auth-file", type=Path, metavar="FILE", help="the file with this app's secret [env: NACP_AUTH]")
     add("--expose-auth", action="store_true", help="send the secret unencrypted to another machine")
+    add("--proxy", default=os.environ.get("NACP_PROXY"), metavar="URL", help="an HTTP proxy, or env [env: NACP_PROXY]")
     add("--keys", default=os.environ.get("NACP_KEYS"), metavar="FOLDER", help="from nacp-cli keys [env: NACP_KEYS]")
     add("--ca", metavar="FILE", help="trust only this certificate authority")
     add("--listen", action="append", metavar="ADDRESS", help="accept callers directly")
@@ -72,6 +73,7 @@ def _options(arguments: argparse.Namespace) -> WorkOptions:
         name=arguments.name,
         auth=secret or None,
         expose_auth=arguments.expose_auth,
+        proxy=arguments.proxy,
         tls=Tls(keys=arguments.keys, ca=arguments.ca),
         listen=arguments.listen,
         store=arguments.store,

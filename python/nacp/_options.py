@@ -59,6 +59,8 @@ class ConnectOptions(TypedDict, total=False):
     auth: str | None
     expose_auth: bool
     tls: Tls | None
+    #: An HTTP proxy for `ws://` and `wss://`: its URL, or `env` for `https_proxy` and the related variables.
+    proxy: str | None
 
 
 class ServeOptions(ConnectOptions, total=False):
@@ -184,6 +186,7 @@ def settings(options: Mapping[str, Any], default_name: str) -> dict[str, object]
         "name": options.get("name") or default_name,
         "auth": options.get("auth"),
         "expose_auth": options.get("expose_auth", False),
+        "proxy": options.get("proxy") or None,
         "tls": options.get("tls"),
         "listen": [listen] if isinstance(listen, str) else list(listen),
         "secrets": options.get("secrets"),

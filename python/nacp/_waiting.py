@@ -20,6 +20,9 @@ T = TypeVar("T")
 # Python runs signal handlers in the main thread, and only between native calls.
 _MAIN_SLICE = 0.05
 _OTHER_SLICE = 3600.0
+# A wait that ends this late was suspended, so the runtime gets a moment to read the input that has arrived meanwhile.
+_LATE = 0.05
+_READING = 0.05
 
 
 def _timed_out() -> Timeout:
@@ -32,13 +35,17 @@ def deadline_of(timeout: float | timedelta | None) -> float:
     return math.inf if timeout is None else time.monotonic() + timeout
 
 
+def _was_suspended(deadline: float) -> bool:
+    return time.monotonic() >= deadline + _LATE
+
+
 def wait_in_slices(wait: Callable[[float], bool], timeout: float | None) -> bool:
     """Repeats `wait` until it succeeds or `timeout` has passed, so that Ctrl-C ends it whichever thread gets the signal."""
     deadline = deadline_of(timeout)
     longest = _MAIN_SLICE if threading.current_thread() is threading.main_thread() else _OTHER_SLICE
     while not wait(min(longest, deadline - time.monotonic())):
         if time.monotonic() >= deadline:
-            return False
+            return _was_suspended(deadline) and wait(_READING)
     return True
 
 
@@ -58,8 +65,10 @@ class Operation(Generic[T]):
     async def poll_async(self, timeout: float | None = None) -> bool:
         """As `poll`, without blocking the event loop."""
         if not self._pending.wait(0):
-            left = deadline_of(timeout) - time.monotonic()
-            await _Bell.of(asyncio.get_running_loop()).wait(self._pending, left)
+            bell, deadline = _Bell.of(asyncio.get_running_loop()), deadline_of(timeout)
+            await bell.wait(self._pending, deadline - time.monotonic())
+            if _was_suspended(deadline) and not self._pending.wait(0):
+                await bell.wait(self._pending, _READING)
         return self._pending.wait(0)
 
     def get(self) -> T:

@@ -149,7 +149,10 @@ impl From<ConnectError> for Failure {
             ConnectError::Exposed => "exposed",
             _ => "unreachable",
         };
-        Self::new("ConnectError", reason, &error)
+        match std::error::Error::source(&error) {
+            Some(cause) => Self::new("ConnectError", reason, format!("{error}: {cause}")),
+            None => Self::new("ConnectError", reason, &error),
+        }
     }
 }
 

@@ -21,6 +21,7 @@ pub(crate) struct Settings {
     auth: Option<String>,
     #[serde(default)]
     expose_auth: bool,
+    proxy: Option<String>,
     tls: Option<TlsFiles>,
     #[serde(default)]
     listen: Vec<String>,
@@ -81,6 +82,9 @@ impl Settings {
         }
         if self.expose_auth {
             builder = builder.expose_auth();
+        }
+        if let Some(proxy) = &self.proxy {
+            builder = builder.proxy(proxy.parse().map_err(Failure::invalid)?);
         }
         let mut has_authority = false;
         if let Some(files) = self.tls {
