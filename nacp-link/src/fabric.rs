@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use nacp_proto::{AppId, Decl, Instance, Payload};
 use serde::{Deserialize, Serialize};
 
-use crate::ids::PeerId;
+use crate::ids::{PeerId, sorted_ids};
 use crate::timers::{Alarm, Timer};
 use crate::{Members, Seen};
 
@@ -368,9 +368,7 @@ impl Fabric {
     /// Apps whose gateways have not said whether they live, and are not there for that reason.
     pub(crate) fn give_up_silent(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
         let is_over = |claim: &Claim| claim.until.is_some_and(|end| end <= now);
-        let silent = self.claims.iter().filter(|(_, claim)| is_over(claim));
-        let mut silent: Vec<_> = silent.map(|(app, _)| app.clone()).collect();
-        silent.sort_unstable();
+        let silent = sorted_ids(&self.claims, |_, claim| is_over(claim));
         for app in &silent {
             if let Some(gateway) = self.places.get(app).copied() {
                 self.forget(gateway, app, until);

@@ -1,3 +1,4 @@
+use hashbrown::HashMap;
 use nacp_proto::{Instance, MessageId, Text};
 
 slotmap::new_key_type! {
@@ -40,4 +41,15 @@ pub struct Token(pub u64);
 /// Formats an instance as it appears on the wire.
 pub(crate) fn hex(instance: Instance) -> Text {
     Text::format(format_args!("{:032x}", u128::from_be_bytes(instance.0)))
+}
+
+/// Returns the matching keys in order. The map's own order is random, and outputs must be reproducible.
+pub(crate) fn sorted_ids<K: Ord + Clone, V>(
+    map: &HashMap<K, V>,
+    matches: impl Fn(&K, &V) -> bool,
+) -> Vec<K> {
+    let matching = map.iter().filter(|(id, value)| matches(id, value));
+    let mut ids: Vec<_> = matching.map(|(id, _)| id.clone()).collect();
+    ids.sort_unstable();
+    ids
 }

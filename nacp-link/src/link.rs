@@ -53,7 +53,7 @@ use inbound::Inbound;
 use liveness::Liveness;
 use memory::Memory;
 use outbound::Outbound;
-use session::{Introduction, Session};
+use session::Session;
 use state::State;
 
 #[derive(Debug)]
@@ -235,10 +235,6 @@ impl Link {
 
     pub(crate) const fn session_mut(&mut self) -> &mut Session {
         &mut self.cx.session
-    }
-
-    pub(crate) const fn introduction(&mut self) -> &mut Introduction {
-        self.cx.session.introduction_mut()
     }
 
     /// Returns the token that lets a 0.1 app resume the link.

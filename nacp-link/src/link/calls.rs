@@ -14,6 +14,7 @@ use hashbrown::HashMap;
 use nacp_proto::{Body, Message, MessageId, MessageType, Response};
 
 use super::context::Context;
+use crate::ids::sorted_ids;
 use crate::out::Out;
 use crate::record::Record;
 use crate::{Answered, Event, Settlement, StreamEnd, Token, Undelivered};
@@ -285,9 +286,7 @@ impl Calls {
 
     /// Returns the matching calls in a reproducible order.
     pub(super) fn ids(&self, matches: impl Fn(&MessageId) -> bool) -> Vec<MessageId> {
-        let mut ids = Vec::from_iter(self.waiting.keys().filter(|id| matches(id)).cloned());
-        ids.sort_unstable();
-        ids
+        sorted_ids(&self.waiting, |id, _| matches(id))
     }
 
     pub(super) fn len(&self) -> usize {

@@ -16,6 +16,7 @@ use nacp_queue::Received;
 
 use super::context::Context;
 use super::memory::{ID_COST, REQUEST_COST, SUBSCRIPTION_COST};
+use crate::ids::sorted_ids;
 use crate::out::Out;
 use crate::{Config, Event, Undelivered};
 use requests::Running;
@@ -73,11 +74,11 @@ impl Inbound {
         reason: Undelivered,
         out: &mut Out,
     ) {
-        for request in sorted_ids(&self.running, |running| Some(running.epoch) != spared) {
+        for request in sorted_ids(&self.running, |_, running| Some(running.epoch) != spared) {
             self.finish(&request);
             out.cancelled(cx.running_id(request), reason);
         }
-        for id in sorted_ids(&self.subscriptions, |held| Some(held.epoch) != spared) {
+        for id in sorted_ids(&self.subscriptions, |_, held| Some(held.epoch) != spared) {
             self.subscriptions.remove(&id);
             let subscription = cx.subscription_id(id);
             out.tell(Event::Unsubscribed { subscription });
@@ -109,12 +110,4 @@ impl Inbound {
 pub(super) fn max_unread_responses(cx: &Context) -> usize {
     let served = cx.config.max_requests;
     served.saturating_add(served.max(DEDUP_WINDOW))
-}
-
-/// The map's order is random, and outputs must be reproducible.
-fn sorted_ids<T>(map: &HashMap<MessageId, T>, matches: impl Fn(&T) -> bool) -> Vec<MessageId> {
-    let matching = map.iter().filter(|(_, value)| matches(value));
-    let mut ids: Vec<_> = matching.map(|(id, _)| id.clone()).collect();
-    ids.sort_unstable();
-    ids
 }

@@ -45,8 +45,11 @@ impl Node {
         let turn = self.open_gateways().iter().position(|open| *open == key);
         for (other, link) in &mut self.links {
             if other != key && link.state() != LinkState::Online {
-                link.introduction()
-                    .begin_by(self.out.now(), key, turn.unwrap_or(0));
+                link.session_mut().introduction_mut().begin_by(
+                    self.out.now(),
+                    key,
+                    turn.unwrap_or(0),
+                );
                 self.out.touch(other);
             }
         }
@@ -87,7 +90,7 @@ impl Node {
         }
         let key = self.open_link(app, false).ok_or(Undelivered::NoRoute)?;
         if let Some(link) = self.links.get_mut(key) {
-            link.introduction().begin(self.out.now());
+            link.session_mut().introduction_mut().begin(self.out.now());
             self.out.touch(key);
         }
         Ok(key)
@@ -99,9 +102,9 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
-        let Some(by) = by.or_else(|| link.introduction().next_of(&open)) else {
+        let Some(by) = by.or_else(|| link.session().introduction().next_of(&open)) else {
             // Until a gateway is back.
-            return link.introduction().stop();
+            return link.session_mut().introduction_mut().stop();
         };
         let (app, id) = (link.app().clone(), link.session().id());
         let payload = self.native(id).to_payload();
@@ -119,7 +122,9 @@ impl Node {
         let id = peer.send_bulk(&app, body, &mut self.out);
         let unanswered = self.links.get_mut(key).and_then(|link| {
             self.out.touch(key);
-            link.introduction().sent(self.out.now(), id, by)
+            link.session_mut()
+                .introduction_mut()
+                .sent(self.out.now(), id, by)
         });
         if let Some(gateway) = unanswered {
             self.challenge(gateway);
@@ -196,7 +201,8 @@ impl Node {
             return;
         };
         let is_idle = self.links.get_mut(key).is_some_and(|link| {
-            link.state() != LinkState::Online && link.introduction().unanswered_by().is_none()
+            link.state() != LinkState::Online
+                && link.session().introduction().unanswered_by().is_none()
         });
         if is_idle {
             self.send_introduction(key, Some(by));
@@ -216,7 +222,7 @@ impl Node {
         if link.own_peer().is_some() {
             // The app has a connection here. Does it not know?
             self.challenge(key);
-        } else if link.introduction().unanswered_by().is_some() {
+        } else if link.session().introduction().unanswered_by().is_some() {
             self.accept_introduction(introduced);
         } else {
             self.admit_introduced(introduced);
@@ -250,10 +256,10 @@ impl Node {
         else {
             return;
         };
-        if link.introduction().is_outdated(*stamp) {
+        if link.session_mut().introduction_mut().is_outdated(*stamp) {
             return;
         }
-        let ours = link.introduction().unanswered_by();
+        let ours = link.session().introduction().unanswered_by();
         if ours.is_some_and(|by| by != *gateway) && self.config.app_id < *app {
             // Of two that cross on two gateways only one counts.
             return self.send_introduction(key, Some(*gateway));
@@ -265,7 +271,7 @@ impl Node {
             let Some(link) = self.links.get_mut(key) else {
                 return;
             };
-            if link.introduction().unanswered_by().is_none() {
+            if link.session().introduction().unanswered_by().is_none() {
                 self.send_introduction(key, Some(*gateway));
             }
         }
@@ -311,7 +317,7 @@ impl Node {
                 && link.outbound().is_unacknowledged(&response.parent_id)
                 && !link.is_unregister(&response.parent_id);
         }
-        link.introduction().answered();
+        link.session_mut().introduction_mut().answered();
         let is_online = link.state() == LinkState::Online;
         if is_no_route(&response.outcome) && !is_online {
             self.no_route(key, gateway);
@@ -373,9 +379,9 @@ impl Node {
         let Some(link) = self.links.get_mut(key) else {
             return;
         };
-        link.introduction().has_no_route(gateway);
-        let mut may_lead = |other: &LinkKey| link.introduction().may_lead(*other);
-        let next = open.into_iter().find(&mut may_lead);
+        link.session_mut().introduction_mut().has_no_route(gateway);
+        let may_lead = |other: &LinkKey| link.session().introduction().may_lead(*other);
+        let next = open.into_iter().find(may_lead);
         let is_nowhere = !all.iter().any(may_lead) && !link.session().is_identified();
         if next.is_some() {
             self.send_introduction(key, next);

@@ -139,8 +139,8 @@ impl Node {
             && let Some(link) = self.links.get_mut(key)
         {
             // The app's absence explains an unanswered introduction, so the gateway needs no probe.
-            link.introduction().answered();
-            link.introduction().begin(self.out.now());
+            link.session_mut().introduction_mut().answered();
+            link.session_mut().introduction_mut().begin(self.out.now());
             self.send_introduction(key, Some(gateway));
         }
     }

@@ -3,7 +3,8 @@
 use nacp_proto::{Body, MessageId, Payload, Text};
 use nacp_queue::Rank;
 
-use super::{Inbound, sorted_ids};
+use super::Inbound;
+use crate::ids::sorted_ids;
 use crate::record::Record;
 use crate::{Undelivered, out};
 
@@ -123,7 +124,7 @@ impl Inbound {
 
     /// Schedules each job's newest update again if its message `may_be_lost`.
     pub(crate) fn repeat_progress(&mut self, may_be_lost: impl Fn(&MessageId) -> bool) {
-        let due = sorted_ids(&self.running, |job| {
+        let due = sorted_ids(&self.running, |_, job| {
             let queued = job.progress().and_then(Progress::queued_as);
             queued.is_some_and(&may_be_lost)
         });
