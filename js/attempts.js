@@ -29,8 +29,8 @@ const MIN_PROBE_INTERVAL = 10;
 export class Attempts {
   /** @type {Map<string, Map<string, Attempt>>} By hub and attempt key. */
   #byHub = new Map();
-  /** @type {WeakMap<Link, ReturnType<typeof setTimeout>>} */
-  #watchdogs = new WeakMap();
+  /** @type {Map<Link, ReturnType<typeof setTimeout>>} */
+  #watchdogs = new Map();
   #napp;
   #onremove;
   size = 0;
@@ -131,7 +131,7 @@ export class Attempts {
   #watch(hub, interval, isFirst) {
     clearTimeout(this.#watchdogs.get(hub));
     this.#watchdogs.set(hub, backgroundTimer(() => {
-      if (hub.state === "dropped") return;
+      if (hub.state === "dropped") return void this.#watchdogs.delete(hub);
       if (hub.isTransferring(interval)) hub.showLife();
       else if (isFirst) hub.probe();
       this.#watch(hub, interval, false);
@@ -158,8 +158,14 @@ export class Attempts {
     return this.#leave(lost, "cancelled", error);
   }
 
+  /** Returns a function to call after the goodbyes. Until then, the watchdogs renew the leases of outcomes that are in transfer. */
   close() {
-    return this.#leave(this.#all, "terminated");
+    const reportDiscarded = this.#leave(this.#all, "terminated");
+    return () => {
+      for (const timer of this.#watchdogs.values()) clearTimeout(timer);
+      this.#watchdogs.clear();
+      reportDiscarded();
+    };
   }
 
   /**

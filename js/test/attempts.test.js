@@ -305,3 +305,11 @@ test("NApp.health counts discarded results", async (t) => {
   await settled();
   assert.deepEqual(await health(), { discardedResults: 1 });
 });
+
+test("the lease watchdog does not outlive close", async (t) => {
+  virtualTime(t);
+  const { caller, wire } = await dialled();
+  assert.deepEqual((await lease(wire)).attempts, []);
+  await caller.close();
+  assert.equal(setTimeout.clock.countTimers(), 0);
+});
