@@ -174,10 +174,18 @@ export class Dialler {
    */
   #redialFailed(link, error) {
     if (canHeal(error)) return;
-    this.#napp.warn({ name: "nacp:internal:register:error", reason: error.reason ?? "unreachable", app: link.app, error });
+    this.#warn(link, error);
     if (!(error instanceof FinalRefusal)) return;
     this.#stopDialling(link, error.reason);
     if (link.state !== "online") this.#napp.cancelAttempts(link, error.reason);
+  }
+
+  /**
+   * @param {Link} link
+   * @param {RequestError} error
+   */
+  #warn({ app }, error) {
+    this.#napp.warn({ name: "nacp:internal:register:error", reason: error.reason ?? "unreachable", app, error });
   }
 
   /**
@@ -236,7 +244,9 @@ export class Dialler {
    * @param {number} limit
    */
   #attempt(wish, { addresses, auth, headers }, limit) {
-    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share));
+    /** @param {RequestError} error */
+    const warn = (error) => wish.sleeper.isClosed || this.#warn(wish.link, error);
+    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share), warn);
   }
 
   /**
@@ -320,8 +330,9 @@ function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
  * @param {string[]} addresses
  * @param {number} limit
  * @param {(address: string, share: number) => Promise<T>} attempt
+ * @param {(error: RequestError) => void} [onskipped] Receives each failure that cannot heal and is not thrown.
  */
-async function tryEach(addresses, limit, attempt) {
+async function tryEach(addresses, limit, attempt, onskipped) {
   const until = performance.now() + limit;
   let transient;
   for (let left = addresses.length; ; left--) {
@@ -332,6 +343,7 @@ async function tryEach(addresses, limit, attempt) {
       rotate(addresses);
       if (error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
       if (canHeal(error)) transient = error;
+      else if (left > 1 || transient) onskipped?.(error);
       if (left === 1) throw transient ?? error;
     }
   }

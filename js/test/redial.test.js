@@ -56,6 +56,29 @@ test("connect retries a listed address although another app answers at the last 
   await caller.close();
 });
 
+test("another app at one of several addresses is reported once, whatever the next address does", async (t) => {
+  const advance = virtualTime(t);
+  const caller = made(WireApp, "caller");
+  const warnings = [];
+  caller.onwarning = ({ name, reason, app }) => warnings.push([name, reason, app]);
+  const mismatch = refusal("other", "expect-mismatch");
+  const attempt = async (time, respond, count) => {
+    await advance(time);
+    mismatch(await caller.dials());
+    await settled();
+    const wire = await caller.dials();
+    respond(wire);
+    await settled();
+    assert.deepEqual(warnings.splice(0), Array(count).fill(["nacp:internal:register:error", "expect-mismatch", "worker"]));
+    return wire;
+  };
+  caller.connect("worker@other,worker");
+  (await attempt(0, (wire) => wire.admit(native("1")), 1)).cut();
+  await attempt(100, (wire) => wire.cut(), 1);
+  await attempt(200, mismatch, 2);
+  await attempt(400, () => caller.close(), 1);
+});
+
 test("a connection that outlasts the delay resets the backoff, although other links change meanwhile", async (t) => {
   const advance = virtualTime(t);
   t.mock.method(Math, "random", () => 0.99);
