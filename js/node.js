@@ -21,6 +21,17 @@ function fromWs(name) {
   return ws[name];
 }
 
+export const hasWs = Boolean(ws?.WebSocket);
+
+/**
+ * Whether the standard WebSocket has network settings that `ws` would bypass: those of another runtime, or a dispatcher such as the
+ * one that `NODE_USE_ENV_PROXY` installs.
+ */
+export function isStandardConfigured() {
+  const dispatcher = globalThis[Symbol.for("undici.globalDispatcher.2")] ?? globalThis[Symbol.for("undici.globalDispatcher.1")];
+  return ["bun", "deno", "electron"].some((name) => name in process.versions) || (dispatcher?.constructor.name ?? "Agent") !== "Agent";
+}
+
 /** Returns a WebSocket that is connecting, and the `demote` of its channel. */
 export function dialWeb(address, signal, security) {
   // Node writes one byte for each character of a header.

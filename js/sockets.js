@@ -46,9 +46,7 @@ export async function dial(address, signal, security = {}) {
     throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
   }
   if (!isWeb) return (await import("./node.js")).dialTcp(address, signal, security);
-  // The standard WebSocket takes neither TLS options nor headers.
-  const isStandard = globalThis.WebSocket && !security.headers && !(isNode && security.tls && address.startsWith("wss:"));
-  const { socket, demote } = isStandard ? { socket: new WebSocket(address) } : (await import("./node.js")).dialWeb(address, signal, security);
+  const { socket, demote, isStandard } = createWebSocket(isNode ? await import("./node.js") : {}, address, signal, security);
   let stream;
   if (!isStandard) socket.once("upgrade", (response) => (stream = response.socket));
   signal.addEventListener("abort", () => socket.close());
@@ -59,6 +57,20 @@ export async function dial(address, signal, security = {}) {
     socket.onerror = socket.onclose = ({ message }) => reject(unreachable(address, message ? `: ${message}` : why));
   });
   return Object.assign(new WebChannel(socket, stream), { demote });
+}
+
+/**
+ * Prefers `ws`, because the standard WebSocket takes no options and selects its IP address itself.
+ * @param {Partial<typeof import("./node.js")>} node Empty in a browser, and in a bundle for one.
+ * @param {string} address
+ * @param {AbortSignal} signal
+ * @param {object} security
+ */
+function createWebSocket(node, address, signal, security) {
+  if (signal.aborted) throw unreachable(address, ": the dial was abandoned");
+  const needsWs = !globalThis.WebSocket || security.headers || (isNode && security.tls && address.startsWith("wss:"));
+  const prefersWs = needsWs || (node.dialWeb && !node.isStandardConfigured());
+  return needsWs || (prefersWs && node.hasWs) ? node.dialWeb(address, signal, security) : { socket: new WebSocket(address), isStandard: true };
 }
 
 /** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */
