@@ -51,3 +51,40 @@ function splitAddresses(list) {
 export function isLocal(url) {
   return /^(\w+:\/\/)?(localhost|127(\.\d{1,3}){3}|\[::1\])(:\d+)?(\/.*)?$/.test(url);
 }
+
+/**
+ * @typedef {object} HttpProxy
+ * @property {string} host An IPv6 address has no brackets.
+ * @property {number} port
+ * @property {() => string | undefined} credentials In Base64. A function, so that inspecting a proxy does not show them.
+ */
+
+/**
+ * Parses `[http://][USER[:PASSWORD]@]HOST[:PORT][/]`. Its errors show no part of the text, since any may be a password.
+ * @param {string} text
+ * @param {string} source Names the option or variable in errors.
+ * @returns {HttpProxy}
+ */
+export function parseProxy(text, source) {
+  // `URL` would end the credentials at an unescaped `/`, `?` or `#`, and take the user for the host.
+  const [, scheme = "http", userinfo, authority] = /^(?:([a-z][a-z\d+.-]*):\/\/)?(?:(.*)@)?(.*?)\/?$/is.exec(text.trim()) ?? [];
+  if (scheme.toLowerCase() !== "http") throw new TypeError(`${source} has an unsupported scheme: use an http:// proxy, not HTTPS or SOCKS`);
+  const url = !/[\s/\\?#]|:0*$/.test(authority) && URL.canParse(`http://${authority}`) && new URL(`http://${authority}`);
+  if (!url) throw new TypeError(`${source} is not a valid proxy URL: expected [http://][USER[:PASSWORD]@]HOST[:PORT]`);
+  const credentials = userinfo ? btoa(percentDecode(userinfo.includes(":") ? userinfo : `${userinfo}:`)) : undefined;
+  return { host: withoutBrackets(url.hostname), port: Number(url.port || 80), credentials: () => credentials };
+}
+
+/**
+ * Returns one character for each byte. Unlike `decodeURIComponent`, it accepts a lone `%` and bytes that are not UTF-8.
+ * @param {string} text
+ */
+function percentDecode(text) {
+  const bytes = Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
+  return bytes.replace(/%([\da-f]{2})/gi, (_, hex) => String.fromCharCode(parseInt(hex, 16)));
+}
+
+/** @param {string} host */
+export function withoutBrackets(host) {
+  return host.replace(/^\[(.*)\]$/, "$1");
+}

@@ -45,6 +45,7 @@ const IMPATIENT_WAIT = 1000;
  * What `Dialler` needs of its app, beyond what other modules do.
  * @typedef {object} Host
  * @property {unknown} auth
+ * @property {import("./address.js").HttpProxy | "env"} [httpProxy]
  * @property {{ connectTimeout: number }} options
  * @property {import("./router.js").Router} router
  * @property {Set<(value?: unknown) => void>} waiting
@@ -79,10 +80,10 @@ export class Dialler {
   async connect(target, { httpHeaders } = {}) {
     const { app: named, addresses } = parseTarget(target);
     const headers = checkHttpHeaders(httpHeaders);
-    if (headers && addresses.some((address) => address.startsWith("ws://") && !isPrivate(address))) throw new RequestError("exposed");
+    if (headers) this.#checkPrivate(addresses.filter((address) => address.startsWith("ws://")));
     // Whoever answers at an address alone has only said who it is.
     const auth = named === undefined ? undefined : this.#napp.auth;
-    if (auth !== undefined && !addresses.every(isPrivate)) throw new RequestError("exposed");
+    if (auth !== undefined) this.#checkPrivate(addresses);
     const until = performance.now() + this.#napp.options.connectTimeout;
     /** @param {number} limit */
     const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share));
@@ -107,6 +108,15 @@ export class Dialler {
     } finally {
       wish.calls -= 1;
     }
+  }
+
+  /** @param {string[]} addresses Where a credential is to be sent. */
+  #checkPrivate(addresses) {
+    // With `env`, a loopback address is dialled directly.
+    if (typeof this.#napp.httpProxy === "object" && addresses.some((address) => address.startsWith("ws://"))) {
+      throw new RequestError("exposed", { error: "refusing to send a credential in plain text through a proxy: use wss://" });
+    }
+    if (!addresses.every(isPrivate)) throw new RequestError("exposed");
   }
 
   /** @param {Link} link */

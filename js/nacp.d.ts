@@ -301,6 +301,11 @@ export interface Options<Api = unknown> {
   /** Node only. Applies to `tls://` and `wss://`. Each dial reads the object again; a listener reads it once. */
   tls?: Tls;
   /**
+   * Tunnels `ws://` and `wss://` through an HTTP proxy: `[http://][USER[:PASSWORD]@]HOST[:PORT]`, or `"env"` for `https_proxy`,
+   * `no_proxy` and the related variables. Off by default. Needs Node and `ws`. Throws a `TypeError` if invalid, and in a browser.
+   */
+  proxy?: string;
+  /**
    * Authenticates a peer; by default all are admitted. An app behind a gateway presents no credential, and `source.gateway` names the
    * gateway that vouches for it.
    */

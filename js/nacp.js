@@ -14,7 +14,7 @@ import { Link } from "./link.js";
 import { Memory } from "./memory.js";
 import { accept } from "./registering.js";
 import { Router } from "./router.js";
-import { dial, listen } from "./sockets.js";
+import { checkProxy, dial, listen } from "./sockets.js";
 import { Deadline, MAX_TIMER, Sleeper } from "./timer.js";
 import { rejectCooperatively } from "./turn.js";
 import { fits } from "./validation.js";
@@ -68,7 +68,7 @@ export class NApp {
   onwarning;
 
   /** `abilities` and `jobs` are functions by name; the options that are not named here are times. */
-  constructor(app, { abilities = {}, jobs = {}, auth, tls, admit, hubs, operators, origins = [], limits, ...options } = {}) {
+  constructor(app, { abilities = {}, jobs = {}, auth, tls, proxy, admit, hubs, operators, origins = [], limits, ...options } = {}) {
     this.app = app ?? `js-${this.random(4)}`;
     if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
     this.limits = resolveLimits(limits);
@@ -77,6 +77,7 @@ export class NApp {
     this.handlers = new Handlers(this, { hubs, operators });
     this.auth = auth;
     this.tls = tls;
+    this.httpProxy = checkProxy(proxy);
     this.admit = admit;
     this.origins = origins;
     this.options = Object.fromEntries(Object.entries(DEFAULTS).map(([name, time]) => [name, Math.min(options[name] ?? time, MAX_TIMER)]));

@@ -1,7 +1,7 @@
 // What Node has and browsers have not: TCP, and servers.
 
 import { once } from "node:events";
-import { createServer as createHttpServer } from "node:http";
+import { Agent, createServer as createHttpServer } from "node:http";
 import { createServer, isIP } from "node:net";
 import { checkServerIdentity, connect as connectTls, createSecureContext, createServer as createTlsServer } from "node:tls";
 import { isLocal } from "./address.js";
@@ -11,7 +11,10 @@ import { Connector } from "./connector.js";
 import { unreachable } from "./error.js";
 import { appsOf, covers } from "./names.js";
 import { Cutter, MAX_MESSAGE } from "./frames.js";
+import { openTunnel } from "./proxy.js";
 import { Deadline } from "./timer.js";
+
+export { selectProxy } from "./proxy.js";
 
 const ws = await import("ws").catch(() => undefined);
 
@@ -33,17 +36,25 @@ export function isStandardConfigured() {
 }
 
 /** Returns a WebSocket that is connecting, and the `demote` of its channel. */
-export function dialWeb(address, signal, security) {
+export function dialWeb(address, signal, security, proxy) {
   // Node writes one byte for each character of a header.
   const headers = Object.entries(security.headers ?? {}).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]);
   const connector = new Connector(signal, security.failed);
   const tls = address.startsWith("wss:") && clientOptions(security);
+  let isConnecting = false;
   const createConnection = ({ host, port }, done) => {
-    const connecting = connector.connect(host, Number(port)).then((socket) => (tls ? startTls(socket, host, tls) : socket));
-    connecting.then((socket) => done(null, socket), done);
+    isConnecting = true;
+    const connecting = proxy ? openTunnel(connector, proxy, { host, port: Number(port) }) : connector.connect(host, Number(port));
+    connecting.then((socket) => (tls ? startTls(socket, host, tls) : socket)).then((socket) => done(null, socket), done);
   };
+  // Before 8.17, `ws` replaces `createConnection`, and would bypass the proxy.
+  const agent = proxy && Object.assign(new Agent(), { createConnection, protocol: tls ? "https:" : "http:" });
   // The TLS options also apply if something replaces `createConnection`.
-  const socket = new (fromWs("WebSocket"))(address, { ...tls, createConnection, headers: Object.fromEntries(headers) });
+  const socket = new (fromWs("WebSocket"))(address, { ...tls, agent, createConnection, headers: Object.fromEntries(headers) });
+  if (proxy && !isConnecting) {
+    socket.on("error", () => {}).terminate();
+    throw new TypeError("the `proxy` option cannot work here: the runtime or another package makes the connections of `ws`");
+  }
   return { socket, demote: connector.demote };
 }
 

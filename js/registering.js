@@ -89,6 +89,7 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
   return new Promise((resolve, reject) => {
     const opening = new AbortController();
     let channel;
+    let note;
     let isOver = false;
     const end = (settle, outcome) => {
       isOver = true;
@@ -96,7 +97,7 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       settle(outcome);
     };
     const fail = (error) => {
-      end(reject, typeof error === "string" ? new RequestError(error) : error);
+      end(reject, withNote(typeof error === "string" ? new RequestError(error) : error, channel ? undefined : note));
       opening.abort();
       channel?.close();
     };
@@ -105,7 +106,8 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       opening.abort("obsolete");
       fail("session-lost");
     });
-    napp.open(address, opening.signal, { tls: napp.tls, app: to, headers, failed: napp.failedEndpoints }).then((opened) => {
+    const security = { tls: napp.tls, app: to, headers, failed: napp.failedEndpoints, proxy: napp.httpProxy, onnote: (text) => (note = text) };
+    napp.open(address, opening.signal, security).then((opened) => {
       // It may have taken too long.
       if (isOver) return opened.close();
       channel = opened;
@@ -125,6 +127,16 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
       sent?.();
     }).catch(fail);
   });
+}
+
+/**
+ * Adds a note to the message of a dial that has failed or timed out.
+ * @param {RequestError} error
+ * @param {string} [note]
+ */
+function withNote(error, note) {
+  if (!note || !["unreachable", "response-timeout"].includes(error.reason)) return error;
+  return new RequestError(error.reason, { error: `${error.message}; ${note}` });
 }
 
 /** Somebody has connected, and must register soon. */

@@ -1,5 +1,6 @@
 // Opens connections and servers with what the platform has. `node.js` is loaded on demand, because a browser cannot load it.
 
+import { parseProxy } from "./address.js";
 import { WebChannel } from "./channel.js";
 import { unreachable } from "./error.js";
 
@@ -37,6 +38,18 @@ export function checkHttpHeaders(headers = {}) {
   return Object.fromEntries(entries);
 }
 
+/**
+ * Parses the `proxy` option. Throws a `TypeError` if it is invalid or cannot apply.
+ * @param {unknown} option
+ * @returns {import("./address.js").HttpProxy | "env" | undefined}
+ */
+export function checkProxy(option) {
+  if (option === undefined || option === null) return undefined;
+  if (!isNode) throw new TypeError("a browser uses its own proxy settings: remove the `proxy` option");
+  if (typeof option !== "string") throw new TypeError("the `proxy` option must be a string: `env` or a URL");
+  return option.trim() === "env" ? "env" : parseProxy(option, "the `proxy` option");
+}
+
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
 export async function dial(address, signal, security = {}) {
   if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
@@ -64,13 +77,16 @@ export async function dial(address, signal, security = {}) {
  * @param {Partial<typeof import("./node.js")>} node Empty in a browser, and in a bundle for one.
  * @param {string} address
  * @param {AbortSignal} signal
- * @param {object} security
+ * @param {object} security Its `onnote` receives a note on the proxy, for the error if the dial fails.
  */
 function createWebSocket(node, address, signal, security) {
   if (signal.aborted) throw unreachable(address, ": the dial was abandoned");
-  const needsWs = !globalThis.WebSocket || security.headers || (isNode && security.tls && address.startsWith("wss:"));
+  const needsWs = !globalThis.WebSocket || security.proxy || security.headers || (isNode && security.tls && address.startsWith("wss:"));
   const prefersWs = needsWs || (node.dialWeb && !node.isStandardConfigured());
-  return needsWs || (prefersWs && node.hasWs) ? node.dialWeb(address, signal, security) : { socket: new WebSocket(address), isStandard: true };
+  const { proxy, note } = prefersWs ? node.selectProxy(address, security.proxy) : {};
+  security.onnote?.(note);
+  if (needsWs || (prefersWs && node.hasWs)) return node.dialWeb(address, signal, security, proxy);
+  return { socket: new WebSocket(address), isStandard: true };
 }
 
 /** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */
