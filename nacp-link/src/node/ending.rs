@@ -55,7 +55,7 @@ impl Node {
             Phase::Terminating { tokens, .. } => return tokens.extend(token),
             Phase::Running => {}
         }
-        self.out.begin_to_end();
+        self.out.begin_termination();
         let (limit, mut alarm) = (
             self.out.after(self.config.shutdown_timeout()),
             Alarm::of(Timer::Node),
@@ -80,7 +80,7 @@ impl Node {
     /// Stops immediately: settles every token as `terminated` and closes every connection.
     pub fn terminate_now(&mut self, now: Instant) {
         self.out.set_now(now);
-        self.out.begin_to_end();
+        self.out.begin_termination();
         self.end(Close::Flush);
     }
 

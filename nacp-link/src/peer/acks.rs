@@ -94,7 +94,7 @@ impl Peer {
         }
         match when {
             Ack::AtOnce => self.flush_acks(out),
-            Ack::Joined => out.acks_wait(self.id),
+            Ack::Joined => out.queue_acks(self.id),
             Ack::Later | Ack::CompactResponse | Ack::CompactRequest | Ack::Patient => {
                 self.schedule_acks(when, out.now(), out);
             }
@@ -106,7 +106,7 @@ impl Peer {
         if when == Ack::Patient {
             out.timers.set(&mut self.alarm, due);
         } else if !std::mem::replace(&mut self.awaits_ack_timer, true) {
-            out.acks_wait_until(self.id, due);
+            out.defer_acks(self.id, due);
         }
     }
 

@@ -1,0 +1,52 @@
+//! The events that end a send, a handler or a stream.
+
+use super::Out;
+use crate::{Event, RunningId, Settlement, StreamEnd, StreamId, Token, Undelivered};
+
+impl Out {
+    pub(crate) fn settle(&mut self, token: Option<Token>, settlement: Settlement) {
+        if let Some(token) = token {
+            self.tell(Event::Settled { token, settlement });
+        }
+    }
+
+    pub(crate) fn delivered(&mut self, token: Option<Token>) {
+        self.settle(token, Settlement::Delivered);
+    }
+
+    pub(crate) fn undelivered(&mut self, token: Option<Token>, reason: Undelivered) {
+        let reason = self.reason(reason);
+        self.settle(token, Settlement::Undelivered(reason));
+    }
+
+    pub(crate) fn unanswered(&mut self, token: Option<Token>, reason: Undelivered) {
+        let reason = self.reason(reason);
+        self.settle(token, Settlement::Unanswered(reason));
+    }
+
+    pub(crate) fn cancelled(&mut self, running: RunningId, reason: Undelivered) {
+        let reason = self.reason(reason);
+        self.tell(Event::Cancelled { running, reason });
+    }
+
+    pub(crate) fn stream_ended(&mut self, stream: StreamId, reason: StreamEnd) {
+        let reason = match reason {
+            StreamEnd::Undelivered(reason) => StreamEnd::Undelivered(self.reason(reason)),
+            StreamEnd::Refused { .. } => reason,
+        };
+        self.tell(Event::StreamEnded { stream, reason });
+    }
+
+    /// During termination, every failure is attributed to it.
+    const fn reason(&self, reason: Undelivered) -> Undelivered {
+        if self.is_terminating {
+            Undelivered::Terminated
+        } else {
+            reason
+        }
+    }
+
+    pub(crate) const fn begin_termination(&mut self) {
+        self.is_terminating = true;
+    }
+}
