@@ -1,49 +1,49 @@
-//! The node: it owns links and connections, and implements registration, routing and memory limits.
+//! The node: it holds the parts of [`registration`], [`routing`], [`gateway`] and [`memory`], and routes inputs between them.
+//!
+//! A part owns its fields and deadlines, and never refers to the node.
 
 mod deadlines;
-mod dialling;
 mod ending;
 mod eviction;
-mod fabric;
 mod gateway;
 mod inspecting;
-mod links;
+mod lifecycle;
 mod liveness;
 mod memory;
 mod peers;
-mod presence;
 mod receiving;
-mod registering;
+mod registration;
+mod routing;
 mod sending;
 mod updating;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::HashMap;
 use nacp_proto::{
     Accepted, AppId, Close, Compact, Decl, Inbound, Instance, LinkId, MessageId, Native, PeerInfo,
     Register,
 };
 use nacp_queue::Load;
 use slotmap::SlotMap;
-use std::collections::VecDeque;
 
-use crate::dial::Dial;
-use crate::fabric::Fabric;
 use crate::ids::LinkKey;
 use crate::link::{Due, LastHeartbeat, Link, Route, Stamp, Submission};
 use crate::out::Out;
 use crate::peer::{Ack, Peer, Stage, Submitter};
 use crate::report::Interest;
 use crate::timers::{Alarm, Timer};
-use crate::watchers::Watchers;
 use crate::wire_level::WireLevel;
 use crate::{
     AuthorizeId, Cause, Config, ConfigError, DialError, DialId, Event, LinkInfo, LinkState,
     NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
 };
+use ending::Phase;
+use gateway::{Fabric, Watchers};
 use memory::Memory;
+use registration::{Admission, Dials};
+use routing::{Gateways, INTRODUCE, Introduced, Links};
 
 /// Which side opened a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,22 +70,12 @@ pub struct Node {
     config: Arc<Config>,
     instance: Instance,
     out: Out,
-    /// Boxed, so that the map's spare room costs little; so are links.
+    /// Boxed, so that spare capacity costs little.
     peers: SlotMap<PeerId, Box<Peer>>,
-    /// Accepted peers that have not registered, the oldest first.
-    unregistered: VecDeque<PeerId>,
-    links: SlotMap<LinkKey, Box<Link>>,
-    by_app: HashMap<AppId, LinkKey>,
-    dials: SlotMap<DialId, Dial>,
-    dial_of: HashMap<AppId, DialId>,
-    /// Link ids that a connection attempt has announced before the link exists.
-    link_ids: HashMap<AppId, LinkId>,
-    /// Apps that [`connect`](Self::connect) was called for: those that are gateways are ours.
-    chosen: HashSet<AppId>,
-    /// Our gateways, in the order in which we got them.
-    gateways: Vec<LinkKey>,
-    /// What the policy is asked.
-    asked: SlotMap<AuthorizeId, Asked>,
+    admission: Admission,
+    dials: Dials,
+    links: Links,
+    gateways: Gateways,
     memory: Memory,
     /// The other gateways, if we share apps with them.
     fabric: Option<Box<Fabric>>,
@@ -93,39 +83,6 @@ pub struct Node {
     phase: Phase,
     /// Inputs since links and memory were last updated.
     deferred_updates: u8,
-}
-
-/// Whom the policy is asked about.
-#[derive(Debug, Clone)]
-enum Asked {
-    /// The register that waits on this peer.
-    Register(PeerId),
-    /// An app that has introduced itself.
-    Introduction(Introduced),
-}
-
-/// An introduction that has come by a gateway.
-#[derive(Debug, Clone)]
-struct Introduced {
-    app: AppId,
-    id: MessageId,
-    gateway: LinkKey,
-    peer: PeerId,
-    native: Native,
-    stamp: Stamp,
-}
-
-/// Whether the node takes calls.
-#[derive(Debug)]
-enum Phase {
-    Running,
-    /// Waits for the answers to its unregisters.
-    Terminating {
-        tokens: Vec<Token>,
-        limit: Option<Instant>,
-        alarm: Alarm,
-    },
-    Ended,
 }
 
 impl Node {
@@ -146,10 +103,7 @@ impl Node {
         config.validate()?;
         let config = config.merge_legacy()?;
         let mut out = Out::new(config.app_id.clone(), (now, unix_ms), seed);
-        let mut fabric = (config.is_gateway && config.has_fabric).then(|| Fabric::new(now));
-        if let Some(fabric) = &mut fabric {
-            out.timers.set(&mut fabric.alarm, Some(now));
-        }
+        let fabric = (config.is_gateway && config.has_fabric).then(|| Fabric::new(&mut out));
         let memory = Memory::new(&config);
         out.sharing = memory.sharing();
         Ok(Self {
@@ -160,15 +114,10 @@ impl Node {
             config: Arc::new(config),
             out,
             peers: SlotMap::with_key(),
-            unregistered: VecDeque::new(),
-            links: SlotMap::with_key(),
-            by_app: HashMap::new(),
-            dials: SlotMap::with_key(),
-            dial_of: HashMap::new(),
-            link_ids: HashMap::new(),
-            chosen: HashSet::new(),
-            gateways: Vec::new(),
-            asked: SlotMap::with_key(),
+            admission: Admission::default(),
+            dials: Dials::default(),
+            links: Links::default(),
+            gateways: Gateways::default(),
             phase: Phase::Running,
             deferred_updates: 0,
         })
@@ -199,19 +148,13 @@ impl Node {
     pub fn set_peer_decl(&mut self, now: Instant, app: &AppId, decl: Decl) -> bool {
         self.out.set_now(now);
         let fits = decl.encoded_len() <= self.config.max_decl_bytes;
-        let Some(&key) = self.by_app.get(app) else {
-            return false;
-        };
-        let Some(link) = self
-            .links
-            .get_mut(key)
-            .filter(|link| fits && link.session().is_identified())
-        else {
+        let found = self.links.find_mut(app).filter(|_| fits);
+        let Some((key, link)) = found.filter(|(_, link)| link.session().is_identified()) else {
             return false;
         };
         link.session_mut().set_decl(decl);
         if link.own_peer().is_some() {
-            self.tell_of(app, true);
+            self.member_changed(app, true);
         }
         self.out.touch(key);
         self.update_touched();
@@ -220,7 +163,7 @@ impl Node {
 
     /// Returns what a linked native app announced; `None` if it is foreign or unknown.
     pub fn native_of(&self, app: &AppId) -> Option<&Native> {
-        self.link_of(app)?.session().native()
+        self.links.of(app)?.session().native()
     }
 
     /// Returns how many connections closed with [`Close::Refuse`] the driver may keep open until their peers close them. It
@@ -286,7 +229,7 @@ impl Node {
             return Some(transmit);
         }
         self.update_touched();
-        self.tell_first_news();
+        self.broadcast_if_due();
         while let Some(peer) = self.out.next_acking() {
             if let Some(peer) = self.peers.get_mut(peer) {
                 peer.acks_due(&mut self.out);

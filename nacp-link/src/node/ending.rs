@@ -2,6 +2,19 @@
 
 use super::*;
 
+/// The progress of a shutdown.
+#[derive(Debug)]
+pub(super) enum Phase {
+    Running,
+    /// Waits for the answers to its unregisters.
+    Terminating {
+        tokens: Vec<Token>,
+        limit: Option<Instant>,
+        alarm: Alarm,
+    },
+    Ended,
+}
+
 impl Node {
     /// Refuses new ability calls from now on, as unavailable, so that the running ones can finish before a shutdown. Jobs and
     /// the protocol's own `NApp.` abilities are not affected.
@@ -14,12 +27,12 @@ impl Node {
     /// timeout, or at once if the link is offline or unknown.
     pub fn disconnect(&mut self, now: Instant, app: &AppId, token: Option<Token>) {
         self.out.set_now(now);
-        self.chosen.remove(app);
-        if let Some(dial) = self.dial_of.get(app).copied() {
+        self.gateways.forget_choice(app);
+        if let Some(dial) = self.dials.of(app) {
             self.fail_dial(dial, DialError::Terminated);
         }
-        self.link_ids.remove(app);
-        match self.by_app.get(app).copied() {
+        self.links.release_id(app);
+        match self.links.key(app) {
             Some(key) => self.leave(key, token),
             None => self.out.delivered(token),
         }
@@ -38,7 +51,7 @@ impl Node {
 
     /// A link that we are leaving makes room for the next at once. `false` if there is none.
     pub(super) fn finish_leaving(&mut self, app: &AppId) -> bool {
-        let leaving = self.find(app).filter(|(_, link)| link.is_leaving());
+        let leaving = self.links.find(app).filter(|(_, link)| link.is_leaving());
         let leaving = leaving.map(|(key, _)| key);
         if let Some(key) = leaving {
             self.drop_link(key, Cause::Disconnecting);
@@ -69,7 +82,8 @@ impl Node {
         };
         self.close_unregistered();
         // What an app behind a gateway is told goes through that.
-        let others = self.links.keys().filter(|key| !self.gateways.contains(key));
+        let keys = self.links.keys();
+        let others = keys.filter(|key| !self.gateways.contains(*key));
         for key in others.collect::<Vec<_>>() {
             self.leave(key, None);
         }
@@ -89,11 +103,11 @@ impl Node {
         if !matches!(self.phase, Phase::Terminating { .. }) {
             return;
         }
-        if self.links.is_empty() {
+        if self.links.len() == 0 {
             return self.end(Close::Flush);
         }
-        if self.links.len() <= self.gateways.len() {
-            for gateway in self.gateways.clone() {
+        if self.links.len() <= self.gateways.all().len() {
+            for gateway in self.gateways.all().to_vec() {
                 self.leave(gateway, None);
             }
         }
@@ -127,9 +141,9 @@ impl Node {
         for token in tokens {
             self.out.delivered(Some(token));
         }
-        self.tell_news();
+        self.broadcast_changes();
         if let Some(mut fabric) = self.fabric.take() {
-            self.out.timers.clear(&mut fabric.alarm);
+            fabric.clear_alarm(&mut self.out);
         }
         self.out.acks_due();
         self.out.tell(Event::Terminated);
@@ -137,7 +151,7 @@ impl Node {
 
     /// Ends our attempts, and closes the peers that have no app.
     fn close_unregistered(&mut self) {
-        for dial in self.dials.keys().collect::<Vec<_>>() {
+        for dial in self.dials.ids() {
             self.fail_dial(dial, DialError::Terminated);
         }
         let strangers = self.peers.iter().filter(|(_, peer)| peer.is_unregistered());

@@ -81,7 +81,7 @@ impl Node {
             shared: 0,
         };
         let links = self.links.iter();
-        let links = links.filter(|(key, _)| !self.gateways.contains(key));
+        let links = links.filter(|(key, _)| !self.gateways.contains(*key));
         let links = links.map(|(key, link)| {
             let now = self.out.now();
             let own = link.own_peer().and_then(|peer| self.peers.get(peer));
@@ -97,7 +97,7 @@ impl Node {
                 )
             }
         });
-        let strangers = self.unregistered.iter();
+        let strangers = self.admission.unregistered().iter();
         let strangers = strangers.filter_map(|id| self.peers.get(*id)).map(|peer| {
             let source = Some(peer.source());
             debt(Debtor::Stranger(peer.id()), source, peer.account())

@@ -38,30 +38,31 @@ impl Node {
 
     /// Returns a snapshot of each link, in no particular order.
     pub fn links(&self) -> impl Iterator<Item = LinkInfo> + '_ {
-        self.links.values().map(|link| self.link_info(link))
+        self.links.iter().map(|(_, link)| self.link_info(link))
     }
 
     /// Returns a snapshot of the link to one app.
     pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
-        self.link_of(app).map(|link| self.link_info(link))
+        self.links.of(app).map(|link| self.link_info(link))
     }
 
     /// Returns the directly connected apps and their register information.
     pub fn online(&self) -> impl Iterator<Item = (&AppId, &PeerInfo)> {
-        let links = self.links.values();
-        links.filter_map(|link| Some((link.app(), self.here(link.app())?)))
+        let links = self.links.iter();
+        links.filter_map(|(_, link)| Some((link.app(), self.here(link.app())?)))
     }
 
     /// Returns the register information of a directly connected app.
     pub fn here(&self, app: &AppId) -> Option<&PeerInfo> {
-        let link = self.link_of(app)?;
+        let link = self.links.of(app)?;
         let is_here = link.state() == LinkState::Online && link.gateway().is_none();
         link.session().info().filter(|_| is_here)
     }
 
     /// Returns this node's native gateways that are online.
     pub fn gateways(&self) -> impl Iterator<Item = &AppId> {
-        let links = self.gateways.iter().filter_map(|key| self.links.get(*key));
+        let keys = self.gateways.all().iter();
+        let links = keys.filter_map(|key| self.links.get(*key));
         links.filter_map(|link| {
             let info = self.here(link.app())?;
             info.native.is_some().then(|| link.app())
@@ -87,12 +88,12 @@ impl Node {
         let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
             return None;
         };
-        self.links.get(*key).map(Box::as_ref)
+        self.links.get(*key)
     }
 
     /// Returns the state of the link to one app.
     pub fn link_state(&self, app: &AppId) -> Option<LinkState> {
-        self.link_of(app).map(Link::state)
+        self.links.of(app).map(Link::state)
     }
 
     pub(super) fn link_info(&self, link: &Link) -> LinkInfo {

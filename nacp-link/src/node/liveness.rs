@@ -89,7 +89,7 @@ impl Node {
     /// Returns a counter that changes whenever anything arrives from an app: a message of any type, more bytes of an
     /// incomplete one on the app's own connection, or its gateway's report of such bytes. `None` unless the link is online.
     pub fn activity(&self, app: &AppId) -> Option<u64> {
-        let link = self.link_of(app)?;
+        let link = self.links.of(app)?;
         (link.state() == LinkState::Online).then(|| link.liveness().activity())
     }
 
@@ -100,10 +100,7 @@ impl Node {
     /// [`Config::ack_timeout`], except while a transfer on the route may be delaying it.
     pub fn probe(&mut self, now: Instant, app: &AppId) {
         self.out.set_now(now);
-        if let Some(link) = self
-            .by_app
-            .get(app)
-            .and_then(|key| self.links.get_mut(*key))
+        if let Some((_, link)) = self.links.find_mut(app)
             && let Some(peer) = link.peer().and_then(|peer| self.peers.get_mut(peer))
         {
             link.probe(peer, &mut self.out);
@@ -112,7 +109,7 @@ impl Node {
 
     /// Returns whether an incomplete message has lately been arriving on an app's route: its own connection, or its gateway's.
     pub fn is_receiving(&self, now: Instant, app: &AppId) -> bool {
-        let route = self.link_of(app).and_then(Link::peer);
+        let route = self.links.of(app).and_then(Link::peer);
         let peer = route.and_then(|peer| self.peers.get(peer));
         peer.is_some_and(|peer| peer.is_receiving(now))
     }

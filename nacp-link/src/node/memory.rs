@@ -125,7 +125,7 @@ impl Node {
 
     /// Returns the account that is charged for memory held for an app, including memory outside the node.
     pub fn account_of(&self, app: &AppId) -> Option<&Account> {
-        self.link_of(app).map(|link| link.memory().account())
+        self.links.of(app).map(|link| link.memory().account())
     }
 
     /// Relayed bytes are charged to their sender, which must not be disconnected because a destination is slow. So near the
@@ -177,8 +177,7 @@ impl Node {
 
     /// An app is sent away, and everything that was kept for it goes.
     pub(super) fn expel(&mut self, key: LinkKey) {
-        let own = self.links.get(key).and_then(|link| link.own_peer());
-        if let Some(peer) = own {
+        if let Some(peer) = self.links.own_peer(key) {
             self.out.peer_error(peer, Reason::LimitReached.as_str());
         }
         self.drop_link_and_close(key, Cause::LimitReached, Close::Abort);

@@ -16,7 +16,8 @@ impl Node {
             .insert_with_key(|id| Box::new(Peer::new(id, source, account)));
         self.out.connected(id);
         let has_peer = |link: &Link| link.own_peer().is_some();
-        let is_over = self.peers.len() > self.config.max_peers && !self.thin_out(has_peer);
+        let is_over =
+            self.peers.len() > self.config.max_peers && !self.evict_from_largest_source(has_peer);
         if is_over {
             self.out.peer_error(id, "limit-reached");
         }
@@ -87,10 +88,10 @@ impl Node {
         let mut peer = *self.peers.remove(id)?;
         self.out.disconnected(id);
         if peer.is_unregistered() {
-            self.unregistered.retain(|other| *other != id);
+            self.admission.remove_peer(id);
         }
         if let Some(asked) = peer.applicant().and_then(|applicant| applicant.asked) {
-            self.asked.remove(asked);
+            self.admission.take(asked);
         }
         Some(peer.enter(Stage::New, None, &mut self.out))
     }

@@ -1,6 +1,6 @@
 //! The receive path (specification, section 8).
 
-use super::gateway::{INTRODUCE, lane_of};
+use super::gateway::lane_of;
 use super::*;
 use crate::link::HEARTBEAT;
 use crate::peer::RECEIPT;
@@ -68,7 +68,7 @@ impl Node {
         match inbound.decoded.body() {
             Some(Body::Ack { parent_id, .. }) if parent_id == register => {}
             Some(Body::Response(response)) if response.parent_id == *register => {
-                self.register_answered(peer, dial, inbound.decoded.envelope(), response);
+                self.handle_register_response(peer, dial, inbound.decoded.envelope(), response);
             }
             Some(_) | None => self.keep(peer, inbound),
         }
@@ -79,10 +79,7 @@ impl Node {
         let from = inbound.decoded.envelope().from;
         let (expected, dial) = match self.peers.get(peer).map(|peer| peer.stage()) {
             Some(Stage::Applying(applicant)) => (Some(&applicant.app), None),
-            Some(Stage::Dialled { dial, .. }) => {
-                let target = self.dials.get(*dial).map(|dial| dial.target.as_ref());
-                (target.flatten(), Some(*dial))
-            }
+            Some(Stage::Dialled { dial, .. }) => (self.dials.target(*dial), Some(*dial)),
             Some(Stage::New | Stage::Bound(_) | Stage::Unregistered { .. }) | None => (None, None),
         };
         if expected != Some(from) {
@@ -273,11 +270,7 @@ impl Node {
         };
         let response = Response::ok(message.id.clone(), Payload::empty());
         known.send_control(&message.from, Body::Response(response), &mut self.out);
-        let is_own = self
-            .links
-            .get(key)
-            .is_some_and(|link| link.own_peer() == Some(peer));
-        if is_own {
+        if self.links.own_peer(key) == Some(peer) {
             let stage = Stage::Unregistered {
                 link: key,
                 control: known.control_sent(),

@@ -87,9 +87,7 @@ impl Node {
 
     fn with_link(&mut self, now: Instant, to: &AppId, change: impl FnOnce(&mut Link, &mut Out)) {
         self.out.set_now(now);
-        if let Some(key) = self.by_app.get(to).copied()
-            && let Some(link) = self.links.get_mut(key)
-        {
+        if let Some((_, link)) = self.links.find_mut(to) {
             change(link, &mut self.out);
             self.update_touched();
         }
@@ -98,7 +96,7 @@ impl Node {
     /// Keeps a request from being replayed to a restarted app, whose previous process may have handled it without sending an
     /// ACK. If it has been transmitted by then, it ends `session-lost` instead. Unknown ids are ignored.
     pub fn set_at_most_once(&mut self, to: &AppId, id: &MessageId) {
-        if let Some(link) = self.by_app.get(to).and_then(|key| self.links.get_mut(*key)) {
+        if let Some((_, link)) = self.links.find_mut(to) {
             link.set_at_most_once(id);
         }
     }
@@ -107,8 +105,8 @@ impl Node {
     /// nothing.
     pub fn withdraw(&mut self, now: Instant, to: &AppId, id: &MessageId) -> bool {
         self.out.set_now(now);
-        let link = self.by_app.get(to).and_then(|key| self.links.get_mut(*key));
-        let is_withdrawn = link.is_some_and(|link| link.withdraw(id, &mut self.out));
+        let link = self.links.find_mut(to);
+        let is_withdrawn = link.is_some_and(|(_, link)| link.withdraw(id, &mut self.out));
         self.update_touched();
         is_withdrawn
     }

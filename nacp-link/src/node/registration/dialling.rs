@@ -1,8 +1,7 @@
-//! Registering, the dialling side (specification, section 4.1).
+//! Registration on the dialling side (specification, section 4.1).
 
 use super::*;
 use crate::Settlement;
-use crate::dial::Due as DialDue;
 use crate::report::Reason;
 use nacp_proto::{Body, EnvelopeRef, Outcome, Payload, Response, Version};
 
@@ -27,8 +26,8 @@ impl Node {
             return None;
         }
         if let Some(app) = &target {
-            self.chosen.insert(app.clone());
-            if let Some(key) = self.by_app.get(app).copied() {
+            self.gateways.choose(app);
+            if let Some(key) = self.links.key(app) {
                 self.choose_gateway(key);
             }
             if self.is_connected(app) {
@@ -36,28 +35,23 @@ impl Node {
                 self.update_touched();
                 return None;
             }
-            let known = self.dial_of.get(app).and_then(|id| self.dials.get_mut(*id));
-            if let Some(dial) = known {
-                dial.tokens.extend(token);
+            if let Some(id) = self.dials.of(app) {
+                self.dials.add_waiters(id, token);
                 return None;
             }
         }
-        let named = target.clone();
-        let id = self.dials.insert_with_key(|id| Dial::new(id, target, auth));
-        if let Some(app) = named {
-            self.dial_of.insert(app, id);
-        }
-        if let Some(dial) = self.dials.get_mut(id) {
-            dial.tokens.extend(token);
-            dial.begin(self.out.after(self.config.connect_timeout), &mut self.out);
-        }
+        let deadline = self.out.after(self.config.connect_timeout);
+        let id = self.dials.insert(auth, deadline);
+        self.dials.add_waiters(id, token);
+        self.dials.start(id, target, &mut self.out);
         self.update_touched();
         Some(id)
     }
 
-    /// Whether an app has a connection of its own that is to stay.
+    /// Returns whether an app has its own connection, and we have not unregistered from it.
     fn is_connected(&self, app: &AppId) -> bool {
-        self.link_of(app)
+        self.links
+            .of(app)
             .is_some_and(|link| link.own_peer().is_some() && !link.is_leaving())
     }
 
@@ -68,34 +62,27 @@ impl Node {
         self.update_touched();
     }
 
-    pub(super) fn dial_due(&mut self, id: DialId) {
-        let Some(dial) = self.dials.get_mut(id) else {
-            return;
-        };
-        match dial.due(&mut self.out) {
-            None => {}
-            Some(DialDue::Again) => dial.dial(&mut self.out),
-            Some(DialDue::End) if dial.was_refused() => {
-                self.fail_dial(id, Reason::AppIdInUse.into())
-            }
-            Some(DialDue::End) => self.fail_dial(id, DialError::ResponseTimeout),
+    pub(crate) fn dial_due(&mut self, id: DialId) {
+        if let Some(error) = self.dials.handle_timeout(id, &mut self.out) {
+            self.fail_dial(id, error);
         }
     }
 
-    /// A connection of an attempt is there: our register goes out.
-    pub(super) fn send_register(&mut self, peer: PeerId, id: DialId) {
-        let dial = self.dials.get(id).filter(|dial| dial.peer.is_none());
-        let Some((target, auth)) = dial.map(|dial| (dial.target.clone(), dial.auth.clone())) else {
+    pub(crate) fn send_register(&mut self, peer: PeerId, id: DialId) {
+        let dial = self.dials.get_mut(id);
+        let Some(dial) = dial.filter(|dial| dial.peer().is_none()) else {
             return self.close_peer(peer, Close::Abort);
         };
-        let link = target.as_ref().map(|app| self.link_id(app));
+        let (target, auth) = (dial.target().cloned(), dial.auth());
+        let reserve = |app| self.links.reserve_id(app, &mut self.out);
+        let link = target.as_ref().map(reserve);
         let register = Register {
             version: Version::CURRENT,
             info: self.own_info(link),
-            auth: auth.filter(|_| target.is_some()),
+            auth,
         };
         let to = target.unwrap_or_else(AppId::any);
-        let session = self.link_of(&to).and_then(Link::legacy_session);
+        let session = self.links.of(&to).and_then(Link::legacy_session);
         let extended = session.and_then(|session| session.add_to_register(&register.to_payload()));
         let body = Body::Register(Box::new(register));
         if let (Some(known), Some(dial)) = (self.peers.get_mut(peer), self.dials.get_mut(id)) {
@@ -104,12 +91,11 @@ impl Node {
                 None => known.send_control(&to, body, &mut self.out),
             };
             known.enter(Stage::Dialled { dial: id, register }, None, &mut self.out);
-            dial.peer = Some(peer);
+            dial.set_peer(peer);
         }
     }
 
-    /// The answer to our register.
-    pub(super) fn register_answered(
+    pub(crate) fn handle_register_response(
         &mut self,
         peer: PeerId,
         id: DialId,
@@ -123,21 +109,17 @@ impl Node {
         let Some(dial) = self.dials.get_mut(id) else {
             return;
         };
-        let Some(target) = dial.target.clone() else {
+        let Some(target) = dial.target().cloned() else {
             return self.name_dial(peer, id, from.clone());
         };
         if target != *from {
-            return self.fail_dial(
-                id,
-                DialError::ExpectMismatch {
-                    found: from.clone(),
-                },
-            );
+            let found = from.clone();
+            return self.fail_dial(id, DialError::ExpectMismatch { found });
         }
         match &response.outcome {
             Outcome::Ok => self.register_accepted(peer, id, &target, &response.payload),
             Outcome::NotOk { why } if why.as_deref() == Some(Reason::AppIdInUse.as_str()) => {
-                dial.pause(&mut self.out);
+                dial.back_off(&mut self.out);
                 self.close_peer(peer, Close::Flush);
             }
             Outcome::NotOk { why } => {
@@ -154,31 +136,18 @@ impl Node {
         if app.is_any() || app == self.config.app_id {
             return self.fail_dial(id, Reason::Malformed.into());
         }
-        self.chosen.insert(app.clone());
-        let named = self.dial_of.get(&app).copied();
-        let is_connected = self.is_connected(&app);
-        let Some(dial) = self.dials.get_mut(id) else {
-            return;
-        };
-        if is_connected {
-            dial.target = Some(app.clone());
-            if let Some(key) = self.by_app.get(&app).copied() {
+        self.gateways.choose(&app);
+        if self.is_connected(&app) {
+            if let Some(key) = self.links.key(&app) {
                 self.choose_gateway(key);
             }
-            return self.end_dial(id, &Settlement::Connected(app));
+            self.end_dial(id, None, &Settlement::Connected(app));
+        } else if let Some(named) = self.dials.of(&app) {
+            let waiters = self.dials.remove(id, &mut self.out);
+            self.dials.add_waiters(named, waiters);
+        } else {
+            self.dials.start(id, Some(app), &mut self.out);
         }
-        if let Some(named) = named {
-            let tokens = std::mem::take(&mut dial.tokens);
-            dial.end(&mut self.out);
-            self.dials.remove(id);
-            if let Some(named) = self.dials.get_mut(named) {
-                named.tokens.extend(tokens);
-            }
-            return;
-        }
-        dial.target = Some(app.clone());
-        dial.dial(&mut self.out);
-        self.dial_of.insert(app, id);
     }
 
     fn register_accepted(&mut self, peer: PeerId, id: DialId, app: &AppId, payload: &Payload) {
@@ -189,7 +158,7 @@ impl Node {
             return self.fail_dial(id, Reason::DualGateway.into());
         }
         if self.finish_leaving(app) || self.drop_if_displaced(app, info.native) {
-            // The app was told the id of that link: the attempt dials anew.
+            // Our register announced the dropped link, so the attempt redials.
             return;
         }
         if info.decl.encoded_len() > self.config.max_decl_bytes {
@@ -207,60 +176,42 @@ impl Node {
         }
     }
 
-    /// Ends an attempt without success. Whatever the link was before, it still is.
-    pub(super) fn fail_dial(&mut self, id: DialId, error: DialError) {
-        if let Some(dial) = self.dials.get(id) {
-            let (peer, target) = (dial.peer, dial.target.as_ref());
-            self.out.register_error(peer, target, error.clone());
-            self.end_dial(id, &Settlement::DialFailed(error));
+    /// Fails an attempt. An existing link is not affected.
+    pub(crate) fn fail_dial(&mut self, id: DialId, error: DialError) {
+        if let Some(dial) = self.dials.get_mut(id) {
+            let peer = dial.peer();
+            self.out.register_error(peer, dial.target(), error.clone());
+            self.end_dial(id, peer, &Settlement::DialFailed(error));
         }
     }
 
-    fn end_dial(&mut self, id: DialId, settlement: &Settlement) {
-        let Some(mut dial) = self.dials.remove(id) else {
-            return;
-        };
-        dial.end(&mut self.out);
-        if let Some(app) = dial
-            .target
-            .as_ref()
-            .filter(|app| self.dial_of.get(*app) == Some(&id))
-        {
-            self.dial_of.remove(app);
-        }
-        if let Some(peer) = dial.peer {
+    fn end_dial(&mut self, id: DialId, unused: Option<PeerId>, settlement: &Settlement) {
+        if let Some(peer) = unused {
             self.close_peer(peer, Close::Flush);
         }
-        for token in dial.tokens {
+        for token in self.dials.remove(id, &mut self.out) {
             self.out.settle(Some(token), settlement.clone());
         }
     }
 
-    /// An app has come online by this peer: the attempt at it has succeeded.
-    pub(super) fn finish_dial(&mut self, app: &AppId, peer: PeerId) {
-        let Some(id) = self.dial_of.get(app).copied() else {
-            return;
-        };
-        if let Some(dial) = self.dials.get_mut(id) {
-            dial.peer = dial.peer.filter(|own| *own != peer);
+    /// Completes the attempt for an app that has come online on `peer`, whichever side dialled.
+    pub(crate) fn finish_dial(&mut self, app: &AppId, peer: PeerId) {
+        if let Some(id) = self.dials.of(app)
+            && let Some(dial) = self.dials.get_mut(id)
+        {
+            let unused = dial.peer().filter(|own| *own != peer);
+            self.end_dial(id, unused, &Settlement::Connected(app.clone()));
         }
-        self.end_dial(id, &Settlement::Connected(app.clone()));
     }
 
     /// Redials because the link announced in a pending register has been dropped.
-    pub(super) fn dial_anew(&mut self, app: &AppId) {
-        let dial = self.dial_of.get(app).and_then(|id| self.dials.get_mut(*id));
-        if let Some(dial) = dial.filter(|_| matches!(self.phase, Phase::Running))
-            && let Some(peer) = dial.peer
+    pub(crate) fn redial(&mut self, app: &AppId) {
+        if self.is_running()
+            && let Some(dial) = self.dials.of(app).and_then(|id| self.dials.get_mut(id))
+            && let Some(peer) = dial.peer()
         {
             dial.dial(&mut self.out);
             self.close_peer(peer, Close::Abort);
         }
-    }
-
-    /// Whether our own register to an app is on its way.
-    pub(super) fn is_registering(&self, app: &AppId) -> bool {
-        let dial = self.dial_of.get(app).and_then(|id| self.dials.get(*id));
-        dial.is_some_and(|dial| dial.peer.is_some())
     }
 }

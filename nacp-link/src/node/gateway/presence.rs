@@ -5,9 +5,9 @@
 use nacp_proto::{AppId, Body, Instance, Message, Payload, Text};
 use serde::{Deserialize, Serialize};
 
-use super::Node;
-use crate::fabric::Place;
+use super::fabric::Place;
 use crate::ids::{LinkKey, hex};
+use crate::node::Node;
 use crate::peer::Stage;
 use crate::wire_level::WireLevel;
 use crate::{Cause, LinkState, PeerId};
@@ -26,21 +26,21 @@ struct Presence {
 
 impl Node {
     /// Subscribes a connection to the presence of `app`.
-    pub(super) fn watch(&mut self, peer: PeerId, app: &AppId) {
+    pub(crate) fn watch(&mut self, peer: PeerId, app: &AppId) {
         if self.watcher_at(peer).is_none() {
             return;
         }
         let mut watchers = std::mem::take(&mut self.watchers);
         watchers.insert(app, peer, |app, peer| {
             let may_return =
-                self.by_app.contains_key(app) || self.place_elsewhere(app) != Place::Unknown;
+                self.links.key(app).is_some() || self.place_elsewhere(app) != Place::Unknown;
             may_return && self.peers.contains_key(peer)
         });
         self.watchers = watchers;
     }
 
     /// Returns the app of a connection if it understands notices.
-    pub(super) fn watcher_at(&self, peer: PeerId) -> Option<&AppId> {
+    pub(crate) fn watcher_at(&self, peer: PeerId) -> Option<&AppId> {
         let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
             return None;
         };
@@ -66,7 +66,7 @@ impl Node {
     }
 
     /// Sends the current presence of `app` to its watchers.
-    pub(super) fn announce(&mut self, app: &AppId) {
+    pub(crate) fn announce(&mut self, app: &AppId) {
         let Some(watchers) = self.watchers.of(app).filter(|_| self.is_running()) else {
             return;
         };
@@ -91,7 +91,7 @@ impl Node {
     }
 
     /// Handles a message that the app of `sender` has sent itself. Returns `false` if it is not a notice.
-    pub(super) fn handle_presence(&mut self, sender: LinkKey, message: &Message) -> bool {
+    pub(crate) fn handle_presence(&mut self, sender: LinkKey, message: &Message) -> bool {
         // An event of the same name has a sequence number, or comes from a foreign app.
         let Body::Notify {
             target_sub_name,
@@ -102,14 +102,12 @@ impl Node {
         else {
             return false;
         };
-        let native = self
-            .links
-            .get(sender)
-            .and_then(|link| link.session().native());
+        let link = self.links.get(sender);
+        let native = link.and_then(|link| link.session().native());
         if target_sub_name != PRESENCE || native.is_none() {
             return false;
         }
-        if self.gateways.contains(&sender)
+        if self.gateways.contains(sender)
             && let Ok(presence) = payload.decode()
         {
             self.presence_changed(sender, &presence);
@@ -118,10 +116,7 @@ impl Node {
     }
 
     fn presence_changed(&mut self, gateway: LinkKey, presence: &Presence) {
-        let Some(&key) = self.by_app.get(&presence.app) else {
-            return;
-        };
-        let Some(link) = self.links.get_mut(key) else {
+        let Some((key, link)) = self.links.find_mut(&presence.app) else {
             return;
         };
         if link.state() == LinkState::Online {

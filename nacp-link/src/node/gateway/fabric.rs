@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use nacp_proto::{AppId, Decl, Instance, Payload};
+use nacp_proto::{AppId, Decl, Instance};
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{PeerId, sorted_ids};
+use crate::out::Out;
 use crate::timers::{Alarm, Timer};
 use crate::{Members, Seen};
 
@@ -25,24 +26,24 @@ const MISSED: u32 = 4;
 const LONGEST_LEASE: Duration = Duration::from_secs(120);
 
 /// The window for batching membership changes. Relaying a message flushes them early.
-const GATHER: Duration = Duration::from_millis(20);
+const BATCH_WINDOW: Duration = Duration::from_millis(20);
 
-/// Lines of a page: a declaration has 64 KiB at most, and usually less than one.
-const MOST: usize = 512;
+/// The entries per page. A declaration has at most 64 KiB, and usually less than one.
+const PAGE_SIZE: usize = 512;
 
-/// Apps that have gone lately and are remembered.
+/// The most departed apps that are remembered.
 const MAX_GONE: usize = 20_000;
 
 /// A control message between gateways.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Word {
+pub(crate) struct Gossip {
     pub(crate) by: [u8; 16],
-    pub(crate) says: Says,
+    pub(crate) says: Control,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub(crate) enum Says {
+pub(crate) enum Control {
     /// The sender's membership changes. Also serves as its heartbeat.
     Members(Page),
     /// A request to resend the changes after this cursor.
@@ -53,7 +54,7 @@ pub(crate) enum Says {
     Probed { app: AppId, is_alive: bool },
 }
 
-/// The changes at a gateway from one number to another.
+/// A gateway's membership changes between two sequence numbers.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Page {
@@ -64,12 +65,12 @@ pub(crate) struct Page {
     began: u64,
     is_anew: bool,
     has_more: bool,
-    lines: Vec<Line>,
+    lines: Vec<Entry>,
 }
 
-/// An app, and what it is; `None` if it has gone.
+/// An app's membership; `None` if it has left.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Line {
+pub(crate) struct Entry {
     pub(crate) app: AppId,
     pub(crate) member: Option<Member>,
 }
@@ -77,15 +78,15 @@ pub(crate) struct Line {
 /// An app at a gateway.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Member {
-    /// Its present start; foreign apps tell none.
+    /// `None` for a foreign app.
     pub(crate) instance: Option<[u8; 16]>,
     pub(crate) decl: Decl,
 }
 
 /// Another gateway.
 #[derive(Debug)]
-struct Other {
-    /// Until when it is there without another word.
+struct Remote {
+    /// When it expires without another heartbeat.
     lease: Option<Instant>,
     /// Its changes that are known here.
     seen: Seen,
@@ -96,7 +97,7 @@ struct Other {
     unnamed: BTreeSet<AppId>,
 }
 
-/// Peers whose app is said to be elsewhere, until it is known whether it lives there.
+/// The connections that wait for another gateway to probe the holder of their id.
 #[derive(Debug, Default)]
 struct Claim {
     peers: Vec<PeerId>,
@@ -114,7 +115,7 @@ pub(crate) enum Place {
     Unknown,
 }
 
-/// What has to be done after a page was read.
+/// The result of applying a page.
 #[derive(Debug, Default)]
 pub(crate) struct Read {
     /// Apps that have come or gone.
@@ -130,30 +131,32 @@ pub(crate) struct Fabric {
     /// The cursor of the last broadcast.
     told: Seen,
     /// Whether there are changes to broadcast.
-    pub(crate) has_news: bool,
+    has_changes: bool,
     /// The earliest time of the next broadcast.
-    pub(crate) next_news: Option<Instant>,
-    others: HashMap<Instance, Other>,
+    next_broadcast: Option<Instant>,
+    others: HashMap<Instance, Remote>,
     /// Where the apps of the others are: an app with several connections where it came last.
     places: HashMap<AppId, Instance>,
-    /// Apps that are nowhere now, and until when that may change unnoticed by those who write to them.
+    /// Departed apps, and the end of their grace periods.
     gone: HashMap<AppId, Instant>,
     claims: HashMap<AppId, Claim>,
     /// Gateways that want to know whether an app here is alive.
     askers: HashMap<AppId, Vec<Instance>>,
     /// When all others must have been heard of.
     knows_all: Option<Instant>,
-    pub(crate) next_beat: Option<Instant>,
-    pub(crate) alarm: Alarm,
+    next_beat: Option<Instant>,
+    alarm: Alarm,
 }
 
 impl Fabric {
-    pub(crate) fn new(now: Instant) -> Self {
+    pub(crate) fn new(out: &mut Out) -> Self {
+        let (now, mut alarm) = (out.now(), Alarm::of(Timer::Fabric));
+        out.timers.set(&mut alarm, Some(now));
         Self {
             members: Members::default(),
             told: Seen::default(),
-            has_news: false,
-            next_news: Some(now),
+            has_changes: false,
+            next_broadcast: Some(now),
             others: HashMap::new(),
             places: HashMap::new(),
             gone: HashMap::new(),
@@ -161,57 +164,87 @@ impl Fabric {
             askers: HashMap::new(),
             knows_all: now.checked_add(MISSED * BEAT),
             next_beat: Some(now),
-            alarm: Alarm::of(Timer::Fabric),
+            alarm,
         }
+    }
+
+    /// Handles the alarm. Returns whether a heartbeat is due, and then schedules the next.
+    pub(crate) fn handle_timeout(&mut self, out: &mut Out) -> bool {
+        self.clear_alarm(out);
+        let is_due = self.next_beat.is_some_and(|at| at <= out.now());
+        if is_due {
+            self.next_beat = out.after(self.interval());
+        }
+        is_due
+    }
+
+    pub(crate) fn set_alarm(&mut self, out: &mut Out) {
+        let claims = self.claims.values().filter_map(|claim| claim.until);
+        let next = claims.chain(self.next_beat).min();
+        out.timers.set(&mut self.alarm, next);
+    }
+
+    pub(crate) fn clear_alarm(&mut self, out: &mut Out) {
+        out.timers.clear(&mut self.alarm);
+    }
+
+    pub(crate) const fn has_changes(&self) -> bool {
+        self.has_changes
+    }
+
+    pub(crate) fn may_broadcast(&self, now: Instant) -> bool {
+        self.next_broadcast.is_some_and(|at| at <= now)
     }
 
     // ---- the apps here
 
-    /// An app has come online here, has gone, or declares something else.
-    pub(crate) fn changed_here(&mut self, app: &AppId, is_online: bool) {
+    /// Schedules the broadcast of a change to a local app.
+    pub(crate) fn changed_here(&mut self, app: &AppId, is_online: bool, out: &mut Out) {
+        out.timers.set(&mut self.alarm, self.next_broadcast);
         self.members.changed(app, is_online);
-        self.has_news = true;
+        self.has_changes = true;
         if !is_online {
-            // Whoever asks hears it now.
+            // The broadcast answers their probes.
             self.askers.remove(app);
         }
     }
 
-    /// The next page for everybody. Others follow as long as there is [news](Self::has_news).
+    /// Returns the next page to broadcast.
     pub(crate) fn page_for_all(
         &mut self,
         now: Instant,
-        line: impl Fn(AppId, bool) -> Line,
+        entry: impl Fn(AppId, bool) -> Entry,
     ) -> Page {
-        if self.has_news {
-            self.next_news = now.checked_add(GATHER);
+        if self.has_changes {
+            self.next_broadcast = now.checked_add(BATCH_WINDOW);
         }
-        let mut page = self.page_since(self.told, line);
+        let mut page = self.page_since(self.told, entry);
         self.told = Seen {
             up_to: page.up_to,
             began: page.began,
         };
         // Nobody needs to ask for it.
-        self.has_news = std::mem::take(&mut page.has_more);
+        self.has_changes = std::mem::take(&mut page.has_more);
         page
     }
 
-    pub(crate) fn page_since(&self, seen: Seen, line: impl Fn(AppId, bool) -> Line) -> Page {
-        let page = self.members.since(seen, MOST);
+    pub(crate) fn page_since(&self, seen: Seen, entry: impl Fn(AppId, bool) -> Entry) -> Page {
+        let page = self.members.since(seen, PAGE_SIZE);
         let lines = page.lines.into_iter();
         Page {
-            every: u32::try_from(self.pause().as_millis()).unwrap_or(u32::MAX),
+            every: u32::try_from(self.interval().as_millis()).unwrap_or(u32::MAX),
             from: seen.up_to,
             up_to: page.seen.up_to,
             began: page.seen.began,
             is_anew: page.is_anew,
             has_more: page.has_more,
-            lines: lines.map(|(app, is_online)| line(app, is_online)).collect(),
+            lines: lines
+                .map(|(app, is_online)| entry(app, is_online))
+                .collect(),
         }
     }
 
-    /// From one beat to the next.
-    pub(crate) fn pause(&self) -> Duration {
+    fn interval(&self) -> Duration {
         let more = self.others.len() / FEW;
         BEAT.saturating_mul(u32::try_from(more).unwrap_or(u32::MAX).max(1))
     }
@@ -230,7 +263,6 @@ impl Fabric {
         }
     }
 
-    /// Where an app is, and what it is there.
     pub(crate) fn find(&self, app: &AppId) -> Option<(Instance, &Member)> {
         let gateway = *self.places.get(app)?;
         Some((gateway, self.others.get(&gateway)?.apps.get(app)?))
@@ -244,7 +276,7 @@ impl Fabric {
         now: Instant,
         until: Option<Instant>,
     ) -> Read {
-        let other = self.others.entry(by).or_insert_with(|| Other {
+        let other = self.others.entry(by).or_insert_with(|| Remote {
             lease: None,
             seen: Seen::default(),
             asked: None,
@@ -274,7 +306,7 @@ impl Fabric {
         if page.is_anew {
             other.unnamed = other.apps.keys().cloned().collect();
         }
-        for Line { app, member } in page.lines {
+        for Entry { app, member } in page.lines {
             other.unnamed.remove(&app);
             match member {
                 Some(member) => {
@@ -292,21 +324,21 @@ impl Fabric {
             }
         }
         for app in &read.changed {
-            self.look_after(app, until);
+            self.relocate(app, until);
         }
         read
     }
 
-    /// An app is not where it was said to be.
+    /// Removes an app that a gateway no longer has.
     pub(crate) fn forget(&mut self, by: Instance, app: &AppId, until: Option<Instant>) {
         if let Some(other) = self.others.get_mut(&by) {
             other.apps.remove(app);
         }
-        self.look_after(app, until);
+        self.relocate(app, until);
     }
 
-    /// Sees to it that the place of an app is one where it is.
-    fn look_after(&mut self, app: &AppId, until: Option<Instant>) {
+    /// Moves an app to another of its gateways if it has left the recorded one.
+    fn relocate(&mut self, app: &AppId, until: Option<Instant>) {
         let has = |gateway: &Instance| {
             let other = self.others.get(gateway);
             other.is_some_and(|other| other.apps.contains_key(app))
@@ -328,18 +360,15 @@ impl Fabric {
         }
     }
 
-    /// Gateways of which nothing was heard are gone; the apps that were there.
-    pub(crate) fn end_leases(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
+    /// Removes the gateways whose leases have expired, and returns their apps.
+    pub(crate) fn expire_leases(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
         self.gone.retain(|_, until| *until > now);
         let mut gone = Vec::new();
         self.others.retain(|gateway, other| {
             let is_there = other.lease.is_none_or(|end| now < end);
             if !is_there {
-                tracing::warn!(
-                    ?gateway,
-                    apps = other.apps.len(),
-                    "lost contact with a gateway"
-                );
+                let apps = other.apps.len();
+tracing::warn!(target: "nacp_link::fabric", ?gateway, apps, "lost contact with a gateway");
                 gone.extend(std::mem::take(&mut other.apps).into_keys());
             }
             is_there
@@ -347,14 +376,16 @@ impl Fabric {
         // The maps' order is random, and outputs must be reproducible.
         gone.sort_unstable();
         for app in &gone {
-            self.look_after(app, until);
+            self.relocate(app, until);
         }
         gone
     }
 
-    // ---- whose name it is
+    // ---- takeover
 
-    pub(crate) fn claim(&mut self, app: &AppId, peer: PeerId, until: Option<Instant>) {
+    pub(crate) fn claim(&mut self, app: &AppId, peer: PeerId, timeout: Duration, out: &mut Out) {
+        let until = out.after(timeout);
+        out.timers.set(&mut self.alarm, until);
         let claim = self.claims.entry(app.clone()).or_default();
         claim.peers.push(peer);
         claim.until = claim.until.or(until);
@@ -365,26 +396,20 @@ impl Fabric {
         claim.map_or_else(Vec::new, |claim| claim.peers)
     }
 
-    /// Apps whose gateways have not said whether they live, and are not there for that reason.
-    pub(crate) fn give_up_silent(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
+    /// Removes and returns the apps whose gateways have not answered a probe in time.
+    pub(crate) fn expire_probes(&mut self, now: Instant, until: Option<Instant>) -> Vec<AppId> {
         let is_over = |claim: &Claim| claim.until.is_some_and(|end| end <= now);
         let silent = sorted_ids(&self.claims, |_, claim| is_over(claim));
         for app in &silent {
             if let Some(gateway) = self.places.get(app).copied() {
                 self.forget(gateway, app, until);
                 if let Some(other) = self.others.get_mut(&gateway) {
-                    // It is asked for all its apps with its next word: this one may be there after all.
+                    // Its next heartbeat triggers a full resynchronisation, since the app may still be there.
                     other.seen = Seen::default();
                 }
             }
         }
         silent
-    }
-
-    /// When it has to be looked after next.
-    pub(crate) fn next_due(&self) -> Option<Instant> {
-        let claims = self.claims.values().filter_map(|claim| claim.until);
-        claims.chain(self.next_beat).min()
     }
 
     pub(crate) fn ask(&mut self, app: &AppId, asker: Instance) {
@@ -396,11 +421,5 @@ impl Fabric {
 
     pub(crate) fn take_askers(&mut self, app: &AppId) -> Vec<Instance> {
         self.askers.remove(app).unwrap_or_default()
-    }
-}
-
-impl Word {
-    pub(crate) fn to_payload(&self) -> Payload {
-        Payload::new(self).unwrap_or_default()
     }
 }

@@ -1,49 +1,38 @@
 //! Registration and admission on the accepting side (specification, sections 4.2 and 10).
 
+use super::admission::Pending;
 use super::*;
 use crate::legacy_wire::is_legacy_register;
 use crate::peer::{Ack, Applicant};
 use crate::report::Reason;
 use crate::{Admittance, Authorize, Verdict};
-use nacp_proto::{Body, Decoded, Message, Payload, Response, Version};
-
-/// Introductions that wait for the policy, of all apps behind all gateways.
-const MAX_ASKED: usize = 1024;
+use nacp_proto::{Body, Decoded, Payload, Response, Version};
 
 impl Node {
     /// Tracks an unregistered connection. At the limit, evicts the oldest from the busiest source.
-    pub(super) fn admit_unregistered(&mut self, id: PeerId) {
-        if self.unregistered.len() >= self.config.max_unregistered_peers {
-            let strangers = self
-                .unregistered
-                .iter()
-                .filter_map(|id| self.peers.get(*id));
-            let crowding = Source::crowding(strangers.clone().map(|peer| peer.source()));
-            let oldest = crowding.and_then(|at| strangers.clone().nth(at));
+    pub(crate) fn admit_unregistered(&mut self, id: PeerId) {
+        let unregistered = self.admission.unregistered();
+        if unregistered.len() >= self.config.max_unregistered_peers {
+            let peers = unregistered.iter().filter_map(|id| self.peers.get(*id));
+            let crowding = Source::crowding(peers.clone().map(|peer| peer.source()));
+            let oldest = crowding.and_then(|at| peers.clone().nth(at));
             let oldest = oldest.map_or(id, |peer| peer.id());
             self.close_for(oldest, Reason::LimitReached.as_str());
         }
         let limit = self.out.after(self.config.handshake_timeout);
         if let Some(peer) = self.peers.get_mut(id) {
             peer.enter(Stage::New, limit, &mut self.out);
-            self.unregistered.push_back(id);
+            self.admission.add_peer(id);
         }
     }
 
-    /// The first register of an accepted peer.
-    pub(super) fn handle_register(&mut self, peer: PeerId, inbound: Inbound) {
+    /// Handles the first register of an accepted connection.
+    pub(crate) fn handle_register(&mut self, peer: PeerId, inbound: Inbound) {
         let Inbound { bytes, decoded } = inbound;
         let envelope = decoded.envelope();
-        let (app, id, to) = (
-            envelope.from.clone(),
-            envelope.id.clone(),
-            envelope.to.clone(),
-        );
-        let Decoded::Message(Message {
-            body: Body::Register(register),
-            ..
-        }) = decoded
-        else {
+        let (app, id) = (envelope.from.clone(), envelope.id.clone());
+        let to = envelope.to.clone();
+        let Some(register) = into_register(decoded) else {
             return self.refuse_register(peer, (&app, &id), Reason::Malformed);
         };
         // Release 0.1 expects `*` to be accepted, and does not dial again by name.
@@ -67,7 +56,7 @@ impl Node {
         known.enter(Stage::Applying(Box::new(applicant)), None, &mut self.out);
         match self.config.admittance {
             Admittance::All => self.decide(peer),
-            Admittance::Ask => self.ask_about_register(peer),
+            Admittance::Ask => self.authorize_register(peer),
         }
     }
 
@@ -88,7 +77,6 @@ impl Node {
         }
     }
 
-    /// ACK, an answer that says no, and the end of the peer.
     fn refuse_register(&mut self, peer: PeerId, (app, id): (&AppId, &MessageId), why: Reason) {
         self.send_refusal(peer, (app, id), why);
         self.out.totals.count(why);
@@ -98,10 +86,7 @@ impl Node {
 
     fn send_refusal(&mut self, peer: PeerId, (app, id): (&AppId, &MessageId), why: Reason) {
         if let Some(known) = self.peers.get_mut(peer) {
-            if known
-                .applicant()
-                .is_none_or(|applicant| !applicant.is_acked)
-            {
+            if known.applicant().is_none_or(|held| !held.is_acked) {
                 known.acknowledge(app, id.clone(), Ack::AtOnce, &mut self.out);
             }
             let response = Response::not_ok(id.clone(), why.as_str());
@@ -110,7 +95,7 @@ impl Node {
     }
 
     /// Refuses the register that waits on a peer.
-    pub(super) fn refuse_applicant(&mut self, peer: PeerId, why: Reason) {
+    pub(crate) fn refuse_applicant(&mut self, peer: PeerId, why: Reason) {
         let applicant = self.peers.get(peer).and_then(|peer| peer.applicant());
         if let Some((app, id)) = applicant.map(|known| (known.app.clone(), known.id.clone())) {
             self.refuse_register(peer, (&app, &id), why);
@@ -119,8 +104,8 @@ impl Node {
 
     // ---- the policy
 
-    fn ask_about_register(&mut self, peer: PeerId) {
-        let id = self.asked.insert(Asked::Register(peer));
+    fn authorize_register(&mut self, peer: PeerId) {
+        let id = self.admission.hold_register(peer);
         let Some(known) = self.peers.get_mut(peer) else {
             return;
         };
@@ -141,37 +126,22 @@ impl Node {
     }
 
     /// Asks the policy about an app behind a gateway.
-    pub(super) fn ask_about_introduction(&mut self, introduced: Introduced) {
-        let Some(gateway) = self
-            .links
-            .get(introduced.gateway)
-            .map(|link| link.app().clone())
-        else {
+    pub(crate) fn authorize_introduction(&mut self, introduced: Introduced) {
+        let Some(gateway) = self.links.get(introduced.gateway) else {
             return;
         };
-        let is_of_app = |asked: &&mut Asked| matches!(asked, Asked::Introduction(known) if known.app == introduced.app);
-        if let Some(asked) = self.asked.values_mut().find(is_of_app) {
-            // The answer goes to its latest.
-            if !matches!(asked, Asked::Introduction(known) if introduced.stamp.is_before(&known.stamp))
-            {
-                *asked = Asked::Introduction(introduced);
-            }
-            return;
-        }
-        if self.asked.len() >= MAX_ASKED {
-            // It is repeated.
-            return;
-        }
         let info = PeerInfo {
             native: Some(introduced.native),
             ..PeerInfo::default()
         };
         let (app, peer) = (introduced.app.clone(), introduced.peer);
-        let id = self.asked.insert(Asked::Introduction(introduced));
+        let Some(id) = self.admission.hold_introduction(introduced) else {
+            return;
+        };
         let authorize = Authorize {
             id,
             peer,
-            gateway: Some(gateway),
+            gateway: Some(gateway.app().clone()),
             app,
             info,
             auth: None,
@@ -183,14 +153,11 @@ impl Node {
     #[expect(deprecated, reason = "implements `AdmitAnew`")]
     pub fn handle_authorized(&mut self, now: Instant, id: AuthorizeId, verdict: Verdict) {
         self.out.set_now(now);
-        match self.asked.remove(id) {
+        match self.admission.take(id) {
             None => {}
-            Some(Asked::Register(peer)) => {
-                let applicant = self
-                    .peers
-                    .get_mut(peer)
-                    .and_then(|peer| peer.applicant_mut());
-                if let Some(applicant) = applicant {
+            Some(Pending::Register(peer)) => {
+                let known = self.peers.get_mut(peer);
+                if let Some(applicant) = known.and_then(|peer| peer.applicant_mut()) {
                     applicant.asked = None;
                     applicant.is_our_gateway = verdict == Verdict::AdmitAsGateway;
                     applicant.starts_fresh = verdict == Verdict::AdmitAnew;
@@ -203,9 +170,9 @@ impl Node {
                     }
                 }
             }
-            Some(Asked::Introduction(introduced)) => match verdict {
+            Some(Pending::Introduction(introduced)) => match verdict {
                 Verdict::Refuse => self.refuse_introduction(&introduced),
-                // It is repeated.
+                // The app retries.
                 Verdict::Later => {}
                 Verdict::Admit | Verdict::AdmitAsGateway | Verdict::AdmitAnew => {
                     self.accept_introduction(introduced)
@@ -215,63 +182,68 @@ impl Node {
         self.update_touched();
     }
 
-    // ---- is the name free?
+    // ---- takeover
 
-    /// These waited for the end of another connection of their app.
-    pub(super) fn decide_all(&mut self, claims: Vec<PeerId>) {
+    /// Resumes the registers that waited for a takeover probe.
+    pub(crate) fn decide_all(&mut self, claims: Vec<PeerId>) {
         for peer in claims {
             self.decide(peer);
         }
     }
 
-    /// An admitted app is bound, unless it is online or we are registering with it.
-    pub(super) fn decide(&mut self, peer: PeerId) {
+    /// Binds an admitted app, unless its id is in use or our own register takes precedence.
+    pub(crate) fn decide(&mut self, peer: PeerId) {
         let Some(applicant) = self.peers.get(peer).and_then(|peer| peer.applicant()) else {
             return;
         };
         let app = applicant.app.clone();
         let native = applicant.register.info.native;
-        let online = self
-            .find(&app)
-            .filter(|(_, link)| link.own_peer().is_some());
-        if let Some((key, _)) = online {
-            self.claim(peer, key);
-        } else if native.is_some() && self.is_registering(&app) && self.config.app_id < app {
-            // Of two that dial each other one attempt counts.
+        if let Some(key) = self.links.direct(&app) {
+            self.claim(peer, &app, key);
+        } else if native.is_some() && self.dials.is_registering(&app) && self.config.app_id < app {
+            // In a simultaneous open, the attempt of the smaller id wins.
             self.refuse_applicant(peer, Reason::AppIdInUse);
-        } else if let Some(gateway) = self.has_other_elsewhere(&app, native.as_ref()) {
-            self.claim_elsewhere(peer, &app, gateway);
+        } else if let Some(gateway) = self.remote_holder(&app, native.as_ref()) {
+            if self.begin_takeover(peer, &app) {
+                self.probe_remote(peer, &app, gateway);
+            }
         } else {
             self.drop_if_displaced(&app, native);
             self.accept(peer, &app);
         }
     }
 
-    /// The app is online by another connection: is that one alive?
-    fn claim(&mut self, peer: PeerId, key: LinkKey) {
+    /// Probes the app's existing connection, which may be half-open.
+    fn claim(&mut self, peer: PeerId, app: &AppId, key: LinkKey) {
+        if self.begin_takeover(peer, app)
+            && let Some(link) = self.links.get_mut(key)
+        {
+            link.session_mut().claim(peer);
+            self.challenge(key);
+        }
+    }
+
+    /// Makes a register wait for a probe of its id's holder. If takeover is disabled, refuses it and returns `false`.
+    fn begin_takeover(&mut self, peer: PeerId, app: &AppId) -> bool {
         if self.config.takeover_probe.is_zero() {
-            return self.refuse_applicant(peer, Reason::AppIdInUse);
+            self.refuse_applicant(peer, Reason::AppIdInUse);
+            return false;
         }
         if let Some(known) = self.peers.get_mut(peer) {
             known.acknowledge_applicant(&mut self.out);
         }
-        if let Some(link) = self.links.get_mut(key) {
-            self.out.register_warning(link.app(), Reason::TakeoverProbe);
-            link.session_mut().claim(peer);
-        }
-        self.challenge(key);
+        self.out.register_warning(app, Reason::TakeoverProbe);
+        true
     }
 
-    /// The older connection has answered.
-    pub(super) fn refuse_claims(&mut self, key: LinkKey) {
-        let claims = self
-            .links
-            .get_mut(key)
-            .map(|link| link.session_mut().take_claims());
+    /// Refuses the waiting registers, because the existing connection has proved alive.
+    pub(crate) fn refuse_claims(&mut self, key: LinkKey) {
+        let link = self.links.get_mut(key);
+        let claims = link.map(|link| link.session_mut().take_claims());
         for peer in claims.into_iter().flatten() {
             self.refuse_applicant(peer, Reason::AppIdInUse);
         }
-        self.tell_alive(key);
+        self.confirm_alive(key);
     }
 
     /// Binds the app, answers its register, and sends what waits for it.
@@ -299,8 +271,8 @@ impl Node {
         self.bind(peer, key, register.info, false);
         if is_our_gateway {
             self.add_gateway(key);
-        } else if !self.chosen.contains(app) {
-            self.gateways.retain(|gateway| *gateway != key);
+        } else if !self.gateways.is_chosen(app) {
+            self.gateways.remove(key);
         }
         let link = self.links.get(key).filter(|_| is_native);
         let payload = self
@@ -314,11 +286,8 @@ impl Node {
             if !is_acked {
                 known.acknowledge(app, id.clone(), Ack::AtOnce, &mut self.out);
             }
-            known.send_control(
-                app,
-                Body::Response(Response::ok(id, payload)),
-                &mut self.out,
-            );
+            let response = Response::ok(id, payload);
+            known.send_control(app, Body::Response(response), &mut self.out);
         }
         self.handle_kept(peer);
     }
@@ -327,7 +296,7 @@ impl Node {
     fn drop_denied_link(&mut self, peer: PeerId, app: &AppId) {
         let applicant = self.peers.get(peer).and_then(|peer| peer.applicant());
         let applicant = applicant.filter(|applicant| applicant.starts_fresh);
-        let Some((applicant, (key, link))) = applicant.zip(self.find(app)) else {
+        let Some((applicant, (key, link))) = applicant.zip(self.links.find(app)) else {
             return;
         };
         let both = applicant.register.info.native.zip(link.session().native());
@@ -336,18 +305,11 @@ impl Node {
         }
     }
 
-    /// A register on a peer that is bound to its app already: only the declarations change.
-    pub(super) fn refresh_register(&mut self, peer: PeerId, key: LinkKey, decoded: Decoded) {
+    /// Handles a repeated register, which changes only the declarations.
+    pub(crate) fn refresh_register(&mut self, peer: PeerId, key: LinkKey, decoded: Decoded) {
         let envelope = decoded.envelope();
         let (app, id) = (envelope.from.clone(), envelope.id.clone());
-        let register = match decoded {
-            Decoded::Message(Message {
-                body: Body::Register(register),
-                ..
-            }) => Some(register),
-            Decoded::Message(_) | Decoded::Malformed(_) | Decoded::Unknown { .. } => None,
-        };
-        let response = match register {
+        let response = match into_register(decoded) {
             None => Response::not_ok(id.clone(), Reason::Malformed.as_str()),
             Some(register) if register.info.decl.encoded_len() > self.config.max_decl_bytes => {
                 Response::not_ok(id.clone(), Reason::LimitReached.as_str())
@@ -359,7 +321,7 @@ impl Node {
                     link.session_mut().set_decl(register.info.decl);
                     link.session().id()
                 });
-                self.tell_of(&app, true);
+                self.member_changed(&app, true);
                 let payload: Payload = self.own_info(link.filter(|_| is_native)).to_payload();
                 Response::ok(id.clone(), payload)
             }
@@ -369,4 +331,11 @@ impl Node {
             known.send_control(&app, Body::Response(response), &mut self.out);
         }
     }
+}
+
+fn into_register(decoded: Decoded) -> Option<Box<Register>> {
+    let Body::Register(register) = decoded.into_message()?.body else {
+        return None;
+    };
+    Some(register)
 }

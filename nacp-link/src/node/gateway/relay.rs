@@ -1,0 +1,142 @@
+//! Relays messages between apps without acknowledging or retaining them, so reliability stays end to end.
+
+use super::fabric::Place;
+use crate::link::HEARTBEAT;
+use crate::node::*;
+use crate::out::is_aside;
+use crate::report::{MessageReport, Reason};
+use nacp_proto::{Body, Decoded, EnvelopeRef, Lane, Message, MessageType, Response};
+
+/// A larger message overtakes nothing at a gateway. An ACK for 256 messages is smaller.
+const MAX_CONTROL_BYTES: usize = 16 << 10;
+
+impl Node {
+    /// Relays a message to another app unchanged, or drops it.
+    pub(crate) fn relay(&mut self, peer: PeerId, source: LinkKey, inbound: Inbound) {
+        let Inbound { bytes, decoded } = inbound;
+        let message_type = decoded.message_type();
+        if let Some(link) = self.links.get_mut(source) {
+            link.liveness_mut().count_other_input();
+        }
+        if !self.config.is_gateway || message_type == Some(MessageType::Register) {
+            return self.drop_relayed(Some(peer), &decoded);
+        }
+        let link = self.links.of(decoded.envelope().to);
+        let is_known = link.is_some();
+        let is_here = link.and_then(Link::own_peer).is_some();
+        if is_introduction(&decoded) {
+            self.watch(peer, decoded.envelope().to);
+        }
+        if is_here {
+            return self.forward(Some(peer), source, Inbound { bytes, decoded });
+        }
+        let place = self.place_elsewhere(decoded.envelope().to);
+        if let Place::At(gateway) = place {
+            self.carry(gateway, bytes.into());
+            return self.relayed(None, &decoded);
+        }
+        self.drop_relayed(Some(peer), &decoded);
+        // An unregister must not wait for an unreachable app.
+        let is_farewell = matches!(decoded.body(), Some(Body::Unregister));
+        if is_farewell || (!is_known && place == Place::Unknown) {
+            self.answer_no_route(peer, &decoded);
+        }
+    }
+
+    /// Forwards a message to a directly connected app, or drops it at capacity.
+    pub(crate) fn forward(&mut self, from: Option<PeerId>, source: LinkKey, inbound: Inbound) {
+        let Inbound { bytes, decoded } = inbound;
+        let link = self.links.of(decoded.envelope().to);
+        let link = link.filter(|link| bytes.len() as u64 <= link.max_message_bytes());
+        let route = link
+            .and_then(|link| link.own_peer())
+            .filter(|route| Some(*route) != from);
+        let route = route.filter(|route| self.has_memory_to_relay(source, *route, &decoded));
+        let share = match decoded.message_type() {
+            Some(MessageType::Notify) => self.config.relay_max_bytes / 2,
+            _ => self.config.relay_max_bytes,
+        };
+        let out = &mut self.out;
+        let peer = route.and_then(|route| self.peers.get_mut(route));
+        let lane = lane_of(&decoded, bytes.len());
+        let is_taken =
+            peer.is_some_and(|route| route.relay(lane, bytes.into(), (source, share), out));
+        if is_taken {
+            if let Some(route) = route
+                && establishes_route(&decoded)
+            {
+                self.watch(route, decoded.envelope().from);
+            }
+            self.relayed(route, &decoded);
+        } else {
+            self.drop_relayed(from, &decoded);
+        }
+    }
+
+    fn relayed(&mut self, route: Option<PeerId>, decoded: &Decoded) {
+        self.out.totals.sent(None);
+        let (kind, reason) = (MessageReport::GatewaySuccess, Reason::Forwarded);
+        self.out.report_message(kind, route, reason, decoded);
+    }
+
+    pub(crate) fn drop_relayed(&mut self, peer: Option<PeerId>, decoded: &Decoded) {
+        let (kind, reason) = (MessageReport::GatewayError, Reason::Dropped);
+        self.out.report_message(kind, peer, reason, decoded);
+    }
+
+    /// Responds `no-route` on behalf of an unknown destination.
+    fn answer_no_route(&mut self, peer: PeerId, decoded: &Decoded) {
+        let kind = match decoded.body() {
+            Some(Body::Request { kind, .. }) => Some(*kind),
+            Some(Body::Subscribe { .. } | Body::Unregister) => None,
+            Some(_) | None => return,
+        };
+        let EnvelopeRef { id, from, to, .. } = decoded.envelope();
+        let response = Response {
+            kind,
+            ..Response::not_ok(id.clone(), Reason::NoRoute.as_str())
+        };
+        let id = self.out.id();
+        let message = self
+            .out
+            .message_from(id, (to, from), Body::Response(response));
+        if let Some(peer) = self.peers.get_mut(peer) {
+            peer.send_control_message(&message, &mut self.out);
+        }
+    }
+}
+
+fn is_introduction(decoded: &Decoded) -> bool {
+    matches!(decoded.body(), Some(Body::Request { target, .. }) if target.as_deref() == Some(INTRODUCE))
+}
+
+/// Whether this is an introduction or may be the response to one, which makes us the receiver's route to the sender.
+fn establishes_route(decoded: &Decoded) -> bool {
+    is_introduction(decoded)
+        || matches!(decoded.body(), Some(Body::Response(response)) if is_aside(&response.parent_id))
+}
+
+/// Returns a message's lane. ACKs and heartbeats overtake, so that large messages cause no timeouts.
+pub(crate) fn lane_of(decoded: &Decoded, bytes: usize) -> Lane {
+    // A heartbeat from an outbox is an ordinary call. If it overtook the response to an introduction, it would be dropped.
+    if let Decoded::Message(Message { id, body, .. }) = decoded
+        && matches!(body, Body::Request { .. })
+        && id.sequence().is_some()
+        && !is_aside(id)
+    {
+        return Lane::Bulk;
+    }
+    let is_control = match decoded.body() {
+        Some(Body::Ack { .. }) => true,
+        Some(Body::Request { target, .. }) => target.as_deref() == Some(HEARTBEAT),
+        Some(Body::Response(response)) => {
+            is_aside(&response.parent_id) && response.payload.decode::<bool>().is_ok()
+        }
+        Some(_) | None => false,
+    };
+    if is_control && bytes <= MAX_CONTROL_BYTES {
+        Lane::Control
+    } else {
+        Lane::Bulk
+    }
+}

@@ -1,0 +1,134 @@
+//! Creation, state transitions and removal of links (specification, section 4).
+
+use super::*;
+use crate::Admittance;
+
+impl Node {
+    /// Returns an app's link, creating it if there is capacity. `is_connected`: the app has its own connection.
+    pub(super) fn open_link(&mut self, app: &AppId, is_connected: bool) -> Option<LinkKey> {
+        if let Some(key) = self.links.key(app) {
+            return Some(key);
+        }
+        if self.links.len() >= self.config.max_links && !self.make_room(is_connected) {
+            return None;
+        }
+        let id = self.links.reserve_id(app, &mut self.out);
+        let (account, config) = (self.memory.of_app(app), Arc::clone(&self.config));
+        let grace = self.out.after(config.reconnect_grace);
+        let create = |key| Link::new((key, id), app.clone(), grace, &account, config);
+        Some(self.links.insert(app, create))
+    }
+
+    /// Evicts an idle link without a connection. For a connected app, falls back to any idle link, and then to one of
+    /// the source with the most. Gateways are never evicted.
+    pub(super) fn make_room(&mut self, for_connected: bool) -> bool {
+        let gives_way = |key: LinkKey, has_peer: bool| {
+            let link = self.links.get(key).filter(|link| link.is_idle());
+            let is_meant = link.is_some_and(|link| link.own_peer().is_some() == has_peer);
+            is_meant && !self.gateways.contains(key)
+        };
+        let idle = |has_peer| self.links.keys().find(|key| gives_way(*key, has_peer));
+        let victim = idle(false).or_else(|| idle(true).filter(|_| for_connected));
+        if let Some(victim) = victim {
+            self.drop_link(victim, Cause::Disconnecting);
+            return true;
+        }
+        for_connected && self.evict_from_largest_source(|_| true)
+    }
+
+    /// Drops one matching link of the owner with the most links, if it has several. Returns whether
+    /// a link was dropped.
+    pub(super) fn evict_from_largest_source(&mut self, is_meant: impl Fn(&Link) -> bool) -> bool {
+        if self.config.admittance == Admittance::Ask {
+            // Each app pays for itself.
+            return false;
+        }
+        let links = self.links.iter().filter_map(|(key, link)| {
+            let parts = link.memory().account().payer()?.parts();
+            let is_meant = parts > 1 && is_meant(link) && !self.gateways.contains(key);
+            is_meant.then_some((parts, key))
+        });
+        let most = links.max_by_key(|(parts, _)| *parts);
+        if let Some((_, key)) = most {
+            self.expel(key);
+        }
+        most.is_some()
+    }
+
+    /// Drops the link if the app returns with a session that another instance has replaced, because only a new link id
+    /// shows it that its requests are forgotten. Returns whether it did.
+    pub(super) fn drop_if_displaced(&mut self, app: &AppId, theirs: Option<Native>) -> bool {
+        let found = self.links.find(app).zip(theirs);
+        let displaced = found.filter(|((_, link), theirs)| link.session().has_displaced(theirs));
+        let Some(((key, _), _)) = displaced else {
+            return false;
+        };
+        self.drop_link(key, Cause::Reintroduced);
+        true
+    }
+
+    /// Handles the loss of a link's route.
+    pub(super) fn take_offline(&mut self, key: LinkKey, cause: Cause) {
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        let (own, gateway, is_leaving) = (link.own_peer(), link.gateway(), link.is_leaving());
+        if !link.go_offline(cause, &mut self.out) {
+            return;
+        }
+        let stage = own.and_then(|peer| Some(self.peers.get(peer)?.stage()));
+        let has_unregistered = matches!(stage, Some(Stage::Unregistered { .. }));
+        if let Some(peer) = own {
+            // Data in the socket buffer must not be delivered later.
+            self.close_peer(peer, Close::Abort);
+            self.member_left(key);
+        }
+        if has_unregistered {
+            return self.drop_link(key, Cause::Unregistered);
+        }
+        let is_timeout = matches!(cause, Cause::AckTimeout | Cause::HeartbeatTimeout);
+        if let Some(gateway) = gateway.filter(|_| is_timeout) {
+            self.challenge(gateway);
+        }
+        if is_leaving {
+            return self.drop_link(key, Cause::Disconnecting);
+        }
+        if self.gateways.contains(key) {
+            self.gateway_lost(key);
+        }
+        if let Some(link) = self.links.get_mut(key) {
+            let claims = link.session_mut().take_claims();
+            self.decide_all(claims);
+        }
+    }
+
+    /// Forgets a link, and settles everything that waits for its app.
+    pub(super) fn drop_link(&mut self, key: LinkKey, cause: Cause) {
+        self.drop_link_and_close(key, cause, Close::Flush);
+    }
+
+    pub(super) fn drop_link_and_close(&mut self, key: LinkKey, cause: Cause, how: Close) {
+        let Some(mut link) = self.links.remove(key) else {
+            return;
+        };
+        let app = link.app().clone();
+        let was_gateway = self.gateways.contains(key);
+        self.gateways.remove(key);
+        let (own, claims) = (link.own_peer(), link.session_mut().take_claims());
+        let account = link.memory().account().clone();
+        link.drop_all(cause, &mut self.out);
+        self.memory.dropped(&app, account);
+        if let Some(peer) = own {
+            self.close_peer(peer, how);
+            self.member_changed(&app, false);
+            self.announce(&app);
+        }
+        if was_gateway {
+            self.gateway_lost(key);
+        }
+        // A pending register has announced the dropped link's id.
+        self.redial(&app);
+        self.decide_all(claims);
+        self.link_dropped();
+    }
+}

@@ -1,0 +1,82 @@
+//! Binds connections to apps (specification, sections 4.1 and 4.2). [`Dials`] and [`Admission`] own the handshakes in progress.
+
+mod accepting;
+mod admission;
+mod dialling;
+mod dials;
+
+pub(super) use admission::Admission;
+pub(super) use dials::Dials;
+
+use super::*;
+use crate::Admittance;
+
+impl Node {
+    /// Returns our register information. Extensions are omitted for an unnamed target.
+    pub(super) fn own_info(&self, link: Option<LinkId>) -> PeerInfo {
+        PeerInfo {
+            is_gateway: self.config.is_gateway,
+            decl: self.config.decl.clone(),
+            native: link.map(|link| self.native(link)),
+        }
+    }
+
+    pub(super) fn native(&self, link: LinkId) -> Native {
+        Native {
+            instance: self.instance,
+            link,
+            wire: self.out.wire.0,
+            max_message_bytes: self
+                .config
+                .max_message_bytes
+                .min(self.config.memory_limit() / 8),
+        }
+    }
+
+    /// Brings a link online on the connection whose handshake has succeeded.
+    pub(super) fn bind(&mut self, peer: PeerId, key: LinkKey, info: PeerInfo, was_dialled: bool) {
+        let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
+            return;
+        };
+        if known.source().is_elsewhere() && self.config.admittance == Admittance::All {
+            // Without authentication, one source could multiply its share by using many ids.
+            let source = known.source();
+            let account = self.memory.of_source(source);
+            link.belongs_to(source, &account, self.memory.outboxes_of(source));
+        }
+        known.belongs_to(link.memory().account());
+        self.admission.remove_peer(peer);
+        known.enter(Stage::Bound(key), None, &mut self.out);
+        let native = info.native.is_some();
+        self.out.transmit(Transmit::Registered { peer, native });
+        link.session_mut().begin_epoch();
+        let resumed = link.identify(info, &mut self.out);
+        // The app resends these on its own connection.
+        drop(link.session_mut().take_early());
+        let interval = self.config.heartbeat_interval;
+        let first = interval.and_then(|interval| {
+            // The acceptor's heartbeats fall between the dialler's.
+            let wait = if was_dialled {
+                Duration::ZERO
+            } else {
+                interval / 2
+            };
+            self.out.after(wait)
+        });
+        let route = Route {
+            peer,
+            gateway: None,
+            max_message_bytes: u64::MAX,
+        };
+        link.come_online(route, resumed, first, &mut self.out);
+        let app = link.app().clone();
+        // A gateway's connection also carries ACKs for the apps behind it.
+        if link.is_compact(&self.out) && !link.session().is_gateway() {
+            known.use_compact_acks();
+        }
+        self.finish_dial(&app, peer);
+        self.choose_gateway(key);
+        self.member_changed(&app, true);
+        self.announce(&app);
+    }
+}

@@ -1,0 +1,157 @@
+//! Our connection attempts, with their timeouts and retries.
+
+use std::time::{Duration, Instant};
+
+use hashbrown::HashMap;
+use nacp_proto::{AppId, Payload};
+use slotmap::SlotMap;
+
+use crate::out::Out;
+use crate::timers::{Alarm, Timer};
+use crate::{DialError, DialId, Event, PeerId, Reason, Token};
+
+/// The delays before redialling an app that considers our old connection alive, or is dialling us.
+const BACKOFF: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(500)];
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+/// An app has at most one attempt, which all callers of `connect` share.
+#[derive(Debug, Default)]
+pub(crate) struct Dials {
+    by_id: SlotMap<DialId, Dial>,
+    by_app: HashMap<AppId, DialId>,
+}
+
+impl Dials {
+    pub(super) fn insert(&mut self, auth: Option<Payload>, deadline: Option<Instant>) -> DialId {
+        self.by_id.insert_with_key(|id| Dial {
+            id,
+            target: None,
+            auth,
+            waiters: Vec::new(),
+            peer: None,
+            deadline,
+            retry_at: None,
+            refusals: 0,
+            alarm: Alarm::of(Timer::Dial(id)),
+        })
+    }
+
+    /// Dials `target`, which must not have another attempt.
+    pub(super) fn start(&mut self, id: DialId, target: Option<AppId>, out: &mut Out) {
+        if let Some(dial) = self.by_id.get_mut(id) {
+            self.by_app.extend(target.clone().map(|app| (app, id)));
+            dial.target = target;
+            dial.dial(out);
+        }
+    }
+
+    pub(super) fn add_waiters(&mut self, id: DialId, tokens: impl IntoIterator<Item = Token>) {
+        if let Some(dial) = self.by_id.get_mut(id) {
+            dial.waiters.extend(tokens);
+        }
+    }
+
+    /// Ends an attempt, and returns its waiters.
+    pub(super) fn remove(&mut self, id: DialId, out: &mut Out) -> Vec<Token> {
+        let Some(mut dial) = self.by_id.remove(id) else {
+            return Vec::new();
+        };
+        out.timers.clear(&mut dial.alarm);
+        if let Some(app) = &dial.target {
+            self.by_app.remove(app);
+        }
+        dial.waiters
+    }
+
+    /// Redials if a retry is due. Returns the error if the attempt has timed out.
+    pub(super) fn handle_timeout(&mut self, id: DialId, out: &mut Out) -> Option<DialError> {
+        let dial = self.by_id.get_mut(id)?;
+        out.timers.clear(&mut dial.alarm);
+        dial.set_alarm(out);
+        if dial.deadline.is_some_and(|at| at <= out.now()) {
+            return Some(match dial.peer {
+                None if dial.refusals > 0 => Reason::AppIdInUse.into(),
+                None | Some(_) => DialError::ResponseTimeout,
+            });
+        }
+        if dial.retry_at.is_some_and(|at| at <= out.now()) {
+            dial.dial(out);
+        }
+        None
+    }
+
+    pub(super) fn get_mut(&mut self, id: DialId) -> Option<&mut Dial> {
+        self.by_id.get_mut(id)
+    }
+
+    pub(crate) fn of(&self, app: &AppId) -> Option<DialId> {
+        self.by_app.get(app).copied()
+    }
+
+    pub(crate) fn target(&self, id: DialId) -> Option<&AppId> {
+        self.by_id.get(id)?.target()
+    }
+
+    /// Returns whether our register to an app is unanswered.
+    pub(super) fn is_registering(&self, app: &AppId) -> bool {
+        let dial = self.of(app).and_then(|id| self.by_id.get(id));
+        dial.is_some_and(|dial| dial.peer.is_some())
+    }
+
+    pub(crate) fn ids(&self) -> Vec<DialId> {
+        self.by_id.keys().collect()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Dial {
+    id: DialId,
+    target: Option<AppId>,
+    auth: Option<Payload>,
+    waiters: Vec<Token>,
+    /// The connection that carries our register.
+    peer: Option<PeerId>,
+    deadline: Option<Instant>,
+    retry_at: Option<Instant>,
+    refusals: usize,
+    alarm: Alarm,
+}
+
+impl Dial {
+    /// Asks the driver for a new connection.
+    pub(super) fn dial(&mut self, out: &mut Out) {
+        (self.peer, self.retry_at) = (None, None);
+        out.tell(Event::Dial(self.id));
+        self.set_alarm(out);
+    }
+
+    /// Schedules a retry after `appId-in-use`.
+    pub(super) fn back_off(&mut self, out: &mut Out) {
+        let delay = BACKOFF.get(self.refusals).copied().unwrap_or(MAX_BACKOFF);
+        self.refusals += 1;
+        (self.peer, self.retry_at) = (None, out.after(delay));
+        self.set_alarm(out);
+    }
+
+    fn set_alarm(&mut self, out: &mut Out) {
+        let next = self.deadline.into_iter().chain(self.retry_at).min();
+        out.timers.set(&mut self.alarm, next);
+    }
+
+    pub(super) const fn set_peer(&mut self, peer: PeerId) {
+        self.peer = Some(peer);
+    }
+
+    pub(super) const fn peer(&self) -> Option<PeerId> {
+        self.peer
+    }
+
+    pub(super) const fn target(&self) -> Option<&AppId> {
+        self.target.as_ref()
+    }
+
+    /// Returns the credentials, which an unnamed target must never receive.
+    pub(super) fn auth(&self) -> Option<Payload> {
+        self.auth.clone().filter(|_| self.target.is_some())
+    }
+}

@@ -1,0 +1,143 @@
+//! Which link and route reach an app, and which routes its messages may arrive by (specification, section 9).
+
+mod gateways;
+mod introductions;
+mod links;
+
+pub(super) use gateways::Gateways;
+pub(super) use introductions::{INTRODUCE, Introduced};
+pub(super) use links::Links;
+
+use super::*;
+use crate::peer::RECEIPT;
+use crate::report::Reason;
+use crate::{Admittance, Undelivered};
+use nacp_proto::{Body, EnvelopeRef, Outcome};
+
+impl Node {
+    /// Routes through an app if it is a gateway and we have chosen it.
+    pub(super) fn choose_gateway(&mut self, key: LinkKey) {
+        let link = self.links.get(key);
+        if link.is_some_and(|link| self.gateways.is_chosen(link.app())) {
+            self.add_gateway(key);
+        }
+    }
+
+    pub(super) fn add_gateway(&mut self, key: LinkKey) {
+        let Some(link) = self.links.get(key) else {
+            return;
+        };
+        if !link.session().is_gateway() {
+            // It may have been one before it was restarted.
+            return self.gateways.remove(key);
+        }
+        if link.own_peer().is_none() {
+            return;
+        }
+        self.gateways.insert(key);
+        let online = self.gateways.online(&self.links);
+        let turn = online.iter().position(|other| *other == key);
+        for (other, link) in self.links.iter_mut() {
+            if other != key && link.state() != LinkState::Online {
+                let introduction = link.session_mut().introduction_mut();
+                introduction.begin_by(self.out.now(), key, turn.unwrap_or(0));
+                self.out.touch(other);
+            }
+        }
+    }
+
+    /// Takes the links behind a lost gateway offline.
+    pub(super) fn gateway_lost(&mut self, gateway: LinkKey) {
+        let links = self.links.iter();
+        let behind = links.filter(|(_, link)| link.gateway() == Some(gateway));
+        for key in behind.map(|(key, _)| key).collect::<Vec<_>>() {
+            self.take_offline(key, Cause::Disconnected);
+        }
+    }
+
+    /// Returns an app's link. Behind a gateway, the first message in either direction creates it.
+    pub(super) fn find_or_open_link(&mut self, app: &AppId) -> Result<LinkKey, Undelivered> {
+        if *app == self.config.app_id {
+            return Err(Undelivered::SelfAddressed);
+        }
+        if let Some(key) = self.links.key(app) {
+            return Ok(key);
+        }
+        if self.gateways.all().is_empty() || app.is_any() || !self.is_running() {
+            return Err(Undelivered::NoRoute);
+        }
+        let key = self.open_link(app, false).ok_or(Undelivered::NoRoute)?;
+        if let Some(link) = self.links.get_mut(key) {
+            link.session_mut().introduction_mut().begin(self.out.now());
+            self.out.touch(key);
+        }
+        Ok(key)
+    }
+
+    /// Returns whether the app of `bound` may send on behalf of `from`.
+    pub(super) fn speaks_for(&self, bound: LinkKey, from: &AppId) -> bool {
+        self.gateways.contains(bound) && !from.is_any() && *from != self.config.app_id
+    }
+
+    /// Returns the link of a relayed message's sender, or `None` if the message must not be handled now.
+    pub(super) fn source_behind(
+        &mut self,
+        peer: PeerId,
+        gateway: LinkKey,
+        inbound: &Inbound,
+    ) -> Option<LinkKey> {
+        let decoded = &inbound.decoded;
+        let EnvelopeRef { id, from, .. } = decoded.envelope();
+        let known = self.links.of(from);
+        if known.is_some_and(|link| link.own_peer().is_some()) {
+            // A gateway continues to send receipts after the app has connected directly.
+            if !matches!(decoded.body(), Some(Body::Ack { parent_id, .. }) if *parent_id == RECEIPT)
+            {
+                self.reject(peer, decoded, Reason::SourceMismatch);
+            }
+            return None;
+        }
+        let needs_no_route = match decoded.body() {
+            Some(Body::Ack { .. }) => known.is_some(),
+            Some(Body::Response(response)) => known.is_some_and(|link| {
+                is_no_route(&response.outcome)
+                    || link.session().introduction().is_ours(&response.parent_id)
+            }),
+            Some(_) | None => false,
+        };
+        // To preserve order, a native app's messages count only on the agreed route. Their ids identify them.
+        let is_on_route = known.is_some_and(|link| link.peer() == Some(peer));
+        let is_native =
+            id.sequence().is_some() && !known.is_some_and(|link| link.session().is_foreign());
+        if is_native && !is_on_route && !needs_no_route {
+            let asks = matches!(
+                decoded.body(),
+                Some(Body::Request { .. } | Body::Signal { .. } | Body::Subscribe { .. })
+            );
+            if asks && self.config.admittance == Admittance::All {
+                // It knows us, and we have forgotten it.
+                let _ = self.find_or_open_link(from);
+            }
+            if let Some((key, link)) = self.links.find_mut(from)
+                && link.session_mut().buffer_early(inbound, &self.config)
+            {
+                self.out.touch(key);
+            }
+            self.introduce_if_idle(from, gateway);
+            return None;
+        }
+        if self.config.admittance == Admittance::Ask && known.is_none() {
+            // A foreign app does not introduce itself, so no policy has seen it.
+            self.reject(peer, decoded, Reason::NotRegistered);
+            return None;
+        }
+        if id.sequence().is_some() && !needs_no_route {
+            self.introduce_if_idle(from, gateway);
+        }
+        self.find_or_open_link(from).ok()
+    }
+}
+
+fn is_no_route(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::NotOk { why: Some(why) } if why == Reason::NoRoute.as_str())
+}

@@ -1,0 +1,269 @@
+//! Introductions, which replace the register between apps that reach each other through a gateway.
+
+use super::*;
+use nacp_proto::{Decoded, RequestKind, Response, Text};
+
+/// The ability by which apps behind a gateway introduce themselves.
+pub(crate) const INTRODUCE: &str = "NApp.introduce";
+
+/// An introduction that a gateway has relayed to us.
+#[derive(Debug, Clone)]
+pub(crate) struct Introduced {
+    pub(crate) app: AppId,
+    id: MessageId,
+    pub(crate) gateway: LinkKey,
+    pub(crate) peer: PeerId,
+    pub(crate) native: Native,
+    pub(crate) stamp: Stamp,
+}
+
+impl Node {
+    /// Sends an introduction through `by`, or else through the next gateway in round-robin order.
+    pub(crate) fn send_introduction(&mut self, key: LinkKey, by: Option<LinkKey>) {
+        let online = self.gateways.online(&self.links);
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        let Some(by) = by.or_else(|| link.session().introduction().next_of(&online)) else {
+            // `add_gateway` restarts it.
+            return link.session_mut().introduction_mut().stop();
+        };
+        let (app, id) = (link.app().clone(), link.session().id());
+        let payload = self.native(id).to_payload();
+        let route = self.links.own_peer(by);
+        let Some(peer) = route.and_then(|route| self.peers.get_mut(route)) else {
+            return;
+        };
+        let target = Some(Text::from_static(INTRODUCE));
+        let body = Body::Request {
+            kind: RequestKind::Ability,
+            target,
+            payload,
+            options: None,
+        };
+        let id = peer.send_bulk(&app, body, &mut self.out);
+        let unanswered = self.links.get_mut(key).and_then(|link| {
+            self.out.touch(key);
+            link.session_mut()
+                .introduction_mut()
+                .sent(self.out.now(), id, by)
+        });
+        if let Some(gateway) = unanswered {
+            self.challenge(gateway);
+        }
+    }
+
+    /// Tries the gateway through which an offline app has just reached us.
+    pub(super) fn introduce_if_idle(&mut self, from: &AppId, by: LinkKey) {
+        if let Some((key, link)) = self.links.find(from)
+            && link.state() != LinkState::Online
+            && link.session().introduction().unanswered_by().is_none()
+        {
+            self.send_introduction(key, Some(by));
+        }
+    }
+
+    pub(crate) fn handle_introduction(&mut self, introduced: Introduced) {
+        let Introduced { app, id, peer, .. } = &introduced;
+        if let Some(peer) = self.peers.get_mut(*peer) {
+            peer.acknowledge(app, id.clone(), Ack::Joined, &mut self.out);
+        }
+        let Some((key, link)) = self.links.find(app) else {
+            return self.admit_introduced(introduced);
+        };
+        if link.own_peer().is_some() {
+            // The app would not use a gateway if its direct connection still worked.
+            self.challenge(key);
+        } else if link.session().introduction().unanswered_by().is_some() {
+            self.accept_introduction(introduced);
+        } else {
+            self.admit_introduced(introduced);
+        }
+    }
+
+    fn admit_introduced(&mut self, introduced: Introduced) {
+        match self.config.admittance {
+            Admittance::All => self.accept_introduction(introduced),
+            Admittance::Ask => self.authorize_introduction(introduced),
+        }
+    }
+
+    /// Accepts an admitted app's introduction. Since it may be stale, it brings the link online
+    /// only if its `link` id is known; otherwise the response to our own introduction does.
+    pub(crate) fn accept_introduction(&mut self, introduced: Introduced) {
+        let Introduced {
+            app,
+            gateway,
+            native,
+            stamp,
+            ..
+        } = &introduced;
+        let Ok(key) = self.find_or_open_link(app) else {
+            return;
+        };
+        let link = self.links.get_mut(key);
+        let Some(link) = link.filter(|link| link.own_peer().is_none()) else {
+            return;
+        };
+        if link.session_mut().introduction_mut().is_outdated(*stamp) {
+            return;
+        }
+        let ours = link.session().introduction().unanswered_by();
+        if ours.is_some_and(|by| by != *gateway) && self.config.app_id < *app {
+            // Introductions have crossed on two gateways, and both sides must choose the same.
+            return self.send_introduction(key, Some(*gateway));
+        }
+        if link.session().matches(native) {
+            self.come_online_by(key, *gateway, Some(true));
+        } else {
+            self.take_offline(key, Cause::Reintroduced);
+            let Some(link) = self.links.get_mut(key) else {
+                return;
+            };
+            if link.session().introduction().unanswered_by().is_none() {
+                self.send_introduction(key, Some(*gateway));
+            }
+        }
+        if let Some(id) = self.links.get(key).map(|link| link.session().id()) {
+            let payload = self.own_info(Some(id)).to_introduction();
+            let response = Response::ok(introduced.id.clone(), payload);
+            self.answer_introduction(&introduced, response);
+        }
+    }
+
+    pub(crate) fn refuse_introduction(&mut self, to: &Introduced) {
+        self.answer_introduction(
+            to,
+            Response::not_ok(to.id.clone(), Reason::Unauthorized.as_str()),
+        );
+    }
+
+    fn answer_introduction(&mut self, to: &Introduced, response: Response) {
+        let response = Response {
+            kind: Some(RequestKind::Ability),
+            ..response
+        };
+        if let Some(peer) = self.peers.get_mut(to.peer) {
+            peer.send_bulk(&to.app, Body::Response(response), &mut self.out);
+        }
+    }
+
+    /// Returns `true` if it has consumed the response: one to our introduction, or a gateway's `no-route`. That fails no
+    /// other call, because the app may return within the grace period.
+    pub(crate) fn introduction_answered(
+        &mut self,
+        gateway: LinkKey,
+        key: LinkKey,
+        response: &Response,
+    ) -> bool {
+        let Some(link) = self.links.get_mut(key) else {
+            return false;
+        };
+        if !link.session().introduction().is_ours(&response.parent_id) {
+            // After an ACK, `no-route` is the app's own response.
+            return gateway != key
+                && is_no_route(&response.outcome)
+                && link.outbound().is_unacknowledged(&response.parent_id)
+                && !link.is_unregister(&response.parent_id);
+        }
+        link.session_mut().introduction_mut().answered();
+        let is_online = link.state() == LinkState::Online;
+        if is_no_route(&response.outcome) && !is_online {
+            self.no_route(key, gateway);
+        } else if let (Outcome::Ok, Ok(info)) = (
+            &response.outcome,
+            PeerInfo::from_introduction(&response.payload),
+        ) {
+            // A further response matters only if the session or the route has changed.
+            let is_known = info
+                .native
+                .is_none_or(|native| link.session().matches(&native));
+            let is_small = info.decl.encoded_len() <= self.config.max_decl_bytes;
+            let is_there = is_online && is_known && link.gateway() == Some(gateway);
+            if is_small && link.own_peer().is_none() && !is_there {
+                self.bind_by(key, gateway, info);
+            }
+        }
+        true
+    }
+
+    /// Identifies an app from its response to our introduction.
+    fn bind_by(&mut self, key: LinkKey, gateway: LinkKey, info: PeerInfo) {
+        let Some(app) = self.links.get(key).map(|link| link.app().clone()) else {
+            return;
+        };
+        if self.drop_if_displaced(&app, info.native) {
+            if let Ok(key) = self.find_or_open_link(&app) {
+                self.send_introduction(key, Some(gateway));
+            }
+        } else if let Some(link) = self.links.get_mut(key) {
+            let resumed = link.identify(info, &mut self.out);
+            self.come_online_by(key, gateway, resumed);
+        }
+    }
+
+    /// Routes a link through this gateway, and handles the messages that arrived early.
+    fn come_online_by(&mut self, key: LinkKey, gateway: LinkKey, resumed: Option<bool>) {
+        let route = self.links.get(gateway).and_then(|by| {
+            let max_message_bytes = by.max_message_bytes();
+            Some(Route {
+                peer: by.own_peer()?,
+                gateway: Some(gateway),
+                max_message_bytes,
+            })
+        });
+        let interval = self.config.heartbeat_interval;
+        let first = interval.and_then(|interval| self.out.after(interval));
+        if let (Some(route), Some(link)) = (route, self.links.get_mut(key)) {
+            link.come_online(route, resumed, first, &mut self.out);
+            for decoded in link.session_mut().take_early() {
+                self.handle(route.peer, gateway, key, decoded, false);
+            }
+        }
+    }
+
+    /// Tries another gateway. If none knows the app, drops a link that was never online.
+    fn no_route(&mut self, key: LinkKey, gateway: LinkKey) {
+        let (online, all) = (self.gateways.online(&self.links), self.gateways.all());
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        link.session_mut().introduction_mut().has_no_route(gateway);
+        let may_lead = |other: &LinkKey| link.session().introduction().may_lead(*other);
+        let next = online.into_iter().find(may_lead);
+        let is_nowhere = !all.iter().any(may_lead) && !link.session().is_identified();
+        if next.is_some() {
+            self.send_introduction(key, next);
+        } else if is_nowhere {
+            self.drop_link(key, Cause::NoRoute);
+        }
+    }
+}
+
+impl Introduced {
+    /// Parses a native app's introduction.
+    pub(crate) fn read(gateway: LinkKey, peer: PeerId, decoded: &Decoded) -> Option<Self> {
+        let Decoded::Message(message) = decoded else {
+            return None;
+        };
+        let Body::Request {
+            target, payload, ..
+        } = &message.body
+        else {
+            return None;
+        };
+        let native =
+            Native::from_payload(payload).filter(|_| target.as_deref() == Some(INTRODUCE))?;
+        Some(Self {
+            app: message.from.clone(),
+            id: message.id.clone(),
+            gateway,
+            peer,
+            native,
+            stamp: Stamp {
+                by: native.instance,
+                at: message.time,
+            },
+        })
+    }
+}
