@@ -107,10 +107,10 @@ impl Link {
             cx: Context {
                 key,
                 app,
-                config,
                 state: State::Connecting { grace },
                 session: Session::new(id),
-                memory: Memory::new(account),
+                memory: Memory::new(account, config.memory_reserve()),
+                config,
             },
         }
     }

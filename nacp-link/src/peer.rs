@@ -279,7 +279,9 @@ impl Peer {
             lane,
             encoded,
         });
-        self.turn_reading(out);
+        if lane == Lane::Control {
+            self.turn_reading(out);
+        }
     }
 
     /// Sends a message in the control lane; its id.

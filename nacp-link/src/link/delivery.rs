@@ -62,7 +62,7 @@ impl Link {
         if cx.session.is_sentinel_due() {
             cx.session.send_sentinel(&cx.app, &cx.config, peer, out);
         }
-        if cx.session.is_in_doubt() {
+        if !self.outbound.has_backlog() || cx.session.is_in_doubt() {
             return Submission::Done;
         }
         loop {

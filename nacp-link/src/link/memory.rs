@@ -26,6 +26,8 @@ pub(crate) struct Memory {
     charge: Charge,
     /// `Some` if the link shares the account of its source.
     neighbours: Option<Box<Neighbours>>,
+    /// A quarter of the memory limit, cached because every send needs it.
+    reserve: u64,
 }
 
 /// A link's place among the apps that share the account of one source.
@@ -37,10 +39,11 @@ struct Neighbours {
 }
 
 impl Memory {
-    pub(super) fn new(account: &Account) -> Self {
+    pub(super) fn new(account: &Account, reserve: u64) -> Self {
         Self {
             charge: account.charge(0),
             neighbours: None,
+            reserve,
         }
     }
 
@@ -89,8 +92,8 @@ impl Memory {
     }
 
     /// Returns whether the outbox may grow. `cost` returns its bytes with and without shared payloads.
-    pub(super) fn allows_outbox(&self, reserve: u64, cost: impl FnOnce() -> (u64, u64)) -> bool {
-        let free = self.account().free();
+    pub(super) fn allows_outbox(&self, cost: impl FnOnce() -> (u64, u64)) -> bool {
+        let (free, reserve) = (self.account().free(), self.reserve);
         // Below an eighth of the limit, no link can have exceeded its share.
         if free > 2 * reserve + reserve / 2 {
             return true;

@@ -1,5 +1,6 @@
 //! The app's requests, from their admission to their response (specification, section 8).
 
+use hashbrown::hash_map::Entry;
 use nacp_proto::{Envelope, MessageId, MessageType, RequestKind, Response, Signal, Text};
 
 use super::{Inbound, Progress};
@@ -92,10 +93,12 @@ impl Inbound {
         if let Some(error) = self.unavailability(cx, kind, target, unread, out) {
             return Err(Rejection::Unavailable(error));
         }
-        if self.running.contains_key(&requested.id) {
+        let Entry::Vacant(entry) = self.running.entry(requested.id.clone()) else {
             return Err(Rejection::Duplicate);
-        }
-        if Wish::of(kind, target).is_some_and(|action| !cx.may(action)) {
+        };
+        if cx.config.permissions().is_some()
+            && Wish::of(kind, target).is_some_and(|action| !cx.may(action))
+        {
             return Err(Rejection::Forbidden);
         }
         let mut retained = cost_of_headers(requested.options.as_deref());
@@ -107,7 +110,7 @@ impl Inbound {
             self.retained += retained;
             out.touch(cx.key);
         }
-        let running = Running {
+        entry.insert(Running {
             kind,
             is_exempt: false,
             retained,
@@ -115,8 +118,7 @@ impl Inbound {
             items: 0,
             progress: None,
             is_due: false,
-        };
-        self.running.insert(requested.id.clone(), running);
+        });
         Ok(())
     }
 

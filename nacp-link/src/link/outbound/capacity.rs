@@ -226,9 +226,7 @@ impl Outbound {
 
     /// Returns whether there is memory for local sends, which must never cause an eviction on their own.
     pub(crate) fn has_memory(&self, cx: &Context) -> bool {
-        cx.memory.allows_outbox(cx.config.memory_reserve(), || {
-            (self.cost(), self.own_cost())
-        })
+        cx.memory.allows_outbox(|| (self.cost(), self.own_cost()))
     }
 
     fn cost(&self) -> u64 {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use nacp_proto::Encoded;
-use nacp_queue::{Load, Place, Rank};
+use nacp_queue::{Load, Part, Place, Rank};
 
 use super::{Evidence, Outbound};
 use crate::OverflowPolicy;
@@ -49,7 +49,7 @@ pub(crate) enum Acceptance {
 
 impl Outbound {
     pub(crate) fn has_backlog(&self) -> bool {
-        self.outbox.peek().is_some()
+        self.outbox.load(Part::Backlog).count > 0
     }
 
     /// Submits the oldest record of the backlog. Fails with its place if it is too large for the present route.
