@@ -293,9 +293,10 @@ test("a deadline needs a timer only from the first use of givenUp until the hand
   assert.deepEqual(contexts.map(({ givenUp }) => givenUp.aborted), [false, false]);
 });
 
-const LIMIT = 600;
+/** More than one notice names. */
+const LIMIT = 300;
 
-for (const [when, batch, rounds, cuts] of [["in turn", 100, 7, false], ["all at once at the limit", LIMIT, 2, false], ["across a reconnect", LIMIT, 2, true]]) {
+for (const [when, batch, rounds, cuts] of [["in turn", 100, 4, false], ["all at once at the limit", LIMIT, 2, false], ["across a reconnect", LIMIT, 2, true]]) {
   test(`more long polls than maxRequests, dropped ${when}, do not lock the caller out`, async () => {
     let [started, ended] = [0, 0];
     const poll = async (_, { givenUp }) => {

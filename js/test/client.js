@@ -33,6 +33,11 @@ export class Client {
   send(type, { id = crypto.randomUUID(), raw, ...fields }) {
     const message = { v: { major: 2, minor: 1 }, type, id, from: this.name, to: this.to, meta: {}, payload: null, ...fields };
     const bytes = raw ? Buffer.concat([encode(message).subarray(0, -1), raw]) : encode(message);
+    // One system call for the thousands of messages that reach a limit.
+    if (!this.socket.writableCorked) {
+      this.socket.cork();
+      process.nextTick(() => this.socket.uncork());
+    }
     for (const frame of frames(bytes, 256 << 10)) this.socket.write(frame);
     return id;
   }

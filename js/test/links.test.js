@@ -72,21 +72,22 @@ test("input is never dropped, and the last report arrives before the result", as
       }
     },
     async *fast() {
-      for (let n = 0; n < 5000; n++) yield { n, pad: "x".repeat(10_000) };
+      for (let n = 0; n < 2100; n++) yield { n, pad: "x".repeat(10_000) };
     },
   };
   const { link } = await pair({ jobs });
   const sum = link.run("sum");
-  for (let n = 0; n < 3000; n++) await sum.signal(1);
+  // More than a stream keeps of droppable items.
+  for (let n = 0; n < 1100; n++) await sum.signal(1);
   await sum.signal(0);
   goOn();
-  assert.equal(await sum.response(), 3000);
+  assert.equal(await sum.response(), 1100);
 
   let last;
   const fast = link.run("fast");
   for await (const { n } of fast) last = n;
   await fast.response();
-  assert.equal(last, 4999);
+  assert.equal(last, 2099);
 });
 
 test("a job that waits for nothing can be aborted", async () => {

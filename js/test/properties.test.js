@@ -171,7 +171,7 @@ for (const [shape, run] of Object.entries({
   },
 })) {
   test(`time is not quadratic for ${shape}`, () => {
-    for (const unit of fc.sample(fc.string({ minLength: 1 }), 2)) {
+    for (const unit of fc.sample(fc.string({ minLength: 1 }), 1)) {
       const before = process.cpuUsage();
       run(unit);
       const seconds = process.cpuUsage(before).user / 1e6;

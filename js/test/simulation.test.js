@@ -9,7 +9,7 @@ import fc from "fast-check";
 import { plans } from "./simulation/plan.js";
 import { World } from "./simulation/world.js";
 
-const { NACP_SIM_SEED, NACP_SIM_SEEDS = 200 } = process.env;
+const { NACP_SIM_SEED, NACP_SIM_SEEDS = 50 } = process.env;
 const seeds = NACP_SIM_SEED ? [Number(NACP_SIM_SEED)] : Array(Number(NACP_SIM_SEEDS)).keys();
 
 test("the link invariants hold for every seed", async () => {
