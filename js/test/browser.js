@@ -1,4 +1,4 @@
-// One Chromium for all tests of a file.
+// One Chromium for all tests of a process.
 
 import assert from "node:assert/strict";
 import { after } from "node:test";
@@ -7,7 +7,7 @@ import { launch } from "./chromium.js";
 import { start } from "./cli.js";
 import { eventually } from "./network.js";
 
-const browser = await launch();
+export const browser = await launch();
 after(() => browser.close());
 
 /** Runs in a page. The console polls once a second, and tests would spend most of their time waiting for that. */
@@ -43,4 +43,4 @@ export const shows = (locator, text) => locator.filter({ hasText: text }).first(
 
 export const row = (page, key) => page.locator("#jobs li", { has: page.getByText(key, { exact: true }) });
 export const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
-export const lists = (page, selector, texts) => eventually(async () => String(await page.locator(selector).allTextContents()) === String(texts));
+export const lists = (page, selector, texts) => eventually(async () => String(await page.locator(selector).allTextContents()) === String(texts), 50);

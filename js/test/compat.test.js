@@ -19,14 +19,19 @@ const LATEST = RELEASES.at(-1);
 const path = (relative) => fileURLToPath(new URL(relative, import.meta.url)).replaceAll("\\", "/");
 const recorded = (release, name) => readFileSync(path(`../../tests/compat/js/${release}/${name}`), "utf8");
 
-/** Compiles modules as if they were in this folder, where `nacp` names the current package. Returns each error with its line. */
+/**
+ * Compiles the files of `tsconfig.json`, and modules as if they were in this folder, where `nacp` names the current package. Returns
+ * each error with its line.
+ */
 function compile(modules) {
   const sources = new Map(Object.entries(modules).map(([name, text]) => [path(name), text]));
   const { config } = ts.readConfigFile(path("../tsconfig.json"), ts.sys.readFile);
   const { options } = ts.convertCompilerOptionsFromJson({ ...config.compilerOptions, skipDefaultLibCheck: true }, path(".."));
   const host = ts.createCompilerHost(options);
   host.readFile = (file) => sources.get(file) ?? ts.sys.readFile(file);
-  return ts.getPreEmitDiagnostics(ts.createProgram([...sources.keys()], options, host)).map(({ file, start, messageText }) => {
+  host.jsDocParsingMode = ts.JSDocParsingMode.ParseForTypeErrors;
+  const roots = [...sources.keys(), ...config.files.map((name) => path(`../${name}`))];
+  return ts.getPreEmitDiagnostics(ts.createProgram(roots, options, host)).map(({ file, start, messageText }) => {
     const line = file?.text.split("\n")[file.getLineAndCharacterOfPosition(start).line];
     return `${line}\n${ts.flattenDiagnosticMessageText(messageText, "\n")}`;
   });
@@ -66,8 +71,9 @@ test(`objects have the methods and required properties that ${LATEST} declares`,
   }
 });
 
-test("the declarations accept every released signature and typed program", () => {
+test("the declarations accept every released signature and typed program, the current programs and the README's", () => {
   const signatures = RELEASES.map((release) => [`released-${release}.ts`, programUsing(parse(recorded(release, "nacp.d.ts")))]);
   const programs = ["types.ts", "typed-api.ts"].map((name) => [`released-${name}`, recorded(LATEST, name)]);
-  assert.deepEqual(compile(Object.fromEntries([...signatures, ...programs])), []);
+  const readme = ["readme.ts", /```ts\n(.*?)```/s.exec(readFileSync(path("../README.md"), "utf8"))[1]];
+  assert.deepEqual(compile(Object.fromEntries([...signatures, ...programs, readme])), []);
 });

@@ -21,6 +21,7 @@ before(async () => {
 });
 
 after(killAll);
+after(() => page?.close());
 
 const offer = (name) => page.locator(`#offers details[data-name="${name}"]`);
 const job = (name) => page.locator("#jobs li", { hasText: name });

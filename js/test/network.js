@@ -68,11 +68,11 @@ export async function collect(iterable) {
 }
 
 /** Polls until `check` resolves with a truthy value, and returns that. */
-export async function eventually(check) {
+export async function eventually(check, interval = 5) {
   for (const deadline = Date.now() + 30_000; Date.now() < deadline; ) {
     const value = await check();
     if (value) return value;
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await new Promise((resolve) => setTimeout(resolve, interval));
   }
   throw new Error(`timed out waiting for ${check}`);
 }

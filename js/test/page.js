@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 
-import { launch } from "./chromium.js";
+import { browser } from "./browser.js";
 
 const root = new URL("../", import.meta.url);
 
@@ -21,12 +21,11 @@ export async function open(html, look) {
 
 /** Opens a URL, and passes the playwright page to `look`. */
 export async function visit(url, look) {
-  const browser = await launch();
+  const page = await browser.newPage();
   try {
-    const page = await browser.newPage();
     await page.goto(url);
     await look(page);
   } finally {
-    await browser.close();
+    await page.close();
   }
 }

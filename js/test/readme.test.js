@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readFile, realpath, symlink, mkdir, writeFile } from "node:fs/promises";
+import { readFile, realpath, mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
@@ -40,12 +40,6 @@ async function installed(t) {
   return folder;
 }
 
-test("the package stays in its folder when another is installed", async (t) => {
-  const folder = await installed(t);
-  await shell(`npm install "$(npm pack --silent ${fileURLToPath(new URL("node_modules/ws", root))})"`, folder);
-  assert.equal(await realpath(join(folder, "node_modules/nacp")), join(folder, "node_modules/nacp"));
-});
-
 async function run(text) {
   const program = text.replace('"nacp"', JSON.stringify(new URL("nacp.js", root)));
   const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program], { timeout: 20_000 });
@@ -64,16 +58,6 @@ test("the batch program runs", async (t) => {
   assert.equal(await run(examples("js")[5].replace("127.0.0.1:7420", target)), "3 created\n1 1\n2 4\n3 9\n3 deleted\n");
 });
 
-test("the TypeScript program compiles", async (t) => {
-  const cwd = await tempFolder(t);
-  await mkdir(join(cwd, "node_modules"));
-  await symlink(fileURLToPath(root), join(cwd, "node_modules/nacp"));
-  await writeFile(join(cwd, "main.mts"), examples("ts")[0]);
-  const tsc = fileURLToPath(new URL("node_modules/.bin/tsc", root));
-  const { stdout } = await promisify(execFile)(tsc, "--strict --noEmit --skipLibCheck --module nodenext main.mts".split(" "), { cwd });
-  assert.equal(stdout, "");
-});
-
 test("the programs run", async () => {
   const [client, server, input] = examples("js");
   assert.match(await run(client), /^3\n5\n4\n3\n2\n1\n0\n\{ counted: 5 \}\nclock:tick \d+\n$/);
@@ -82,8 +66,12 @@ test("the programs run", async () => {
   assert.equal(await run(input), `${film} ${film}\n`);
 });
 
-test("the page shows a job's progress", async (t) => {
+test("the package stays in its folder when another is installed, and the page shows a job's progress", async (t) => {
   const [cwd, [html], [, , serve]] = [await installed(t), examples("html"), examples("sh")];
+  await mkdir(join(cwd, "other"));
+  await writeFile(join(cwd, "other/package.json"), '{"name": "other", "version": "1.0.0"}');
+  await shell("npm install ./other", cwd);
+  assert.equal(await realpath(join(cwd, "node_modules/nacp")), join(cwd, "node_modules/nacp"));
   await writeFile(join(cwd, "index.html"), html.replace("ms: 100", "ms: 1"));
   const command = `exec env PYTHONUNBUFFERED=1 ${serve.replace("8000", "0")}`;
   const server = spawn("sh", ["-c", command], { cwd, stdio: ["ignore", "pipe", "ignore"] });
