@@ -2,7 +2,7 @@
 // Dials the apps that `connect` has named, and dials them again whenever they are lost.
 
 import { isLocal, parseTarget } from "./address.js";
-import { RequestError } from "./error.js";
+import { ProxyDenial, RequestError } from "./error.js";
 import { bind, register } from "./registering.js";
 import { checkHttpHeaders } from "./sockets.js";
 import { Sleeper } from "./timer.js";
@@ -366,7 +366,7 @@ function rotate(addresses) {
 
 /** @param {unknown} error */
 function canHeal(error) {
-  return error instanceof RequestError && !MISCONFIGURED.has(error.reason);
+  return error instanceof RequestError && !MISCONFIGURED.has(error.reason) && !(error.cause instanceof ProxyDenial);
 }
 
 /** @param {string} address */

@@ -69,3 +69,6 @@ export class RequestError extends Error {
 export function unreachable(address, why) {
   return new RequestError("unreachable", { error: `cannot connect to ${address}${why}` });
 }
+
+/** The cause of a failed dial whose credentials the proxy has rejected. Repeating them can lock the account. */
+export class ProxyDenial extends Error {}

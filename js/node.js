@@ -24,10 +24,8 @@ function fromWs(name) {
   return ws[name];
 }
 
-export const hasWs = Boolean(ws?.WebSocket);
-
 /**
- * Whether the standard WebSocket has network settings that `ws` would bypass: those of another runtime, or a dispatcher such as the
+ * Whether the standard WebSocket may use a proxy by itself: in another runtime, or with a dispatcher such as the
  * one that `NODE_USE_ENV_PROXY` installs.
  */
 export function isStandardConfigured() {

@@ -5,6 +5,7 @@
 import { BlockList, isIP } from "node:net";
 import process from "node:process";
 import { parseProxy, withoutBrackets } from "./address.js";
+import { ProxyDenial } from "./error.js";
 
 /** @typedef {import("./address.js").HttpProxy} HttpProxy */
 /** @typedef {import("node:net").Socket} Socket */
@@ -99,7 +100,9 @@ export async function openTunnel(connector, proxy, target) {
     const status = await readStatus(socket);
     if (status < 300) return socket;
     // The proxy's own text is left out, because it may quote the request.
-    throw new Error(`the proxy refused with HTTP ${status}${status === 407 ? ": check the user and password in its URL" : ""}`);
+    const refusal = `the proxy refused with HTTP ${status}`;
+    if (status !== 401 && status !== 407) throw new Error(refusal);
+    throw new ProxyDenial(`${refusal}: check the user and password in its URL; only Basic authentication is supported`);
   } catch (error) {
     socket.destroy();
     throw error;
@@ -120,7 +123,7 @@ function readStatus(socket) {
     const ondata = (bytes) => {
       received += bytes.toString("latin1", 0, MAX_HEAD - received.length);
       const heads = received.split(/\r?\n\r?\n/).slice(0, -1);
-      const status = heads.map((head) => Number(/^HTTP\/1\.\d ([1-9]\d\d)(\s|$)/.exec(head)?.[1])).find((code) => !(code < 200));
+      const status = heads.map((head) => Number(/^HTTP\/1\.\d +([1-9]\d\d)(\s|$)/.exec(head)?.[1])).find((code) => !(code < 200));
       if (Number.isNaN(status) || !"HTTP/".startsWith(received.slice(0, 5))) reject(new Error("the proxy's response is not HTTP"));
       else if (status) resolve(status);
       else if (received.length === MAX_HEAD) reject(new Error(`the head of the proxy's response exceeds ${MAX_HEAD} bytes`));

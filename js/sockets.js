@@ -2,7 +2,7 @@
 
 import { parseProxy } from "./address.js";
 import { WebChannel } from "./channel.js";
-import { unreachable } from "./error.js";
+import { ProxyDenial, unreachable } from "./error.js";
 
 const isNode = globalThis.process?.versions?.node !== undefined;
 
@@ -44,10 +44,10 @@ export function checkHttpHeaders(headers = {}) {
  * @returns {import("./address.js").HttpProxy | "env" | undefined}
  */
 export function checkProxy(option) {
-  if (option === undefined || option === null) return undefined;
+  if (option === undefined || option === null || option === "") return undefined;
   if (!isNode) throw new TypeError("a browser uses its own proxy settings: remove the `proxy` option");
   if (typeof option !== "string") throw new TypeError("the `proxy` option must be a string: `env` or a URL");
-  return option.trim() === "env" ? "env" : parseProxy(option, "the `proxy` option");
+  return option.trim().toLowerCase() === "env" ? "env" : parseProxy(option, "the `proxy` option");
 }
 
 /** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
@@ -67,13 +67,16 @@ export async function dial(address, signal, security = {}) {
     socket.onopen = resolve;
     // A browser does not tell a page which of the two it was.
     const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
-    socket.onerror = socket.onclose = ({ message }) => reject(unreachable(address, message ? `: ${message}` : why));
+    socket.onerror = socket.onclose = ({ message, error }) => {
+      const failure = unreachable(address, message ? `: ${message}` : why);
+      reject(Object.assign(failure, error instanceof ProxyDenial && { cause: error }));
+    };
   });
   return Object.assign(new WebChannel(socket, stream), { demote });
 }
 
 /**
- * Prefers `ws`, because the standard WebSocket takes no options and selects its IP address itself.
+ * Uses `ws` only where it is needed, because it would bypass what the program has configured for the standard WebSocket.
  * @param {Partial<typeof import("./node.js")>} node Empty in a browser, and in a bundle for one.
  * @param {string} address
  * @param {AbortSignal} signal
@@ -82,10 +85,10 @@ export async function dial(address, signal, security = {}) {
 function createWebSocket(node, address, signal, security) {
   if (signal.aborted) throw unreachable(address, ": the dial was abandoned");
   const needsWs = !globalThis.WebSocket || security.proxy || security.headers || (isNode && security.tls && address.startsWith("wss:"));
-  const prefersWs = needsWs || (node.dialWeb && !node.isStandardConfigured());
-  const { proxy, note } = prefersWs ? node.selectProxy(address, security.proxy) : {};
+  const knowsRoute = needsWs || (node.dialWeb && !node.isStandardConfigured());
+  const { proxy, note } = knowsRoute ? node.selectProxy(address, security.proxy) : {};
   security.onnote?.(note);
-  if (needsWs || (prefersWs && node.hasWs)) return node.dialWeb(address, signal, security, proxy);
+  if (needsWs) return node.dialWeb(address, signal, security, proxy);
   return { socket: new WebSocket(address), isStandard: true };
 }
 

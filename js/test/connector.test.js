@@ -12,9 +12,7 @@ import { reservedAddress } from "./port.js";
 import { range, settled, virtualTime, watch } from "./scenario.js";
 
 // Later versions of Node have a WebSocket that makes its own connections.
-globalThis.WebSocket = function () {
-  throw new Error("the standard WebSocket was used");
-};
+delete globalThis.WebSocket;
 
 const { connect } = net;
 const [FIRST, SECOND, V6] = ["127.0.0.2", "127.0.0.3", "::1"];
@@ -165,10 +163,10 @@ for (const scheme of ["", "ws://", "tls://", "wss://"]) {
   });
 }
 
-test("the standard WebSocket is used if the program has given it a dispatcher", async (t) => {
-  const key = Symbol.for("undici.globalDispatcher.2");
-  const before = globalThis[key];
-  t.after(() => (globalThis[key] = before));
-  globalThis[key] = new (class ProxyAgent {})();
+test("a standard WebSocket is used although ws is installed", async (t) => {
+  t.after(() => delete globalThis.WebSocket);
+  globalThis.WebSocket = function () {
+    throw new Error("the standard WebSocket was used");
+  };
   await assert.rejects(dial(`ws://${await reservedAddress()}`, new AbortController().signal), /the standard WebSocket was used/);
 });

@@ -70,7 +70,7 @@ test("a proxy URL has an optional scheme, port and credentials", () => {
 test("an invalid option throws without showing its text", () => {
   for (const [message, values] of [
     [/unsupported scheme/, ["https://u:sesame@p", "socks5h://u:sesame@p"]],
-    [/not a valid proxy URL/, ["", "u:sesame", ...["", "p:0", "p:65536", "p/x", "p\nq", "::1"].map((host) => `u:sesame@${host}`)]],
+    [/not a valid proxy URL/, ["u:sesame", ...["", "p:0", "p:65536", "p/x", "p\nq", "::1"].map((host) => `u:sesame@${host}`)]],
     [/must be a string/, [true, new URL("http://u:sesame@p")]],
   ]) {
     for (const proxy of values) assert.throws(() => new NApp("a", { proxy }), (error) => (assertNoSecret(error), message.test(error.message)));
@@ -158,15 +158,15 @@ test("ws:// through a proxy is exposed even on loopback, unlike a direct dial", 
   await member(t, `svc@${await app.listen("127.0.0.1:0")}`, "c", { proxy, auth: "secret" });
 });
 
-test("a refusal is retried, and its error names the proxy and the status", async (t) => {
+test("a refused tunnel is retried, but rejected credentials end a first connect", async (t) => {
   const { proxy, address, next, advance } = await setUp(t);
-  const failing = member(t, "svc@ws://svc.test", "a", { proxy, connectTimeout: 250 }).catch((error) => error);
-  const refuse = async ([socket]) => {
-    socket.write(`HTTP/1.1 407 ${BASIC}\r\n\r\n`);
+  const failing = member(t, "svc@ws://svc.test", "a", { proxy }).catch((error) => error);
+  const refuse = (status) => async ([socket]) => {
+    socket.write(`HTTP/1.1 ${status} ${BASIC}\r\n\r\n`);
     await once(socket, "close");
   };
-  await next().then(refuse);
-  await Promise.all([next().then(refuse), advance(100)]);
+  await next().then(refuse(502));
+  await Promise.all([next().then(refuse(407)), advance(100)]);
   const error = await failing;
   assert.match(`${error.reason} ${error.message}`, new RegExp(`^unreachable .*HTTP 407.* proxy ${address}$`));
   assertNoSecret(error);

@@ -4,8 +4,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
-use crate::budget;
-
 #[derive(Debug, Default)]
 pub(crate) struct Watched<T> {
     value: Mutex<T>,
@@ -30,11 +28,9 @@ impl<T> Watched<T> {
 
     /// Calls `check` now and after each wake, until it returns a value.
     pub(crate) async fn wait_for<R>(&self, mut check: impl FnMut(&mut T) -> Option<R>) -> R {
-        budget::yield_if_spent().await;
         loop {
             let changed = self.changed.notified();
             if let Some(found) = check(&mut self.lock()) {
-                budget::spend();
                 return found;
             }
             changed.await;
