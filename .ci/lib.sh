@@ -18,7 +18,8 @@ has() {
 
 # need_debian PROGRAM[=PACKAGE]...
 need_debian() {
-    local each missing=() apt=(env DEBIAN_FRONTEND=noninteractive apt-get -qq)
+    # Steps run concurrently, and apt does not wait for all of its own locks.
+    local each missing=() apt=(flock --close /var/lib/apt env DEBIAN_FRONTEND=noninteractive apt-get -qq)
     for each; do
         has "${each%=*}" || missing+=("${each#*=}")
     done

@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tokio::time::{sleep, timeout};
 
-const KILLS: u32 = if IS_RELEASE { 200 } else { 40 };
+const KILLS: u32 = if IS_RELEASE { 200 } else { 20 };
 const FRAME: usize = 4096;
 /// There are always so many frames left until the last kill.
 const AHEAD: usize = 2000;

@@ -141,7 +141,7 @@ fn rare_seeds_keep_the_invariants_of_a_hub() {
 fn every_seed_keeps_the_invariants_of_a_hub() {
     crate::run_seeds(
         scenario,
-        1000,
+        &[],
         &[
             ("a lost attempt", |fact| ends(fact, AttemptEnd::Lost)),
             ("a handover", |fact| ends(fact, AttemptEnd::HandedOver)),

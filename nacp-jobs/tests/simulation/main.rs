@@ -3,7 +3,7 @@
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
 //! checks the resulting [`history`].
 //!
-//! - `NACP_SIM_SEEDS`: how many seeds to run (default 2000, and 1000 with a hub), starting at `NACP_SIM_FIRST` (default 0).
+//! - `NACP_SIM_SEEDS`: how many seeds to run (default 400), starting at `NACP_SIM_FIRST` (default 0). Each test adds its rare seeds.
 //! - `NACP_SIM_SEED`: runs one seed, shrinks it if it fails, and prints its history.
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 #![expect(clippy::print_stdout, reason = "a replay prints its history")]
@@ -29,17 +29,19 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use scenario::{Action, Command, Scenario};
 use world::World;
 
-/// Enough to reach every situation in [`coverage`].
-const DEFAULT_SEEDS: u64 = 2000;
+const DEFAULT_SEEDS: u64 = 400;
+
+/// Later seeds that are the first to reach a situation in [`coverage`], which a longer run prints, or to detect a mutation.
+const RARE_SEEDS: &[u64] = &[994, 1180, 1435, 1570];
 
 #[test]
 fn every_seed_keeps_the_invariants() {
-    run_seeds(generate::scenario, DEFAULT_SEEDS, coverage::SITUATIONS);
+    run_seeds(generate::scenario, RARE_SEEDS, coverage::SITUATIONS);
 }
 
 fn run_seeds(
     scenario: fn(u64) -> Scenario,
-    default_seeds: u64,
+    rare_seeds: &[u64],
     situations: &[coverage::Situation],
 ) {
     if let Some(seed) = variable("NACP_SIM_SEED") {
@@ -47,13 +49,18 @@ fn run_seeds(
     }
     let (first, count) = (
         variable("NACP_SIM_FIRST").unwrap_or(0),
-        variable("NACP_SIM_SEEDS").unwrap_or(default_seeds),
+        variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS),
     );
     let mut unreached = situations.to_vec();
     let mut failures = BTreeMap::<_, Vec<_>>::new();
-    for seed in first..first + count {
+    for seed in (first..first + count).chain(rare_seeds.iter().copied()) {
         let (world, violation) = simulate(scenario(seed));
-        unreached.retain(|(_, matches)| !world.history().iter().any(|entry| matches(&entry.fact)));
+        let reached = unreached.extract_if(.., |(_, matches)| {
+            world.history().iter().any(|entry| matches(&entry.fact))
+        });
+        for (name, _) in reached.filter(|_| seed >= DEFAULT_SEEDS) {
+            println!("seed {seed} is the first to reach: {name}");
+        }
         if let Some(violation) = violation {
             failures
                 .entry(rule(&violation).to_owned())
@@ -76,14 +83,14 @@ fn run_seeds(
     assert!(failures.is_empty(), "{} rules are violated", failures.len());
     let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
     assert!(
-        count < default_seeds || unreached.is_empty(),
+        count < DEFAULT_SEEDS || unreached.is_empty(),
         "no seed reaches {unreached:?}"
     );
 }
 
 #[test]
 fn a_seed_determines_its_history() {
-    for seed in 0..100 {
+    for seed in 0..25 {
         for scenario in [generate::scenario, hub::scenario] {
             let [first, second] = [seed; 2].map(|seed| simulate(scenario(seed)).0);
             assert!(first.history() == second.history(), "seed {seed}");

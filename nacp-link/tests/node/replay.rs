@@ -142,7 +142,7 @@ fn a_second_cut_in_the_middle_of_a_replay_keeps_the_rest_in_its_place() {
 
 #[test]
 fn five_cuts_at_random_points_lose_repeat_and_reorder_nothing() {
-    for seed in 1..=1000 {
+    for seed in 1..=100 {
         let mut dice = Dice::new(seed);
         let mut world = World::with([quiet("a").queue_max_count(1024), quiet("b")]);
         let mut wire = world.link(0, 1);

@@ -4,7 +4,7 @@
 //! faults. Each plan runs with and without a hostile peer, and honest apps must observe the same in
 //! both runs.
 //!
-//! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 500, `NACP_SIM_FROM=n` begins there.
+//! - `NACP_SIM_SEEDS=n` runs that many seeds instead of 400, `NACP_SIM_FROM=n` begins there.
 //! - `NACP_SIM_SEED=n` runs one seed, shrinks its failure, and prints the trace.
 //!
 //! Seeds only sample the lifecycle. [`enumeration`] tries all short schedules of a smaller model.
@@ -33,7 +33,7 @@ use plan::Plan;
 use run::Run;
 
 /// The mutation tests need at most 400.
-const SEEDS: u64 = 500;
+const SEEDS: u64 = 400;
 const SHARDS: u64 = 2;
 
 fn number(name: &str) -> Option<u64> {
