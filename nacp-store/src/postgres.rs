@@ -22,6 +22,7 @@ mod settings;
 mod slot;
 mod state;
 mod task;
+mod timeout;
 mod tls;
 mod writer;
 

@@ -4,7 +4,6 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 
 use tokio::net::lookup_host;
-use tokio::time::timeout;
 use tokio_postgres::config::SslMode;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config};
@@ -17,6 +16,7 @@ use super::passfile::{self, Lookup};
 use super::ranking::Ranking;
 use super::settings::Settings;
 use super::task::Task;
+use super::timeout::timeout;
 
 /// A connection to a server that accepted writes when it was opened.
 pub(super) struct Connection {

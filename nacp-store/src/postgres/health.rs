@@ -1,10 +1,9 @@
 //! Checks that a server accepts writes, without writing.
 
-use tokio::time::timeout;
-
 use super::error::Fault;
 use super::session::{IS_READ_ONLY, Session};
 use super::state::State;
+use super::timeout::timeout;
 
 pub(super) async fn check(state: &State) -> Result<(), Fault> {
     let check = async {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::TryStreamExt as _;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tokio_postgres::{Client, Row, SimpleQueryMessage, Statement};
 
 use super::connect::{Connection, connect};
@@ -12,6 +12,7 @@ use super::error::Fault;
 use super::parameter::Parameter;
 use super::settings::Settings;
 use super::task::Task;
+use super::timeout::timeout;
 
 /// Overrides server defaults that would break fencing, and lets the server notice a lost client within 90 s. The planner
 /// settings keep a plan that was cached while the table was empty from scanning it once it is large.
