@@ -3,16 +3,20 @@
 //! Tokio's own functions stay pending until its scheduler has run, which never happens under an executor that a handler has
 //! nested in its poll. These yield once and then continue.
 
-use std::task::{Context, Poll, Waker};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use tokio::task::coop::{has_budget_remaining, poll_proceed};
+use nacp_proto::AppId;
+use tokio::task::coop::{consume_budget, has_budget_remaining};
 
 use crate::scheduler::give_way;
 
-/// Spends a unit of the task's budget, and yields first if none is left. Cancel safe.
+/// Spends a unit of the task's budget, or yields if none is left. Cancel safe.
 pub async fn cooperate() {
-    yield_if_spent().await;
-    spend();
+    if has_budget_remaining() {
+        consume_budget().await;
+    } else {
+        give_way().await;
+    }
 }
 
 /// Returns `result`, after [`cooperate`] if it is an error. It is for a step whose success is followed by a wait.
@@ -27,14 +31,32 @@ pub async fn cooperate_on_error<T, E>(result: Result<T, E>) -> Result<T, E> {
     result
 }
 
-pub(crate) async fn yield_if_spent() {
-    if !has_budget_remaining() {
-        give_way().await;
+/// Returns `item`, after [`cooperate`] if it is the end. Cancelling then loses nothing.
+pub(crate) async fn cooperate_at_end<T>(item: Option<T>) -> Option<T> {
+    if item.is_none() {
+        cooperate().await;
     }
+    item
 }
 
-pub(crate) fn spend() {
-    if let Poll::Ready(unit) = poll_proceed(&mut Context::from_waker(Waker::noop())) {
-        unit.made_progress();
+/// The apps for which the last submitted job has evicted a message.
+#[derive(Debug, Default)]
+pub(crate) struct Evicting(Mutex<Vec<AppId>>);
+
+impl Evicting {
+    const MAX_APPS: usize = 256;
+
+    pub(crate) fn insert(&self, app: &AppId) {
+        let mut apps = self.lock();
+        apps.truncate(Self::MAX_APPS - 1);
+        apps.push(app.clone());
+    }
+
+    pub(crate) fn take(&self, app: &AppId) -> bool {
+        self.lock().extract_if(.., |each| each == app).count() > 0
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<AppId>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -37,7 +37,7 @@ mod timer;
 use std::any::Any;
 use std::fmt;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -56,6 +56,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::attempt::Attempt;
+use crate::budget::Evicting;
 use crate::clock::now;
 use crate::events::Value;
 use crate::inbox::Inbox;
@@ -154,8 +155,7 @@ pub struct Driver {
     bus: EventBus<Value>,
     /// The number of subscriptions that remote apps hold here.
     remotes: Arc<AtomicUsize>,
-    /// Whether the last submitted job evicted a message.
-    is_evicting: AtomicBool,
+    evicting: Evicting,
     refusals: Refusals,
     held: Mutex<Held>,
     #[cfg(feature = "metrics")]
@@ -259,7 +259,7 @@ impl Driver {
             options,
             bus: EventBus::new(),
             remotes,
-            is_evicting: AtomicBool::new(false),
+            evicting: Evicting::default(),
             refusals: Refusals::default(),
             #[cfg(feature = "metrics")]
             published: metrics::Published::default(),

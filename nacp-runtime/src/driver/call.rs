@@ -3,7 +3,6 @@
 mod signals;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
@@ -13,7 +12,7 @@ use nacp_link::{Reason, Refused, RunningId, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal, Text};
 
 use super::{Driver, State};
-use crate::budget::{cooperate, cooperate_on_error};
+use crate::budget::{cooperate, cooperate_at_end, cooperate_on_error};
 use crate::inbox::{CallStatus, Inbox, Item};
 use crate::waiters::{Pending, delivered};
 
@@ -37,7 +36,7 @@ impl Driver {
     /// Returns why the request could not be queued.
     pub async fn submit(self: &Arc<Self>, mut submission: Submission) -> Result<Call, Undelivered> {
         // A link that evicts never makes a loop wait. Otherwise a yield here would only reorder concurrent submissions.
-        if self.is_evicting.load(Ordering::Relaxed) {
+        if self.evicting.take(&submission.request.to) {
             cooperate().await;
         }
         let (to, inbox) = (submission.request.to.clone(), self.inbox(&submission));
@@ -45,8 +44,9 @@ impl Driver {
             submission.request.limit = limit;
             let before = state.evictions();
             let id = state.endpoint.submit(now, &submission)?;
-            self.is_evicting
-                .store(state.evictions() > before, Ordering::Relaxed);
+            if state.evictions() > before {
+                self.evicting.insert(&to);
+            }
             state.calls.insert(id, Arc::clone(&inbox));
             Ok(id)
         });
@@ -118,15 +118,17 @@ impl Call {
         let check = |status: &mut CallStatus| {
             (status.state == JobState::Ended || is_reached(status)).then(|| status.clone())
         };
-        self.inbox.status.wait_for(check).await
+        let status = self.inbox.status.wait_for(check).await;
+        cooperate().await;
+        status
     }
 
     /// Waits for the outcome. Returns `None` if it has been taken before. Cancel safe.
     pub async fn outcome(&self) -> Option<Outcome> {
-        self.inbox
-            .status
-            .wait_for(|status| (status.state == JobState::Ended).then(|| status.outcome.take()))
-            .await
+        let take = |status: &mut CallStatus| {
+            (status.state == JobState::Ended).then(|| status.outcome.take())
+        };
+        cooperate_at_end(self.inbox.status.wait_for(take).await).await
     }
 
     /// Returns the next item, with the number missed before it if that is known.

@@ -10,7 +10,7 @@ use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 use tokio::time::timeout_at;
 
 use super::Driver;
-use crate::budget::{cooperate, cooperate_on_error};
+use crate::budget::{cooperate, cooperate_at_end, cooperate_on_error};
 use crate::clock::now;
 use crate::pace::TimeSlice;
 use crate::run::{Owner, Run};
@@ -108,7 +108,9 @@ impl Invocation {
 
     /// Waits until the handler should stop. Cancel safe.
     pub async fn interrupted(&self) -> Interrupted {
-        self.run.input.wait_for(|input| input.interrupted).await
+        let cause = self.run.input.wait_for(|input| input.interrupted).await;
+        cooperate().await;
+        cause
     }
 
     /// Waits until the handler should stop, the caller has dropped the call, or the deadline has passed. Cancel safe.
@@ -121,6 +123,7 @@ impl Invocation {
             Some(deadline) => drop(timeout_at(deadline.into(), unwanted).await),
             None => unwanted.await,
         }
+        cooperate().await;
     }
 
     /// Responds before the handler returns. Once polled, the response is on its way.
@@ -264,7 +267,7 @@ impl Invocation {
             let signal = input.mailbox.pop();
             (signal.is_some() || input.interrupted.is_some()).then_some(signal)
         });
-        next.await
+        cooperate_at_end(next.await).await
     }
 
     /// Waits while the job is paused, and lets I/O and timers run about once a millisecond. Cancel safe.

@@ -9,7 +9,7 @@ use nacp_link::Undelivered;
 use nacp_proto::{AppId, MessageId, Payload, Signal};
 
 use super::Call;
-use crate::budget::cooperate;
+use crate::budget::{cooperate, cooperate_on_error};
 use crate::waiters::{Pending, delivered};
 
 /// The most signals that are queued under one lock.
@@ -28,7 +28,6 @@ impl Call {
     ///
     /// Returns why the first unacknowledged signal failed. Later ones are withdrawn unless they have been transmitted.
     pub async fn signal_all(&self, inputs: impl Stream<Item = Payload>) -> Result<(), Undelivered> {
-        cooperate().await;
         let mut inputs = pin!(inputs.fuse());
         let mut window = Window {
             call: self,
@@ -45,11 +44,13 @@ impl Call {
                     while window.has_capacity() && let Some(Some(input)) = inputs.next().now_or_never() {
                         window.push(input);
                     }
-                    window.send().await?;
+                    cooperate_on_error(window.send().await).await?;
                 }
-                else => return Ok(()),
+                else => break,
             }
         }
+        cooperate().await;
+        Ok(())
     }
 }
 
