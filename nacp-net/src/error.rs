@@ -1,3 +1,5 @@
+#[cfg(feature = "ws")]
+mod proxy;
 #[cfg(feature = "tls")]
 mod tls;
 
@@ -7,10 +9,10 @@ use std::io::{self, ErrorKind};
 use nacp_transport_tcp::{AddressError, ConnectError};
 use thiserror::Error;
 
+#[cfg(feature = "ws")]
+pub use self::proxy::ProxyError;
 #[cfg(feature = "tls")]
 pub use self::tls::TlsError;
-#[cfg(feature = "ws")]
-use crate::proxy::ProxyError;
 
 /// An error from dialling or listening.
 #[derive(Debug, Error)]

@@ -9,6 +9,8 @@ mod error;
 #[cfg(any(feature = "tls", feature = "ws"))]
 mod handshake;
 mod headers;
+#[cfg(feature = "ws")]
+mod ip_range;
 mod memory;
 #[cfg(feature = "ws")]
 mod proxy;
@@ -28,15 +30,19 @@ mod validity;
 mod ws;
 
 pub use channel::{Channel, Proof};
+#[cfg(feature = "ws")]
+pub use error::ProxyError;
 #[cfg(feature = "tls")]
 pub use error::TlsError;
 pub use error::TransportError;
 pub use headers::HttpHeaders;
+#[cfg(feature = "ws")]
+pub use ip_range::{IpRange, IpRangeError};
 pub use memory::MemoryTransport;
 #[cfg(feature = "ws")]
 pub use nacp_transport_ws::{HeaderError, RequestHeaders};
 #[cfg(feature = "ws")]
-pub use proxy::{Proxy, ProxyError};
+pub use proxy::Proxy;
 pub use sockets::Sockets;
 pub use stages::{ConnectStage, Stages};
 pub use target::{Target, TargetError};
@@ -45,5 +51,3 @@ pub use tls::Tls;
 pub use transport::{Listener, OnRefused, Transport};
 pub use url::{Scheme, SocketUrl};
 pub use validity::Validity;
-#[cfg(feature = "ws")]
-pub use ws::{IpRange, IpRangeError};

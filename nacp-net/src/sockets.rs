@@ -7,6 +7,8 @@ use tokio::task::coop::consume_budget;
 use crate::channel::Channel;
 use crate::error::TransportError;
 #[cfg(feature = "ws")]
+use crate::ip_range::IpRange;
+#[cfg(feature = "ws")]
 use crate::proxy::Proxy;
 use crate::stages::Stages;
 use crate::target::Target;
@@ -18,7 +20,7 @@ use crate::transport::{Listener, Transport};
 use crate::unix;
 use crate::url::{Scheme, SocketUrl};
 #[cfg(feature = "ws")]
-use crate::ws::{IpRange, Origins, WebEndpoint};
+use crate::ws::{Origins, WebEndpoint};
 
 /// The default transport. The scheme of an address selects the protocol:
 ///

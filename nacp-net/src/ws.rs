@@ -16,11 +16,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::guard::CloseOnDrop;
 pub(crate) use self::origins::Origins;
-pub use self::proxies::{IpRange, IpRangeError};
 use crate::channel::{Channel, Proof};
 use crate::error::TransportError;
 use crate::handshake::{Handshake, HandshakeListener};
 use crate::headers::HttpHeaders;
+use crate::ip_range::IpRange;
 use crate::proxy::Proxy;
 use crate::transport::Listener;
 use crate::url::SocketUrl;

@@ -16,14 +16,17 @@ pub(crate) const READING: Duration = Duration::from_millis(20);
 /// A timer this late means that the process has not run.
 pub(crate) const LATE: Duration = Duration::from_millis(50);
 
-/// Waits for a deadline, and briefly beyond it if the process was not running just before. Cancel safe.
+/// Waits for a deadline, and briefly beyond it if the process was not running just before.
+///
+/// A deadline that has already passed gets no more time, or a loop that starts this again for each input would never reach it.
 pub async fn sleep_until(mut due: Instant) {
-    if let Some(before) = due.checked_sub(READING).filter(|at| *at > Instant::now()) {
+    let start = Instant::now();
+    if let Some(before) = due.checked_sub(READING).filter(|at| *at > start) {
         tokio::time::sleep_until(before).await;
         due = due.max(Instant::now() + READING);
     }
     tokio::time::sleep_until(due).await;
-    if due.elapsed() >= LATE {
+    if due > start && due.elapsed() >= LATE {
         tokio::time::sleep(READING).await;
     }
 }
@@ -85,6 +88,12 @@ mod tests {
             };
             assert_eq!(timeout(ms(1000), suspension).await, Err(Elapsed));
             assert_eq!(start.elapsed(), ms(expected));
+            sleep_until(start).await;
+            assert_eq!(
+                start.elapsed(),
+                ms(expected),
+                "a past deadline gets no time"
+            );
         }
     }
 }

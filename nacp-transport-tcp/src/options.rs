@@ -44,6 +44,11 @@ impl Options {
         self
     }
 
+    /// Returns the [`connect_timeout`](Self::connect_timeout).
+    pub const fn get_connect_timeout(&self) -> Duration {
+        self.connect_timeout
+    }
+
     /// Sets how long a write may make no progress before the connection fails. Default 30 s.
     /// [`Duration::MAX`] disables the timeout.
     #[must_use]

@@ -273,7 +273,9 @@ async fn connecting_tells_each_stage_and_what_the_other_side_says_of_itself() ->
                 assert!(answer.is_ok_and(|info| info.native.is_some()));
                 "answered"
             }
-            other => panic!("{other:?}"),
+            other @ (ConnectStage::Proxied { .. } | ConnectStage::Tunnelled | _) => {
+                panic!("{other:?}")
+            }
         });
     }
     let all = [

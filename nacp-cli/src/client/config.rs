@@ -9,6 +9,7 @@ use std::{env, io};
 
 use nacp::net::text;
 use nacp::proto::AppId;
+use nacp::{Proxy, ProxyError};
 use serde::{Deserialize, Deserializer, de};
 
 use crate::client::target::Target;
@@ -46,8 +47,8 @@ pub(crate) struct Context {
     auth_file: Option<PathBuf>,
     auth_env: Option<String>,
     pub(crate) http_headers_file: Option<PathBuf>,
-    #[serde(default, deserialize_with = "parsed")]
-    pub(crate) proxy: Option<nacp::Proxy>,
+    #[serde(default, deserialize_with = "proxy")]
+    pub(crate) proxy: Option<Proxy>,
     #[serde(flatten)]
     pub(crate) tls: TlsArgs,
     /// What the paths are relative to.
@@ -132,6 +133,15 @@ where
 {
     let text = String::deserialize(deserializer)?;
     text.parse().map(Some).map_err(de::Error::custom)
+}
+
+/// An empty value means no proxy.
+pub(crate) fn parse_proxy(text: &str) -> Result<Option<Proxy>, ProxyError> {
+    (!text.trim().is_empty()).then(|| text.parse()).transpose()
+}
+
+fn proxy<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Proxy>, D::Error> {
+    parse_proxy(&String::deserialize(deserializer)?).map_err(de::Error::custom)
 }
 
 fn time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {

@@ -194,12 +194,12 @@ impl Listening<'_> {
         }
         let mut silence_ends = self.silence_ends();
         let limit = self.args.dial.timeout.filter(|_| self.args.count.is_some());
-        let ends = limit.map(|_| deadline);
+        let mut timeout = std::pin::pin!(wait_until(limit.map(|_| deadline)));
         while self.args.count.is_none_or(|count| self.count < count) {
             tokio::select! {
                 biased;
                 // First, because events may never pause.
-                () = wait_until(ends) => return self.late(plan.timeout),
+                () = &mut timeout => return self.late(plan.timeout),
                 Some(change) = changes.next() => {
                     if change.app == peer && change.state == LinkState::Offline {
                         self.unconfirmed.extend(0..self.patterns.len());

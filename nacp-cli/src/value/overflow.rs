@@ -3,7 +3,7 @@
 use nacp::OverflowPolicy;
 
 pub(crate) fn overflow(text: &str) -> Result<OverflowPolicy, &'static str> {
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "evict-offline" => Ok(OverflowPolicy::EvictOffline),
         "wait" => Ok(OverflowPolicy::Wait),
         "evict" => Ok(OverflowPolicy::Evict),

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use nacp_transport_tcp::Address;
 
-use crate::ws::IpRange;
+use crate::ip_range::IpRange;
 
 /// A proxy would take these for its own machine.
 const LOCAL: &str = "localhost,127.0.0.0/8,::1,0.0.0.0,::";

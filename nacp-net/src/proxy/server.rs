@@ -7,7 +7,7 @@ use nacp_transport_tcp::{Address, AddressError};
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-use super::ProxyError;
+use crate::error::ProxyError;
 
 /// The limits of a response's head. Interim responses count towards the bytes.
 const MAX_BYTES: u64 = 16 << 10;

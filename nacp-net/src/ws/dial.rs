@@ -4,6 +4,7 @@ use std::error::Error as _;
 use std::io;
 use std::sync::Once;
 
+use nacp_transport_tcp::deadline::timeout;
 use nacp_transport_tcp::{Address, Connection, LayeredStream};
 use nacp_transport_ws::WebSocket;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -32,18 +33,19 @@ impl WebEndpoint {
             host,
             proxy,
             unused_variable,
+            tcp,
             stages,
         };
         #[cfg(feature = "tls")]
         if let Some(encryption) = &self.encryption {
             let encrypt = encryption.client(host, target.app()).await?;
-            let layered = route.connect(tcp).await?.layer(async |stream| {
+            let layered = route.connect().await?.layer(async |stream| {
                 self.connect(encrypt(route.tunnel(stream).await?).await?, target)
                     .await
             });
             return Ok(route.channel(layered.await)?.private());
         }
-        let connection = route.connect(tcp).await?;
+        let connection = route.connect().await?;
         route.check_privacy(&connection, target)?;
         let layered = connection
             .layer(async |stream| self.connect(route.tunnel(stream).await?, target).await);
@@ -68,18 +70,20 @@ struct Route<'a> {
     proxy: Option<Server>,
     /// The variable that names a proxy for this host, if the option is off.
     unused_variable: Option<&'static str>,
+    tcp: &'a Dialler,
     stages: &'a Stages,
 }
 
 impl Route<'_> {
-    async fn connect(&self, tcp: &Dialler) -> Result<Connection, TransportError> {
+    async fn connect(&self) -> Result<Connection, TransportError> {
         let Some(proxy) = &self.proxy else {
-            return self.connect_directly(tcp).await;
+            return self.connect_directly().await;
         };
         self.stages.tell(|| ConnectStage::Proxied {
             proxy: proxy.address.clone(),
         });
-        tcp.connect(&proxy.address, self.stages)
+        self.tcp
+            .connect(&proxy.address, self.stages)
             .await
             .map_err(|error| {
                 let cause = error
@@ -92,15 +96,16 @@ impl Route<'_> {
             })
     }
 
-    async fn connect_directly(&self, tcp: &Dialler) -> Result<Connection, TransportError> {
+    async fn connect_directly(&self) -> Result<Connection, TransportError> {
         static WARNING: Once = Once::new();
         let Some(variable) = self.unused_variable else {
-            return Ok(tcp.connect(self.host, self.stages).await?);
+            return Ok(self.tcp.connect(self.host, self.stages).await?);
         };
         // Behind a firewall that drops packets the attempt times out first, and has no error to carry the hint.
         self.stages
             .on_failure(|| WARNING.call_once(|| tracing::warn!("{}", unused_hint(variable))));
-        tcp.connect(self.host, self.stages)
+        self.tcp
+            .connect(self.host, self.stages)
             .await
             .map_err(|mut error| {
                 add_hint(&mut error, &unused_hint(variable));
@@ -110,9 +115,13 @@ impl Route<'_> {
 
     async fn tunnel(&self, mut stream: LayeredStream) -> io::Result<LayeredStream> {
         if let Some(proxy) = &self.proxy {
-            proxy
-                .tunnel(&mut stream, self.host)
-                .await
+            let opened = timeout(
+                self.tcp.options.get_connect_timeout(),
+                proxy.tunnel(&mut stream, self.host),
+            )
+            .await;
+            opened
+                .unwrap_or_else(|elapsed| Err(proxy.failed(elapsed.into())))
                 .map_err(io::Error::other)?;
             self.stages.tell(|| ConnectStage::Tunnelled);
         }
@@ -167,6 +176,7 @@ mod tests {
             host: &"localhost:80".parse().unwrap(),
             proxy: None,
             unused_variable: None,
+            tcp: &Dialler::default(),
             stages: &Stages::default(),
         };
         let connection = Connection::from_io(duplex(1).0, &Options::default());

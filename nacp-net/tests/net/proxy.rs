@@ -1,5 +1,7 @@
 //! Dialling through an HTTP proxy.
 
+use std::time::Duration;
+
 use nacp_net::{Proxy, RequestHeaders, Sockets, Stages, Target, Transport as _, TransportError};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
@@ -42,5 +44,25 @@ async fn a_tunnel_through_a_local_proxy_is_not_private() {
     assert!(
         matches!(dialled, Err(TransportError::Exposed)),
         "{dialled:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_silent_proxy_gets_no_more_than_the_connect_timeout() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let sockets = Sockets::default().proxy(address.parse().unwrap());
+    let silent = async {
+        let mut near = BufReader::new(listener.accept().await.unwrap().0);
+        near.fill_buf().await.unwrap();
+        tokio::time::pause();
+        tokio::time::sleep(Duration::from_secs(11)).await;
+    };
+    let error = tokio::join!(dial(&sockets, "ws://app.invalid"), silent)
+        .0
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        format!("the proxy {address} failed: timed out")
     );
 }

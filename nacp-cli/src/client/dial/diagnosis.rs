@@ -113,7 +113,9 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
 fn not_tunnelled(error: &ProxyError) -> Failure {
     let hint = match error {
         ProxyError::Invalid { .. } => return Failure::usage(error.to_string()),
-        ProxyError::Refused { status: 407, .. } => {
+        ProxyError::Refused {
+            status: 401 | 407, ..
+        } => {
             "check the credentials in http://USER:PASSWORD@HOST:PORT; only Basic authentication is supported"
         }
         ProxyError::Refused { status: 500.., .. } => {
@@ -133,7 +135,7 @@ fn not_tunnelled(error: &ProxyError) -> Failure {
     .hint(hint)
 }
 
-/// Extends the hint if the host was dialled directly, although the user has a proxy.
+/// Extends the hint for a host that was dialled directly, if the user has a proxy.
 pub(super) fn mention_proxy(failure: Failure, target: &Target, has_proxy: bool) -> Failure {
     if !matches!(
         &*failure.reason,
@@ -148,7 +150,10 @@ pub(super) fn mention_proxy(failure: Failure, target: &Target, has_proxy: bool) 
         let is_direct = target
             .places()
             .all(|place| matches!(place, Place::Tcp(_) | Place::Tls(_)));
-        is_direct.then(|| "the proxy applies only to ws:// and wss://".to_owned())
+        Some(match is_direct {
+            true => "the proxy applies only to ws:// and wss://".to_owned(),
+            false => "no proxy applies to this host: check https_proxy and no_proxy".to_owned(),
+        })
     } else {
         let variable = urls.find_map(|url| Proxy::variable_for(&url));
         variable.map(|name| format!("pass `--proxy env` to use {name}"))

@@ -4,11 +4,11 @@ use std::time::Duration;
 use nacp::proto::{AppId, ChunkSize};
 use nacp::transport::Options;
 use nacp::transport::deadline::sleep_until;
-use nacp::{Proxy, ProxyError, RequestHeaders, Tls};
+use nacp::{Proxy, RequestHeaders, Tls};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::client::config::{Context, Secret};
+use crate::client::config::{Context, Secret, parse_proxy};
 use crate::client::options::DialArgs;
 use crate::client::target::Target;
 use crate::error::failure::Failure;
@@ -65,7 +65,12 @@ impl Plan {
         let connect_timeout = args.connect_timeout.or(context.connect_timeout);
         let auth = secret(args, &context)?;
         let http_headers = http_headers(args, &context)?;
-        let proxy = proxy(args, &context).map_err(|error| Failure::usage(error.to_string()))?;
+        let proxy = match &args.proxy {
+            Some(url) => {
+                parse_proxy(url.reveal()).map_err(|error| Failure::usage(error.to_string()))?
+            }
+            None => context.proxy,
+        };
         let own = args.own.clone().or(context.own);
         let is_named = own.is_some();
         let own = own.unwrap_or(id);
@@ -147,15 +152,6 @@ fn secret(args: &DialArgs, context: &Context) -> Result<Option<Secret>, Failure>
     match env::var("NACP_AUTH") {
         Ok(secret) => Ok(Some(Secret::new(secret))),
         Err(_) => context.secret(),
-    }
-}
-
-/// An empty value turns the context's proxy off.
-fn proxy(args: &DialArgs, context: &Context) -> Result<Option<Proxy>, ProxyError> {
-    match args.proxy.as_ref().map(|url| url.reveal().trim()) {
-        Some("") => Ok(None),
-        Some(url) => url.parse().map(Some),
-        None => Ok(context.proxy.clone()),
     }
 }
 

@@ -59,8 +59,10 @@ impl Session {
                 })
             }
         };
-        registered
-            .map_err(|failure| diagnosis::mention_proxy(failure, &self.target, self.has_proxy))
+        registered.map_err(|failure| match self.seen().proxy {
+            Some(_) => failure,
+            None => diagnosis::mention_proxy(failure, &self.target, self.has_proxy),
+        })
     }
 
     async fn route(&self) -> Result<Route, ConnectError> {
