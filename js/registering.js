@@ -136,7 +136,8 @@ export function register(napp, { address, headers, to, payload, limit, sent, sig
  */
 function withNote(error, note) {
   if (!note || !["unreachable", "response-timeout"].includes(error.reason)) return error;
-  return new RequestError(error.reason, { error: `${error.message}; ${note}` });
+  const noted = new RequestError(error.reason, { error: `${error.message}; ${note}` });
+  return Object.assign(noted, error.cause && { cause: error.cause });
 }
 
 /** Somebody has connected, and must register soon. */
