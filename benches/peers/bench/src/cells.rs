@@ -36,6 +36,8 @@ pub enum Workload {
     J4,
     /// A hub with 1,000,000 jobs queued, and one with 1,000.
     J5,
+    /// A hub that retains 1,000,000 finished jobs.
+    J6,
 }
 
 impl Workload {
@@ -45,7 +47,7 @@ impl Workload {
 
     /// The longest that one cell may run.
     pub fn limit(self) -> Duration {
-        Duration::from_secs(if self == Workload::J5 { 900 } else { 120 })
+        Duration::from_secs(if self >= Workload::J5 { 900 } else { 120 })
     }
 
     pub fn name(self) -> &'static str {
@@ -65,6 +67,7 @@ impl Workload {
             Workload::J3 => "j3",
             Workload::J4 => "j4",
             Workload::J5 => "j5",
+            Workload::J6 => "j6",
         }
     }
 }
@@ -198,7 +201,9 @@ impl PeerId {
             _ if self.runs_jobs() != workload.runs_jobs() => {
                 Some("job and message workloads have separate peers")
             }
-            (Bullmq | BullmqPostgres | NacpJobs, Workload::J5) => Some("it measures the hub"),
+            (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
+                Some("it measures the hub")
+            }
             (Tarpc | TarpcReady | TarpcCopy, Workload::W3) => {
                 Some("every tarpc call has a response, so this is W2")
             }

@@ -3,6 +3,7 @@
 mod backlog;
 mod bullmq;
 pub mod nacp;
+mod retained;
 
 use anyhow::{Result, bail};
 use serde::Serialize;
@@ -50,6 +51,7 @@ impl Load {
 pub async fn run(peer: PeerId, workload: Workload, flavor: Flavor, scale: f64) -> Result<Sample> {
     let metrics = match (peer, workload) {
         (_, Workload::J5) => backlog::run(peer, flavor, scale).await?,
+        (_, Workload::J6) => retained::run(peer, flavor, scale).await?,
         (PeerId::Bullmq | PeerId::BullmqPostgres, _) => {
             bullmq::run(peer, Load::of(workload, scale)?)?
         }

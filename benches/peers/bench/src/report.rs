@@ -58,6 +58,10 @@ const COLUMNS: &[Column] = &[
     column("j5_restart_s", Workload::J5, "J5 restart s, 1M"),
     column("j5_growth", Workload::J5, "J5 CPU growth"),
     column("j5_enqueued_s", Workload::J5, "J5 enqueued/s"),
+    column("j6_jobs_s", Workload::J6, "J6 jobs/s"),
+    column("j6_mib", Workload::J6, "J6 peak MiB"),
+    column("j6_restart_s", Workload::J6, "J6 restart s"),
+    column("j6_restarted_mib", Workload::J6, "J6 peak MiB, restarted"),
 ];
 
 const fn column(metric: &'static str, workload: Workload, title: &'static str) -> Column {
