@@ -1,8 +1,6 @@
-//! The NACP node without I/O: links, timers, replay, gateways.
+#![doc = include_str!("../README.md")]
 //!
-//! A [`Node`] is the protocol as a sans-IO state machine. Its driver feeds it connections, messages, time and commands,
-//! and polls it for transmissions and events. The node opens no socket, reads no clock, spawns no task and takes no
-//! lock. The `nacp` crate drives it on tokio.
+//! ## A call between two nodes
 //!
 //! ```
 //! use std::time::Instant;
@@ -74,7 +72,7 @@
 //! # }
 //! ```
 //!
-//! # How a message survives a broken connection
+//! ## How a message survives a broken connection
 //!
 //! ```text
 //!  Node ── who is who, and how reached
@@ -87,7 +85,7 @@
 //! is replayed in order with the same ids and bytes, and the receiver deduplicates it. The same holds behind a gateway,
 //! where an introduction replaces the register.
 //!
-//! # Driving a node
+//! ## Driving a node
 //!
 //! Run one loop: feed what was read and accepted, call [`handle_timeout`](Node::handle_timeout) if
 //! [`poll_timeout`](Node::poll_timeout) is due, drain [`poll_transmit`](Node::poll_transmit) and
@@ -100,17 +98,6 @@
 //! - call [`handle_progress`](Node::handle_progress) while a large message arrives, which defers timeouts;
 //! - call [`handle_authorized`](Node::handle_authorized) for each [`Event::Authorize`];
 //! - [`respond`](Node::respond) to each [`Event::Request`], even if its handler panics.
-//!
-//! # Guarantees and limits
-//!
-//! - The token of every accepted command settles exactly once. An undelivered message may still have been handled.
-//! - One instance of a native peer handles a reliable message at most once. If it reconnects within the grace period,
-//!   each message is handled or its token reports why not.
-//! - Invalid input affects at most the peer that sent it: nothing panics, and every table is bounded.
-//! - The work per message is independent of the number of links and of queue depth; deadlines cost O(log n).
-//! - The same seed and inputs produce the same outputs.
-//!
-//! The specification is `docs/protocol.md` in the repository.
 #![warn(missing_docs)]
 
 mod answer;

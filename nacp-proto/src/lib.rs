@@ -1,4 +1,6 @@
-//! NACP messages, their CBOR encoding, and NACT framing, without I/O.
+#![doc = include_str!("../README.md")]
+//!
+//! ## Framing a message
 //!
 //! ```
 //! use std::time::Instant;
@@ -39,10 +41,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! This crate defines the nine message types, payloads and frames, with their encoders and
-//! decoders. Connections, queues and the link state machine are in the crates built on it.
-//!
-//! # From a value to the wire and back
+//! ## From a value to the wire and back
 //!
 //! ```text
 //!  value ──Payload::new──▶ Payload ─┐                                    ┌─▶ Payload ──decode──▶ value
@@ -64,17 +63,6 @@
 //! - [`Encoded`] holds a message in up to three buffers, so that a large payload is not copied.
 //! - [`Chunker`] and [`FrameDecoder`] turn messages into frames and a stream back into messages, within
 //!   [`ReassemblyLimits`].
-//!
-//! # Guarantees
-//!
-//! - Untrusted input never causes a panic, and declared lengths never cause an allocation. Nesting
-//!   is limited to 128 levels, including the message itself.
-//! - A received payload keeps its exact bytes and is not copied.
-//! - The encoding is compatible in both directions with the reference implementation (NASDK 1.0.4),
-//!   and is tested against its recorded traffic.
-//! - Encoding allocates only the output. Decoding allocates only for strings longer than 23 bytes
-//!   (except UUID ids), registers, request options and batched ACKs.
-//! - Time is passed as an argument. The crate uses no clock, no randomness and no unsafe code.
 #![warn(missing_docs)]
 
 mod account;

@@ -1,44 +1,6 @@
-//! NACT over TCP: encoded messages in, batches of decoded messages out.
+#![doc = include_str!("../README.md")]
 //!
-//! This crate carries [`nacp_proto`] messages between two peers. Apps, links and protocol timers
-//! belong to the layers above it.
-//!
-//! ```
-//! use nacp_proto::{AppId, Body, Message, MessageId};
-//! use nacp_transport_tcp::{Address, Close, Lane, Listener, Options, connect};
-//!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-//! let options = Options::default();
-//! let listener = Listener::bind(&Address::to_listen_on("127.0.0.1:0")?, options.clone()).await?;
-//! let address = listener.local_addr().into();
-//!
-//! let (dialled, accepted) = tokio::join!(connect(&address, &options), listener.accept());
-//! let (sender, _, writer) = dialled?.split();
-//! let (_replies, mut receiver, replier) = accepted.split();
-//! tokio::spawn(writer.run(|accepted| println!("accepted by the system: {accepted:?}")));
-//! tokio::spawn(replier.run(|_| ()));
-//!
-//! let message = Message {
-//!     id: MessageId::new("first")?,
-//!     from: AppId::new("a")?,
-//!     to: AppId::new("b")?,
-//!     time: None,
-//!     body: Body::Unregister,
-//! };
-//! sender.queue(Lane::Bulk, message.encode())?;
-//! sender.flush();
-//!
-//! let batch = receiver.recv().await?.ok_or("closed")?;
-//! assert_eq!(batch.messages.remove(0).decoded.into_message(), Some(message));
-//!
-//! sender.close(Close::Flush);
-//! assert!(receiver.recv().await?.is_none());
-//! # Ok(())
-//! # }
-//! ```
-//!
-//! # Concepts
+//! ## Concepts
 //!
 //! ```text
 //!   queue ──> control lane ─┐                       ┌─> Batch of messages
@@ -51,13 +13,6 @@
 //! separate from writing, so that many messages share one system call and cancelling a send cannot
 //! truncate a frame. Flushing writes from the calling thread, which avoids a task switch while the
 //! socket is writable. The connection is read only during [`Receiver::recv`].
-//!
-//! # Guarantees and limits
-//!
-//! A queued message is written completely, or the connection ends. Each lane preserves order. The
-//! caller must bound the send queue; [`Options`] bounds received data. [`Fault::reason`] returns
-//! the reason codes of the specification (`docs/protocol.md`, section 2). Control messages cannot
-//! overtake data that is already in the operating system's send buffer (section 7).
 #![warn(missing_docs)]
 
 mod address;
@@ -101,7 +56,3 @@ pub use options::Options;
 pub use receiver::{Batch, Receiver};
 pub use sender::Sender;
 pub use writer_task::WriterTask;
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

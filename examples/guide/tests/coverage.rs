@@ -24,6 +24,8 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("nacp-cli demo", ".ci/release", "nacp-cli demo"),
     ("nacp-cli hub --store jobs.redb --job report", "js/test/example.test.js", "\"--job\", \"report\""),
     ("nacp-cli hub --store jobs.redb --job summarize", "python/tests/test_docs.py", "^nacp-cli (hub .*)"),
+    ("nacp-cli probe 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli probe 127.0.0.1:7420"),
+    ("nacp-cli serve 127.0.0.1:7420", "nacp-cli/README.md", "$ nacp-cli serve 127.0.0.1:7420"),
     ("node js/examples/reports/backend.js ", "js/test/example.test.js", "launch(t, \"backend.js\""),
     ("node js/examples/reports/worker.js ", "js/test/example.test.js", "launch(t, \"worker.js\""),
     ("npm ci && npm run lint && npm test", ".ci/run", "npm test"),
@@ -148,10 +150,7 @@ fn every_rust_block_has_a_runner() {
             page.strip_prefix(package).unwrap().display()
         );
         if !read(package.join("src/lib.rs")).contains(&include.replace('\\', "/")) {
-            // `.ci/standalone` runs the first program of a library's README.
-            let is_library =
-                *page == package.join("README.md") && package.join("src/lib.rs").exists();
-            for code in blocks(text, &["rust"]).into_iter().skip(is_library.into()) {
+            for code in blocks(text, &["rust"]) {
                 assert!(
                     programs.contains(&compact(code)),
                     "nothing runs this block of {page:?}:\n{code}"

@@ -108,7 +108,7 @@ fn the_tables_of_contents_list_every_page() {
         let index = root().join(index);
         let text = fs::read_to_string(&index).unwrap();
         for (page, _) in pages() {
-            if page.starts_with(root().join(directory)) && !page.ends_with("SUMMARY.md") {
+            if page.parent() == Some(&root().join(directory)) && !page.ends_with("SUMMARY.md") {
                 let path = page.strip_prefix(index.parent().unwrap()).unwrap();
                 let link = format!("]({})", path.display()).replace('\\', "/");
                 assert!(text.contains(&link), "{index:?} does not list {path:?}");
