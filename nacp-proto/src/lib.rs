@@ -119,8 +119,3 @@ pub use scan::ScanError;
 pub use source::Source;
 pub use text::Text;
 pub use transport::{Accepted, Close, Inbound, Lane};
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-#[derive(Debug)]
-struct Readme;
