@@ -10,6 +10,7 @@ mod attempts;
 mod catalog;
 mod clock;
 mod config;
+mod deferred;
 mod job;
 mod requests;
 mod retention;
@@ -35,9 +36,10 @@ use crate::owner::keyed::Keyed;
 use crate::owner::readers::Readers;
 use crate::record::Verdict;
 use attempts::Attempts;
-use catalog::Catalog;
+use catalog::{Catalog, Segment};
 use clock::Clock;
 pub use config::{HubConfig, HubConfigError, HubJob};
+use deferred::{Deferred, Lane};
 use requests::batches::PageReader;
 use requests::reports::LogReader;
 use retention::Retention;
@@ -99,6 +101,8 @@ enum Read {
     },
     Log(Box<LogReader>),
     Page(Box<PageReader>),
+    /// The records of archived jobs, and the lane that waits for them.
+    Records(Vec<JobId>, Option<Lane>),
     /// The log that a report appends to.
     Report(JobId, u32, Box<Requested>),
 }
@@ -109,6 +113,7 @@ pub(crate) struct Hub {
     clock: Clock,
     store: Store<Commit, Read>,
     catalog: Catalog,
+    deferred: Deferred,
     scheduler: Scheduler,
     schedules: Schedules,
     attempts: Attempts,
@@ -126,14 +131,17 @@ impl Hub {
         let jobs = index.take_jobs();
         let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
         let finished = jobs.iter().filter(|(_, job)| job.stage().is_finished());
-        let finished = finished.map(|(_, job)| &job.record);
-        let has_outcomes = finished.clone().next().is_some();
+        let finished = finished.map(|(_, job)| (job.record.boot, job.record.at.unwrap_or(0)));
+        let archived = index.archived.segments.values().flat_map(Segment::outcomes);
+        let mut finished = finished.chain(archived).peekable();
+        let has_outcomes = finished.peek().is_some();
         let ledger = meta.uptime.clone().unwrap_or_default();
         let mut hub = Self {
             retention: Retention::new(io, config.keep_results, ledger, finished),
             clock: Clock::new(io.now, unix),
             store: Store::new(meta, format::run_of(io.node.instance()), index.relocation),
             catalog: Catalog::new(&config.jobs, &jobs),
+            deferred: Deferred::default(),
             scheduler: Scheduler::default(),
             schedules: Schedules::default(),
             attempts: Attempts::default(),
@@ -153,9 +161,16 @@ impl Hub {
             let age = hub.clock.date(io.now).saturating_sub(date);
             hub.scheduler.restore_pace(&limiter, age, hub.clock.now(io));
         }
-        for (id, job) in jobs {
-            hub.restore(io, id, job);
+        for number in index.archived.damaged() {
+            tracing::error!(
+                number,
+                "replacing a damaged segment of finished jobs from their records"
+            );
+            hub.store.save_members(number, None);
         }
+        hub.restore_all(io, jobs, &mut index.archived.segments);
+        hub.catalog
+            .restore_archive(index.tuning, index.archived.segments);
         for (group, losses) in index.losses {
             hub.catalog.batches_mut().restore_losses(group, losses);
         }
@@ -247,6 +262,7 @@ impl Hub {
 
     /// No timer fires after a shutdown, so a failing store would keep local operators waiting.
     fn abandon_store(&mut self, io: &mut Io) {
+        self.unblock_lanes(io);
         if !self.is_closed || self.store.error().is_none() {
             return;
         }
@@ -263,7 +279,9 @@ impl Hub {
         let reads = reads.into_iter().filter_map(|read| match read {
             Read::Log(reader) => Some(reader.operator),
             Read::Page(reader) => Some(reader.operator),
-            Read::Inputs { .. } | Read::Outcome { .. } | Read::Report(..) => None,
+            Read::Inputs { .. } | Read::Outcome { .. } | Read::Records(..) | Read::Report(..) => {
+                None
+            }
         });
         for operator in commits.chain(reads) {
             if let Operator::Local(token) = operator {
@@ -287,14 +305,8 @@ impl Hub {
                 from,
                 signal,
             } => return self.handle_signal(io, running, from, signal),
-            Event::Cancelled { running, reason } => {
-                return self
-                    .readers
-                    .find(running)
-                    .and_then(|(reader, _)| self.readers.detach(reader, *reason))
-                    .is_some();
-            }
-            Event::Abandoned { running, .. } => return self.readers.handle_abandoned(io, running),
+            Event::Cancelled { running, reason } => return self.handle_cancelled(running, *reason),
+            Event::Abandoned { running, .. } => return self.handle_abandoned(io, running),
             Event::Process { token, payload, .. } => {
                 return attempt_of(io, *token)
                     .map(|id| self.handle_progress(io, id, payload))
@@ -472,6 +484,9 @@ impl Hub {
             let date = age.map(|age| self.clock.date(io.now).saturating_sub(age));
             self.store.save_pace(&limiter, date);
         }
+        if self.store.can_write() {
+            self.prepare_write(io);
+        }
         let only_accepts = |commits: &[Commit]| !self.is_closed && Commit::only_accept(commits);
         self.store
             .flush(io, self.catalog.unfinished_jobs(), only_accepts);
@@ -481,7 +496,9 @@ impl Hub {
     }
 
     fn next_deadline(&self, io: &Io) -> Option<Instant> {
-        let dates = [self.catalog.next_start(), self.schedules.next_date()];
+        let tick = self.schedules.next_date();
+        let tick = tick.filter(|_| !self.deferred.is_busy(&Lane::Ticks));
+        let dates = [self.catalog.next_start(), tick];
         let date = dates.into_iter().flatten().min();
         let unhandled = self.catalog.batches().has_changes().then_some(0);
         let deadlines = [
@@ -507,10 +524,18 @@ impl Hub {
                 job,
                 why,
                 parts,
-            } => self.readers.end(
-                reader,
-                lifecycle::ending(job, format::answer(why, values.pop().flatten()), parts),
-            ),
+            } => {
+                let answer = format::answer(why, values.pop().flatten());
+                self.readers
+                    .end(reader, lifecycle::ending(job, answer, parts));
+                self.unpin([job]);
+            }
+            Read::Records(jobs, lane) => {
+                self.handle_records(io, jobs, values);
+                if let Some(lane) = lane {
+                    self.resume(io, &lane);
+                }
+            }
             Read::Log(reader) => reader.respond(io, format::log(values)),
             Read::Page(reader) => reader.respond(io, values),
             Read::Report(id, number, request) => {

@@ -229,8 +229,13 @@ impl<W> Journal<W> {
         }))
     }
 
+    /// Returns whether a write could begin now.
+    pub(crate) const fn is_ready(&self) -> bool {
+        matches!(self.phase, Phase::Ready)
+    }
+
     pub(crate) fn is_due(&self) -> bool {
-        matches!(self.phase, Phase::Ready) && self.has_changes()
+        self.is_ready() && self.has_changes()
     }
 
     fn start(&mut self, batch: Batch<W>) -> Vec<Change> {

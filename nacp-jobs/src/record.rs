@@ -74,7 +74,7 @@ pub(crate) struct Header {
     pub(crate) submission: Option<Box<SubmissionId>>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Verdict {
     Succeeded,

@@ -104,6 +104,44 @@ impl<T: Numbered> JobSet<T> {
     }
 }
 
+impl JobSet {
+    pub(crate) fn contains(&self, job: JobId) -> bool {
+        let (base, bit) = split(job);
+        self.word(base) & bit != 0
+    }
+
+    pub(crate) fn is_disjoint(&self, other: &Self) -> bool {
+        self.words
+            .iter()
+            .all(|(base, word)| other.word(*base) & word == 0)
+    }
+
+    /// Returns the first number from `job` that is not in the set, or the highest number.
+    pub(crate) fn next_absent(&self, mut job: JobId) -> JobId {
+        loop {
+            let present = (self.word(split(job).0) >> (job.0 % BITS)).trailing_ones();
+            if present == 0 || job.0 == u64::MAX {
+                return job;
+            }
+            job.0 = job.0.saturating_add(present.into());
+        }
+    }
+
+    /// Returns the first multiple of 64 from `job` at which `len` consecutive members begin.
+    pub(crate) fn next_run(&self, job: JobId, len: u64) -> Option<JobId> {
+        let full = self
+            .words
+            .range(job..)
+            .filter(|(_, word)| **word == u64::MAX);
+        full.map(|(base, _)| *base)
+            .find(|base| self.next_absent(*base).0 - base.0 >= len)
+    }
+
+    fn word(&self, base: JobId) -> u64 {
+        self.words.get(&base).copied().unwrap_or(0)
+    }
+}
+
 impl FromIterator<JobId> for JobSet {
     fn from_iter<I: IntoIterator<Item = JobId>>(ids: I) -> Self {
         let mut set = Self::default();

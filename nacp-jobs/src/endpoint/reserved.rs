@@ -27,7 +27,7 @@ impl Endpoint {
             }
             wire::STEER => self.serve_control(request).map(|()| None),
             wire::MEMBERS => self.serve_members(request).map(|()| None),
-            wire::LOCATE => self.serve_locate(request).map(Some),
+            wire::LOCATE => self.serve_locate(request),
             wire::SUPERSEDE => self.serve_supersede(request).map(Some),
             wire::DECLARE => self.serve_declare(request).map(Some),
             wire::LEASE => self.serve_lease(request).map(Some),
@@ -79,15 +79,15 @@ impl Endpoint {
         Ok(())
     }
 
-    fn serve_locate(&self, request: &Requested) -> Result<Payload, Answer> {
+    fn serve_locate(&mut self, request: &Requested) -> Result<Option<Payload>, Answer> {
         let locate: Locate = decode(&request.payload)?;
         self.check_may_run(request, &locate.name)?;
-        Ok(encode(
-            &match self.hub.as_ref().filter(|hub| hub.owns(&locate.name)) {
-                Some(hub) => hub.locate(&self.io, &request.from, locate),
-                None => self.worker.locate(&self.io, &request.from, locate),
-            },
-        ))
+        if let Some(hub) = self.hub.as_mut().filter(|hub| hub.owns(&locate.name)) {
+            hub.locate(&mut self.io, request, locate);
+            return Ok(None);
+        }
+        let located = self.worker.locate(&self.io, &request.from, locate);
+        Ok(Some(encode(&located)))
     }
 
     fn serve_supersede(&mut self, request: &Requested) -> Result<Payload, Answer> {

@@ -1,19 +1,25 @@
 //! A hub's jobs in memory, and the indexes over them.
 
+mod archive;
+mod archiving;
 mod batches;
+mod dates;
 mod ids;
 mod merge;
+mod segment;
 mod select;
+mod stub;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hashbrown::HashMap;
-use nacp_proto::{AppId, MessageId, Text};
+use nacp_proto::{AppId, MessageId, Payload, Text};
 
 use super::config::{HubConfig, HubJob};
 use super::job::record::{Field, Record};
 use super::job::state::State;
+use super::storage::keys::Location;
 use crate::history::JobStage;
 use crate::ids::{JobId, JobKey};
 use crate::io::{HubTimer, Io, Timer};
@@ -23,10 +29,15 @@ use crate::owner::pool::Pool;
 use crate::owner::shares::Shares;
 use crate::set::JobSet;
 use crate::wire::Status;
+use archive::Archive;
+pub(super) use archive::{SEGMENT_NUMBERS, Tuning};
 use batches::Batches;
 pub(super) use batches::{BatchEvent, Ending as BatchEnding, Group, Losses};
+use dates::Dates;
 use ids::IdIndex;
-pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order};
+pub(super) use segment::Segment;
+pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order, history_window};
+pub(super) use stub::{Outline, Stub};
 
 /// A million of these must fit in memory, so their fields are narrow.
 #[derive(Debug)]
@@ -41,8 +52,6 @@ pub(super) struct Job {
     bytes: u64,
     share: Option<Box<AppId>>,
     place: u32,
-    /// The latest submission date up to this job. The clock may have been set back since an earlier one.
-    latest: u64,
 }
 
 impl Job {
@@ -56,9 +65,15 @@ impl Job {
             bytes: 0,
             share: None,
             place: 0,
-            latest: 0,
             record,
         })
+    }
+
+    /// Returns `None` if the stored record is damaged.
+    pub(super) fn decode(location: Location, value: &Payload) -> Option<Box<Self>> {
+        let mut record: Record = value.decode().ok()?;
+        record.position = location.position;
+        Some(Self::new(record))
     }
 
     pub(super) const fn state(&self) -> State {
@@ -133,13 +148,19 @@ pub(super) struct Usage {
 
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
+    /// Those that are not archived.
     jobs: HashMap<JobId, Box<Job>>,
-    /// The latest submission date so far.
-    latest: u64,
+    /// The finished ones among them, by their expiry.
+    recent: BTreeSet<(u64, JobId)>,
+    archive: Archive,
+    /// The archived jobs whose records are in use.
+    fetched: HashMap<JobId, Box<Job>>,
+    dates: Dates,
     by_key: KeyIndex,
     by_id: IdIndex,
     /// The unfinished jobs that each app has started.
     by_caller: HashMap<AppId, JobSet>,
+    /// Of the unfinished jobs.
     deadlines: BTreeSet<(u64, JobId)>,
     /// By date, unlike the deadlines.
     starts: BTreeSet<(u64, Rank)>,
@@ -178,16 +199,32 @@ impl Catalog {
         self.moved.retain(|name| self.queues.contains_key(name));
     }
 
+    /// Like [`find`](Self::find) and [`find_id`](Self::find_id), it returns an archived job only while that is fetched.
     pub(super) fn get(&self, id: JobId) -> Option<&Job> {
-        Some(self.jobs.get(&id)?)
+        Some(self.jobs.get(&id).or_else(|| self.fetched.get(&id))?)
     }
 
     pub(super) fn get_mut(&mut self, id: JobId) -> Option<&mut Job> {
+        self.unarchive(id);
         Some(self.jobs.get_mut(&id)?)
     }
 
     pub(super) fn state(&self, id: JobId) -> Option<State> {
-        Some(self.get(id)?.state)
+        match self.jobs.get(&id) {
+            Some(job) => Some(job.state),
+            None => Some(State::Finished(self.archive.get(id)?.class().verdict)),
+        }
+    }
+
+    pub(super) fn outline(&self, id: JobId) -> Option<(Outline<'_>, JobStage)> {
+        outline(&self.jobs, &self.archive, id)
+    }
+
+    pub(super) fn location(&self, id: JobId) -> Option<Location> {
+        match self.jobs.get(&id) {
+            Some(job) => Some(Location::of(id, &job.record)),
+            None => self.stub(id).map(Location::of_stub),
+        }
     }
 
     pub(super) fn record_mut(&mut self, id: JobId) -> Option<&mut Record> {
@@ -196,13 +233,20 @@ impl Catalog {
 
     pub(super) fn find(&self, key: &JobKey) -> Option<(JobId, &Job)> {
         let key_of = |id| Some(self.get(id)?.record.job_key());
-        let id = self.by_key.find(key, key_of)?;
+        let id = self.by_key.find(key, key_of).or_else(|| {
+            let mut archived =
+                (!self.fetched.is_empty()).then(|| self.archive.with_job_key(key))?;
+            archived.find(|id| key_of(*id).as_ref() == Some(key))
+        })?;
         Some((id, self.get(id)?))
     }
 
     pub(super) fn find_id(&self, id: &MessageId) -> Option<(JobId, &Job)> {
         let has_id = |job| self.get(job).is_some_and(|job| job.record.id == *id);
-        let id = self.by_id.find(id, has_id)?;
+        let id = self.by_id.find(id, has_id).or_else(|| {
+            let mut archived = (!self.fetched.is_empty()).then(|| self.archive.with_id(id))?;
+            archived.find(|job| has_id(*job))
+        })?;
         Some((id, self.get(id)?))
     }
 
@@ -254,7 +298,12 @@ impl Catalog {
     }
 
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        Some(self.deadlines.first()?.0)
+        Some(self.first_deadline()?.0)
+    }
+
+    fn first_deadline(&self) -> Option<(u64, JobId)> {
+        let unfinished = self.deadlines.first().copied();
+        unfinished.into_iter().chain(self.outcomes.oldest()).min()
     }
 
     pub(super) fn next_start(&self) -> Option<u64> {
@@ -271,19 +320,20 @@ impl Catalog {
 
     /// Counts an outcome as lost to its batches, and returns their new counts. The job must then be removed.
     pub(super) fn lose(&mut self, id: JobId) -> Vec<(Group, Losses)> {
-        let Some(job) = self.jobs.get(&id) else {
+        let Some((job, stage)) = outline(&self.jobs, &self.archive, id) else {
             return Vec::new();
         };
-        self.batches.lose(id, &job.record, job.stage())
+        self.batches.lose(job, stage)
     }
 
-    /// Returns a job whose deadline has come at `now`, or whose start time has at `date`.
+    /// Returns a job whose deadline has come at `now`, or whose start time has at `date`. A finished one must then be removed.
     pub(super) fn pop_due(&mut self, now: u64, date: u64) -> Option<JobId> {
         if self.next_start().is_some_and(|start| start <= date) {
             return self.starts.pop_first().map(|(_, (_, id))| id);
         }
-        self.next_deadline().filter(|at| *at <= now)?;
-        Some(self.deadlines.pop_first()?.1)
+        let due = self.first_deadline().filter(|(at, _)| *at <= now)?;
+        self.deadlines.remove(&due);
+        Some(due.1)
     }
 
     /// Refreshes the queue positions of one name, and returns the jobs concerned. `None` once all are up to date.
@@ -311,10 +361,9 @@ impl Catalog {
     }
 
     /// Adds a job that is newer than all others.
-    pub(super) fn insert(&mut self, io: &Io, id: JobId, mut job: Box<Job>, deadline: Option<u64>) {
+    pub(super) fn insert(&mut self, io: &Io, id: JobId, job: Box<Job>, deadline: Option<u64>) {
         self.by_id.insert(&job.record.id, id);
-        self.latest = self.latest.max(job.record.since);
-        job.latest = self.latest;
+        self.dates.insert(id, job.record.since);
         let state = job.state;
         self.jobs.insert(id, job);
         self.shift(io, id, None, Some((state, deadline)));
@@ -323,6 +372,7 @@ impl Catalog {
     pub(super) fn remove(&mut self, io: &Io, id: JobId) -> Option<Box<Job>> {
         self.shift(io, id, Some(self.get(id)?.stage()), None);
         let job = self.jobs.remove(&id)?;
+        self.dates.remove(id, job.record.since);
         self.by_key.remove(&job.record.job_key(), id);
         self.by_id.remove(&job.record.id, id);
         Some(job)
@@ -358,23 +408,25 @@ impl Catalog {
         from: Option<JobStage>,
         to: Option<(State, Option<u64>)>,
     ) {
+        self.unarchive(id);
         let Some(job) = self.jobs.get_mut(&id) else {
             return;
         };
-        self.deadlines.remove(&job.age(id));
         job.start(id).map(|start| self.starts.remove(&start));
         if from.is_some_and(JobStage::is_finished) {
             self.outcomes
                 .remove(job.share.as_deref(), job.age(id), job.bytes);
+            self.recent.remove(&job.age(id));
+        } else {
+            self.deadlines.remove(&job.age(id));
         }
         (job.state, job.deadline) = to.unwrap_or((job.state, None));
-        self.deadlines.extend(job.deadline.map(|at| (at, id)));
         self.starts.extend(to.and_then(|_| job.start(id)));
         let rank = job.rank(id);
         let (record, to) = (&job.record, to.map(|(state, _)| state.stage()));
         if from != to {
             let queue = self.queues.entry(record.name.clone()).or_default();
-            self.batches.shift(id, record, from, to);
+            self.batches.shift(id, Outline::of(id, record), from, to);
             from.map(|stage| queue.stages[stage as usize].remove(id));
             if let Some(stage) = to {
                 queue.stages[stage as usize].insert(id);
@@ -415,6 +467,22 @@ impl Catalog {
             job.share = access::principal(io, &record.from).map(Box::new);
             self.outcomes
                 .insert(job.share.as_deref(), job.age(id), job.bytes);
+            self.recent.insert(job.age(id));
+        } else {
+            self.deadlines.extend(job.deadline.map(|at| (at, id)));
         }
+    }
+}
+
+fn outline<'a>(
+    jobs: &'a HashMap<JobId, Box<Job>>,
+    archive: &'a Archive,
+    id: JobId,
+) -> Option<(Outline<'a>, JobStage)> {
+    match jobs.get(&id) {
+        Some(job) => Some((Outline::of(id, &job.record), job.stage())),
+        None => archive
+            .get(id)
+            .map(|it| (it.outline(), it.class().verdict.stage())),
     }
 }

@@ -3,6 +3,8 @@
 mod admission;
 pub(super) mod batches;
 mod control;
+mod deferring;
+mod needs;
 mod options;
 mod queries;
 pub(super) mod reports;

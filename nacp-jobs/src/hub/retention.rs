@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use super::job::record::Record;
 use crate::io::{HubTimer, Io, Timer};
 use crate::uptime::{Ledger, Uptime};
 
@@ -18,13 +17,13 @@ pub(super) struct Retention {
 }
 
 impl Retention {
-    pub(super) fn new<'a>(
+    /// `outcomes` has the boot and the date of each stored outcome.
+    pub(super) fn new(
         io: &Io,
         period: Duration,
         ledger: Ledger,
-        finished: impl Iterator<Item = &'a Record> + Clone,
+        outcomes: impl Iterator<Item = (u32, u64)>,
     ) -> Self {
-        let outcomes = finished.map(|record| (record.boot, record.at.unwrap_or(0)));
         Self {
             period,
             uptime: Uptime::new(io.now, period, ledger, outcomes),
@@ -37,10 +36,10 @@ impl Retention {
     }
 
     /// Returns how much longer a stored outcome is kept. The wall clock may have stepped since it was written.
-    pub(super) fn remaining(&self, record: &Record, date: u64) -> Duration {
-        let age = Duration::from_millis(date.saturating_sub(record.at.unwrap_or(0)));
+    pub(super) fn remaining(&self, boot: u32, finished_at: u64, date: u64) -> Duration {
+        let age = Duration::from_millis(date.saturating_sub(finished_at));
         let left = self.period.saturating_sub(age).max(RESTART_GRACE);
-        left.min(self.uptime.remaining(record.boot))
+        left.min(self.uptime.remaining(boot))
     }
 
     pub(super) fn ledger(&self, io: &Io) -> Ledger {

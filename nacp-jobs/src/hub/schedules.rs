@@ -167,6 +167,11 @@ impl Schedules {
         self.seen > now.saturating_add(QUIET_LEAD)
     }
 
+    pub(super) fn due(&self, now: u64) -> impl Iterator<Item = &Entry> {
+        let due = self.due.iter().take_while(move |(at, _)| *at <= now);
+        due.filter_map(|(_, id)| self.get(id))
+    }
+
     /// Takes a schedule that is due, which must then be [inserted](Self::insert) or [postponed](Self::postpone).
     pub(super) fn pop_due(&mut self, now: u64) -> Option<Entry> {
         self.next_date().filter(|at| *at <= now)?;

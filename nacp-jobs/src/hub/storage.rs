@@ -1,5 +1,6 @@
 //! A hub's view of its store: what it writes under which key, and the commits that follow.
 
+mod archived;
 pub(super) mod format;
 pub(super) mod keys;
 pub(super) mod load;
@@ -9,7 +10,7 @@ mod relocation;
 
 use nacp_proto::Payload;
 
-use super::catalog::{Group, Job, Losses};
+use super::catalog::{Group, Job, Losses, Stub};
 use super::job::record::{Field, Record};
 use super::scheduler::Limiter;
 use super::schedules::Cursor;
@@ -18,9 +19,13 @@ use crate::ids::JobId;
 use crate::io::{HubTimer, Io, Timer};
 use crate::journal::Journal;
 use crate::log::{Log, MAX_BYTES};
+use crate::set::JobSet;
 use crate::wire::encode;
 use format::Meta;
-use keys::{LOSSES, Location, MAX_CHUNKS, META, PACES, SCHEDULES, chunk_key, job_of_value};
+use keys::{
+    LOSSES, Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, job_of_value,
+    segment_key,
+};
 use purge::Purge;
 use reads::{Entry, Reads};
 use relocation::{Leftovers, Relocation};
@@ -34,6 +39,9 @@ const MAX_RESERVED: u64 = 4096;
 /// The newest jobs never move, since this many share a few pages.
 const NEWEST: u64 = 256;
 
+/// About the size of a record.
+const RECORD_BYTES: u64 = 512;
+
 /// `C` waits for a commit and `R` for a read. Each kind completes in order.
 #[derive(Debug)]
 pub(super) struct Store<C, R> {
@@ -43,6 +51,8 @@ pub(super) struct Store<C, R> {
     /// The last job numbers at the start and now.
     numbers: (u64, u64),
     journal: Journal<C>,
+    /// The jobs whose records belong to the next write. One may change several times before that begins.
+    unencoded: JobSet,
     reads: Reads<R>,
     relocation: Relocation,
     purge: Purge,
@@ -56,6 +66,7 @@ impl<C, R> Store<C, R> {
             numbers: (meta.last_job, meta.last_job),
             meta,
             journal: Journal::default(),
+            unencoded: JobSet::default(),
             run,
             reads: Reads::new(),
             relocation,
@@ -86,6 +97,14 @@ impl<C, R> Store<C, R> {
         self.journal.error().is_some()
     }
 
+    pub(super) fn is_read_failing(&self) -> bool {
+        self.reads.error().is_some()
+    }
+
+    pub(super) const fn can_write(&self) -> bool {
+        self.journal.is_ready()
+    }
+
     pub(super) fn is_blocked_by(&self, location: Location, field: Field) -> bool {
         self.journal.is_blocked_by(&location.value_key(field))
     }
@@ -96,7 +115,8 @@ impl<C, R> Store<C, R> {
     }
 
     pub(super) fn is_busy(&self) -> bool {
-        self.error().is_none() && !(self.journal.is_idle() && self.reads.is_empty())
+        self.error().is_none()
+            && !(self.journal.is_idle() && self.unencoded.is_empty() && self.reads.is_empty())
     }
 
     /// Reserves numbers in growing blocks. A database keeps each version of a row while another session holds a snapshot.
@@ -146,12 +166,35 @@ impl<C, R> Store<C, R> {
         self.journal.put(key, date.as_ref().map(encode));
     }
 
+    pub(super) fn save_segment(&mut self, number: u32, stubs: Payload) {
+        self.require_format(5);
+        self.journal.put(segment_key(STUBS, number), Some(stubs));
+    }
+
+    /// `None` deletes the segment.
+    pub(super) fn save_members(&mut self, number: u32, members: Option<Payload>) {
+        if members.is_none() {
+            self.journal.put(segment_key(STUBS, number), None);
+        }
+        self.journal.put(segment_key(MEMBERS, number), members);
+    }
+
+    /// Has the next write store a record, as it is when [`encode_records`](Self::encode_records) is called.
     pub(super) fn save(&mut self, id: JobId, record: &Record) {
         if let Some(plan) = &record.plan {
             self.require_format(if plan.after.is_some() { 4 } else { 3 });
         }
-        self.journal
-            .put(Location::of(id, record).record_key(), Some(encode(record)));
+        self.unencoded.insert(id);
+    }
+
+    /// Call it before each [`flush`](Self::flush) that [can write](Self::can_write).
+    pub(super) fn encode_records<'a>(&mut self, record_of: impl Fn(JobId) -> Option<&'a Record>) {
+        for id in std::mem::take(&mut self.unencoded).iter() {
+            if let Some(record) = record_of(id) {
+                self.journal
+                    .put(Location::of(id, record).record_key(), Some(encode(record)));
+            }
+        }
     }
 
     /// Changes a value. The record must be [saved](Self::save) too.
@@ -224,6 +267,16 @@ impl<C, R> Store<C, R> {
         self.delete_leftovers(id);
     }
 
+    pub(super) fn delete_archived(&mut self, stub: &Stub) {
+        let fields = Field::INPUTS.into_iter().chain(Field::OUTPUTS);
+        let fields = fields.filter(|field| stub.fields & 1 << *field as u8 != 0);
+        let chunks = (0..stub.chunks).map(|index| chunk_key(stub.job, index));
+        for key in Location::of_stub(stub).keys(fields).chain(chunks) {
+            self.put(key, None);
+        }
+        self.delete_leftovers(stub.job);
+    }
+
     fn delete_leftovers(&mut self, id: JobId) {
         let Some(left) = self.relocation.take_leftovers(id) else {
             return;
@@ -248,15 +301,15 @@ impl<C, R> Store<C, R> {
 
     /// Moves a job and its inputs, unless its start has been written in place meanwhile.
     pub(super) fn relocate(&mut self, id: JobId, record: &mut Record, inputs: &[Option<Payload>]) {
+        let original = Location::original(id).record_key();
         if relocation::can_move(record)
-            && let Some(saved) = self.journal.withdraw(&Location::original(id).record_key())
+            && (self.journal.withdraw(&original).is_some() || self.unencoded.contains(id))
         {
             record.position = Some(self.relocation.relocate(id, Leftovers::of(record)));
             for (field, value) in Field::INPUTS.into_iter().zip(inputs) {
                 self.set(id, record, field, value.clone());
             }
-            self.journal
-                .put(Location::of(id, record).record_key(), saved);
+            self.save(id, record);
         }
     }
 
@@ -267,7 +320,7 @@ impl<C, R> Store<C, R> {
 
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.
     pub(super) fn after_commit(&mut self, commit: C) {
-        if !self.journal.has_changes() {
+        if !self.journal.has_changes() && self.unencoded.is_empty() {
             self.save_meta();
         }
         self.journal.after_commit(commit);
@@ -286,6 +339,16 @@ impl<C, R> Store<C, R> {
         self.read_entries(entries, read);
     }
 
+    pub(super) fn read_records(&mut self, locations: Vec<Location>, read: R) {
+        let keys = locations.into_iter().map(Location::record_key);
+        self.read_entries(keys.map(|key| Entry::estimated(key, RECORD_BYTES)), read);
+    }
+
+    /// Stops all reads and writes, because a value contradicts what this run has committed.
+    pub(super) fn handle_rewind(&mut self, io: &mut Io) {
+        self.reads.handle_rewind(io);
+    }
+
     /// Returns what waits for a read.
     pub(super) fn reads(&self) -> impl Iterator<Item = &R> {
         self.reads.waiting()
@@ -295,7 +358,7 @@ impl<C, R> Store<C, R> {
     pub(super) fn read_log(&mut self, id: JobId, record: &Record, read: R) {
         let (count, bytes) = record.chunks.unwrap_or_default();
         let size = || u64::from(bytes) / u64::from(count) + 1;
-        let chunks = (0..count).map(|index| Entry::chunk(chunk_key(id, index), size()));
+        let chunks = (0..count).map(|index| Entry::estimated(chunk_key(id, index), size()));
         let start = Entry::of(id, record, Field::Log);
         self.read_entries(std::iter::once(start).chain(chunks), read);
     }

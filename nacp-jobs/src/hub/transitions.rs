@@ -1,5 +1,6 @@
 //! Moves jobs from state to state: after a request, a commit, a timer or a worker's response.
 
+mod archiving;
 mod deleting;
 mod dependencies;
 mod ending;

@@ -6,16 +6,19 @@ use std::collections::BTreeSet;
 use hashbrown::HashMap;
 use nacp_proto::AppId;
 
+use super::sorted::SortedSet;
+
 /// Each [principal](super::access::principal)'s retained outcomes. `K` identifies one, and sorts the oldest first.
 #[derive(Debug)]
 pub(crate) struct Shares<K> {
     count: usize,
     bytes: u64,
     /// The outcomes and bytes of each owner.
-    owners: HashMap<Option<AppId>, (BTreeSet<K>, u64)>,
+    owners: HashMap<Option<AppId>, (SortedSet<K>, u64)>,
     /// Each owner's oldest outcome. The largest share comes first, and the oldest among equals.
     by_count: BTreeSet<(Reverse<usize>, K)>,
     by_bytes: BTreeSet<(Reverse<u64>, K)>,
+    by_age: BTreeSet<K>,
 }
 
 impl<K> Default for Shares<K> {
@@ -26,23 +29,40 @@ impl<K> Default for Shares<K> {
             owners: HashMap::new(),
             by_count: BTreeSet::new(),
             by_bytes: BTreeSet::new(),
+            by_age: BTreeSet::new(),
         }
     }
 }
 
 impl<K: Ord + Copy> Shares<K> {
     pub(crate) fn insert(&mut self, owner: Option<&AppId>, id: K, len: u64) {
-        (self.count, self.bytes) = (self.count + 1, self.bytes + len);
+        self.extend(owner, [(id, len)]);
+    }
+
+    pub(crate) fn extend(
+        &mut self,
+        owner: Option<&AppId>,
+        outcomes: impl IntoIterator<Item = (K, u64)>,
+    ) {
+        let (mut count, mut total) = (0, 0);
         self.change(owner.cloned(), |ids, bytes| {
-            ids.insert(id);
-            *bytes += len;
+            for (id, len) in outcomes {
+                ids.insert(id);
+                (count, total) = (count + 1, total + len);
+            }
+            *bytes += total;
         });
+        (self.count, self.bytes) = (self.count + count, self.bytes + total);
+    }
+
+    pub(crate) fn oldest(&self) -> Option<K> {
+        self.by_age.first().copied()
     }
 
     pub(crate) fn remove(&mut self, owner: Option<&AppId>, id: K, len: u64) {
         (self.count, self.bytes) = (self.count - 1, self.bytes - len);
         self.change(owner.cloned(), |ids, bytes| {
-            ids.remove(&id);
+            ids.remove(id);
             *bytes -= len;
         });
     }
@@ -62,16 +82,22 @@ impl<K: Ord + Copy> Shares<K> {
         }
     }
 
-    fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut BTreeSet<K>, &mut u64)) {
+    fn change(&mut self, owner: Option<AppId>, change: impl FnOnce(&mut SortedSet<K>, &mut u64)) {
         let (ids, bytes) = self.owners.entry(owner.clone()).or_default();
-        if let Some(oldest) = ids.first() {
-            self.by_count.remove(&(Reverse(ids.len()), *oldest));
-            self.by_bytes.remove(&(Reverse(*bytes), *oldest));
+        let before = ids.first();
+        if let Some(oldest) = before {
+            self.by_count.remove(&(Reverse(ids.len()), oldest));
+            self.by_bytes.remove(&(Reverse(*bytes), oldest));
         }
         change(ids, bytes);
-        if let Some(oldest) = ids.first() {
-            self.by_count.insert((Reverse(ids.len()), *oldest));
-            self.by_bytes.insert((Reverse(*bytes), *oldest));
+        let after = ids.first();
+        if after != before {
+            before.map(|oldest| self.by_age.remove(&oldest));
+            self.by_age.extend(after);
+        }
+        if let Some(oldest) = after {
+            self.by_count.insert((Reverse(ids.len()), oldest));
+            self.by_bytes.insert((Reverse(*bytes), oldest));
         } else {
             self.owners.remove(&owner);
         }

@@ -55,6 +55,7 @@ fn with_hub() -> Scenario {
     let mut config = HubConfig::new(JOBS);
     config.keep_results = scenario.cluster.config.keep_results;
     scenario.cluster.hub = Some(HubSetup {
+        archive: None,
         hosts: &HUBS[..1],
         config,
         plain: None,

@@ -112,6 +112,7 @@ pub(crate) enum Fact {
     HubStored(u64, Option<Box<crate::hub::Stored>>),
     /// Follows the changed jobs of each commit, if the hub has plans.
     HubCommitted(Box<crate::hub::State>),
+    Archive(crate::hub::archive::Step),
     Attempt {
         run: usize,
         job: u64,

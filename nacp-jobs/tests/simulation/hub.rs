@@ -1,5 +1,6 @@
 //! The simulation with a hub between the callers and the workers (specification, section 16).
 
+pub(crate) mod archive;
 mod controls;
 mod fairness;
 mod format;
@@ -10,6 +11,7 @@ mod plans;
 mod rewinds;
 mod scheduling;
 mod sharing;
+mod twins;
 
 use nacp_jobs::{AttemptEnd, AttemptInfo, JobStage};
 use nacp_proto::{Headers, Payload};
@@ -27,6 +29,7 @@ pub(crate) fn check(scenario: &Scenario, history: &[Entry]) {
         return rewinds::check(scenario, history);
     }
     oracle::check(scenario, history);
+    archive::check(history);
     fairness::check(scenario, history);
     scheduling::check(scenario, history);
     sharing::check(scenario, history);

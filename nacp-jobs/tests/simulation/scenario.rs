@@ -76,6 +76,8 @@ pub(crate) struct HubSetup {
     pub(crate) plain: Option<Host>,
     /// A worker on which every attempt fails.
     pub(crate) broken: Option<Host>,
+    /// The jobs in a segment and the compared bits of a hash, if the hub archives eagerly.
+    pub(crate) archive: Option<(usize, u64)>,
 }
 
 pub(crate) fn app_of(host: Host) -> Host {

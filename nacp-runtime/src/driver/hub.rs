@@ -87,13 +87,15 @@ impl Hub {
         let storage = self.storage()?;
         storage.acquire().await?;
         let mut index = HubIndex::default();
-        let (mut range, mut decoding) = (index.remaining(), VecDeque::new());
-        loop {
-            let entries = storage.scan(range.clone(), PAGE).await?;
+        let (mut start, mut decoding) = (Vec::new(), VecDeque::new());
+        while let Some((range, limit)) = index.next_scan(&start, PAGE) {
+            let mut entries = storage.scan(range.clone(), limit).await?;
             let Some((last, _)) = entries.last() else {
-                break;
+                start = range.end;
+                continue;
             };
-            range.start = [last, &[0][..]].concat();
+            start = [last, &[0][..]].concat();
+            entries.retain(|(key, _)| index.needs(key));
             if entries.len() < PAGE && decoding.is_empty() {
                 index.extend(entries)?;
                 continue;

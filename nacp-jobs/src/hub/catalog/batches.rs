@@ -6,6 +6,7 @@ use nacp_proto::Text;
 use serde::{Deserialize, Serialize};
 
 use super::merge::merge;
+use super::stub::Outline;
 use crate::history::JobStage;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
@@ -121,11 +122,11 @@ const fn is_unsuccessful(stage: JobStage) -> bool {
     matches!(stage, JobStage::Failed | JobStage::Aborted)
 }
 
-fn groups_of(record: &Record) -> impl Iterator<Item = Group> {
-    record.batches().iter().map(|batch| Group {
+fn groups_of(job: Outline<'_>) -> impl Iterator<Item = Group> {
+    job.batches.iter().map(move |batch| Group {
         batch: batch.clone(),
-        name: record.name.clone(),
-        scope: record.scope.clone(),
+        name: job.name.clone(),
+        scope: job.scope.cloned(),
     })
 }
 
@@ -134,12 +135,12 @@ impl Batches {
     pub(super) fn shift(
         &mut self,
         id: JobId,
-        record: &Record,
+        job: Outline<'_>,
         from: Option<JobStage>,
         to: Option<JobStage>,
     ) {
-        let (order, has_ended) = (record.order(id), to.is_none_or(JobStage::is_finished));
-        for group in groups_of(record) {
+        let (order, has_ended) = (job.order, to.is_none_or(JobStage::is_finished));
+        for group in groups_of(job) {
             let members = self.members(&group);
             if let Some(stage) = from {
                 members.stages[stage as usize].remove(id);
@@ -160,8 +161,8 @@ impl Batches {
                 self.changed.insert(scoped);
             }
         }
-        if let Some(batch) = record.awaited_batch() {
-            let scoped = (batch.clone(), record.scope.clone());
+        if let Some(batch) = job.awaited_batch {
+            let scoped = (batch.clone(), job.scope.cloned());
             self.set_waiting(&scoped, (order, id), !has_ended);
             let count = self.dependents.entry(scoped.clone()).or_default();
             *count = *count + u64::from(to.is_some()) - u64::from(from.is_some());
@@ -201,13 +202,8 @@ impl Batches {
         }
     }
 
-    pub(super) fn lose(
-        &mut self,
-        id: JobId,
-        record: &Record,
-        stage: JobStage,
-    ) -> Vec<(Group, Losses)> {
-        let failure = is_unsuccessful(stage).then(|| record.order(id));
+    pub(super) fn lose(&mut self, job: Outline<'_>, stage: JobStage) -> Vec<(Group, Losses)> {
+        let failure = is_unsuccessful(stage).then_some(job.order);
         let count = |group| {
             let losses = &mut self.members(&group).losses;
             losses.jobs = losses.jobs.saturating_add(1);
@@ -215,7 +211,7 @@ impl Batches {
             losses.first_unsuccessful = losses.first_unsuccessful.into_iter().chain(failure).min();
             (group, *losses)
         };
-        groups_of(record).map(count).collect()
+        groups_of(job).map(count).collect()
     }
 
     pub(in crate::hub) fn restore_losses(&mut self, group: Group, losses: Losses) {
@@ -225,7 +221,11 @@ impl Batches {
 
     /// Returns whether a job waits for one of this record's batches.
     pub(in crate::hub) fn is_awaited(&self, record: &Record) -> bool {
-        groups_of(record).any(|group| self.waiting.contains_key(&(group.batch, group.scope)))
+        let mut batches = record.batches().iter();
+        batches.any(|batch| {
+            self.waiting
+                .contains_key(&(batch.clone(), record.scope.clone()))
+        })
     }
 
     /// Returns whether a job waits for this batch, or would after a retry.

@@ -7,7 +7,7 @@ use std::ops::Range;
 use nacp_proto::AppId;
 
 use super::merge::merge;
-use super::{Catalog, Job};
+use super::{Catalog, Job, Outline};
 use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
 use crate::set::JobSet;
@@ -23,6 +23,15 @@ pub(in crate::hub) enum Order {
     NewestFirst,
 }
 
+/// Returns the job numbers that a page of the history may have, and its size.
+pub(in crate::hub) fn history_window(query: &JobQuery) -> (Range<JobId>, usize) {
+    let range = JobId(0)..JobId(query.cursor.unwrap_or(u64::MAX));
+    (
+        range,
+        query.limit.unwrap_or(DEFAULT_PAGE).clamp(1, MAX_PAGE),
+    )
+}
+
 impl Catalog {
     /// Returns the candidates for a query at the date `now`, with the job if it matches. Each takes bounded time.
     pub(in crate::hub) fn scan(
@@ -32,6 +41,26 @@ impl Catalog {
         range: Range<JobId>,
         order: Order,
     ) -> impl Iterator<Item = (JobId, Option<&Job>)> {
+        let candidates = self.candidates(query, now, range, order);
+        candidates.map(|(id, outline)| (id, outline.and_then(|_| self.matching(id, query))))
+    }
+
+    /// Returns a candidate if it has the query's key and id, which only its record shows.
+    pub(in crate::hub) fn matching(&self, id: JobId, query: &JobQuery) -> Option<&Job> {
+        self.get(id).filter(|Job { record, .. }| {
+            query.key.as_deref().is_none_or(|key| record.key == key)
+                && query.id.as_ref().is_none_or(|id| record.id == *id)
+        })
+    }
+
+    /// As [`scan`](Self::scan), but needs no record: a candidate has its outline if that matches.
+    pub(in crate::hub) fn candidates(
+        &self,
+        query: &JobQuery,
+        now: u64,
+        range: Range<JobId>,
+        order: Order,
+    ) -> impl Iterator<Item = (JobId, Option<Outline<'_>>)> {
         let since = query.max_age_ms.map_or(0, |age| now.saturating_sub(age));
         let stages = JobStage::ALL.map(|it| query.stages.is_empty() || query.stages.contains(&it));
         let is_wanted = move |name: &str, stage| {
@@ -40,8 +69,10 @@ impl Catalog {
         let (mut few, mut sets) = (BTreeSet::new(), Vec::new());
         if let Some(id) = &query.id {
             few.extend(self.find_id(id).map(|(id, _)| id));
+            few.extend(self.archive.with_id(id));
         } else if let Some(key) = &query.key {
             few.extend(self.by_key.candidates(key));
+            few.extend(self.archive.with_key(key));
         } else if let Some(batch) = &query.batch {
             for (group, members) in self.batches.named(batch) {
                 let stages = JobStage::ALL
@@ -64,17 +95,15 @@ impl Catalog {
                 Box::new(few.into_iter().rev().chain(merge(sets.map(Iterator::rev))))
             }
         };
-        ids.filter_map(|id| Some((id, self.get(id)?)))
-            .take_while(move |(_, job)| order == Order::OldestFirst || job.latest >= since)
-            .map(move |(id, job)| {
-                let record = &job.record;
-                let is_match = record.since >= since
-                    && is_wanted(&record.name, job.stage())
-                    && query
-                        .key
-                        .as_ref()
-                        .is_none_or(|key| record.key == key.as_str())
-                    && (query.batch.as_ref()).is_none_or(|batch| record.is_in(batch));
+        ids.filter_map(|id| Some((id, self.outline(id)?)))
+            .take_while(move |(id, (job, _))| {
+                order == Order::OldestFirst || self.dates.latest_until(*id, job.since) >= since
+            })
+            .map(move |(id, (job, stage))| {
+                let is_in = |batch: &str| job.batches.iter().any(|own| own == batch);
+                let is_match = job.since >= since
+                    && is_wanted(job.name, stage)
+                    && query.batch.as_deref().is_none_or(is_in);
                 (id, is_match.then_some(job))
             })
     }
@@ -86,8 +115,7 @@ impl Catalog {
         now: u64,
         is_visible: impl Fn(JobId) -> bool,
     ) -> (Vec<(JobId, &Job)>, Option<u64>) {
-        let range = JobId(0)..JobId(query.cursor.unwrap_or(u64::MAX));
-        let limit = query.limit.unwrap_or(DEFAULT_PAGE).clamp(1, MAX_PAGE);
+        let (range, limit) = history_window(query);
         let mut page = Vec::new();
         for (scanned, (id, job)) in self.scan(query, now, range, Order::NewestFirst).enumerate() {
             if page.len() == limit || scanned == MAX_SCANNED {

@@ -271,6 +271,13 @@ impl Record {
         self.attempts.last().filter(|last| last.end.is_none())
     }
 
+    /// Returns the attempts that were given up, and may still be running.
+    pub(in crate::hub) fn orphans(&self) -> impl Iterator<Item = &AttemptInfo> {
+        use AttemptEnd::{HandedOver, Lost, TimedOut};
+        let attempts = self.attempts.iter();
+        attempts.filter(|it| matches!(it.end, Some(Lost | TimedOut | HandedOver)))
+    }
+
     /// Adds an attempt that this run of the hub makes, and forgets the oldest.
     pub(in crate::hub) fn push_attempt(&mut self, run: u64, attempt: AttemptInfo) {
         let previous = self.run.replace(run);

@@ -1,6 +1,6 @@
 //! What a request does at a hub: start a job, join it, or read its outcome (specification, 15.3.7 and 16.1).
 
-use nacp_link::{Answer, JobAction, Requested};
+use nacp_link::{Answer, JobAction, Requested, RunningId};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
 
 use super::control::may_wait;
@@ -10,6 +10,7 @@ use crate::digest::Digest;
 use crate::failure::{self, Failure};
 use crate::history::JobStage;
 use crate::hub::catalog::Job;
+use crate::hub::deferred::{Lane, Task};
 use crate::hub::job::record::{Field, Record};
 use crate::hub::job::state::State;
 use crate::hub::{Commit, Hub, Read};
@@ -24,7 +25,13 @@ use crate::record::Verdict;
 use crate::wire::{self, Enqueue, Holding, Locate, Located, Mode, derive_id, derived_key};
 
 /// In the key of an `NApp.join`, precedes a job id.
-const BY_ID: &str = "NApp.id:";
+pub(super) const BY_ID: &str = "NApp.id:";
+
+/// Returns the idempotency key of a request for a job.
+pub(super) fn key_of(request: &Requested) -> Text {
+    let chosen = request.options.as_ref().and_then(|it| it.key.clone());
+    chosen.unwrap_or_else(|| derived_key(&request.from, &request.id))
+}
 
 impl Hub {
     /// Handles an event request. Returns `false`, without responding, if it is not for one of the hub's names.
@@ -32,6 +39,15 @@ impl Hub {
         if !Keyed::name_of(request).is_some_and(|name| self.owns(&name)) {
             return false;
         }
+        if !self.is_closed && self.must_defer(&request.from, || self.needs_of_job(io, request)) {
+            self.defer_job(io, request);
+        } else {
+            self.serve_job(io, request);
+        }
+        true
+    }
+
+    pub(super) fn serve_job(&mut self, io: &mut Io, request: &Requested) {
         // The connection is closing, and the caller will resubmit to the next hub.
         if !self.is_closed
             && let Err(refusal) = self.attach(io, request)
@@ -42,7 +58,6 @@ impl Hub {
             };
             self.refuse(io, Operator::Remote(request.running.clone()), refusal);
         }
-        true
     }
 
     /// A hub that has been fenced and does not know it yet must not claim that a job is missing or different, so a final
@@ -59,13 +74,8 @@ impl Hub {
 
     fn attach(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
         let (from, options) = (&request.from, request.options.as_deref());
-        let key = options.and_then(|options| options.key.clone());
-        let has_key = key.is_some();
-        let keyed = Keyed::parse(
-            io,
-            request,
-            key.unwrap_or_else(|| derived_key(from, &request.id)),
-        )?;
+        let has_key = options.is_some_and(|options| options.key.is_some());
+        let keyed = Keyed::parse(io, request, key_of(request))?;
         let origin = Origin {
             from,
             id: &request.id,
@@ -91,6 +101,8 @@ impl Hub {
         let job = self.catalog.get(id).ok_or_else(failure::expired)?;
         let reader = self.readers.attach(io, id, request, Some(is_joined));
         if job.stage().is_finished() {
+            // A change of permissions during the read needs the record.
+            self.deferred.pin(id);
             let why = job.record.error.as_ref().map(|error| error.why.clone());
             self.store.read(
                 id,
@@ -240,9 +252,9 @@ impl Hub {
         inherited: Inherited,
     ) -> JobId {
         // Callers choose their request ids, so two may use the same.
-        let public_id = match self.catalog.find_id(origin.id) {
-            Some(_) => fresh_id(io),
-            None => origin.id.clone(),
+        let public_id = match self.catalog.may_have_id(origin.id) {
+            true => fresh_id(io),
+            false => origin.id.clone(),
         };
         let mut record = Record::new(
             public_id,
@@ -325,7 +337,22 @@ impl Hub {
     }
 
     /// Responds to `NApp.locate`.
-    pub(crate) fn locate(&self, io: &Io, app: &AppId, Locate { name, keys }: Locate) -> Located {
+    pub(crate) fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
+        let (app, running) = (&request.from, &request.running);
+        if self.must_defer(app, || Some(self.needs_of_locate(io, app, &locate))) {
+            let task = Task::Locate(app.clone(), locate, running.clone());
+            return self.defer(io, Lane::App(app.clone()), task);
+        }
+        self.locate_now(io, app, locate, running);
+    }
+
+    pub(super) fn locate_now(
+        &self,
+        io: &mut Io,
+        app: &AppId,
+        Locate { name, keys }: Locate,
+        request: &RunningId,
+    ) {
         let holding = |key: Text| {
             let key: JobKey = access::scoped(io, app, name.clone(), key);
             let found = self.catalog.find(&key).filter(|(_, job)| {
@@ -338,14 +365,15 @@ impl Hub {
                 Some(_) => Holding::Active,
             }
         };
-        Located {
+        let located = Located {
             is_accepting: self.check_store().is_ok(),
             jobs: keys
                 .into_iter()
                 .take(wire::MAX_LOCATE)
                 .map(holding)
                 .collect(),
-        }
+        };
+        io.respond(request, Answer::ok(wire::encode(&located)));
     }
 }
 

@@ -1,6 +1,7 @@
 //! The abilities that add many jobs, count them and read their results (specification, 16.8).
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use nacp_link::{Answer, JobAccess, JobAction};
 use nacp_proto::{AppId, Headers, Payload, Text};
@@ -61,6 +62,12 @@ fn fit_deeper(mut record: JobRecord) -> JobRecord {
         .progress
         .take_if(|update| Payload::new(&[[[[&*update]]]]).is_err());
     record
+}
+
+/// Returns the job numbers that a page of results may have, and its size.
+pub(super) fn results_window(query: &JobQuery) -> (Range<JobId>, usize) {
+    let range = JobId(query.cursor.unwrap_or(0))..JobId(u64::MAX);
+    (range, query.limit.unwrap_or(PAGE_JOBS).clamp(1, PAGE_JOBS))
 }
 
 impl Hub {
@@ -129,10 +136,10 @@ impl Hub {
             }
             let (stages, info) = (&members.stages, &mut infos[position]);
             let oldest = stages.iter().filter_map(|jobs| jobs.first()).min();
-            let oldest = oldest.and_then(|id| self.catalog.get(id));
+            let oldest = oldest.and_then(|id| self.catalog.outline(id));
             info.add(
                 stages.each_ref().map(|jobs| jobs.len() as u64),
-                oldest.map(|job| job.record.since),
+                oldest.map(|(job, _)| job.since),
             );
             info.lost = info.lost.saturating_add(members.losses.jobs);
             info.lost_unsuccessful =
@@ -176,8 +183,7 @@ impl Hub {
         query: &JobQuery,
         operator: Operator,
     ) {
-        let limit = query.limit.unwrap_or(PAGE_JOBS).clamp(1, PAGE_JOBS);
-        let range = JobId(query.cursor.unwrap_or(0))..JobId(u64::MAX);
+        let (range, limit) = results_window(query);
         let now = self.clock.date(io.now);
         let (mut page, mut values, mut bytes) = (ResultPage::default(), Vec::new(), 0);
         let jobs = self.catalog.scan(query, now, range, Order::OldestFirst);

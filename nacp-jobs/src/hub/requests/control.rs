@@ -84,7 +84,7 @@ impl Hub {
         signal: &Signal,
     ) -> bool {
         let Some((reader, id)) = self.readers.find(request) else {
-            return false;
+            return self.defer_signal(io, request, from, signal);
         };
         if self.catalog.get(id).is_none() || self.allows(io, from, JobAction::Control, id) {
             self.signal(io, id, from, signal.clone());
@@ -287,10 +287,10 @@ impl Hub {
     }
 
     pub(in crate::hub) fn complete_controls(&mut self, io: &mut Io, id: JobId) {
-        match self.catalog.get(id) {
-            Some(job) if job.stage().is_finished() => self.controls.end(io, id, job.stage()),
-            job => {
-                let state = || job.map(|job| job.status().state());
+        match self.catalog.state(id) {
+            Some(State::Finished(verdict)) => self.controls.end(io, id, verdict.stage()),
+            Some(_) | None => {
+                let state = || self.catalog.get(id).map(|job| job.status().state());
                 self.controls.complete(io, id, state, self.is_closed);
             }
         }

@@ -10,6 +10,7 @@ use crate::failure;
 use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
 use crate::hub::catalog::Job;
 use crate::hub::clock::millis;
+use crate::hub::deferred::{Lane, Task};
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::hub::transitions::ticks;
@@ -38,6 +39,34 @@ const MAX_EXACT: u64 = (1 << 53) - 1;
 
 impl Hub {
     pub(crate) fn serve(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        ability: &str,
+        argument: (&Payload, Option<&Headers>),
+        operator: Operator,
+    ) {
+        if !self.must_defer(app, || self.needs_of_ability(io, app, ability, argument.0)) {
+            return self.serve_now(io, app, ability, argument, operator);
+        }
+        let task = Task::Ability {
+            app: app.clone(),
+            name: ability.into(),
+            argument: argument.0.clone(),
+            headers: argument.1.cloned(),
+            operator,
+        };
+        self.defer(io, Lane::App(app.clone()), task);
+    }
+
+    /// Refuses an ability that needs records which the failing store cannot give.
+    pub(super) fn refuse_unread(&mut self, io: &mut Io, operator: Operator) {
+        if let Err(unavailable) = self.check_store() {
+            operator.respond(io, unavailable);
+        }
+    }
+
+    pub(super) fn serve_now(
         &mut self,
         io: &mut Io,
         app: &AppId,

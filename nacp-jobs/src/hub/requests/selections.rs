@@ -8,7 +8,7 @@ use super::control::may_manage;
 use super::options::check_priority;
 use crate::history::{JobQuery, JobStage};
 use crate::hub::Hub;
-use crate::hub::catalog::{Job, MAX_SCANNED, Order};
+use crate::hub::catalog::{Job, MAX_SCANNED, Order, Outline};
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::ids::JobId;
@@ -46,6 +46,24 @@ fn has_effect(action: Action, job: &Job) -> bool {
     }
 }
 
+/// Returns a selection's query, with only the stages that its action is meant for.
+fn query_of(select: &Select) -> Result<JobQuery, Answer> {
+    let mut query = argument::query(&select.query, false)?;
+    let stages = JobStage::ALL.into_iter().filter(|stage| {
+        selects(select.action, *stage) && (query.stages.is_empty() || query.stages.contains(stage))
+    });
+    query.stages = stages.collect();
+    Ok(query)
+}
+
+/// An aborted attempt frees its slot for a queued job, so those go first.
+const fn order_of(action: Action) -> Order {
+    match action {
+        Action::Abort => Order::NewestFirst,
+        Action::Retry | Action::Delete | Action::Prioritize | Action::Start => Order::OldestFirst,
+    }
+}
+
 impl Hub {
     pub(super) fn select_step(
         &mut self,
@@ -62,11 +80,7 @@ impl Hub {
         if action != Action::Delete || self.is_closed {
             self.check_store()?;
         }
-        let mut query = argument::query(&select.query, false)?;
-        let stages = JobStage::ALL.into_iter().filter(|stage| {
-            selects(action, *stage) && (query.stages.is_empty() || query.stages.contains(stage))
-        });
-        query.stages = stages.collect();
+        let query = query_of(select)?;
         let mut step = Selected::default();
         if !query.stages.is_empty() {
             step = self.select_range(io, app, select, &query)?;
@@ -74,6 +88,58 @@ impl Hub {
         let is_empty = step == Selected::default() && select.range.is_none();
         (step.is_unknown_name, step.is_unknown_batch) = self.unknowns(io, app, &query, is_empty);
         Ok(step)
+    }
+
+    /// Returns the archived jobs that a step begins with. It ends at the first whose record is not in memory.
+    pub(super) fn needs_of_selection(&self, io: &Io, select: &Select) -> Option<Vec<JobId>> {
+        let query = query_of(select).ok();
+        let query = query.filter(|it| it.stages.iter().any(|stage| stage.is_finished()))?;
+        let most = if self.is_limited(select) {
+            MAX_APPLIED as usize
+        } else {
+            MAX_SCANNED
+        };
+        let (_, jobs) = self.step_candidates(io, select, &query);
+        let jobs = jobs.filter_map(|(id, _, is_match)| is_match.then_some(id));
+        Some(
+            jobs.take(most)
+                .filter(|id| self.catalog.stub(*id).is_some())
+                .collect(),
+        )
+    }
+
+    /// The response waits for a write, so a step in a full store must free as much as it can.
+    fn is_limited(&self, select: &Select) -> bool {
+        !select.is_dry_run && !self.store.is_write_failing()
+    }
+
+    /// Returns a step's range, and its candidates with the offset of their pass and whether their outlines match.
+    fn step_candidates(
+        &self,
+        io: &Io,
+        select: &Select,
+        query: &JobQuery,
+    ) -> ([u64; 2], impl Iterator<Item = (JobId, u64, bool)>) {
+        let action = select.action;
+        let all = [0, self.store.last_job() + 1];
+        let [from, to] = select.range.unwrap_or(all);
+        let order = order_of(action);
+        // A job that waits for a batch would fail again at once if a later step had yet to retry a member.
+        let has_passes = action == Action::Retry
+            && (from >= SECOND_PASS || self.catalog.batches().has_dependents());
+        let now = self.clock.date(io.now);
+        let to = if has_passes { to % SECOND_PASS } else { to };
+        let pass = move |offset: u64| {
+            let from = from.saturating_sub(offset);
+            let range = JobId(from)..JobId(to.max(from));
+            let is_due = move |job: Outline<'_>| {
+                !has_passes || job.awaited_batch.is_some() == (offset == SECOND_PASS)
+            };
+            let jobs = self.catalog.candidates(query, now, range, order);
+            jobs.map(move |(id, job)| (id, offset, job.is_some_and(is_due)))
+        };
+        let offsets = [0].into_iter().chain(has_passes.then_some(SECOND_PASS));
+        ([from, to], offsets.flat_map(pass).take(MAX_SCANNED + 1))
     }
 
     fn select_range(
@@ -84,37 +150,13 @@ impl Hub {
         query: &JobQuery,
     ) -> Result<Selected, Answer> {
         let (action, mut step) = (select.action, Selected::default());
-        let all = [0, self.store.last_job() + 1];
-        let [from, to] = select.range.unwrap_or(all);
-        // An aborted attempt frees its slot for a queued job, so those go first.
-        let order = match action {
-            Action::Abort => Order::NewestFirst,
-            Action::Retry | Action::Delete | Action::Prioritize | Action::Start => {
-                Order::OldestFirst
-            }
-        };
-        // A job that waits for a batch would fail again at once if a later step had yet to retry a member.
-        let has_passes = action == Action::Retry
-            && (from >= SECOND_PASS || self.catalog.batches().has_dependents());
-        let (now, hub) = (self.clock.date(io.now), &*self);
-        let to = if has_passes { to % SECOND_PASS } else { to };
-        let pass = |offset: u64| {
-            let from = from.saturating_sub(offset);
-            let range = JobId(from)..JobId(to.max(from));
-            let is_due = move |job: &Job| {
-                !has_passes || job.record.awaited_batch().is_some() == (offset == SECOND_PASS)
-            };
-            let jobs = hub.catalog.scan(query, now, range, order);
-            jobs.map(move |(id, job)| (id, offset, job.is_some_and(is_due)))
-        };
-        let offsets = [0].into_iter().chain(has_passes.then_some(SECOND_PASS));
-        let jobs = offsets.flat_map(pass);
-        // The response waits for a write, so a step in a full store must free as much as it can.
-        let is_limited = !select.is_dry_run && !self.store.is_write_failing();
-        let jobs: Vec<_> = jobs.take(MAX_SCANNED + 1).collect();
+        let (order, is_limited) = (order_of(action), self.is_limited(select));
+        let ([from, to], jobs) = self.step_candidates(io, select, query);
+        let jobs: Vec<_> = jobs.collect();
         for (scanned, (id, offset, is_match)) in jobs.into_iter().enumerate() {
             let is_full = step.applied == MAX_APPLIED && is_limited;
-            let is_done = match is_full || scanned == MAX_SCANNED {
+            let is_unread = is_match && self.lacks_any(&[id]);
+            let is_done = match is_full || is_unread || scanned == MAX_SCANNED {
                 false if is_match => self.select_job(io, app, id, (select, query), &mut step),
                 false => Ok(()),
                 true => Err(None),
@@ -142,7 +184,7 @@ impl Hub {
         (select, query): (&Select, &JobQuery),
         step: &mut Selected,
     ) -> Result<(), Option<Answer>> {
-        let Some(job) = self.catalog.get(id) else {
+        let Some(job) = self.catalog.matching(id, query) else {
             return Ok(());
         };
         let (record, key) = (&job.record, query.key.as_deref());

@@ -2,6 +2,7 @@
 //!
 //! A store has format 1 until it first holds something that needs a later one, which an earlier release would ignore. A job's plan
 //! and a paused queue need format 3. A dependency, a schedule's pause or extra job, a rate and a batch's losses need format 4.
+//! A segment of finished jobs needs format 5.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +16,7 @@ use crate::ids::JobId;
 use crate::log::Log;
 use crate::uptime::Ledger;
 
-pub(super) const FORMAT: u32 = 4;
+pub(super) const FORMAT: u32 = 5;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -3,6 +3,8 @@
 //! | key | value |
 //! | --- | --- |
 //! | `HM` | [`Meta`](super::format::Meta) |
+//! | `HNM`, four-byte number | the members of a [`Segment`](crate::hub::catalog::Segment); format 5 |
+//! | `HNS`, that number | its stubs; format 5 |
 //! | `HO`, CBOR [batch, name, scope] | [`Losses`](crate::hub::catalog::Losses); format 4 |
 //! | `HP`, CBOR [name, concurrency key] | the date of the last start under a rate, until the next may follow; format 4 |
 //! | `HR`, job number | [`Record`] |
@@ -15,19 +17,22 @@
 //! An `HT` entry supersedes its job's `HR` and `HV` entries, which are deleted no later than it. A position's bits are inverted,
 //! so that the jobs that have moved last sort beside the newest ones, and a commit rewrites fewer branches of a tree.
 //!
-//! A hub that starts reads only the kinds before `HV`.
+//! A hub that starts reads only the kinds before `HV`, and not the records of the members of segments.
 
 use std::num::NonZeroU64;
 
+use crate::hub::catalog::Stub;
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
 
 pub(super) const META: &[u8] = b"HM";
+pub(super) const MEMBERS: &[u8] = b"HNM";
+pub(super) const STUBS: &[u8] = b"HNS";
 pub(super) const LOSSES: &[u8] = b"HO";
 pub(super) const PACES: &[u8] = b"HP";
-const RECORDS: &[u8] = b"HR";
+pub(super) const RECORDS: &[u8] = b"HR";
 pub(super) const SCHEDULES: &[u8] = b"HS";
-const MOVED_RECORDS: &[u8] = b"HT";
+pub(super) const MOVED_RECORDS: &[u8] = b"HT";
 pub(super) const VALUES: &[u8] = b"HV";
 const MOVED_VALUES: &[u8] = b"HX";
 
@@ -47,6 +52,13 @@ impl Location {
         Self {
             job,
             position: record.position,
+        }
+    }
+
+    pub(in crate::hub) const fn of_stub(stub: &Stub) -> Self {
+        Self {
+            job: stub.job,
+            position: stub.position,
         }
     }
 
@@ -106,4 +118,12 @@ pub(super) fn job_of_value(key: &[u8]) -> Option<JobId> {
 /// Chunks sort apart from the log that they follow, so that adding one does not rewrite its page.
 pub(super) fn chunk_key(job: JobId, index: u8) -> Vec<u8> {
     [b"HW", &job.0.to_be_bytes()[..], &[index]].concat()
+}
+
+pub(super) fn segment_key(kind: &[u8], number: u32) -> Vec<u8> {
+    [kind, &number.to_be_bytes()].concat()
+}
+
+pub(super) fn segment_of(kind: &[u8], key: &[u8]) -> Option<u32> {
+    Some(u32::from_be_bytes(key.strip_prefix(kind)?.try_into().ok()?))
 }

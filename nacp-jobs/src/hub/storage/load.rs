@@ -8,15 +8,18 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use super::archived::Archived;
 use super::format::{FORMAT, Meta};
-use super::keys::{LOSSES, Location, META, PACES, SCHEDULES, VALUES};
+use super::keys::{LOSSES, Location, MEMBERS, META, PACES, SCHEDULES, STUBS, VALUES, segment_of};
 use super::relocation::{Leftovers, Relocation};
-use crate::hub::catalog::{Group, Job, Losses};
+use crate::hub::catalog::{Group, Job, Losses, Tuning};
 use crate::hub::config::HubConfig;
-use crate::hub::job::record::Record;
 use crate::hub::scheduler::Limiter;
 use crate::hub::schedules::Cursor;
 use crate::ids::JobId;
+
+/// The segments loaded with one scan.
+const SEGMENTS_PER_SCAN: usize = 32;
 
 /// Why a hub cannot use a store.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -48,6 +51,8 @@ pub struct HubIndex {
     jobs: Vec<(JobId, Option<Box<Job>>)>,
     /// The jobs that have moved and have no such record any more.
     moved: Vec<(JobId, Box<Job>)>,
+    pub(in crate::hub) archived: Archived,
+    pub(in crate::hub) tuning: Tuning,
     pub(in crate::hub) relocation: Relocation,
     pub(in crate::hub) cursors: BTreeMap<String, Cursor>,
     pub(in crate::hub) losses: Vec<(Group, Losses)>,
@@ -75,11 +80,7 @@ impl HubPage {
     pub fn decode(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Self {
         let entries = entries.into_iter().map(|(key, value)| {
             let value = Payload::from_received(value).ok();
-            let job = Location::parse(&key).and_then(|Location { position, .. }| {
-                let mut record: Record = decode(value.as_ref())?;
-                record.position = position;
-                Some(Job::new(record))
-            });
+            let job = Location::parse(&key).and_then(|at| Job::decode(at, value.as_ref()?));
             Entry { key, value, job }
         });
         Self(entries.collect())
@@ -89,7 +90,37 @@ impl HubPage {
 impl HubIndex {
     /// Returns the range of keys that is still to be loaded. The index is complete when the store has no entry in it.
     pub fn remaining(&self) -> Range<Vec<u8>> {
-        self.next_key.clone()..VALUES.to_vec()
+        self.archived.gap(&self.next_key).start..VALUES.to_vec()
+    }
+
+    /// Returns the next keys to scan from `start`, and a limit of at most `limit` entries, or `None` at the end. Unlike
+    /// [`remaining`](Self::remaining), the range ends before a long run of entries that the index does not [need](Self::needs).
+    ///
+    /// Continue after the last entry found, or at the end of the range if there was none. The more pages have been added, the
+    /// more is skipped.
+    pub fn next_scan(&self, start: &[u8], limit: usize) -> Option<(Range<Vec<u8>>, usize)> {
+        if start < LOSSES {
+            return Some((
+                start.to_vec()..LOSSES.to_vec(),
+                limit.min(SEGMENTS_PER_SCAN),
+            ));
+        }
+        (start < VALUES).then(|| (self.archived.gap(start), limit))
+    }
+
+    /// Returns `false` for the record of a finished job that the index already has. It can be left out of a page.
+    pub fn needs(&self, key: &[u8]) -> bool {
+        Location::parse(key).is_none_or(|location| !self.archived.covers(location))
+    }
+
+    /// For tests: archives finished jobs as soon as there are `segment_jobs`, and compares only these bits of their hashes.
+    #[doc(hidden)]
+    pub fn archive_eagerly(&mut self, segment_jobs: usize, hash_mask: u64) {
+        self.tuning = Tuning {
+            recent_jobs: 0,
+            segment_jobs: segment_jobs.max(1),
+            hash_mask,
+        };
     }
 
     /// Adds the first entries of the [`remaining`](Self::remaining) range, in ascending order. A damaged job is logged and
@@ -127,14 +158,22 @@ impl HubIndex {
             {
                 return Err(HubStoreError::Damaged);
             }
-            self.add(location, job);
+            if !self.archived.covers(location) {
+                self.add(location, job);
+            }
         }
         Ok(())
     }
 
-    /// Adds the entry of a schedule, a batch or a rate. Returns `false` for any other.
+    /// Adds the entry of a segment, a schedule, a batch or a rate. Returns `false` for any other.
     fn add_state(&mut self, key: &[u8], value: Option<&Payload>) -> bool {
-        if let Some(id) = key.strip_prefix(SCHEDULES) {
+        if let Some(number) = segment_of(MEMBERS, key) {
+            self.archived.add_members(number, value.cloned());
+        } else if let Some(number) = segment_of(STUBS, key) {
+            let last_job = self.meta.as_ref().map_or(0, |meta| meta.last_job);
+            self.archived.add_stubs(number, value, last_job);
+            self.relocation.note_position(self.archived.last_position());
+        } else if let Some(id) = key.strip_prefix(SCHEDULES) {
             let id = String::from_utf8_lossy(id).into_owned();
             match decode(value) {
                 Some(cursor) => drop(self.cursors.insert(id, cursor)),
@@ -161,6 +200,9 @@ impl HubIndex {
     }
 
     fn add(&mut self, Location { job: id, position }: Location, job: Option<Box<Job>>) {
+        if self.archived.has_moved(id) {
+            return self.relocation.note_leftovers(id, Some(Leftovers::Inputs));
+        }
         if job.is_none() {
             tracing::error!(
                 number = id.0,

@@ -35,7 +35,8 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) const fn chunk(key: Vec<u8>, size: u64) -> Self {
+    /// For a value whose size is only estimated.
+    pub(super) const fn estimated(key: Vec<u8>, size: u64) -> Self {
         Self {
             key,
             size,
@@ -201,10 +202,7 @@ impl<R> Reads<R> {
         self.rounds += u8::from(delays_write);
         let error = match result {
             Ok(found) if found.len() == count && self.has_lost_writes(&found) => {
-                let error = "the store has lost a write that it had confirmed";
-                tracing::error!("{error}; stopping, so that a restart loads what it has");
-                (self.reading, self.error) = (Reading::Rewound, Some(error.to_owned()));
-                return io.emit(Effect::HubRewound);
+                return self.handle_rewind(io);
             }
             Ok(found) if found.len() == count => return self.fill(found),
             Ok(found) => format!(
@@ -221,6 +219,15 @@ impl<R> Reads<R> {
         );
         io.wake_after(retry_in, Timer::Hub(HubTimer::ReadRetry));
         (self.reading, self.error) = (Reading::Backoff, Some(error));
+    }
+
+    pub(super) fn handle_rewind(&mut self, io: &mut Io) {
+        if !self.is_rewound() {
+            let error = "the store has lost a write that it had confirmed";
+            tracing::error!("{error}; stopping, so that a restart loads what it has");
+            (self.reading, self.error) = (Reading::Rewound, Some(error.to_owned()));
+            io.emit(Effect::HubRewound);
+        }
     }
 
     /// Returns whether the values of the outstanding read contradict what this run has committed.

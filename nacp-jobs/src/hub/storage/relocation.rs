@@ -63,7 +63,15 @@ pub(in crate::hub) struct Relocation {
 impl Relocation {
     /// Notes a job that has moved before this run of the hub.
     pub(super) fn restore(&mut self, id: JobId, position: NonZeroU64, left: Option<Leftovers>) {
-        self.last_position = self.last_position.max(position.get());
+        self.note_position(position.get());
+        self.note_leftovers(id, left);
+    }
+
+    pub(super) fn note_position(&mut self, position: u64) {
+        self.last_position = self.last_position.max(position);
+    }
+
+    pub(super) fn note_leftovers(&mut self, id: JobId, left: Option<Leftovers>) {
         if left.is_some() {
             self.leftovers.insert(id);
         }

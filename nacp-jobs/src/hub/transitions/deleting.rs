@@ -2,7 +2,7 @@
 
 use crate::history::JobStage;
 use crate::hub::Hub;
-use crate::hub::catalog::Job;
+use crate::hub::job::state::State;
 use crate::hub::storage::keys::Location;
 use crate::ids::JobId;
 use crate::io::Io;
@@ -15,7 +15,9 @@ impl Hub {
     }
 
     pub(in crate::hub) fn delete(&mut self, io: &Io, id: JobId) {
-        if let Some(mut job) = self.catalog.remove(io, id) {
+        if let Some(stub) = self.catalog.remove_archived(id) {
+            self.store.delete_archived(&stub);
+        } else if let Some(mut job) = self.catalog.remove(io, id) {
             self.store.delete(id, &mut job.record);
         }
     }
@@ -36,9 +38,10 @@ impl Hub {
     pub(in crate::hub) fn expire(&mut self, io: &Io, id: JobId) {
         let losses = self.catalog.lose(id);
         // A failure must not leave the store ahead of its count, or a job that waits for its batch could run.
-        let may_go_first = |job: &&Job| losses.is_empty() || job.stage() == JobStage::Succeeded;
-        if let Some(job) = self.catalog.get(id).filter(may_go_first) {
-            self.store.purge(Location::of(id, &job.record));
+        let may_go_first = losses.is_empty()
+            || self.catalog.state(id).map(State::stage) == Some(JobStage::Succeeded);
+        if let Some(location) = self.catalog.location(id).filter(|_| may_go_first) {
+            self.store.purge(location);
         }
         for (group, losses) in losses {
             self.store.save_losses(&group, Some(losses));

@@ -6,7 +6,6 @@ use nacp_link::Answer;
 use nacp_proto::{AppId, Text};
 
 use crate::failure::Failure;
-use crate::history::JobStage;
 use crate::hub::catalog::Job;
 use crate::hub::job::blame::{self, Tally};
 use crate::hub::job::record::{Error, Field};
@@ -53,7 +52,11 @@ impl Hub {
         };
         let now = self.clock.date(io.now);
         let left = match job.state() {
-            State::Finished(_) => Some(self.retention.remaining(record, now)),
+            State::Finished(_) => Some(self.retention.remaining(
+                record.boot,
+                record.at.unwrap_or(0),
+                now,
+            )),
             State::Delayed => {
                 let delay = policy.map(|policy| policy.delay_before(record.failures));
                 let longest = blame::jittered(delay.unwrap_or_default(), u16::MAX);
@@ -239,14 +242,20 @@ impl Hub {
     }
 
     pub(in crate::hub) fn handle_reported(&mut self, id: JobId) {
-        if let Some(job) = self
-            .catalog
-            .get_mut(id)
-            .filter(|job| job.stage() == JobStage::Failed)
-            && let Some(error) = &mut job.record.error
-            && !std::mem::replace(&mut error.is_reported, true)
+        if self.catalog.state(id) != Some(State::Finished(Verdict::Failed)) {
+            return;
+        }
+        let Some(job) = self.catalog.get(id) else {
+            self.deferred.reported.insert(id);
+            self.fetch(vec![id], None);
+            return;
+        };
+        if job.record.error.as_ref().is_some_and(|it| !it.is_reported)
+            && let Some(record) = self.catalog.record_mut(id)
+            && let Some(error) = &mut record.error
         {
-            self.store.save(id, &job.record);
+            error.is_reported = true;
+            self.store.save(id, record);
         }
     }
 

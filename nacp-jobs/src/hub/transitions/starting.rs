@@ -64,16 +64,12 @@ impl Hub {
         due: Option<u64>,
     ) {
         let key = |attempt: &AttemptInfo| self.store.meta.attempt_key(id, record, attempt.number);
-        for attempt in &record.attempts {
-            if let Some(AttemptEnd::Lost | AttemptEnd::TimedOut | AttemptEnd::HandedOver) =
-                attempt.end
-            {
-                self.attempts.workers.add_orphan(
-                    attempt.worker.clone(),
-                    record.name.clone(),
-                    key(attempt),
-                );
-            }
+        for attempt in record.orphans() {
+            self.attempts.workers.add_orphan(
+                attempt.worker.clone(),
+                record.name.clone(),
+                key(attempt),
+            );
         }
         if let Some(last) = record.attempts.last()
             && matches!(last.end, None | Some(AttemptEnd::Succeeded))

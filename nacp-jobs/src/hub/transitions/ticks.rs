@@ -9,6 +9,7 @@ use crate::failure;
 use crate::hub::Hub;
 use crate::hub::attempts::Channel;
 use crate::hub::catalog::Job;
+use crate::hub::deferred::{Lane, Task};
 use crate::hub::schedules::{Cursor, Entry};
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
@@ -16,6 +17,14 @@ use crate::schedule::{HubSchedule, ScheduleError, tick_key};
 
 pub(in crate::hub) fn unknown(id: &str) -> Answer {
     failure::not_found(format!("the hub has no schedule `{id:.128}`"))
+}
+
+fn job_key(schedule: &HubSchedule, tick: u64, suffix: &str) -> JobKey {
+    JobKey {
+        name: Text::new(&schedule.job),
+        key: (tick_key(&schedule.id, tick) + suffix).into(),
+        scope: None,
+    }
 }
 
 impl Hub {
@@ -47,11 +56,7 @@ impl Hub {
     ) -> Result<JobId, Answer> {
         let entry = self.schedules.get(id).ok_or_else(|| unknown(id))?;
         let schedule = entry.schedule.clone();
-        let key = JobKey {
-            name: Text::new(&schedule.job),
-            key: format!("{}+extra", tick_key(id, self.clock.date(io.now))).into(),
-            scope: None,
-        };
+        let key = self.extra_key(io, &schedule);
         let same = || Some(self.catalog.find(&key)?.1);
         if let Some(job) = self.unfinished_job(&entry.cursor).or_else(same) {
             return Err(Answer::rejected(&format!(
@@ -84,10 +89,34 @@ impl Hub {
         }
     }
 
-    pub(super) fn handle_ticks(&mut self, io: &mut Io) {
+    pub(in crate::hub) fn extra_key(&self, io: &Io, schedule: &HubSchedule) -> JobKey {
+        job_key(schedule, self.clock.date(io.now), "+extra")
+    }
+
+    /// Returns a tick's key, and the one that it gets if a caller has taken that.
+    fn tick_keys(&self, schedule: &HubSchedule, tick: u64) -> [JobKey; 2] {
+        ["", &format!("+{:012x}", self.store.run)].map(|suffix| job_key(schedule, tick, suffix))
+    }
+
+    /// Returns the archived jobs that may have the key of a tick that is due.
+    pub(in crate::hub) fn needs_of_ticks(&self, io: &Io) -> Vec<JobId> {
+        let now = self.clock.certain_date(io.now);
+        let due = self.schedules.due(now);
+        let keys = due.flat_map(|entry| self.tick_keys(&entry.schedule, entry.tick(now)));
+        keys.flat_map(|key| self.catalog.archived_with_key(&key))
+            .collect()
+    }
+
+    pub(in crate::hub) fn handle_ticks(&mut self, io: &mut Io) {
         let now = self.clock.certain_date(io.now);
         if self.schedules.note_date(now) {
             self.reload_schedules(io);
+        }
+        if self.deferred.is_busy(&Lane::Ticks) {
+            return;
+        }
+        if self.lacks_any(&self.needs_of_ticks(io)) {
+            return self.defer(io, Lane::Ticks, Task::Ticks);
         }
         while let Some(mut entry) = self.schedules.pop_due(now) {
             match self.tick(io, &mut entry, now) {
@@ -112,18 +141,14 @@ impl Hub {
         {
             return Err("the previous job may have finished while no hub was running".to_owned());
         }
-        let mut key = JobKey {
-            name: Text::new(&schedule.job),
-            key: tick_key(&schedule.id, tick).into(),
-            scope: None,
-        };
+        let [mut key, spare] = self.tick_keys(schedule, tick);
         // Keys are predictable, and a caller must not be able to cancel a tick by taking one.
         if self
             .catalog
             .find(&key)
             .is_some_and(|(_, job)| job.record.from != *io.node.app_id())
         {
-            key.key = format!("{}+{:012x}", key.key, self.store.run).into();
+            key = spare;
         }
         let is_busy = self.unfinished_job(cursor).is_some();
         // A tick comes again only if the clock has been set back.

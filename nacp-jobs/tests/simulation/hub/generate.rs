@@ -39,6 +39,7 @@ pub(crate) fn scenario(seed: u64) -> Scenario {
         config,
         hosts,
         broken: None,
+        archive: None,
         plain: (is_severe && rng.one_in(5)).then_some(WORKERS[0]),
     });
     (cluster.stored, cluster.heartbeat) = (&[], Some(5000));

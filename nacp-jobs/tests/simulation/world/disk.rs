@@ -7,6 +7,7 @@ use nacp_jobs::{Change, Endpoint};
 use super::process::{Input, Process};
 use super::{Env, known_key};
 use crate::history::Fact;
+use crate::hub::archive::Step;
 use crate::scenario::{Boundary, DAMAGED, Faults, HUBS, Host, app_of};
 use crate::stored::{self, ARGUMENT, Entries, RESULT, UPTIME};
 
@@ -39,6 +40,7 @@ impl Process {
             env.record(self.host, Fact::Fenced);
             return self.fence();
         }
+        env.aim_at_archive(self.host, changes);
         let (at, disk) = (env.at, &mut env.machine(self.host).disk);
         let crash = disk
             .crash
@@ -52,6 +54,9 @@ impl Process {
         );
         if (is_ok || disk.is_ambiguous) && boundary != Some(Boundary::BeforeCommit) {
             env.commit(app_of(self.host), changes);
+        }
+        if let Some(step) = Step::of_write(changes, is_ok, boundary) {
+            env.record(self.host, Fact::Archive(step));
         }
         if matches!(boundary, None | Some(Boundary::AfterReport)) {
             if is_ok
@@ -82,6 +87,27 @@ impl Process {
 }
 
 impl Env {
+    /// Few writes change a segment, so a crash that is planned by time would rarely meet one.
+    fn aim_at_archive(&mut self, host: Host, changes: &[Change]) {
+        use Boundary::{AfterCommit, AfterReport, BeforeCommit};
+        if self.scenario.faults == Faults::Severe
+            && self
+                .scenario
+                .actions
+                .last()
+                .is_some_and(|(at, ..)| self.at < *at)
+            && Step::of_write(changes, true, None).is_some()
+            && self.rng.one_in(4)
+        {
+            let crash = (
+                0,
+                self.rng.pick(&[BeforeCommit, AfterCommit, AfterReport]),
+                100,
+            );
+            self.machine(host).disk.crash.get_or_insert(crash);
+        }
+    }
+
     fn commit(&mut self, host: Host, changes: &[Change]) {
         if self.scenario.faults == Faults::Rewind {
             self.backups.push(self.machines[host].disk.entries.clone());

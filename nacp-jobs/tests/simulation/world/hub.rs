@@ -10,6 +10,7 @@ use nacp_proto::Signal;
 use super::process::{Input, Process, Waiter};
 use super::{Env, Event, World};
 use crate::history::Fact;
+use crate::hub::archive::{self, Step};
 use crate::hub::{State, Stored, job_of};
 use crate::scenario::{Action, Command, HUBS, Host};
 
@@ -133,7 +134,7 @@ impl World {
 }
 
 impl Process {
-    pub(super) fn start_hub(&mut self, env: &Env) {
+    pub(super) fn start_hub(&mut self, env: &mut Env) {
         let Some(setup) = env
             .scenario
             .cluster
@@ -144,13 +145,23 @@ impl Process {
             return;
         };
         let mut index = HubIndex::default();
+        if let Some((segment_jobs, hash_mask)) = setup.archive {
+            index.archive_eagerly(segment_jobs, hash_mask);
+        }
+        let mut loads = Vec::new();
         while let Some((key, value)) = env.machines[HUBS[0]]
             .disk
             .entries
             .range(index.remaining())
             .next()
         {
-            index.extend(vec![(key.clone(), value.clone())]).unwrap();
+            let mut value = value.clone();
+            if key.starts_with(b"HN") {
+                let (is_damaged, at) = (env.rng.one_in(6), env.rng.index(value.len()));
+                value[at] ^= u8::from(is_damaged);
+                loads.push(Step::Load { is_damaged });
+            }
+            index.extend(vec![(key.clone(), value)]).unwrap();
         }
         let name = self.endpoint.node().app_id();
         index.claim(name, &setup.config).unwrap();
@@ -160,15 +171,21 @@ impl Process {
             setup.config.clone(),
             index,
         );
+        for step in loads {
+            env.record(self.host, Fact::Archive(step));
+        }
     }
 
-    pub(super) fn complete_read(&mut self, env: &Env, keys: &[Vec<u8>]) {
+    pub(super) fn complete_read(&mut self, env: &mut Env, keys: &[Vec<u8>]) {
         if env.active_hub != self.host {
             return self.fence();
         }
         let entries = &env.machines[HUBS[0]].disk.entries;
         let is_ok = env.machines[self.host].disk.failing_until <= env.at;
         let values = is_ok.then(|| keys.iter().map(|key| entries.get(key).cloned()).collect());
+        if keys.iter().any(|key| matches!(key[1], b'R' | b'T')) {
+            env.record(self.host, Fact::Archive(Step::Fetch { is_ok }));
+        }
         self.endpoint.handle_hub_read(
             env.now(),
             values.ok_or_else(|| "connection lost".to_owned()),
@@ -206,6 +223,7 @@ impl Process {
 
 impl Env {
     pub(super) fn record_hub_commit(&mut self, changes: &[Change]) {
+        archive::check_commit(&self.machines[HUBS[0]].disk.entries, changes);
         for job in changes
             .iter()
             .filter_map(|(key, _)| job_of(key))

@@ -1,0 +1,174 @@
+//! What stays in memory of an archived job: enough to find, count, filter and delete it.
+
+use std::hash::Hasher as _;
+use std::num::NonZeroU64;
+
+use nacp_proto::{MessageId, Text};
+use serde::{Deserialize, Serialize};
+
+use crate::hub::job::record::Record;
+use crate::ids::{JobId, JobKey};
+use crate::record::Verdict;
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::hub) struct Stub {
+    pub(in crate::hub) job: JobId,
+    pub(in crate::hub) position: Option<NonZeroU64>,
+    pub(super) key_hash: [u32; 2],
+    pub(super) id_hash: u64,
+    pub(super) since: u64,
+    /// When it expires. In the store, and until the hub has started, it is the date at which the job finished.
+    pub(super) deadline: u64,
+    pub(super) bytes: u64,
+    /// Indexes into the tables of its segment.
+    pub(super) class: u16,
+    pub(super) owner: u16,
+    /// One bit for each field that has a value, and for each that this run of the hub has written.
+    pub(in crate::hub) fields: u8,
+    pub(super) fresh_fields: u8,
+    pub(in crate::hub) chunks: u8,
+}
+
+/// What many stubs have in common.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct Class {
+    pub(super) name: Text,
+    pub(super) scope: Option<Text>,
+    pub(super) batches: Box<[Text]>,
+    pub(super) awaited: Option<Text>,
+    pub(super) verdict: Verdict,
+    pub(super) boot: u32,
+}
+
+impl Class {
+    pub(super) fn of(record: &Record, verdict: Verdict) -> Self {
+        Self {
+            name: record.name.clone(),
+            scope: record.scope.clone(),
+            batches: record.batches().into(),
+            awaited: record.awaited_batch().cloned(),
+            verdict,
+            boot: record.boot,
+        }
+    }
+}
+
+/// The part of a record that is known without reading it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::hub) struct Outline<'a> {
+    pub(super) name: &'a Text,
+    pub(super) scope: Option<&'a Text>,
+    pub(super) batches: &'a [Text],
+    pub(in crate::hub) awaited_batch: Option<&'a Text>,
+    pub(super) order: u64,
+    pub(in crate::hub) since: u64,
+}
+
+impl<'a> Outline<'a> {
+    pub(super) fn of(id: JobId, record: &'a Record) -> Self {
+        Self {
+            name: &record.name,
+            scope: record.scope.as_ref(),
+            batches: record.batches(),
+            awaited_batch: record.awaited_batch(),
+            order: record.order(id),
+            since: record.since,
+        }
+    }
+}
+
+impl Stub {
+    /// Six numbers, the key's hashes, two indexes and two bytes, all little-endian.
+    pub(super) const STORED_BYTES: usize = 62;
+
+    pub(super) fn new(job: JobId, record: &Record, class: u16, owner: u16) -> Self {
+        let bits = |flags: [bool; 5]| flags.iter().rfold(0, |bits, it| bits << 1 | u8::from(*it));
+        Self {
+            job,
+            position: record.position,
+            key_hash: hash_job_key(&record.job_key()),
+            id_hash: hash_id(&record.id),
+            since: record.since,
+            deadline: record.at.unwrap_or(0),
+            bytes: record.bytes(),
+            class,
+            owner,
+            fields: bits(record.sizes.map(|size| size > 0)),
+            fresh_fields: bits(record.is_fresh),
+            chunks: record.chunks.unwrap_or_default().0,
+        }
+    }
+
+    /// Returns whether this run of the hub has written the job's record.
+    pub(in crate::hub) const fn is_fresh(&self) -> bool {
+        self.fresh_fields != 0
+    }
+
+    pub(super) fn write(&self, bytes: &mut Vec<u8>) {
+        let position = self.position.map_or(0, NonZeroU64::get);
+        let numbers = [
+            self.job.0,
+            position,
+            self.id_hash,
+            self.since,
+            self.deadline,
+            self.bytes,
+        ];
+        bytes.extend(numbers.map(u64::to_le_bytes).as_flattened());
+        bytes.extend(self.key_hash.map(u32::to_le_bytes).as_flattened());
+        bytes.extend(
+            [self.class, self.owner]
+                .map(u16::to_le_bytes)
+                .as_flattened(),
+        );
+        bytes.extend([self.fields, self.chunks]);
+    }
+
+    pub(super) fn read(row: &[u8; Self::STORED_BYTES]) -> Self {
+        let number = |at: usize| u64::from_le_bytes(row.as_chunks().0[at / 8]);
+        let index = |at: usize| u16::from_le_bytes([row[at], row[at + 1]]);
+        Self {
+            job: JobId(number(0)),
+            position: NonZeroU64::new(number(8)),
+            id_hash: number(16),
+            since: number(24),
+            deadline: number(32),
+            bytes: number(40),
+            key_hash: [number(48) as u32, (number(48) >> 32) as u32],
+            class: index(56),
+            owner: index(58),
+            fields: row[60],
+            fresh_fields: 0,
+            chunks: row[61],
+        }
+    }
+}
+
+/// SipHash-2-4 with a zero key. Hashes are stored, and a forged collision costs only a read.
+#[expect(deprecated, reason = "the algorithm of its replacement may change")]
+pub(super) fn hash(parts: &[&[u8]]) -> u64 {
+    let mut hasher = std::hash::SipHasher::new();
+    parts.iter().for_each(|part| hasher.write(part));
+    hasher.finish()
+}
+
+pub(super) fn hash_key(key: &str) -> [u32; 2] {
+    let hash = hash(&[key.as_bytes()]);
+    [(hash >> 32) as u32, hash as u32]
+}
+
+/// The first half depends only on the idempotency key, so that a job can be found without its name and its scope.
+pub(super) fn hash_job_key(JobKey { name, key, scope }: &JobKey) -> [u32; 2] {
+    let ([first, second], scope) = (hash_key(key), scope.as_deref().unwrap_or_default());
+    [
+        first,
+        second ^ hash(&[name.as_bytes(), &[0xff], scope.as_bytes()]) as u32,
+    ]
+}
+
+pub(super) fn hash_id(id: &MessageId) -> u64 {
+    match id.uuid_bytes() {
+        Some(bytes) => hash(&[&bytes]),
+        None => hash(&[id.to_text().as_bytes()]),
+    }
+}

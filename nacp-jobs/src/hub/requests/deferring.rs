@@ -1,0 +1,195 @@
+//! Holds a request back until the archived records that it may look at are in memory. It then runs as if it had just arrived.
+
+use nacp_link::{Requested, RunningId, Undelivered};
+use nacp_proto::{AppId, Signal};
+
+use crate::hub::Hub;
+use crate::hub::deferred::{Lane, Task, Waiting};
+use crate::ids::JobId;
+use crate::io::Io;
+use crate::mailbox::Mailbox;
+
+/// Beyond so many records, only the first task of each lane fetches any.
+const MAX_PREFETCHED: usize = 8192;
+
+impl Hub {
+    /// Returns whether an app's request must be [deferred](Self::defer), given the archived jobs that it `needs`.
+    pub(super) fn must_defer(
+        &self,
+        app: &AppId,
+        needs: impl FnOnce() -> Option<Vec<JobId>>,
+    ) -> bool {
+        (self.deferred.has_requests_of(app) && self.can_fetch())
+            || (self.catalog.has_archive() && needs().is_some_and(|jobs| self.lacks_any(&jobs)))
+    }
+
+    pub(in crate::hub) fn lacks_any(&self, jobs: &[JobId]) -> bool {
+        jobs.iter().any(|id| self.catalog.unfetched(*id).is_some())
+    }
+
+    fn can_fetch(&self) -> bool {
+        !(self.store.is_read_failing() || self.is_closed && self.store.is_write_failing())
+    }
+
+    pub(super) fn defer_job(&mut self, io: &mut Io, request: &Requested) {
+        // As for a reader, the limit on jobs takes the place of that on open requests.
+        if self.deferred.missed.len() < self.config.max_jobs {
+            io.node.set_exempt(&request.running, true);
+        }
+        self.deferred
+            .missed
+            .entry(request.running.clone())
+            .or_default();
+        let lane = Lane::App(request.from.clone());
+        self.defer(io, lane, Task::Job(Box::new(request.clone())));
+    }
+
+    /// Returns `false` if the request is not deferred.
+    pub(super) fn defer_signal(
+        &mut self,
+        io: &Io,
+        request: &RunningId,
+        from: &AppId,
+        signal: &Signal,
+    ) -> bool {
+        let Some(missed) = self.deferred.missed.get_mut(request) else {
+            return false;
+        };
+        let charge = io.node.account_of(from).map(|it| it.charge(Mailbox::COST));
+        missed.signals.push(signal.clone(), charge);
+        true
+    }
+
+    pub(in crate::hub) fn defer(&mut self, io: &mut Io, lane: Lane, task: Task) {
+        if !self.can_fetch()
+            && let Task::Ability { operator, .. } = task
+        {
+            return self.refuse_unread(io, operator);
+        }
+        let fetches = !self.deferred.is_busy(&lane) || self.deferred.pinned() < MAX_PREFETCHED;
+        let needs = if fetches {
+            self.needs(io, &task)
+        } else {
+            Vec::new()
+        };
+        let waiting = self.fetch_for(&lane, task, needs);
+        self.deferred.lane(lane).push_back(waiting);
+    }
+
+    fn fetch_for(&mut self, lane: &Lane, task: Task, pinned: Vec<JobId>) -> Waiting {
+        pinned.iter().for_each(|id| self.deferred.pin(*id));
+        let fetch = self.fetch(pinned.clone(), Some(lane.clone()));
+        Waiting {
+            task,
+            pinned,
+            fetch,
+        }
+    }
+
+    /// Runs the tasks of a lane that have their records. What one needs may have changed while it waited.
+    pub(in crate::hub) fn resume(&mut self, io: &mut Io, lane: &Lane) {
+        while let Some(Waiting { task, pinned, .. }) = self.deferred.pop_ready(lane) {
+            let needs = self.needs(io, &task);
+            if self.lacks_any(&needs) {
+                let waiting = self.fetch_for(lane, task, needs);
+                self.deferred.lane(lane.clone()).push_front(waiting);
+            } else {
+                self.run(io, task);
+            }
+            self.unpin(pinned);
+        }
+    }
+
+    /// While reads fail, only a job's callers wait for its record, as they do for its outcome. Nothing waits behind them.
+    pub(in crate::hub) fn unblock_lanes(&mut self, io: &mut Io) {
+        if self.can_fetch() {
+            return;
+        }
+        for (lane, tasks) in self.deferred.take_all() {
+            for waiting in tasks {
+                if !self.lacks_any(&self.needs(io, &waiting.task)) {
+                    self.run(io, waiting.task);
+                } else if let Task::Ability { operator, .. } = waiting.task {
+                    self.refuse_unread(io, operator);
+                } else {
+                    self.deferred.lane(lane.clone()).push_back(waiting);
+                    continue;
+                }
+                self.unpin(waiting.pinned);
+            }
+        }
+    }
+
+    /// Returns the archived jobs that a task may look at. An invalid request has none.
+    fn needs(&self, io: &Io, task: &Task) -> Vec<JobId> {
+        match task {
+            Task::Job(request) => self.needs_of_job(io, request).unwrap_or_default(),
+            Task::Ability {
+                app,
+                name,
+                argument,
+                ..
+            } => self
+                .needs_of_ability(io, app, name, argument)
+                .unwrap_or_default(),
+            Task::Locate(app, locate, _) => self.needs_of_locate(io, app, locate),
+            Task::Ticks => self.needs_of_ticks(io),
+            Task::Unarchive(jobs) => jobs.clone(),
+        }
+    }
+
+    fn run(&mut self, io: &mut Io, task: Task) {
+        match task {
+            Task::Job(request) => self.run_job(io, &request),
+            Task::Ability {
+                app,
+                name,
+                argument,
+                headers,
+                operator,
+            } => self.serve_now(io, &app, &name, (&argument, headers.as_ref()), operator),
+            Task::Locate(app, locate, request) => self.locate_now(io, &app, locate, &request),
+            Task::Ticks | Task::Unarchive(_) if self.is_closed => {}
+            Task::Ticks => self.handle_ticks(io),
+            Task::Unarchive(jobs) => jobs.into_iter().for_each(|id| self.catalog.unarchive(id)),
+        }
+    }
+
+    fn run_job(&mut self, io: &mut Io, request: &Requested) {
+        let running = &request.running;
+        let mut missed = self.deferred.missed.remove(running).unwrap_or_default();
+        io.node.set_exempt(running, false);
+        self.serve_job(io, request);
+        while let Some(signal) = missed.signals.pop() {
+            self.handle_signal(io, running, &request.from, &signal);
+        }
+        if let Some(reason) = missed.cancellation {
+            self.handle_cancelled(running, reason);
+        } else if missed.is_abandoned {
+            self.handle_abandoned(io, running);
+        }
+    }
+
+    /// Returns `false` if the request is not for one of the hub's jobs.
+    pub(in crate::hub) fn handle_cancelled(
+        &mut self,
+        request: &RunningId,
+        reason: Undelivered,
+    ) -> bool {
+        if let Some(missed) = self.deferred.missed.get_mut(request) {
+            missed.cancellation = Some(reason);
+            return true;
+        }
+        let reader = self.readers.find(request);
+        reader.is_some_and(|(reader, _)| self.readers.detach(reader, reason).is_some())
+    }
+
+    /// Returns `false` if the request is not for one of the hub's jobs.
+    pub(in crate::hub) fn handle_abandoned(&mut self, io: &mut Io, request: &RunningId) -> bool {
+        if let Some(missed) = self.deferred.missed.get_mut(request) {
+            missed.is_abandoned = true;
+            return true;
+        }
+        self.readers.handle_abandoned(io, request)
+    }
+}

@@ -1,0 +1,141 @@
+//! Writes and restores the archive's segments, and reads its records back (specification, 16.1.7).
+
+use std::collections::BTreeMap;
+
+use nacp_proto::Payload;
+
+use crate::hub::catalog::{Job, Segment};
+use crate::hub::deferred::{Lane, Task};
+use crate::hub::storage::keys::Location;
+use crate::hub::{Hub, Read};
+use crate::ids::JobId;
+use crate::io::Io;
+
+impl Hub {
+    /// Adds the stored jobs in the order of their numbers, which is also that of their batches.
+    pub(in crate::hub) fn restore_all(
+        &mut self,
+        io: &Io,
+        whole: Vec<(JobId, Box<Job>)>,
+        segments: &mut BTreeMap<u32, Segment>,
+    ) {
+        let (now, date) = (self.clock.now(io), self.clock.date(io.now));
+        let mut orphans = Vec::new();
+        for segment in segments.values_mut() {
+            let expiry = |boot, at| {
+                self.clock
+                    .after(io, self.retention.remaining(boot, at, date))
+            };
+            let attempts = self.catalog.restore_outcomes(io, segment, expiry);
+            for (worker, name) in attempts.successes {
+                self.scheduler.await_return(&worker, &name, now, 0);
+            }
+            orphans.extend(attempts.orphans);
+        }
+        orphans.sort_by_key(|(job, ..)| *job);
+        let mut members: Vec<_> = segments.values().flat_map(Segment::members).collect();
+        members.sort_by_key(|it| it.stub().job);
+        let (mut whole, mut orphans) =
+            (whole.into_iter().peekable(), orphans.into_iter().peekable());
+        for member in members {
+            let next = member.stub().job;
+            while let Some((id, job)) = whole.next_if(|(id, _)| *id < next) {
+                self.restore(io, id, job);
+            }
+            self.catalog.restore_member(member);
+            while let Some((job, worker, key)) = orphans.next_if(|(job, ..)| *job <= next.0) {
+                if job == next.0 {
+                    self.attempts
+                        .workers
+                        .add_orphan(worker, member.name().clone(), key);
+                }
+            }
+        }
+        whole.for_each(|(id, job)| self.restore(io, id, job));
+    }
+
+    /// Adds the changed records and segments to the write that can begin now.
+    pub(in crate::hub) fn prepare_write(&mut self, io: &mut Io) {
+        self.store
+            .encode_records(|id| Some(&self.catalog.get(id)?.record));
+        if !self.is_closed && self.store.error().is_none() {
+            let is_in_use = |id| self.deferred.is_pinned(id);
+            if let Some((number, stubs)) = self.catalog.seal(&self.store.meta, is_in_use) {
+                self.store.save_segment(number, stubs);
+            }
+            if !self.deferred.is_busy(&Lane::Compaction)
+                && let Some(jobs) = self.catalog.sparsest_segment()
+                && self.lacks_any(&jobs)
+            {
+                self.defer(io, Lane::Compaction, Task::Unarchive(jobs));
+            }
+        }
+        // In the same write as a job's change, or a restart would skip its record.
+        while let Some((number, members)) = self.catalog.poll_segment() {
+            self.store.save_members(number, members);
+        }
+    }
+
+    /// Reads those records that are not in memory, and then resumes a lane. Returns the number of the fetch.
+    pub(in crate::hub) fn fetch(&mut self, mut jobs: Vec<JobId>, lane: Option<Lane>) -> u64 {
+        jobs.retain(|id| self.catalog.unfetched(*id).is_some());
+        let number = self.deferred.begin_fetch(&mut jobs);
+        jobs.iter().for_each(|id| self.deferred.pin(*id));
+        let locations = jobs.iter().filter_map(|id| self.catalog.location(*id));
+        self.store
+            .read_records(locations.collect(), Read::Records(jobs, lane));
+        number
+    }
+
+    pub(in crate::hub) fn handle_records(
+        &mut self,
+        io: &mut Io,
+        jobs: Vec<JobId>,
+        values: Vec<Option<Payload>>,
+    ) {
+        self.deferred.end_fetch(&jobs);
+        for (id, value) in jobs.iter().zip(values) {
+            self.handle_record(io, *id, value.as_ref());
+            if self.deferred.reported.remove(id) {
+                self.handle_reported(*id);
+            }
+        }
+        self.unpin(jobs);
+    }
+
+    fn handle_record(&mut self, io: &mut Io, id: JobId, value: Option<&Payload>) {
+        // The job may have been deleted meanwhile.
+        let Some(&stub) = self.catalog.unfetched(id) else {
+            return;
+        };
+        let job = value.and_then(|value| Job::decode(Location::of_stub(&stub), value));
+        let other = match job.map(|job| self.catalog.hold(id, job)) {
+            Some(Ok(())) => return,
+            _ if stub.is_fresh() => return self.store.handle_rewind(io),
+            held => held.and_then(Result::err),
+        };
+        self.catalog.remove_archived(id);
+        if let Some(job) = other {
+            tracing::error!(
+                number = id.0,
+                "a job's record contradicts its segment; using the record"
+            );
+            self.catalog.index_key(&job.record.job_key(), id);
+            self.restore(io, id, job);
+        } else {
+            // A full store also leads here: it deletes outcomes ahead of the write that removes their stubs.
+            tracing::error!(
+                number = id.0,
+                "skipping a finished job whose record is missing or damaged"
+            );
+        }
+    }
+
+    pub(in crate::hub) fn unpin(&mut self, jobs: impl IntoIterator<Item = JobId>) {
+        for id in jobs {
+            if self.deferred.unpin(id) {
+                self.catalog.release(id);
+            }
+        }
+    }
+}
