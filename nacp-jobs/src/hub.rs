@@ -35,7 +35,7 @@ use crate::owner::controls::{Controls, Operator, PendingControl};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Readers;
 use crate::record::Verdict;
-use attempts::Attempts;
+use attempts::{Attempts, Mark};
 use catalog::{Catalog, Segment};
 use clock::Clock;
 pub use config::{HubConfig, HubConfigError, HubJob};
@@ -59,8 +59,8 @@ const MIN_OWN_REQUESTS: usize = 16_384;
 enum Commit {
     Accept(JobId),
     Abort(JobId),
-    /// With the attempt number.
-    Start(JobId, u32),
+    /// The number of an attempt, or its reservation.
+    Start(Mark),
     /// A start that counts against a rate, and when it was assigned.
     Paced(Box<Limiter>, u64),
     /// With the attempt number.
@@ -91,6 +91,12 @@ enum Read {
         job: JobId,
         number: u32,
         /// Whether the job [moves](Store::relocate) with them.
+        moves: bool,
+    },
+    /// The inputs of a job that is reserved under this mark.
+    Reserved {
+        job: JobId,
+        mark: Mark,
         moves: bool,
     },
     Outcome {
@@ -253,6 +259,9 @@ impl Hub {
         if !std::mem::replace(&mut self.is_closed, true) {
             self.save_run_time(io);
         }
+        for id in self.attempts.reservations.jobs() {
+            self.withdraw_reservation(id);
+        }
         io.close_loopback();
         for id in self.controls.jobs() {
             self.complete_controls(io, id);
@@ -279,9 +288,11 @@ impl Hub {
         let reads = reads.into_iter().filter_map(|read| match read {
             Read::Log(reader) => Some(reader.operator),
             Read::Page(reader) => Some(reader.operator),
-            Read::Inputs { .. } | Read::Outcome { .. } | Read::Records(..) | Read::Report(..) => {
-                None
-            }
+            Read::Inputs { .. }
+            | Read::Reserved { .. }
+            | Read::Outcome { .. }
+            | Read::Records(..)
+            | Read::Report(..) => None,
         });
         for operator in commits.chain(reads) {
             if let Operator::Local(token) = operator {
@@ -410,7 +421,7 @@ impl Hub {
             match commit {
                 Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
                 Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
-                Commit::Start(id, number) => self.handle_start_committed(io, id, number),
+                Commit::Start(mark) => self.handle_start_committed(io, mark),
                 Commit::Paced(limiter, at) => {
                     let now = self.clock.now(io);
                     self.scheduler.confirm_start(&limiter, at, now)
@@ -474,6 +485,12 @@ impl Hub {
                 self.handle_batch_event(io, event);
             } else if let Some(name) = self.scheduler.poll_changed() {
                 self.assign(io, &name);
+            } else if self.store.can_write()
+                && self.store.error().is_none()
+                && let Some((name, quick)) =
+                    self.attempts.reservations.poll_changed(self.clock.now(io))
+            {
+                self.reserve(io, &name, quick);
             } else if let Some(jobs) = self.catalog.refresh_positions(io) {
                 jobs.into_iter().for_each(|id| self.publish(id));
             } else {
@@ -504,6 +521,7 @@ impl Hub {
         let deadlines = [
             self.catalog.next_deadline(),
             self.scheduler.next_expiry(),
+            self.attempts.reservations.next_review(),
             unhandled,
         ];
         let deadline = deadlines.into_iter().flatten().min();
@@ -518,6 +536,9 @@ impl Hub {
         match read {
             Read::Inputs { job, number, moves } => {
                 self.handle_inputs(io, job, (number, moves), values)
+            }
+            Read::Reserved { job, mark, moves } => {
+                self.handle_reserved_inputs(job, (mark, moves), values)
             }
             Read::Outcome {
                 reader,

@@ -2,17 +2,24 @@
 
 mod attempt;
 mod lingering;
+mod reservations;
+mod starts;
 mod workers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_proto::{AppId, Text};
 
 use super::job::blame::Company;
+use super::job::record::Record;
 use super::storage::format::job_of_attempt;
 use crate::ids::JobId;
 pub(super) use attempt::{Attempt, Channel, Draft, Inputs, PendingPart};
 use lingering::Lingering;
+pub(super) use reservations::PER_WORKER;
+use reservations::Reservations;
+pub(super) use starts::Mark;
+use starts::Starts;
 pub(super) use workers::Kind;
 use workers::{Worker, Workers};
 
@@ -20,6 +27,10 @@ use workers::{Worker, Workers};
 pub(super) struct Attempts {
     /// Each is also listed by its worker.
     current: BTreeMap<JobId, Attempt>,
+    /// Those that an earlier run of the hub has reserved, and may not have sent.
+    pub(super) unconfirmed: BTreeSet<JobId>,
+    pub(super) starts: Starts,
+    pub(super) reservations: Reservations,
     pub(super) workers: Workers,
     pub(super) lingering: Lingering,
 }
@@ -86,7 +97,19 @@ impl Attempts {
         let worker = self.workers.change_or_insert(&attempt.worker);
         worker.attempts.remove(&id);
         worker.ready.remove(&id);
+        self.unconfirmed.remove(&id);
         Some(attempt)
+    }
+
+    /// Lets a stored attempt be re-attached once its worker has listed its attempts.
+    pub(super) fn await_worker(&mut self, id: JobId, record: &Record) {
+        if let Some((_, worker)) = self.with_worker(id).filter(|(_, it)| !it.is_reachable) {
+            (worker.via_gateway, worker.was_unreachable) = (record.via_gateway, true);
+        }
+        if record.reservation.is_some() {
+            self.unconfirmed.insert(id);
+        }
+        self.schedule(id);
     }
 
     /// Notes that an attempt has a request or a signal to send.

@@ -3,4 +3,5 @@
 pub(super) mod blame;
 pub(super) mod plan;
 pub(super) mod record;
+pub(super) mod reservation;
 pub(super) mod state;

@@ -228,6 +228,23 @@ impl Scheduler {
         heads.find_map(|(id, needs)| Some((id, self.place(name, entry, needs, now)?.clone())))
     }
 
+    /// Returns up to `count` jobs that will probably start next, unless the name has a limit or a rate.
+    pub(super) fn upcoming(
+        &self,
+        name: &Text,
+        count: usize,
+        key_of: impl Fn(JobId) -> Option<Text>,
+    ) -> Vec<JobId> {
+        let entry = self.names.get(name).filter(|it| it.queue.is_unrestricted());
+        entry.map_or_else(Vec::new, |it| it.queue.upcoming(count, key_of))
+    }
+
+    pub(super) fn is_unrestricted(&self, name: &Text) -> bool {
+        self.names
+            .get(name)
+            .is_some_and(|it| it.queue.is_unrestricted())
+    }
+
     /// Returns why a queued job has not started.
     pub(super) fn wait_reason(&self, name: &str, key: &Option<Text>, now: u64) -> &'static str {
         let Some(Name { queue, able, .. }) = self.names.get(name) else {
@@ -532,8 +549,12 @@ impl Scheduler {
     }
 
     pub(super) fn is_offered(&self, app: &AppId, name: &str) -> bool {
+        self.slots(app, name) > 0
+    }
+
+    pub(super) fn slots(&self, app: &AppId, name: &str) -> u64 {
         let slots = self.members.get(app).and_then(|it| it.slots.get(name));
-        slots.is_some_and(|slots| slots.limit > 0)
+        slots.map_or(0, |slots| slots.limit)
     }
 
     pub(super) fn describe(

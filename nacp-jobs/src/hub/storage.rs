@@ -349,6 +349,11 @@ impl<C, R> Store<C, R> {
         self.reads.handle_rewind(io);
     }
 
+    /// Completes a read with values that were read ahead, in its turn.
+    pub(super) fn read_known(&mut self, values: Vec<Option<Payload>>, read: R) {
+        self.reads.push_known(values, read);
+    }
+
     /// Returns what waits for a read.
     pub(super) fn reads(&self) -> impl Iterator<Item = &R> {
         self.reads.waiting()

@@ -9,6 +9,8 @@ pub(super) mod lifecycle;
 mod lingering;
 mod oversized;
 mod relay;
+mod reserving;
 mod starting;
 pub(super) mod ticks;
 mod timeouts;
+mod unconfirmed;

@@ -3,6 +3,7 @@
 mod clocks;
 mod dispatching;
 mod formats;
+mod reservations;
 mod workers;
 
 use std::time::Duration;

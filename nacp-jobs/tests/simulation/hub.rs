@@ -1,6 +1,7 @@
 //! The simulation with a hub between the callers and the workers (specification, section 16).
 
 pub(crate) mod archive;
+mod bursts;
 mod controls;
 mod fairness;
 mod format;
@@ -44,7 +45,10 @@ pub(crate) struct Stored {
     pub(crate) key: String,
     pub(crate) stage: JobStage,
     #[serde(default)]
-    attempts: Vec<AttemptInfo>,
+    pub(crate) attempts: Vec<AttemptInfo>,
+    reservation: Option<Reservation>,
+    #[serde(default)]
+    pub(crate) losses: u32,
     #[serde(default)]
     is_aborted: bool,
     pause: Option<bool>,
@@ -69,6 +73,16 @@ pub(crate) struct Stored {
     log: String,
 }
 
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+struct Reservation {
+    workers: Vec<Candidate>,
+}
+
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+struct Candidate {
+    app: String,
+}
+
 impl Stored {
     pub(crate) fn read(entries: &Entries, job: u64) -> Option<Self> {
         #[derive(Deserialize)]
@@ -91,6 +105,25 @@ impl Stored {
                 .collect(),
             ..decode(entries.get(record))?
         })
+    }
+
+    /// Returns the workers to which its first attempt may be sent, or may have been, without a further commit.
+    pub(crate) fn candidates(&self) -> impl Iterator<Item = &str> {
+        self.reservation
+            .iter()
+            .flat_map(|it| &it.workers)
+            .map(|it| it.app.as_str())
+    }
+
+    /// Returns whether a restart has made its reservation an attempt. That takes no slot if it was never sent, or has ended.
+    fn is_unconfirmed(&self) -> bool {
+        self.current().is_some() && self.reservation.is_some()
+    }
+
+    /// Returns the number of the attempt that may be running.
+    fn open_number(&self) -> Option<u32> {
+        let reserved = self.reservation.as_ref().map(|_| 1);
+        self.current().map(|it| it.number).or(reserved)
     }
 
     fn current(&self) -> Option<&AttemptInfo> {

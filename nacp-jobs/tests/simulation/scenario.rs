@@ -138,6 +138,8 @@ pub(crate) enum Quirk {
     Oversized,
     /// Logs enough for a hub to append to its log.
     Chatty,
+    /// Logs nothing, so its result waits for no report.
+    Silent,
     /// Has an argument and a result that outlast a lease on a slow link.
     Large,
     /// Crashes the process after its first step.

@@ -71,6 +71,7 @@ pub(in crate::hub) struct Attempt {
     pub(in crate::hub) is_suspect: bool,
     /// The checkpoint that it resumes from after a loss. Saving that again is no progress.
     pub(in crate::hub) resumed_from: Option<Digest>,
+    /// When it was sent, or else assigned or restored.
     pub(in crate::hub) since: u64,
     /// How long its job waits if it is handed over.
     pub(in crate::hub) delay_after: Option<Duration>,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blame::Tally;
 use super::plan::{Dependency, Plan};
+use super::reservation::Reservation;
 use crate::digest::Digest;
 use crate::history::{AttemptEnd, AttemptInfo, JobStage};
 use crate::hub::scheduler::{Needs, Ticket};
@@ -110,6 +111,9 @@ pub(in crate::hub) struct Record {
     pub(in crate::hub) boot: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(in crate::hub) plan: Option<Box<Plan>>,
+    /// With a current attempt, it lists the workers that may have that. Releases up to 0.2.2 drop it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(in crate::hub) reservation: Option<Box<Reservation>>,
 }
 
 /// The apps that last aborted and retried a job.
@@ -170,6 +174,7 @@ impl Record {
             error: None,
             boot: 0,
             plan: None,
+            reservation: None,
         }
     }
 
@@ -187,6 +192,12 @@ impl Record {
 
     pub(in crate::hub) fn input_bytes(&self) -> u64 {
         Field::INPUTS.map(|field| self.size(field)).iter().sum()
+    }
+
+    /// Returns the first of its inputs that a read has not found.
+    pub(in crate::hub) fn missing_input(&self, values: &[Option<Payload>]) -> Option<Field> {
+        let mut inputs = Field::INPUTS.into_iter().zip(values);
+        inputs.find_map(|(field, value)| (self.size(field) > 0 && value.is_none()).then_some(field))
     }
 
     /// Returns the bytes that count towards the limit on outcomes.
@@ -278,8 +289,42 @@ impl Record {
         attempts.filter(|it| matches!(it.end, Some(Lost | TimedOut | HandedOver)))
     }
 
+    /// Adds the next attempt, and returns its number.
+    pub(in crate::hub) fn start_attempt(&mut self, run: u64, worker: AppId, date: u64) -> u32 {
+        let number = self
+            .attempts
+            .last()
+            .map_or(1, |last| last.number.saturating_add(1));
+        let attempt = AttemptInfo {
+            number,
+            worker,
+            started_at: date,
+            ended_at: None,
+            end: None,
+            error: None,
+        };
+        self.push_attempt(run, attempt);
+        (self.reports, self.pause) = (0, None);
+        number
+    }
+
+    /// Turns the reservation of a stored job into an attempt, since the hub that made it may have sent that.
+    pub(in crate::hub) fn assume_reservation_used(&mut self) {
+        let Some(reservation) = self.reservation.take() else {
+            return;
+        };
+        let Some(first) = reservation.workers.first() else {
+            return;
+        };
+        if self.stage == JobStage::Queued && self.attempts.is_empty() {
+            self.start_attempt(reservation.run, first.app.clone(), reservation.date);
+            (self.stage, self.via_gateway) = (JobStage::Running, first.via_gateway);
+        }
+        self.reservation = self.current_attempt().map(|_| reservation);
+    }
+
     /// Adds an attempt that this run of the hub makes, and forgets the oldest.
-    pub(in crate::hub) fn push_attempt(&mut self, run: u64, attempt: AttemptInfo) {
+    fn push_attempt(&mut self, run: u64, attempt: AttemptInfo) {
         let previous = self.run.replace(run);
         let last = self.attempts.last().filter(|_| previous != self.run);
         let ended = last.map(|last| (last.number, previous));

@@ -42,6 +42,7 @@ impl Hub {
         let report: Report = argument::decode(&items.next().unwrap_or_default())?;
         let checkpoint = items.next();
         let operator = Operator::Remote(request.running.clone());
+        self.confirm_attempt(io, &request.from, &report.key);
         let id = self.attempts.find(&request.from, &report.key);
         let Some((id, attempt, record)) =
             id.and_then(|id| Some((id, self.attempts.get_mut(id)?, self.catalog.record_mut(id)?)))

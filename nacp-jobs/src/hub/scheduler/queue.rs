@@ -210,6 +210,36 @@ impl Queue {
         heads.map(|((_, (.., id)), lane)| (*id, lane.as_deref().unwrap_or(&NO_NEEDS)))
     }
 
+    /// Returns whether nothing but the workers' slots holds its jobs back.
+    pub(super) const fn is_unrestricted(&self) -> bool {
+        let has_rate = self.pace.applies_to(None) || self.pace.limits_keys();
+        !self.is_paused && self.limit.is_none() && self.limit_per_key.is_none() && !has_rate
+    }
+
+    /// Returns the first jobs without needs in the order in which they would start, if no key ran out of room.
+    pub(super) fn upcoming(
+        &self,
+        count: usize,
+        key_of: impl Fn(JobId) -> Option<Text>,
+    ) -> Vec<JobId> {
+        let firsts = self.ready.lanes.get(&None).into_iter().flatten();
+        let mut ranks: BTreeMap<Rank, u64> = firsts
+            .take(count)
+            .filter_map(|rank| Some((*rank, self.keys.get(&key_of(rank.2))?.number)))
+            .collect();
+        let starts = (self.turns + 1..).map_while(|turn| {
+            let ((priority, _, id), key) = ranks.pop_first()?;
+            let next = self
+                .entries
+                .range((key, Class::Plain, priority, id)..)
+                .nth(1);
+            let next = next.filter(|(number, ..)| *number == key);
+            ranks.extend(next.map(|(.., priority, id)| ((*priority, turn, *id), key)));
+            Some(id)
+        });
+        starts.take(count).collect()
+    }
+
     pub(super) fn push(&mut self, ticket: Ticket, needs: Needs) {
         let lane = (needs != NO_NEEDS).then(|| Arc::new(needs));
         self.change(&ticket.key, |queue, key| {
@@ -399,6 +429,32 @@ mod tests {
         assert_eq!(queue.ready.heads, before);
         queue.start(&key);
         assert_eq!(queue.heads().count(), 100);
+    }
+
+    #[test]
+    fn the_upcoming_jobs_are_those_that_then_start() {
+        for seed in 0..40 {
+            let (mut rng, mut queue) = (ChaCha8Rng::seed_from_u64(seed), Queue::default());
+            let tickets: Vec<_> = (0..60)
+                .map(|id| Ticket {
+                    id: JobId(id),
+                    priority: (rng.next_u32() % 5) as i32,
+                    key: Some((rng.next_u64() % (seed + 1)).to_string().into()),
+                })
+                .collect();
+            for ticket in &tickets {
+                queue.push(ticket.clone(), Needs::default());
+            }
+            for left in [60, 44, 28, 12] {
+                let upcoming = queue.upcoming(16, |id| tickets[id.0 as usize].key.clone());
+                assert_eq!(upcoming.len(), left.min(16));
+                for id in upcoming {
+                    assert_eq!(queue.heads().next().unwrap().0, id, "seed {seed}");
+                    queue.start(&tickets[id.0 as usize].key);
+                    queue.remove(tickets[id.0 as usize].clone());
+                }
+            }
+        }
     }
 
     #[test]

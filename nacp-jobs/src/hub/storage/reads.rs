@@ -155,6 +155,11 @@ impl<R> Reads<R> {
         self.queue.push_back((read, values.collect()));
     }
 
+    pub(super) fn push_known(&mut self, values: Vec<Option<Payload>>, read: R) {
+        let values = values.into_iter().map(Value::Known);
+        self.queue.push_back((read, values.collect()));
+    }
+
     pub(super) fn poll(&mut self) -> Option<(R, Vec<Option<Payload>>)> {
         let is_known = |value: &Value| matches!(value, Value::Known(_));
         // Values arrive in order, so the last is the likeliest to be missing.

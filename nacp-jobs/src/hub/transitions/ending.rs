@@ -156,6 +156,9 @@ impl Hub {
 
     /// Ends an attempt that has no outcome, and may still be running.
     pub(super) fn give_up(&mut self, io: &mut Io, id: JobId, cause: Cause, reason: &str) {
+        if self.attempts.unconfirmed.contains(&id) {
+            return self.give_up_candidate(io, id, cause);
+        }
         let (Some((attempt, worker)), Some(job)) =
             (self.attempts.with_worker(id), self.catalog.get(id))
         else {
@@ -217,6 +220,7 @@ impl Hub {
             );
         }
         self.close_log(id, &mut attempt);
+        self.note_duration(io, id, &attempt, cause);
         let Some(record) = self.catalog.get(id).map(|job| &job.record) else {
             return;
         };
@@ -235,6 +239,7 @@ impl Hub {
         let (tally, next) = cause.charge(record.tally(), allowance);
         if let Some(record) = self.catalog.record_mut(id) {
             record.set_tally(tally);
+            record.reservation = None;
             record.total_parts = attempt.next_part.max(record.parts);
             if let Some(last) = record.attempts.last_mut() {
                 last.ended_at = Some(self.clock.date(io.now));

@@ -262,6 +262,10 @@ impl Hub {
 
     /// Releases the listed attempts that are not current, and returns the jobs of those that are still running.
     fn reconcile(&mut self, io: &mut Io, app: &AppId, mut held: Vec<Held>) -> BTreeSet<JobId> {
+        for held in &held {
+            self.confirm_attempt(io, app, &held.key);
+        }
+        self.rule_out_worker(io, app);
         held.retain(|held| is_key(&held.key) && self.attempts.find(app, &held.key).is_none());
         held.truncate(MAX_RELEASED);
         let is_store_working = self.store.error().is_none();

@@ -124,6 +124,9 @@ impl Hub {
         tracing::trace!(job = %record.name, key = record.key.as_str(), ?from, ?input, ?to, "job transition");
         if from == State::Queued {
             self.scheduler.remove(&record.name, record.ticket(id));
+            if record.reservation.is_some() {
+                self.withdraw_reservation(id);
+            }
         } else if to == State::Queued {
             self.scheduler.push(
                 &record.name,
@@ -296,6 +299,9 @@ impl Hub {
     pub(in crate::hub) fn handle_deadlines(&mut self, io: &mut Io) {
         self.handle_ticks(io);
         self.scheduler.expire_paces(self.clock.now(io));
+        self.attempts
+            .reservations
+            .handle_timeout(self.clock.now(io));
         let (now, date) = (self.clock.now(io), self.clock.certain_date(io.now));
         for _ in 0..DEADLINE_BATCH {
             let Some(id) = self.catalog.pop_due(now, date) else {

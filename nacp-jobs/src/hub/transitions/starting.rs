@@ -5,7 +5,7 @@ use nacp_proto::{AppId, Headers, Payload, RequestKind, Text};
 
 use crate::digest::Digest;
 use crate::history::{AttemptEnd, AttemptInfo};
-use crate::hub::attempts::{Attempt, Channel, Inputs};
+use crate::hub::attempts::{Attempt, Channel, Inputs, Kind, Mark};
 use crate::hub::clock::millis;
 use crate::hub::job::blame::Cause;
 use crate::hub::job::record::{Field, Record};
@@ -18,7 +18,7 @@ use crate::io::{HubPurpose, Io, Purpose, is_transient};
 use crate::wire::{self, Assignment};
 
 /// Inputs of at most so many bytes do not wait for memory. The slots bound them.
-const SMALL_INPUTS: u64 = 16 << 10;
+pub(super) const SMALL_INPUTS: u64 = 16 << 10;
 
 pub(super) fn join_request(worker: &AppId, name: &Text, key: &Text) -> Request {
     Request {
@@ -93,9 +93,10 @@ impl Hub {
         );
         attempt.due = due;
         self.insert_attempt(io, id, (&record.name, record.concurrency_key()), attempt);
-        let worker = self.attempts.workers.change_or_insert(&last.worker);
-        (worker.via_gateway, worker.was_unreachable) = (record.via_gateway, true);
-        self.attempts.schedule(id);
+        self.attempts.await_worker(id, record);
+        if record.reservation.is_some() {
+            self.store.save(id, record);
+        }
     }
 
     /// Lets other jobs join the suspects that have run for long, since those may be waiting for them.
@@ -111,77 +112,80 @@ impl Hub {
 
     /// Gives queued jobs to the free slots.
     pub(in crate::hub) fn assign(&mut self, io: &mut Io, name: &Text) {
+        self.attempts.reservations.note_change(name);
         while let Some((id, worker)) = self.scheduler.next(name, self.clock.now(io))
-            && let Some(job) = self.catalog.get_mut(id)
+            && let Some(job) = self.catalog.get(id)
         {
-            let record = &mut job.record;
-            let bytes = record.input_bytes();
+            let bytes = job.record.input_bytes();
             let held = self.scheduler.in_transit();
             if bytes > SMALL_INPUTS && held > 0 && held + bytes > io.node.memory_max() / 4 {
                 return self.scheduler.wait_for_memory(name);
             }
-            let number = record
-                .attempts
-                .last()
-                .map_or(1, |last| last.number.saturating_add(1));
-            let attempt = AttemptInfo {
-                number,
-                worker: worker.clone(),
-                started_at: self.clock.date(io.now),
-                ended_at: None,
-                end: None,
-                error: None,
-            };
-            record.push_attempt(self.store.run, attempt);
-            (record.reports, record.pause) = (0, None);
-            record.via_gateway = self
-                .attempts
-                .workers
-                .get(&worker)
-                .is_some_and(|it| it.via_gateway);
-            self.store.read_inputs(id, job, |moves| Read::Inputs {
-                job: id,
-                number,
-                moves,
-            });
-            let record = &job.record;
-            let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
-            let claim = claim(record, self.config.max_losses, in_transit);
-            let key = self.store.meta.attempt_key(id, record, number);
-            let queue = (name, record.concurrency_key());
-            let channel = Channel::Preparing {
-                is_committed: false,
-                inputs: None,
-            };
-            let now = self.clock.now(io);
-            let is_paced = self.scheduler.pace_start(name, &queue.1, now);
-            let paced =
-                is_paced.then(|| Commit::Paced(Box::new((name.clone(), queue.1.clone())), now));
             let has_had_turn = self.scheduler.take_turn(&worker, name);
-            self.insert_attempt(
-                io,
-                id,
-                queue,
-                Attempt::new(worker, number, key, channel, claim),
-            );
-            self.apply(io, id, Input::Assign);
-            self.store.after_commit(Commit::Start(id, number));
-            paced.into_iter().for_each(|it| self.store.after_commit(it));
+            self.start(io, name, id, worker);
             if has_had_turn {
                 return;
             }
         }
     }
 
-    pub(in crate::hub) fn handle_start_committed(&mut self, io: &Io, id: JobId, number: u32) {
-        if let Some(Channel::Preparing { is_committed, .. }) = self
-            .attempts
-            .numbered(id, number)
-            .map(|attempt| &mut attempt.channel)
-        {
-            *is_committed = true;
-            self.store.note_start(io);
-            self.attempts.schedule(id);
+    fn start(&mut self, io: &mut Io, name: &Text, id: JobId, worker: AppId) {
+        let Some(job) = self.catalog.get_mut(id) else {
+            return;
+        };
+        let (record, peer) = (&mut job.record, self.attempts.workers.get(&worker));
+        let number = record.start_attempt(self.store.run, worker.clone(), self.clock.date(io.now));
+        record.via_gateway = peer.is_some_and(|it| it.via_gateway);
+        let is_reserved = record
+            .reservation
+            .take()
+            .is_some_and(|it| it.candidate(&worker).is_some())
+            && peer.is_some_and(|it| it.kind == Some(Kind::Leasing))
+            && self.scheduler.is_unrestricted(name)
+            && self.store.error().is_none();
+        let reserved = self.attempts.reservations.remove(name, id);
+        let mark = match &reserved {
+            Some(reserved) if is_reserved => reserved.mark,
+            Some(_) | None => self.attempts.starts.next_mark(),
+        };
+        let read = |moves| Read::Inputs {
+            job: id,
+            number,
+            moves,
+        };
+        match reserved.and_then(|it| it.inputs) {
+            Some(inputs) => self.store.read_known(inputs, read(false)),
+            None => self.store.read_inputs(id, job, read),
+        }
+        let (record, bytes) = (&job.record, job.record.input_bytes());
+        let in_transit = if bytes > SMALL_INPUTS { bytes } else { 0 };
+        let claim = claim(record, self.config.max_losses, in_transit);
+        let key = self.store.meta.attempt_key(id, record, number);
+        let queue = (name, record.concurrency_key());
+        let channel = Channel::Preparing {
+            is_committed: self.attempts.starts.push(name, id, number, mark),
+            inputs: None,
+        };
+        let now = self.clock.now(io);
+        let is_paced = self.scheduler.pace_start(name, &queue.1, now);
+        let paced = is_paced.then(|| Commit::Paced(Box::new((name.clone(), queue.1.clone())), now));
+        let attempt = Attempt::new(worker, number, key, channel, claim);
+        self.insert_attempt(io, id, queue, attempt);
+        self.apply(io, id, Input::Assign);
+        self.store.after_commit(Commit::Start(mark));
+        paced.into_iter().for_each(|it| self.store.after_commit(it));
+    }
+
+    pub(in crate::hub) fn handle_start_committed(&mut self, io: &Io, mark: Mark) {
+        self.attempts.starts.handle_committed(mark);
+        while let Some((id, number)) = self.attempts.starts.poll() {
+            if let Some(attempt) = self.attempts.numbered(id, number)
+                && let Channel::Preparing { is_committed, .. } = &mut attempt.channel
+            {
+                *is_committed = true;
+                self.store.note_start(io);
+                self.attempts.schedule(id);
+            }
         }
     }
 
@@ -195,10 +199,6 @@ impl Hub {
         let Some(record) = self.catalog.record_mut(id) else {
             return;
         };
-        let damaged = Field::INPUTS
-            .into_iter()
-            .zip(&values)
-            .find(|(field, value)| record.size(*field) > 0 && value.is_none());
         let Some(Attempt {
             channel: Channel::Preparing { inputs, .. },
             claim,
@@ -208,7 +208,7 @@ impl Hub {
         else {
             return;
         };
-        if let Some((field, _)) = damaged {
+        if let Some(field) = record.missing_input(&values) {
             return self.hold_damaged(io, id, field);
         }
         if moves {
@@ -293,7 +293,7 @@ impl Hub {
             is_accepted: false,
         };
         if !is_join {
-            attempt.is_witnessed = true;
+            (attempt.is_witnessed, attempt.since) = (true, self.clock.now(io));
             if io.wire(&attempt.worker) == 0 {
                 // A foreign worker sends no status. The link's own limits apply from here.
                 self.scheduler.deliver(&attempt.worker, &mut attempt.claim);

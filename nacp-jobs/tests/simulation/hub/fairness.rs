@@ -159,11 +159,8 @@ impl<'a> Oracle<'a> {
         if before.is_none() {
             self.check_date(entry, creator, job.since);
         }
-        let was_open = |attempt: &&AttemptInfo| {
-            before
-                .and_then(Stored::current)
-                .is_some_and(|it| it.number == attempt.number)
-        };
+        let was_open =
+            |attempt: &&AttemptInfo| before.and_then(Stored::open_number) == Some(attempt.number);
         if let Some(attempt) = job
             .attempts
             .iter()
@@ -211,7 +208,9 @@ impl<'a> Oracle<'a> {
                     lines.any(|line| line.starts_with(&format!("{run} 0 Return")))
                 };
                 require(
-                    !self.is_calm() || run.is_none_or(|(run, _)| has_returned(run)),
+                    !self.is_calm()
+                        || work.quirk == Some(Quirk::Silent)
+                        || run.is_none_or(|(run, _)| has_returned(run)),
                     "16.6.8 what a stopping attempt logs is lost",
                     entry,
                 );

@@ -7,7 +7,7 @@ use nacp_jobs::{AttemptEnd, JobStage};
 use super::Stored;
 use crate::history::{Entry, Fact, Reply};
 use crate::oracle::require;
-use crate::scenario::{Faults, Scenario};
+use crate::scenario::{Faults, Quirk, Scenario};
 
 /// A job number and an attempt number.
 type AttemptId = (u64, u32);
@@ -19,7 +19,10 @@ struct Oracle<'a> {
     creators: BTreeMap<u64, usize>,
     /// The job when each attempt was committed.
     assigned: BTreeMap<AttemptId, &'a Stored>,
+    /// The jobs whose first attempts have been reserved, with each worker.
+    reserved: BTreeSet<(u64, &'a str)>,
     runs: BTreeMap<usize, AttemptId>,
+    inherited: BTreeSet<AttemptId>,
     plain_runs: BTreeSet<usize>,
     checkpoints: BTreeSet<(u64, usize)>,
     results: BTreeSet<usize>,
@@ -75,9 +78,12 @@ impl<'a> Oracle<'a> {
                 is_plain,
             } => {
                 let assigned = self.assigned.get(&(job, number));
+                let is_reserved = number == 1 && self.reserved.contains(&(job, entry.host));
                 require(
-                    assigned
-                        .is_some_and(|job| job.current().unwrap().worker.as_str() == entry.host),
+                    is_reserved
+                        || assigned.is_some_and(|job| {
+                            job.current().unwrap().worker.as_str() == entry.host
+                        }),
                     "16.6.3 an attempt starts before its commit",
                     entry,
                 );
@@ -87,8 +93,7 @@ impl<'a> Oracle<'a> {
                     entry,
                 );
                 let expected = assigned
-                    .unwrap()
-                    .checkpoint
+                    .and_then(|job| job.checkpoint)
                     .filter(|_| !is_plain)
                     .map_or(0, |(step, _)| step);
                 require(
@@ -153,8 +158,11 @@ impl<'a> Oracle<'a> {
         let before = self.jobs.get(&id).copied();
         self.creators.extend(job.call.map(|call| (id, call)));
         let current = before
-            .and_then(Stored::current)
-            .map(|attempt| (id, attempt.number));
+            .and_then(Stored::open_number)
+            .map(|number| (id, number));
+        self.reserved.extend(job.candidates().map(|app| (id, app)));
+        self.inherited
+            .extend(job.is_unconfirmed().then_some((id, 1)));
         let checkpoint = job
             .checkpoint
             .filter(|_| before.is_none_or(|before| before.checkpoint != job.checkpoint));
@@ -192,7 +200,12 @@ impl<'a> Oracle<'a> {
             "16.3.5 log text is repeated",
             entry,
         );
-        if let Some(run) = result.filter(|run| !self.plain_runs.contains(run)) {
+        let work = self
+            .creators
+            .get(&id)
+            .map(|call| scenario.works[scenario.calls[*call].work]);
+        let is_silent = work.is_some_and(|work| work.quirk == Some(Quirk::Silent));
+        if let Some(run) = result.filter(|run| !self.plain_runs.contains(run) && !is_silent) {
             require(
                 lines.last().is_some_and(|line| {
                     line.starts_with(&format!("{run} 0 ")) || line.ends_with("Respond")
@@ -237,8 +250,10 @@ impl<'a> Oracle<'a> {
 
     fn check_slots(&self, scenario: &Scenario, entry: &Entry) {
         let mut loads = BTreeMap::<_, usize>::new();
-        for job in self.jobs.values() {
-            if let Some(attempt) = job.current() {
+        for (id, job) in &self.jobs {
+            if let Some(attempt) = job.current()
+                && !self.inherited.contains(&(*id, attempt.number))
+            {
                 *loads.entry((&job.name, &attempt.worker)).or_default() += 1;
             }
         }

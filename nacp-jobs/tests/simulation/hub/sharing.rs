@@ -24,6 +24,8 @@ pub(super) fn add(scenario: &mut Scenario, rng: &mut Rng) {
 #[derive(Default)]
 struct Oracle<'a> {
     jobs: BTreeMap<u64, &'a Stored>,
+    /// The attempts that a restart has made of reservations.
+    inherited: BTreeSet<(u64, u32)>,
     commits: usize,
     /// The commit since which each job has waited for its first attempt, and that of each name's last start.
     waiting: BTreeMap<u64, usize>,
@@ -51,7 +53,10 @@ pub(super) fn check(scenario: &Scenario, history: &[Entry]) {
             Fact::Written { .. } => {
                 // An attempt that a worker has no handler for is refused, and never takes a slot.
                 let attempts = oracle.jobs.iter().filter_map(|(id, job)| {
-                    job.current().filter(|it| {
+                    let attempt = job
+                        .current()
+                        .filter(|it| !oracle.inherited.contains(&(*id, it.number)));
+                    attempt.filter(|it| {
                         !removed.contains(&(it.worker.as_str(), job.name.as_str()))
                             || arrived.contains(&(it.worker.as_str(), *id, it.number))
                     })
@@ -94,6 +99,8 @@ impl<'a> Oracle<'a> {
             return;
         };
         self.jobs.insert(id, job);
+        self.inherited
+            .extend(job.is_unconfirmed().then_some((id, 1)));
         if job.attempts.last().and_then(|it| it.end) == Some(AttemptEnd::HandedOver) {
             self.declined.insert(&job.name);
         }

@@ -211,7 +211,10 @@ impl Process {
             run.name,
             *run.current.insert(run.program.pop_front().unwrap()),
         );
-        if env.scenario.cluster.hub.is_some() && operation != Operation::PausePoint {
+        if env.scenario.cluster.hub.is_some()
+            && operation != Operation::PausePoint
+            && run.work.quirk != Some(Quirk::Silent)
+        {
             if run.work.quirk == Some(Quirk::Chatty) {
                 let line = format!("{name} {} {}\n", run.program.len(), ".".repeat(1500));
                 self.endpoint.log(now, id, &line);

@@ -1,0 +1,29 @@
+//! A first attempt that is committed before a slot is free (specification, 16.3.14 and 16.3.15).
+
+use nacp_proto::AppId;
+use serde::{Deserialize, Serialize};
+
+use crate::record::is_default;
+
+/// Lets one run of the hub send a queued job to one of some workers without a further commit.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(in crate::hub) struct Reservation {
+    pub(in crate::hub) run: u64,
+    /// In milliseconds since 1970.
+    pub(in crate::hub) date: u64,
+    pub(in crate::hub) workers: Vec<Candidate>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(in crate::hub) struct Candidate {
+    pub(in crate::hub) app: AppId,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(in crate::hub) via_gateway: bool,
+}
+
+impl Reservation {
+    pub(in crate::hub) fn candidate(&self, app: &AppId) -> Option<&Candidate> {
+        self.workers.iter().find(|it| it.app == *app)
+    }
+}
