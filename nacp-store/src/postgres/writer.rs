@@ -17,16 +17,40 @@ const CHUNK_BYTES: usize = 16 << 20;
 ///
 /// The lock on the row of `nacp_meta` orders the write against takeovers and other writes, and creates no new version of the
 /// row. The upper bound on `sequence` rejects a write that a later session has overtaken.
-const WRITE: &str = concat!(
-    "WITH fence AS (
-        SELECT FROM nacp_meta AS meta WHERE ",
-    has_reached!(),
-    " AND meta.sequence < $7 FOR UPDATE
-    ), stamped AS (
-        UPDATE nacp_meta SET sequence = $7 WHERE $8 AND singleton AND EXISTS (TABLE fence)
-    ), deleted AS (
-        DELETE FROM nacp_entries WHERE key = ANY($9) AND EXISTS (TABLE fence)
-    ), changes AS (
+macro_rules! fenced_write {
+    ($upserts:literal, $addresses:literal) => {
+        concat!(
+            "WITH fence AS (
+                SELECT FROM nacp_meta AS meta WHERE ",
+            has_reached!(),
+            " AND meta.sequence < $7 FOR UPDATE
+            ), stamped AS (
+                UPDATE nacp_meta SET sequence = $7 WHERE $8 AND singleton AND EXISTS (TABLE fence)
+            ), deleted AS (
+                DELETE FROM nacp_entries WHERE key = ANY($9) AND EXISTS (TABLE fence)
+            ), ",
+            $upserts,
+            " SELECT pg_current_xact_id()::text::bigint, ARRAY(",
+            $addresses,
+            "), ",
+            commit_durably!(),
+            " FROM fence"
+        )
+    };
+}
+
+/// Its rows come back in the order of the keys. Addresses are only hints, so that needs no sort to guarantee it.
+const WRITE_BY_KEY: &str = fenced_write!(
+    "by_key AS (
+        INSERT INTO nacp_entries SELECT unnest($10::bytea[]), unnest($11::bytea[]) WHERE EXISTS (TABLE fence)
+        ON CONFLICT (key) DO UPDATE SET value = excluded.value RETURNING ctid::text
+    )",
+    "TABLE by_key"
+);
+
+/// Costs the server more than [`WRITE_BY_KEY`], unless a row has many versions.
+const WRITE_BY_ADDRESS: &str = fenced_write!(
+    "changes AS (
         SELECT * FROM unnest($10::bytea[], $11::bytea[], $12::text[]::tid[]) AS change (key, value, address)
         WHERE EXISTS (TABLE fence)
     ), by_address AS (
@@ -35,11 +59,8 @@ const WRITE: &str = concat!(
     ), by_key AS (
         INSERT INTO nacp_entries SELECT key, value FROM changes WHERE key NOT IN (SELECT key FROM by_address)
         ON CONFLICT (key) DO UPDATE SET value = excluded.value RETURNING key, ctid AS address
-    )
-    SELECT pg_current_xact_id()::text::bigint,
-        ARRAY(SELECT address::text FROM (TABLE by_address UNION ALL TABLE by_key) AS written ORDER BY key), ",
-    commit_durably!(),
-    " FROM fence"
+    )",
+    "SELECT address::text FROM (TABLE by_address UNION ALL TABLE by_key) AS written ORDER BY key"
 );
 
 /// Writes batches on a connection of its own.
@@ -151,17 +172,22 @@ impl Writer {
         let addresses: Vec<_> = chunk
             .keys
             .iter()
-            .map(|key| self.addresses.get(key))
+            .map(|key| self.addresses.of_rewritten(key))
             .collect();
-        let parameters = position.parameters(&[
+        let mut parameters = position.parameters(&[
             Parameter::Integer(self.sent),
             Parameter::Flag(witness.is_none()),
             Parameter::Array(&chunk.deleted),
             Parameter::Array(&chunk.keys),
             Parameter::Array(&chunk.values),
-            Parameter::Addresses(&addresses),
         ]);
-        let Some(row) = session.query(WRITE, &parameters).await?.pop() else {
+        let statement = if addresses.iter().any(Option::is_some) {
+            parameters.push(Parameter::Addresses(&addresses));
+            WRITE_BY_ADDRESS
+        } else {
+            WRITE_BY_KEY
+        };
+        let Some(row) = session.query(statement, &parameters).await?.pop() else {
             return Err(position.explain_miss(session).await);
         };
         for (key, address) in chunk.keys.iter().zip(row.try_get::<_, Vec<String>>(1)?) {
