@@ -63,3 +63,4 @@ mod transfers;
 mod turns;
 mod waiting;
 mod web;
+mod writes;

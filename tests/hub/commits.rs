@@ -10,7 +10,8 @@ use crate::cluster::{Cluster, Outcome, pass, result, send, submit};
 use crate::database::Mode;
 
 in_each_topology! {
-    short_jobs_behind_one_slot_take_one_commit_each,
+    short_jobs_behind_one_slot_share_commits,
+    short_jobs_behind_a_limit_of_one_take_one_commit_each,
     a_queued_job_is_accepted_without_waiting_for_the_running_one,
 }
 
@@ -22,7 +23,7 @@ async fn one_slot_on_a_slow_disk(cluster: &mut Cluster) -> NApp {
     caller
 }
 
-async fn short_jobs_behind_one_slot_take_one_commit_each(cluster: &mut Cluster) -> Outcome {
+async fn commits_for_100_short_jobs(cluster: &mut Cluster) -> usize {
     let caller = &one_slot_on_a_slow_disk(cluster).await;
     let before = cluster.database.commits();
     let callers = join_all((0..10).map(|first| async move {
@@ -42,8 +43,18 @@ async fn short_jobs_behind_one_slot_take_one_commit_each(cluster: &mut Cluster) 
         }
     };
     join(callers, worker).await;
+    cluster.database.commits() - before
+}
+
+async fn short_jobs_behind_one_slot_share_commits(cluster: &mut Cluster) -> Outcome {
+    assert_eq!(commits_for_100_short_jobs(cluster).await, 0);
+    Ok(())
+}
+
+async fn short_jobs_behind_a_limit_of_one_take_one_commit_each(cluster: &mut Cluster) -> Outcome {
+    cluster.config.jobs[0].concurrency = Some(1);
     // The first job's start has no outcome to share a commit with.
-    assert_eq!(cluster.database.commits() - before, 101);
+    assert_eq!(commits_for_100_short_jobs(cluster).await, 101);
     Ok(())
 }
 
