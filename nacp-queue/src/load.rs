@@ -9,12 +9,9 @@ pub struct Load {
 }
 
 impl Load {
-    /// With one record more.
-    pub(crate) fn with(self, bytes: u64) -> Self {
-        Self {
-            count: self.count.saturating_add(1),
-            bytes: self.bytes.saturating_add(bytes),
-        }
+    /// One record.
+    pub(crate) fn one(bytes: u64) -> Self {
+        Self { count: 1, bytes }
     }
 
     /// Sums that only grow may pass their largest value: what counts is how far two are apart.

@@ -55,6 +55,8 @@ pub struct Refused<R> {
     pub record: R,
 }
 
+// `submit`, `accept` and `remove` pass the common rank as a constant. The addresses of its list and sums then do not depend
+// on reading the slot, so the processor can overlap consecutive operations.
 impl<R: Record> Outbox<R> {
     /// Creates an empty outbox without allocating.
     ///
@@ -85,7 +87,7 @@ impl<R: Record> Outbox<R> {
     #[must_use]
     pub fn has_room_for(&self, bytes: u64) -> bool {
         let used = self.books.capped(Part::Backlog);
-        self.can_hold(bytes) && self.caps.hold(used.with(bytes))
+        self.can_hold(bytes) && self.caps.hold(used.plus(Load::one(bytes)))
     }
 
     /// Adds a record at the end.
@@ -93,6 +95,7 @@ impl<R: Record> Outbox<R> {
     /// # Errors
     ///
     /// Returns the record if the backlog is full, unless it is [exempt](Rank::Exempt).
+    #[inline]
     pub fn push(&mut self, record: R) -> Result<Place, Refused<R>> {
         let (rank, bytes) = (record.rank(), record.bytes());
         let fits = match rank {
@@ -146,8 +149,9 @@ impl<R: Record> Outbox<R> {
 
     /// Returns the next record to submit.
     #[must_use]
+    #[inline]
     pub fn peek(&self) -> Option<Next<'_, R>> {
-        let at = self.next()?;
+        let at = self.row.next();
         let slot = self.row.slot(at)?;
         Some(Next {
             place: Place::new(at, slot.order),
@@ -157,19 +161,30 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Moves the next record from the backlog into flight.
+    #[inline]
     pub fn submit(&mut self) -> Option<Place> {
-        let at = self.next()?;
-        let slot = self.row.slot_mut(at)?;
-        if !slot.went_out {
-            slot.went_out = true;
-            slot.before = self.gone_out;
-            self.gone_out = self.gone_out.plus(slot.weight());
+        match self.row.next_if_usual() {
+            Some(at) => self.submit_at(at, Rank::Usual),
+            None => self.submit_oldest(),
         }
-        let (order, rank, bytes) = (slot.order, slot.rank, slot.bytes);
-        self.row.pass(rank, Part::Backlog);
-        self.books.subtract(rank, Part::Backlog, bytes);
-        self.books.add(rank, Part::InFlight, bytes);
+    }
+
+    #[inline(never)]
+    fn submit_oldest(&mut self) -> Option<Place> {
+        let at = self.row.next();
+        self.submit_at(at, self.row.slot(at)?.rank)
+    }
+
+    #[inline(always)]
+    fn submit_at(&mut self, at: u32, rank: Rank) -> Option<Place> {
+        let slot = self.row.pass(at, rank, Part::Backlog)?;
+        let (order, bytes, before) = (slot.order, slot.bytes, self.gone_out);
+        self.books.leave(rank, Part::Backlog, bytes);
         self.submitted = order + 1;
+        if !slot.went_out {
+            self.gone_out = before.plus(weight(rank, bytes));
+            (slot.went_out, slot.before) = (true, before);
+        }
         Some(Place::new(at, order))
     }
 
@@ -177,21 +192,57 @@ impl<R: Record> Outbox<R> {
     ///
     /// They become ack-pending until `deadline`. A [droppable](Rank::Droppable) record is removed and returned, but
     /// only by its own acceptance. Records that are not in flight are unchanged.
+    #[inline]
     pub fn accept(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
+        // Records are usually accepted one by one, in order.
+        if let Some(slot) = self.row.find(place)
+            && slot.order == self.accepted
+            && slot.order < self.submitted
+        {
+            let (at, rank) = (place.slot(), slot.rank);
+            self.mark_accepted(self.accepted + 1);
+            if rank != Rank::Usual {
+                return self.accept_one(at, rank, deadline);
+            }
+            self.make_pending(at, Rank::Usual, deadline);
+            return None;
+        }
+        self.accept_up_to(place, deadline)
+    }
+
+    #[inline(never)]
+    fn accept_one(&mut self, at: u32, rank: Rank, deadline: Option<Instant>) -> Option<R> {
+        if rank == Rank::Droppable {
+            return self.take_as(at, rank, Part::InFlight);
+        }
+        self.make_pending(at, rank, deadline);
+        None
+    }
+
+    #[cold]
+    fn accept_up_to(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
         // Also the place of a record that was taken out tells how far the transport is.
         let order = place.order_before(self.row.end());
         if order >= self.submitted {
             return None;
         }
         for rank in [Rank::Usual, Rank::Exempt] {
-            self.accept_up_to(order, rank, deadline);
+            while let at = self.row.first_of(rank, Part::InFlight)
+                && self.row.slot(at).is_some_and(|slot| slot.order <= order)
+            {
+                self.make_pending(at, rank, deadline);
+            }
         }
-        self.accepted = self.accepted.max(order + 1);
-        self.ever_accepted = self.ever_accepted.max(self.accepted);
+        self.mark_accepted(self.accepted.max(order + 1));
         if self.row.find(place)?.rank != Rank::Droppable {
             return None;
         }
         self.take(place.slot())
+    }
+
+    fn mark_accepted(&mut self, end: u64) {
+        self.accepted = end;
+        self.ever_accepted = self.ever_accepted.max(end);
     }
 
     /// Records an acceptance that was reported after [`set_back`](Self::set_back). The receiver may have seen the
@@ -236,9 +287,15 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Removes an acknowledged or cancelled record from any part.
+    #[inline]
     pub fn remove(&mut self, place: Place) -> Option<R> {
-        self.row.find(place)?;
-        self.take(place.slot())
+        let slot = self.row.find(place)?;
+        match (slot.rank, self.part_of(slot)) {
+            (Rank::Usual, Part::AckPending) => {
+                self.take_as(place.slot(), Rank::Usual, Part::AckPending)
+            }
+            _ => self.take(place.slot()),
+        }
     }
 
     /// Rewinds both cursors after a disconnect: all records return to the backlog in order. Evicts nothing.
@@ -257,7 +314,7 @@ impl<R: Record> Outbox<R> {
     /// Removes, in order, all records that were ever accepted, including before a rewind.
     pub fn drain_accepted(&mut self) -> Vec<R> {
         let mut accepted = Vec::new();
-        while let Some(at) = self.row.oldest(self.row.firsts(Part::AckPending))
+        while let at = self.row.oldest(self.row.firsts(Part::AckPending))
             && let Some(slot) = self.row.slot(at)
             && slot.order < self.ever_accepted
         {
@@ -372,21 +429,25 @@ impl<R: Record> Outbox<R> {
         total.count < MOST && total.bytes.checked_add(bytes).is_some()
     }
 
+    #[inline]
     fn insert(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
-        self.books.add(rank, Part::Backlog, bytes);
+        self.books.push(rank, bytes);
         self.row.push(record, rank, bytes)
     }
 
+    #[inline(never)]
     fn take(&mut self, at: u32) -> Option<R> {
         let slot = self.row.slot(at)?;
-        self.books
-            .subtract(slot.rank, self.part_of(slot), slot.bytes);
-        self.row.take(at)
+        self.take_as(at, slot.rank, self.part_of(slot))
     }
 
-    /// The oldest record of the backlog.
-    fn next(&self) -> Option<u32> {
-        self.row.oldest(self.row.firsts(Part::Backlog))
+    #[inline(always)]
+    fn take_as(&mut self, at: u32, rank: Rank, part: Part) -> Option<R> {
+        self.books.remove(rank, part, self.row.slot(at)?.bytes);
+        if self.is_empty() && self.row.is_large() {
+            return self.row.take_last(at);
+        }
+        self.row.take(at, rank, part)
     }
 
     /// Removes the oldest [droppable](Rank::Droppable) record of the backlog, or else the oldest [usual](Rank::Usual)
@@ -396,15 +457,12 @@ impl<R: Record> Outbox<R> {
             .or_else(|| self.take(self.row.first_of(Rank::Usual, Part::Backlog)))
     }
 
-    fn accept_up_to(&mut self, order: u64, rank: Rank, deadline: Option<Instant>) {
-        while let Some(slot) = self.row.slot_mut(self.row.first_of(rank, Part::InFlight))
-            && slot.order <= order
-        {
+    /// Accepts the first record of its rank in flight.
+    #[inline]
+    fn make_pending(&mut self, at: u32, rank: Rank, deadline: Option<Instant>) {
+        if let Some(slot) = self.row.pass(at, rank, Part::InFlight) {
             slot.deadline = deadline;
-            let bytes = slot.bytes;
-            self.books.subtract(rank, Part::InFlight, bytes);
-            self.books.add(rank, Part::AckPending, bytes);
-            self.row.pass(rank, Part::InFlight);
+            self.books.enter(rank, Part::AckPending, slot.bytes);
         }
     }
 
@@ -419,13 +477,13 @@ impl<R: Record> Outbox<R> {
     }
 
     fn oldest_accepted(&self) -> Option<(Place, &Slot<R>)> {
-        let at = self.oldest_kept()?;
+        let at = self.oldest_kept();
         let slot = self.row.slot(at)?;
         (slot.order < self.accepted).then(|| (Place::new(at, slot.order), slot))
     }
 
     /// The oldest record that is kept until it is acknowledged.
-    fn oldest_kept(&self) -> Option<u32> {
+    fn oldest_kept(&self) -> u32 {
         let first = |rank| self.row.first_of(rank, Part::AckPending);
         self.row.oldest([first(Rank::Usual), first(Rank::Exempt)])
     }
@@ -438,10 +496,11 @@ impl<R: Record> Outbox<R> {
                 self.gone_out
             }
         };
-        let oldest = self.oldest_kept().and_then(|at| self.row.slot(at));
+        let oldest = self.row.slot(self.oldest_kept());
+        let own = weight(next.rank, next.bytes);
         match oldest.filter(|oldest| oldest.order < next.order) {
-            Some(oldest) => before(next).plus(next.weight()).minus(before(oldest)),
-            None => next.weight(),
+            Some(oldest) => before(next).plus(own).minus(before(oldest)),
+            None => own,
         }
     }
 
@@ -459,5 +518,14 @@ impl<R: Record> fmt::Debug for Outbox<R> {
             .field("backlog", &self.backlog())
             .field("exempt", &self.exempt())
             .finish_non_exhaustive()
+    }
+}
+
+/// What a receiver has to remember of a record.
+#[inline]
+fn weight(rank: Rank, bytes: u64) -> Load {
+    match rank {
+        Rank::Droppable => Load::default(),
+        Rank::Usual | Rank::Exempt => Load::one(bytes),
     }
 }

@@ -37,72 +37,138 @@ pub struct AckPending {
 }
 
 /// Counts and bytes of each part: of what the caps are for, and of exempt records.
+///
+/// What is in flight is the rest of the total, so submitting or accepting a record changes only one sum.
 #[derive(Debug)]
 pub(crate) struct Books {
-    counts: [[u32; 3]; 2],
-    bytes: [[u64; 3]; 2],
+    /// Two arrays need no padding, unlike one of pairs.
+    counts: [u32; 6],
+    bytes: [u64; 6],
+}
+
+#[derive(Clone, Copy)]
+enum Sum {
+    Total,
+    Exempt,
+    CappedBacklog,
+    ExemptBacklog,
+    CappedPending,
+    ExemptPending,
+}
+
+impl Sum {
+    #[inline]
+    fn of(rank: Rank, part: Part) -> Option<Self> {
+        match (part, rank == Rank::Exempt) {
+            (Part::Backlog, false) => Some(Self::CappedBacklog),
+            (Part::Backlog, true) => Some(Self::ExemptBacklog),
+            (Part::AckPending, false) => Some(Self::CappedPending),
+            (Part::AckPending, true) => Some(Self::ExemptPending),
+            (Part::InFlight, _) => None,
+        }
+    }
 }
 
 impl Books {
     pub(crate) const EMPTY: Self = Self {
-        counts: [[0; 3]; 2],
-        bytes: [[0; 3]; 2],
+        counts: [0; 6],
+        bytes: [0; 6],
     };
 
-    pub(crate) fn add(&mut self, rank: Rank, part: Part, bytes: u64) {
-        let (kind, part) = (kind(rank), part as usize);
-        self.counts[kind][part] += 1;
-        self.bytes[kind][part] += bytes;
+    #[inline]
+    pub(crate) fn push(&mut self, rank: Rank, bytes: u64) {
+        self.add(Sum::Total, bytes);
+        if rank == Rank::Exempt {
+            self.add(Sum::Exempt, bytes);
+        }
+        self.enter(rank, Part::Backlog, bytes);
     }
 
-    pub(crate) fn subtract(&mut self, rank: Rank, part: Part, bytes: u64) {
-        let (kind, part) = (kind(rank), part as usize);
-        self.counts[kind][part] -= 1;
-        self.bytes[kind][part] -= bytes;
+    #[inline]
+    pub(crate) fn remove(&mut self, rank: Rank, part: Part, bytes: u64) {
+        self.subtract(Sum::Total, bytes);
+        if rank == Rank::Exempt {
+            self.subtract(Sum::Exempt, bytes);
+        }
+        self.leave(rank, part, bytes);
+    }
+
+    /// Moves a record from flight into `part`.
+    #[inline]
+    pub(crate) fn enter(&mut self, rank: Rank, part: Part, bytes: u64) {
+        if let Some(sum) = Sum::of(rank, part) {
+            self.add(sum, bytes);
+        }
+    }
+
+    /// Moves a record from `part` into flight.
+    #[inline]
+    pub(crate) fn leave(&mut self, rank: Rank, part: Part, bytes: u64) {
+        if let Some(sum) = Sum::of(rank, part) {
+            self.subtract(sum, bytes);
+        }
     }
 
     /// Everything is backlog again.
     pub(crate) fn set_back(&mut self) {
-        for counts in &mut self.counts {
-            *counts = [0, 0, counts.iter().sum()];
-        }
-        for bytes in &mut self.bytes {
-            *bytes = [0, 0, bytes.iter().sum()];
+        let exempt = self.get(Sum::Exempt);
+        for (sum, load) in [
+            (Sum::CappedBacklog, self.total().minus(exempt)),
+            (Sum::ExemptBacklog, exempt),
+            (Sum::CappedPending, Load::default()),
+            (Sum::ExemptPending, Load::default()),
+        ] {
+            self.counts[sum as usize] = load.count as u32;
+            self.bytes[sum as usize] = load.bytes;
         }
     }
 
-    /// What counts against the caps of a part.
+    /// What counts against the caps of a part. Nothing in flight does.
+    #[inline]
     pub(crate) fn capped(&self, part: Part) -> Load {
-        Load {
-            count: self.counts[CAPPED][part as usize] as usize,
-            bytes: self.bytes[CAPPED][part as usize],
-        }
+        Sum::of(Rank::Usual, part).map_or_else(Load::default, |sum| self.get(sum))
     }
 
     /// Everything in a part.
+    #[inline]
     pub(crate) fn all(&self, part: Part) -> Load {
-        let part = part as usize;
-        Load {
-            count: self.counts.iter().map(|counts| counts[part] as usize).sum(),
-            bytes: self.bytes.iter().map(|bytes| bytes[part]).sum(),
+        let both = |capped, exempt| self.get(capped).plus(self.get(exempt));
+        let backlog = both(Sum::CappedBacklog, Sum::ExemptBacklog);
+        let pending = both(Sum::CappedPending, Sum::ExemptPending);
+        match part {
+            Part::Backlog => backlog,
+            Part::AckPending => pending,
+            Part::InFlight => self.total().minus(backlog).minus(pending),
         }
     }
 
+    #[inline]
     pub(crate) fn exempt(&self) -> usize {
-        self.counts[EXEMPT].iter().sum::<u32>() as usize
+        self.get(Sum::Exempt).count
     }
 
+    #[inline]
     pub(crate) fn total(&self) -> Load {
+        self.get(Sum::Total)
+    }
+
+    #[inline]
+    fn get(&self, sum: Sum) -> Load {
         Load {
-            count: self.counts.as_flattened().iter().sum::<u32>() as usize,
-            bytes: self.bytes.as_flattened().iter().sum(),
+            count: self.counts[sum as usize] as usize,
+            bytes: self.bytes[sum as usize],
         }
     }
-}
 
-const CAPPED: usize = 0;
-const EXEMPT: usize = 1;
+    #[inline]
+    fn add(&mut self, sum: Sum, bytes: u64) {
+        self.counts[sum as usize] += 1;
+        self.bytes[sum as usize] += bytes;
+    }
 
-fn kind(rank: Rank) -> usize {
-    if rank == Rank::Exempt { EXEMPT } else { CAPPED }
+    #[inline]
+    fn subtract(&mut self, sum: Sum, bytes: u64) {
+        self.counts[sum as usize] -= 1;
+        self.bytes[sum as usize] -= bytes;
+    }
 }

@@ -35,6 +35,10 @@ impl Place {
         (self.0 >> TURN_BITS) as u32
     }
 
+    pub(crate) const fn has_order(self, order: u64) -> bool {
+        (self.0 ^ order) & TURN == 0
+    }
+
     /// The last push number before `end` that has this place.
     pub(crate) const fn order_before(self, end: u64) -> u64 {
         let last = end.wrapping_sub(1);

@@ -15,6 +15,8 @@ pub(crate) struct Row<R> {
     slots: Vec<Slot<R>>,
     /// The first vacant slot; `next` leads to the others.
     free: u32,
+    /// The slots to allocate at once, because the last burst needed them.
+    expected: u32,
     lists: [List; 3],
     /// The push number of the next record.
     end: u64,
@@ -32,6 +34,7 @@ pub(crate) struct Slot<R> {
     pub(crate) deadline: Option<Instant>,
     /// `None` in a vacant slot.
     pub(crate) record: Option<R>,
+    /// Stale in the first record of a list, so that removing the first touches no other slot.
     prev: u32,
     next: u32,
 }
@@ -53,6 +56,9 @@ pub(crate) const MOST: usize = NONE as usize;
 /// An empty row keeps the memory of so many slots.
 const KEPT: usize = 32;
 
+/// Bounds what a single record after a burst allocates.
+const MAX_EXPECTED: usize = 4 * KEPT;
+
 impl<R> Row<R> {
     pub(crate) const fn new() -> Self {
         let empty = List {
@@ -62,6 +68,7 @@ impl<R> Row<R> {
         Self {
             slots: Vec::new(),
             free: NONE,
+            expected: 0,
             lists: [empty; 3],
             end: 0,
         }
@@ -81,48 +88,81 @@ impl<R> Row<R> {
     }
 
     /// There must be less than [`MOST`] records.
+    #[inline]
     pub(crate) fn push(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
-        let place = self.next_place();
-        let at = place.slot();
-        let list = &mut self.lists[rank as usize];
-        let last = list.last;
-        list.push(at);
-        if let Some(last) = self.slots.get_mut(last as usize) {
-            last.next = at;
-        }
         if self.free == NONE {
-            self.slots.push(Slot::vacant());
+            self.grow();
         }
+        let (at, order) = (self.free, self.end);
+        let slots = self.slots.as_mut_slice();
         // Filled in place: a record may be large, and is moved once.
-        if let Some(slot) = self.slots.get_mut(at as usize) {
+        if let Some(slot) = slots.get_mut(at as usize) {
             self.free = slot.next;
-            slot.order = self.end;
+            self.end += 1;
+            let last = self.lists[rank as usize].push(at);
+            slot.order = order;
             slot.bytes = bytes;
             slot.rank = rank;
             slot.went_out = false;
             (slot.prev, slot.next) = (last, NONE);
             slot.record = Some(record);
+            if let Some(last) = slots.get_mut(last as usize) {
+                last.next = at;
+            }
         }
-        self.end += 1;
-        place
+        Place::new(at, order)
     }
 
-    pub(crate) fn take(&mut self, at: u32) -> Option<R> {
-        let slot = self.slots.get_mut(at as usize)?;
-        let record = slot.record.take();
-        let (prev, next, rank) = (slot.prev, slot.next, slot.rank);
-        slot.next = self.free;
-        self.free = at;
-        if let Some(prev) = self.slots.get_mut(prev as usize) {
-            prev.next = next;
+    #[cold]
+    fn grow(&mut self) {
+        if self.slots.is_empty() {
+            self.slots.reserve(self.expected as usize);
         }
-        if let Some(next) = self.slots.get_mut(next as usize) {
-            next.prev = prev;
+        self.free = self.slots.len() as u32;
+        self.slots.push(Slot::vacant());
+    }
+
+    /// Removes a record, which must have this rank and part.
+    #[inline(always)]
+    pub(crate) fn take(&mut self, at: u32, rank: Rank, part: Part) -> Option<R> {
+        let slots = self.slots.as_mut_slice();
+        let slot = slots.get_mut(at as usize)?;
+        let (prev, next) = (slot.prev, slot.next);
+        let list = &mut self.lists[rank as usize];
+        slot.next = std::mem::replace(&mut self.free, at);
+        if part != Part::AckPending {
+            list.skip(at, next);
         }
-        self.lists[rank as usize].unlink(at, prev, next);
-        if self.slots.capacity() > KEPT && self.lists.iter().all(|list| list.last == NONE) {
-            (self.slots, self.free) = (Vec::new(), NONE);
+        let head = &mut list.first[Part::AckPending as usize];
+        if *head == at {
+            *head = next;
+            if next == NONE {
+                list.last = NONE;
+            }
+        } else {
+            slots.get_mut(prev as usize)?.next = next;
+            match slots.get_mut(next as usize) {
+                Some(next) => next.prev = prev,
+                None => list.last = prev,
+            }
         }
+        slots.get_mut(at as usize)?.record.take()
+    }
+
+    /// Whether it has more memory than an empty row keeps.
+    pub(crate) fn is_large(&self) -> bool {
+        self.slots.capacity() > KEPT
+    }
+
+    /// Removes the only record, and frees the memory.
+    #[cold]
+    pub(crate) fn take_last(&mut self, at: u32) -> Option<R> {
+        let record = self.slot_mut(at)?.record.take();
+        *self = Self {
+            end: self.end,
+            expected: self.slots.len().min(MAX_EXPECTED) as u32,
+            ..Self::new()
+        };
         record
     }
 
@@ -137,7 +177,7 @@ impl<R> Row<R> {
     /// The slot of the record that has this place.
     pub(crate) fn find(&self, place: Place) -> Option<&Slot<R>> {
         self.slot(place.slot())
-            .filter(|slot| slot.record.is_some() && Place::new(place.slot(), slot.order) == place)
+            .filter(|slot| slot.record.is_some() && place.has_order(slot.order))
     }
 
     /// The first record of a rank in a part or in one that follows.
@@ -145,12 +185,28 @@ impl<R> Row<R> {
         self.lists[rank as usize].first[part as usize]
     }
 
-    /// The oldest of these records, some of which may not be there.
-    pub(crate) fn oldest<const N: usize>(&self, of: [u32; N]) -> Option<u32> {
-        of.into_iter()
-            .filter_map(|at| Some((self.slot(at)?.order, at)))
-            .min()
-            .map(|(_, at)| at)
+    /// The oldest of these records, some of which may not be there. If none is, the result has no slot either.
+    pub(crate) fn oldest<const N: usize>(&self, of: [u32; N]) -> u32 {
+        let mut oldest = (NONE, u64::MAX);
+        for at in of {
+            if let Some(slot) = self.slot(at)
+                && slot.order <= oldest.1
+            {
+                oldest = (at, slot.order);
+            }
+        }
+        oldest.0
+    }
+
+    /// The oldest record of the backlog.
+    pub(crate) fn next(&self) -> u32 {
+        self.oldest(self.firsts(Part::Backlog))
+    }
+
+    /// The same without reading a slot, if the backlog has only usual records.
+    pub(crate) fn next_if_usual(&self) -> Option<u32> {
+        let first = |rank| self.first_of(rank, Part::Backlog);
+        (first(Rank::Droppable) == NONE && first(Rank::Exempt) == NONE).then(|| first(Rank::Usual))
     }
 
     /// Returns the first record of each rank, as a cursor for [`step`](Self::step).
@@ -160,18 +216,18 @@ impl<R> Row<R> {
 
     /// The next record in order; `firsts` moves past it.
     pub(crate) fn step(&self, firsts: &mut [u32; 3]) -> Option<u32> {
-        let at = self.oldest(*firsts)?;
+        let at = self.oldest(*firsts);
         let slot = self.slot(at)?;
         firsts[slot.rank as usize] = slot.next;
         Some(at)
     }
 
-    /// The first record of its rank in `part` leaves it for the part before.
-    pub(crate) fn pass(&mut self, rank: Rank, part: Part) {
-        let first = &mut self.lists[rank as usize].first[part as usize];
-        if let Some(slot) = self.slots.get(*first as usize) {
-            *first = slot.next;
-        }
+    /// This record, the first of its rank in `part`, leaves it for the part before.
+    #[inline]
+    pub(crate) fn pass(&mut self, at: u32, rank: Rank, part: Part) -> Option<&mut Slot<R>> {
+        let slot = self.slots.get_mut(at as usize)?;
+        self.lists[rank as usize].first[part as usize] = slot.next;
+        Some(slot)
     }
 
     /// Everything is in the last part again.
@@ -196,37 +252,28 @@ impl<R> Slot<R> {
             next: NONE,
         }
     }
-
-    /// What a receiver has to remember of it.
-    pub(crate) fn weight(&self) -> Load {
-        match self.rank {
-            Rank::Droppable => Load::default(),
-            Rank::Usual | Rank::Exempt => Load {
-                count: 1,
-                bytes: self.bytes,
-            },
-        }
-    }
 }
 
 impl List {
-    fn push(&mut self, at: u32) {
-        for first in &mut self.first {
-            if *first == NONE {
-                *first = at;
+    /// Appends a record, and returns the one before it.
+    #[inline]
+    fn push(&mut self, at: u32) -> u32 {
+        for first in self.first.iter_mut().rev() {
+            if *first != NONE {
+                break;
             }
+            *first = at;
         }
-        self.last = at;
+        std::mem::replace(&mut self.last, at)
     }
 
-    fn unlink(&mut self, at: u32, prev: u32, next: u32) {
-        for first in &mut self.first {
+    /// Moves the two cursors past a record that leaves.
+    #[inline]
+    fn skip(&mut self, at: u32, next: u32) {
+        for first in &mut self.first[Part::InFlight as usize..] {
             if *first == at {
                 *first = next;
             }
-        }
-        if self.last == at {
-            self.last = prev;
         }
     }
 }
