@@ -168,3 +168,26 @@ pub(crate) fn charged(bytes: Bytes, charge: &Arc<Charge>) -> Bytes {
     let _charge = Arc::clone(charge);
     Bytes::from_owner(Charged { bytes, _charge })
 }
+
+/// A copy of received bytes with a charge of its own.
+struct Copied {
+    bytes: Box<[u8]>,
+    _charge: Charge,
+}
+
+impl AsRef<[u8]> for Copied {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// The approximate overhead of a copy's two allocations, in bytes.
+const COPY_COST: u64 = 96;
+
+/// Copies bytes, and charges them until their last slice is dropped.
+pub(crate) fn charged_copy(bytes: &[u8], account: &Account) -> Bytes {
+    Bytes::from_owner(Copied {
+        bytes: bytes.into(),
+        _charge: account.charge(bytes.len() as u64 + COPY_COST),
+    })
+}

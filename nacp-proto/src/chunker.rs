@@ -124,6 +124,7 @@ impl Chunker {
     /// Returns the next frame of at most `chunk_size`, or `None` after the last.
     ///
     /// The chunk size may differ between calls.
+    #[inline]
     pub fn next_frame(&mut self, chunk_size: ChunkSize) -> Option<Frame> {
         let offset = self.offset?;
         let left = self.total_size - offset;

@@ -4,8 +4,8 @@ use bytes::{Bytes, BytesMut};
 
 use crate::scan::{MAX_DEPTH, Scanner};
 use crate::{
-    AppId, Body, DecodeError, Decoded, Message, MessageId, Outcome, Payload, RequestKind,
-    RequestOptions, Response, Signal, Text,
+    AppId, Body, DecodeError, Decoded, EnvelopeRef, Message, MessageId, Outcome, Payload,
+    RequestKind, RequestOptions, Response, Signal, Text,
 };
 
 /// Reserved in CBOR, so no map envelope starts with it.
@@ -31,13 +31,26 @@ const HEAD_LEN: usize = 2 + ID_LEN + 8;
 /// `wire` of at least [`Compact::WIRE`].
 #[derive(Debug)]
 pub struct Compact<'a> {
-    message: &'a Message,
-    /// The head, followed by the limit or parent id if the form has one.
-    fixed: [u8; HEAD_LEN + ID_LEN],
-    fixed_len: usize,
-    target: Option<&'a str>,
+    form: u8,
+    id: [u8; ID_LEN],
+    time: f64,
+    from: &'a str,
+    to: &'a str,
+    subject: Subject<'a>,
     payload: &'a [u8],
-    more: &'a [MessageId],
+}
+
+/// What a message refers to.
+#[derive(Debug)]
+enum Subject<'a> {
+    Target {
+        name: &'a str,
+        limit_ms: Option<u64>,
+    },
+    Parents {
+        first: [u8; ID_LEN],
+        more: &'a [MessageId],
+    },
 }
 
 impl<'a> Compact<'a> {
@@ -51,30 +64,38 @@ impl<'a> Compact<'a> {
     /// limit, a successful response to an ability request, a normal signal or an ACK.
     #[inline]
     pub fn new(message: &'a Message) -> Option<Self> {
-        let mut fixed = [MARKER; HEAD_LEN + ID_LEN];
-        let (head, extra) = fixed.split_at_mut(HEAD_LEN);
-        let (mut target, mut more) = (None, [].as_slice());
-        let (form, extra_len) = match &message.body {
+        let Message {
+            id,
+            from,
+            to,
+            time,
+            body,
+        } = message;
+        let time = *time;
+        Self::from_parts(EnvelopeRef { id, from, to, time }, body)
+    }
+
+    /// As [`new`](Self::new), without building a [`Message`].
+    #[inline]
+    pub fn from_parts(envelope: EnvelopeRef<'a>, body: &'a Body) -> Option<Self> {
+        let (form, parent, more, payload): (_, _, &[_], &[_]) = match body {
             Body::Request {
                 kind: RequestKind::Ability,
-                target: Some(name),
+                target: Some(target),
+                payload,
                 options,
-                ..
-            } if name.len() <= u8::MAX.into() => {
-                target = Some(name.as_str());
-                match options.as_deref() {
-                    None => (REQUEST, 0),
+            } => {
+                let limit_ms = match options.as_deref() {
+                    None => None,
                     Some(RequestOptions {
                         parent_id: None,
                         key: None,
                         limit_ms: Some(limit),
                         headers,
-                    }) if headers.is_empty() => {
-                        extra[..8].copy_from_slice(&limit.to_be_bytes());
-                        (REQUEST_WITH_LIMIT, 8)
-                    }
+                    }) if headers.is_empty() => Some(*limit),
                     Some(_) => return None,
-                }
+                };
+                return Self::request(envelope, target, limit_ms, payload);
             }
             Body::Response(Response {
                 parent_id,
@@ -82,25 +103,16 @@ impl<'a> Compact<'a> {
                 kind: Some(RequestKind::Ability),
                 seq: None,
                 is_joined: None,
-                payload: _,
-            }) => {
-                extra.copy_from_slice(&parent_id.uuid_bytes()?);
-                (RESPONSE, ID_LEN)
-            }
+                payload,
+            }) => (RESPONSE, parent_id, &[], small(payload)?),
             Body::Signal {
                 parent_id,
-                signal: Signal::Normal(_),
-            } => {
-                extra.copy_from_slice(&parent_id.uuid_bytes()?);
-                (SIGNAL, ID_LEN)
-            }
-            Body::Ack {
-                parent_id,
-                more: ids,
-            } if ids.len() <= MAX_MORE && ids.iter().all(|id| id.uuid_bytes().is_some()) => {
-                extra.copy_from_slice(&parent_id.uuid_bytes()?);
-                more = ids;
-                (ACK, ID_LEN)
+                signal: Signal::Normal(payload),
+            } => (SIGNAL, parent_id, &[], small(payload)?),
+            Body::Ack { parent_id, more }
+                if more.len() <= MAX_MORE && more.iter().all(|id| id.uuid_bytes().is_some()) =>
+            {
+                (ACK, parent_id, more, &[])
             }
             Body::Register(_)
             | Body::Unregister
@@ -112,44 +124,78 @@ impl<'a> Compact<'a> {
             | Body::Notify { .. }
             | Body::Ack { .. } => return None,
         };
-        head[1] = form;
-        head[2..2 + ID_LEN].copy_from_slice(&message.id.uuid_bytes()?);
-        head[2 + ID_LEN..].copy_from_slice(&message.time?.to_be_bytes());
-        let payload = match message.body.payload() {
-            Some(payload) if payload.len() > Self::MAX_PAYLOAD => return None,
-            Some(payload) => payload.as_cbor(),
-            None => &[],
-        };
+        let first = parent.uuid_bytes()?;
+        Self::assemble(form, envelope, Subject::Parents { first, more }, payload)
+    }
+
+    /// As [`new`](Self::new) for an ability request, without building a [`Body`].
+    #[inline]
+    pub fn request(
+        envelope: EnvelopeRef<'a>,
+        name: &'a str,
+        limit_ms: Option<u64>,
+        payload: &'a Payload,
+    ) -> Option<Self> {
+        u8::try_from(name.len()).ok()?;
+        let form = limit_ms.map_or(REQUEST, |_| REQUEST_WITH_LIMIT);
+        let subject = Subject::Target { name, limit_ms };
+        Self::assemble(form, envelope, subject, small(payload)?)
+    }
+
+    #[inline]
+    fn assemble(
+        form: u8,
+        envelope: EnvelopeRef<'a>,
+        subject: Subject<'a>,
+        payload: &'a [u8],
+    ) -> Option<Self> {
         Some(Self {
-            message,
-            fixed,
-            fixed_len: HEAD_LEN + extra_len,
-            target,
+            form,
+            id: envelope.id.uuid_bytes()?,
+            time: envelope.time?,
+            from: envelope.from.as_str(),
+            to: envelope.to.as_str(),
+            subject,
             payload,
-            more,
         })
     }
 
     /// Returns the number of bytes that [`encode_into`](Self::encode_into) appends.
     #[inline]
     pub fn encoded_len(&self) -> usize {
-        let apps = 2 + self.message.from.as_str().len() + self.message.to.as_str().len();
-        let target = self.target.map_or(0, |target| 1 + target.len());
-        self.fixed_len + apps + target + self.payload.len() + ID_LEN * self.more.len()
+        let subject = match self.subject {
+            Subject::Target { name, limit_ms } => 1 + name.len() + limit_ms.map_or(0, |_| 8),
+            Subject::Parents { more, .. } => ID_LEN * (1 + more.len()),
+        };
+        HEAD_LEN + 2 + self.from.len() + self.to.len() + subject + self.payload.len()
     }
 
     /// Appends the encoded message to `out`.
     pub fn encode_into(&self, out: &mut BytesMut) {
-        out.extend_from_slice(&self.fixed[..self.fixed_len]);
-        write_name(out, self.message.from.as_str());
-        write_name(out, self.message.to.as_str());
-        if let Some(target) = self.target {
-            write_name(out, target);
+        let mut head = [MARKER; HEAD_LEN];
+        head[1] = self.form;
+        head[2..2 + ID_LEN].copy_from_slice(&self.id);
+        head[2 + ID_LEN..].copy_from_slice(&self.time.to_be_bytes());
+        out.extend_from_slice(&head);
+        match &self.subject {
+            Subject::Target { name, limit_ms } => {
+                if let Some(limit) = limit_ms {
+                    out.extend_from_slice(&limit.to_be_bytes());
+                }
+                write_name(out, self.from);
+                write_name(out, self.to);
+                write_name(out, name);
+            }
+            Subject::Parents { first, more } => {
+                out.extend_from_slice(first);
+                write_name(out, self.from);
+                write_name(out, self.to);
+                for id in more.iter().filter_map(MessageId::uuid_bytes) {
+                    out.extend_from_slice(&id);
+                }
+            }
         }
         out.extend_from_slice(self.payload);
-        for id in self.more.iter().filter_map(MessageId::uuid_bytes) {
-            out.extend_from_slice(&id);
-        }
     }
 
     /// Returns whether an encoded message uses this envelope. Only the first byte is examined.
@@ -165,6 +211,11 @@ impl<'a> Compact<'a> {
         };
         Reader(bytes.get(HEAD_LEN..)?).id()
     }
+}
+
+#[inline]
+fn small(payload: &Payload) -> Option<&[u8]> {
+    (payload.len() <= Compact::MAX_PAYLOAD).then(|| payload.as_cbor())
 }
 
 /// `name` has at most 255 bytes.
@@ -188,6 +239,10 @@ pub(crate) fn decode(bytes: &Bytes, previous: Option<&Decoded>) -> Result<Decode
         REQUEST_WITH_LIMIT => limit = Some(reader.array().ok_or_else(|| invalid("limit"))?),
         _ => parent = reader.array().ok_or_else(|| invalid("parentId"))?,
     }
+    let likely_target = match previous.and_then(Decoded::body) {
+        Some(Body::Request { target, .. }) => target.as_ref(),
+        Some(_) | None => None,
+    };
     let previous = previous.map(Decoded::envelope);
     let from = reader
         .app(previous.map(|envelope| envelope.from))
@@ -211,7 +266,11 @@ pub(crate) fn decode(bytes: &Bytes, previous: Option<&Decoded>) -> Result<Decode
         }),
         _ => Body::Request {
             kind: RequestKind::Ability,
-            target: Some(Text::new(reader.name().ok_or_else(|| invalid("target"))?)),
+            target: Some(
+                reader
+                    .target(likely_target)
+                    .ok_or_else(|| invalid("target"))?,
+            ),
             payload: reader.payload(bytes)?,
             options: limit.map(|limit| {
                 Box::new(RequestOptions {
@@ -250,11 +309,15 @@ impl<'a> Reader<'a> {
         self.0.split_off(..usize::from(len))
     }
 
-    fn name(&mut self) -> Option<&'a str> {
-        str::from_utf8(self.prefixed()?).ok()
+    fn target(&mut self, likely: Option<&Text>) -> Option<Text> {
+        let name = self.prefixed()?;
+        match likely {
+            Some(target) if target.as_bytes() == name => Some(target.clone()),
+            Some(_) | None => str::from_utf8(name).ok().map(Text::new),
+        }
     }
 
-    #[inline]
+    #[inline(always)]
     fn app(&mut self, likely: Option<&AppId>) -> Option<AppId> {
         let name = self.prefixed()?;
         match likely {
@@ -273,7 +336,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn payload(self, message: &Bytes) -> Result<Payload, DecodeError> {
         let mut scanner = Scanner::new(self.0);
         // The same depth as inside a map envelope, so that the message can be re-encoded.

@@ -46,6 +46,7 @@ impl FrameHeader {
     ///
     /// [`FrameError::TooLarge`] if the frame and its header exceed 2^31 bytes;
     /// [`FrameError::OutOfBounds`] if the body extends past the end of the message.
+    #[inline]
     pub fn new(
         msg_id: MsgId,
         offset: u32,
@@ -81,6 +82,7 @@ impl FrameHeader {
     /// The first of these rules that the header breaks: [`FrameError::VersionMismatch`],
     /// [`FrameError::BadMagic`], [`FrameError::TooSmall`], [`FrameError::TooLarge`],
     /// [`FrameError::OutOfBounds`].
+    #[inline]
     pub fn parse(bytes: &[u8; Self::LEN]) -> Result<Self, FrameError> {
         let [.., magic, version] = *bytes;
         if version != Self::VERSION {
@@ -104,6 +106,7 @@ impl FrameHeader {
     }
 
     /// Encodes the header.
+    #[inline]
     pub fn to_bytes(&self) -> [u8; Self::LEN] {
         let mut bytes = [0; Self::LEN];
         bytes[..16].copy_from_slice(&self.msg_id.0);

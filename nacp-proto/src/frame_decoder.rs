@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 use bytes::buf::Limit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::account::charged;
+use crate::account::{charged, charged_copy};
 use crate::{Account, Charge, FrameError, FrameHeader, Reassembler, ReassemblyLimits};
 
 /// Decodes a connection's byte stream into frames and reassembles them into messages
@@ -47,6 +47,9 @@ pub struct FrameDecoder {
 }
 
 impl FrameDecoder {
+    /// The size in bytes of a read while the decoder [is resting](Self::is_resting).
+    pub const SMALL_READ: usize = Sizing::MIN;
+
     /// Creates a decoder for an unregistered peer, without allocating a read buffer.
     pub fn new(limits: ReassemblyLimits) -> Self {
         let account = Account::default();
@@ -71,7 +74,7 @@ impl FrameDecoder {
     /// as data arrives, and jumps from 64 KiB to 1 MiB.
     pub fn read_buf(&mut self) -> Limit<&mut BytesMut> {
         if self.reassembler.missing() < Some(DIRECT) {
-            self.make_room();
+            self.make_room(self.sizing.room, self.sizing.room / 4);
         }
         match self.reassembler.body_buf(DIRECT) {
             Some(room) => room,
@@ -80,6 +83,34 @@ impl FrameDecoder {
                 self.sizing.before_read(self.buf.len(), room);
                 (&mut self.buf).limit(room)
             }
+        }
+    }
+
+    /// Returns whether the decoder holds no read buffer and no part of a frame, and recent reads were small.
+    ///
+    /// It is then cheaper to read [`SMALL_READ`](Self::SMALL_READ) bytes into a shared buffer, and to call
+    /// [`handle_read`](Self::handle_read).
+    #[inline]
+    #[must_use]
+    pub fn is_resting(&self) -> bool {
+        self.buf_charge.bytes() == 0
+            && self.read.is_empty()
+            && self.reassembler.missing().is_none()
+            && self.sizing.room == Sizing::MIN
+    }
+
+    /// Copies bytes that were read elsewhere, in place of a read into [`read_buf`](Self::read_buf).
+    pub fn handle_read(&mut self, bytes: &[u8]) {
+        if bytes.is_empty() {
+            return;
+        }
+        if self.is_resting() {
+            self.sizing.before_read(0, Self::SMALL_READ);
+            self.sizing.after_read(bytes.len());
+            self.read = charged_copy(bytes, self.account());
+        } else {
+            self.make_room(self.sizing.room.max(bytes.len()), bytes.len());
+            self.buf.extend_from_slice(bytes);
         }
     }
 
@@ -97,7 +128,35 @@ impl FrameDecoder {
     /// # Errors
     ///
     /// A permanent [`FrameError`], after all preceding messages have been returned.
+    #[inline]
     pub fn poll_message(&mut self, now: Instant) -> Result<Option<Bytes>, FrameError> {
+        if self.buf.is_empty() && self.reassembler.is_idle() {
+            if self.read.is_empty() {
+                return Ok(None);
+            }
+            if let Some(len) = self.whole_len() {
+                self.read.advance(FrameHeader::LEN);
+                return Ok(Some(if len == self.read.len() {
+                    std::mem::take(&mut self.read)
+                } else {
+                    self.read.split_to(len)
+                }));
+            }
+        }
+        self.reassemble(now)
+    }
+
+    /// Returns the length of the next frame's body, if it has come and is a valid message on its own.
+    #[inline]
+    fn whole_len(&self) -> Option<usize> {
+        let (header, rest) = self.read.split_first_chunk()?;
+        let header = FrameHeader::parse(header).ok()?;
+        let len = header.body_len() as usize;
+        (header.is_whole() && len <= rest.len() && self.reassembler.admits(len)).then_some(len)
+    }
+
+    #[inline(never)]
+    fn reassemble(&mut self, now: Instant) -> Result<Option<Bytes>, FrameError> {
         let message = self.next_message(now);
         if self.read.is_empty() {
             // An empty slice would hold the buffer, too.
@@ -175,6 +234,7 @@ impl FrameDecoder {
 
     /// As [`Reassembler::poll_timeout`].
     #[must_use]
+    #[inline]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.reassembler.poll_timeout()
     }
@@ -222,12 +282,11 @@ impl FrameDecoder {
         Ok(Some(self.read.split_to(len)))
     }
 
-    /// Sees to it that a good part of the room for a read is free behind what is held.
-    fn make_room(&mut self) {
-        let room = self.sizing.room;
+    /// Frees at least `least` bytes behind what is held, or `room` if that takes another buffer.
+    fn make_room(&mut self, room: usize, least: usize) {
         let held = std::mem::take(&mut self.read);
         let is_large = self.buf.is_empty() && self.buf.capacity() > 2 * room;
-        let has_room = self.buf.capacity() - self.buf.len() >= held.len() + room / 4;
+        let has_room = self.buf.capacity() - self.buf.len() >= held.len() + least;
         if is_large || !(has_room || self.buf.try_reclaim(held.len() + room)) {
             let before = self.renew(held.len() + self.buf.len() + room);
             self.buf.extend_from_slice(&before);

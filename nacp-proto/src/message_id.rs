@@ -28,7 +28,7 @@ use crate::escape::write_escaped;
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct MessageId(Repr);
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Eq)]
 enum Repr {
     Uuid(Aligned),
     Text(Text),
@@ -168,6 +168,34 @@ impl MessageId {
             Repr::Text(text) => text.clone(),
         }
     }
+}
+
+// Texts are rare. Handling them out of line leaves a few instructions to inline for a UUID.
+impl Clone for Repr {
+    #[inline]
+    fn clone(&self) -> Self {
+        match self {
+            Self::Uuid(uuid) => Self::Uuid(uuid.clone()),
+            Self::Text(text) => rarely(|| Self::Text(text.clone())),
+        }
+    }
+}
+
+impl PartialEq for Repr {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Uuid(a), Self::Uuid(b)) => a == b,
+            (Self::Text(a), Self::Text(b)) => rarely(move || a == b),
+            (Self::Uuid(_), Self::Text(_)) | (Self::Text(_), Self::Uuid(_)) => false,
+        }
+    }
+}
+
+#[cold]
+#[inline(never)]
+fn rarely<T>(work: impl FnOnce() -> T) -> T {
+    work()
 }
 
 impl Hash for Repr {

@@ -163,12 +163,12 @@ impl Payload {
     pub(crate) fn serialized<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let mut cbor = Buffer::new();
         let written = ciborium::into_writer(value, &mut cbor);
-        Self::from_written(cbor, written)
+        Self::from_written(&mut cbor, written)
     }
 
     /// The part of [`serialized`](Self::serialized) that need not be compiled for each type.
     fn from_written(
-        mut cbor: Buffer,
+        cbor: &mut Buffer,
         written: Result<(), ciborium::ser::Error<std::io::Error>>,
     ) -> Result<Self, PayloadError> {
         written.map_err(|error| PayloadError::Refused {
@@ -360,6 +360,7 @@ impl Payload {
     }
 
     /// Returns the encoded CBOR.
+    #[inline]
     pub fn as_cbor(&self) -> &[u8] {
         self.0.whole()
     }
@@ -373,12 +374,14 @@ impl Payload {
     }
 
     /// The CBOR in two pieces, of which the first is short or empty. Nothing is copied.
+    #[inline]
     pub(crate) fn pieces(&self) -> (&[u8], &Bytes) {
         self.0.pieces()
     }
 
     /// Length of the CBOR in bytes: at least 1.
     #[expect(clippy::len_without_is_empty, reason = "no payload is without a byte")]
+    #[inline]
     pub fn len(&self) -> usize {
         let (head, rest) = self.pieces();
         head.len() + rest.len()

@@ -113,8 +113,12 @@ impl Reassembler {
 
     /// When [`handle_timeout`](Self::handle_timeout) must be called; `None` if never.
     #[must_use]
+    #[inline]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let spare = self.spare.as_ref().map(|spare| spare.until);
+        if self.is_idle() {
+            return spare;
+        }
         self.overdue().into_iter().chain(spare).min()
     }
 
@@ -179,6 +183,17 @@ impl Reassembler {
             self.unfinished_mut().for_each(|message| message.fresh = 0);
         }
         fresh
+    }
+
+    /// Whether it has neither a partial message nor a fault.
+    #[inline]
+    pub(crate) fn is_idle(&self) -> bool {
+        self.open.is_none() && self.parked.is_empty() && self.fault.is_none()
+    }
+
+    /// Whether a whole message of this size needs no further check.
+    pub(crate) fn admits(&self, len: usize) -> bool {
+        self.registered && len as u64 <= self.limits.max_message_bytes
     }
 
     /// Whether the frame is the whole of a message of which nothing has come.

@@ -8,8 +8,12 @@ use memmap2::MmapMut;
 /// From this size on, glibc maps fresh pages for every allocation, and faulting them in costs more than the copy.
 const HUGE: usize = 32 << 20;
 
-/// A vector that moves to huge pages for a very long string, on Linux.
+/// Up to this size a value is serialized on the stack. `Bytes` takes an exact copy without a second allocation.
+const SMALL: usize = 160;
+
+/// A vector that starts on the stack, and moves to huge pages for a very long string, on Linux.
 pub(super) enum Buffer {
+    Stack { array: [u8; SMALL], len: usize },
     Heap(Vec<u8>),
     Mapped { map: MmapMut, len: usize },
 }
@@ -17,23 +21,41 @@ pub(super) enum Buffer {
 impl Buffer {
     #[inline]
     pub(super) fn new() -> Self {
-        Self::Heap(Vec::with_capacity(128))
+        Self::Stack {
+            array: [0; SMALL],
+            len: 0,
+        }
     }
 
     #[inline]
     pub(super) fn filled(&mut self) -> &mut [u8] {
         match self {
+            Self::Stack { array, len } => &mut array[..*len],
             Self::Heap(vec) => vec,
             Self::Mapped { map, len } => &mut map[..*len],
         }
     }
 
     #[inline]
-    pub(super) fn freeze(self) -> Bytes {
-        match self {
+    pub(super) fn freeze(&mut self) -> Bytes {
+        if let Self::Stack { array, len } = self {
+            return Box::<[u8]>::from(&array[..*len]).into();
+        }
+        match std::mem::replace(self, Self::Heap(Vec::new())) {
+            Self::Stack { array, len } => Bytes::copy_from_slice(&array[..len]),
             Self::Heap(vec) => vec.into(),
             Self::Mapped { map, len } => Bytes::from_owner(map).slice(..len),
         }
+    }
+
+    #[inline(never)]
+    fn leave_stack(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let filled = self.filled();
+        let mut vec = Vec::with_capacity((filled.len() + bytes.len()).max(2 * SMALL));
+        vec.extend_from_slice(filled);
+        vec.extend_from_slice(bytes);
+        *self = Self::Heap(vec);
+        Ok(())
     }
 
     #[cold]
@@ -65,11 +87,18 @@ impl Write for Buffer {
 
     #[inline]
     fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let fits_heap = bytes.len() < HUGE || !cfg!(target_os = "linux");
         match self {
-            Self::Heap(vec) if bytes.len() < HUGE || !cfg!(target_os = "linux") => {
-                vec.write_all(bytes)
+            Self::Heap(vec) if fits_heap => vec.write_all(bytes),
+            Self::Stack { array, len } if fits_heap => {
+                let Some(free) = array.get_mut(*len..*len + bytes.len()) else {
+                    return self.leave_stack(bytes);
+                };
+                free.copy_from_slice(bytes);
+                *len += bytes.len();
+                Ok(())
             }
-            Self::Heap(_) | Self::Mapped { .. } => self.extend_mapped(bytes),
+            Self::Stack { .. } | Self::Heap(_) | Self::Mapped { .. } => self.extend_mapped(bytes),
         }
     }
 

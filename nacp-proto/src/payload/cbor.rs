@@ -40,20 +40,28 @@ impl Cbor {
     }
 
     /// In one piece.
+    #[inline]
     pub(super) fn whole(&self) -> &Bytes {
         match self {
             Self::Whole(cbor) => cbor,
-            Self::Apart(string) => string
-                .whole
-                .get_or_init(|| [&string.head[..], &string.bytes].concat().into()),
+            Self::Apart(string) => string.whole(),
         }
     }
 
     /// What is to be written first, and the rest.
+    #[inline]
     pub(super) fn pieces(&self) -> (&[u8], &Bytes) {
         match self {
             Self::Whole(cbor) => (&[], cbor),
             Self::Apart(string) => (&string.head, &string.bytes),
         }
+    }
+}
+
+impl ByteString {
+    #[cold]
+    fn whole(&self) -> &Bytes {
+        self.whole
+            .get_or_init(|| [&self.head[..], &self.bytes].concat().into())
     }
 }

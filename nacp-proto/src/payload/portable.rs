@@ -48,7 +48,16 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
+    #[inline]
     fn item(&mut self, depth: usize, place: Place) -> Result<(), PayloadError> {
+        // Most items are field names and other short texts, which are valid anywhere.
+        match self.scanner.take_short_text() {
+            Some(_) => Ok(()),
+            None => self.other_item(depth, place),
+        }
+    }
+
+    fn other_item(&mut self, depth: usize, place: Place) -> Result<(), PayloadError> {
         let at = self.scanner.at();
         let head = self.scanner.head()?;
         check_head(head, at, place)?;

@@ -29,6 +29,7 @@ type Result<T> = std::result::Result<T, PayloadReadError>;
 const RAW_JSON: &str = "$serde_json::private::RawValue";
 
 /// Reads one item that was scanned before, so that its depth is bounded.
+#[inline]
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
     let refused = error::refused_addresses();
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
@@ -304,6 +305,10 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if let Some(text) = self.scanner.take_short_text() {
+            let text = str::from_utf8(text).map_err(|_| PayloadReadError::NotUtf8)?;
+            return visitor.visit_borrowed_str(text);
+        }
         let head = self.head()?;
         if head.is(Major::Text) {
             self.text(head, visitor)
