@@ -222,12 +222,25 @@ impl Node {
     /// Pending ACKs and events from [`notify`](Self::notify) are flushed here. Feed a whole read, or several events,
     /// before polling, so that they are batched into one message.
     #[must_use = "a transmit that is dropped is lost"]
+    #[inline]
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
-        if !self.out.has_touched()
-            && let Some(transmit) = self.out.poll_transmit()
-        {
-            return Some(transmit);
+        let is_idle = !self.out.has_transmits();
+        if self.out.has_touched() || (is_idle && self.has_deferred_work()) {
+            self.finish_batch();
         }
+        self.out.poll_transmit()
+    }
+
+    #[inline]
+    fn has_deferred_work(&self) -> bool {
+        self.deferred_updates > 0
+            || self.out.has_acking()
+            || self.fabric.is_some()
+            || !self.memory.is_ample()
+    }
+
+    #[inline(never)]
+    fn finish_batch(&mut self) {
         self.update_touched();
         self.broadcast_if_due();
         while let Some(peer) = self.out.next_acking() {
@@ -235,11 +248,11 @@ impl Node {
                 peer.acks_due(&mut self.out);
             }
         }
-        self.out.poll_transmit()
     }
 
     /// Returns the next event for the application.
     #[must_use = "an event that is dropped is lost"]
+    #[inline]
     pub fn poll_event(&mut self) -> Option<Event> {
         self.out.poll_event()
     }
@@ -252,6 +265,7 @@ impl Node {
     /// When [`handle_timeout`](Self::handle_timeout) must be called next; `None` while there is no
     /// deadline. It may be earlier than anything is due.
     #[must_use = "without the timeout nothing ever expires"]
+    #[inline]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.out.timers.next()
     }

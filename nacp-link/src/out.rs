@@ -105,9 +105,11 @@ impl Out {
 
     /// Advances the clock, which never moves backwards.
     pub(crate) fn set_now(&mut self, now: Instant) {
-        self.now = self.now.max(now);
-        if now >= self.next_ms {
-            self.advance_wall_clock();
+        if now > self.now {
+            self.now = now;
+            if now >= self.next_ms {
+                self.advance_wall_clock();
+            }
         }
     }
 
@@ -129,14 +131,20 @@ impl Out {
         self.now.checked_add(wait)
     }
 
+    #[inline]
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit> {
         self.transmits.pop_front()
+    }
+
+    pub(crate) fn has_transmits(&self) -> bool {
+        !self.transmits.is_empty()
     }
 
     pub(crate) fn events(&self) -> usize {
         self.events.len()
     }
 
+    #[inline]
     pub(crate) fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
@@ -200,6 +208,10 @@ impl Out {
         }
         let next = self.beats.front().map(|(at, _)| *at);
         self.timers.set(&mut self.beat_alarm, next);
+    }
+
+    pub(crate) const fn has_acking(&self) -> bool {
+        !self.acking.is_empty()
     }
 
     pub(crate) fn next_acking(&mut self) -> Option<PeerId> {

@@ -271,6 +271,7 @@ impl Peer {
 
     // ---- the way out
 
+    #[inline(always)]
     fn transmit(&mut self, lane: Lane, encoded: Encoded, out: &mut Out) {
         self.acknowledge_before(&encoded, out);
         self.sent.count(lane);
@@ -351,6 +352,7 @@ impl Peer {
     }
 
     /// Hands a message to the transport in the bulk lane.
+    #[inline(always)]
     pub(crate) fn submit(&mut self, encoded: Encoded, of: Submitter, out: &mut Out) {
         let bytes = encoded.len() as u64;
         if let Submitter::Relayed(from) = of {
@@ -456,9 +458,14 @@ impl Peer {
         self.line.front().copied()
     }
 
+    /// Returns whether several links wait for their turn.
+    pub(crate) fn is_contended(&self) -> bool {
+        self.line.len() > 1
+    }
+
     /// The first has sent something, and goes to the end.
     pub(crate) fn pass_turn(&mut self) {
-        if self.line.len() > 1 {
+        if self.is_contended() {
             self.line.rotate_left(1);
         }
     }
@@ -501,6 +508,16 @@ impl Peer {
     pub(crate) fn submitted(&self, index: u64) -> Option<Submitter> {
         let at = usize::try_from(index.checked_sub(self.accepted.bulk)?).ok()?;
         self.bulk.get(at).map(|submitted| submitted.of)
+    }
+
+    /// Returns the one unaccepted bulk message, if nothing else at this peer waits for an acceptance.
+    pub(crate) fn only_unaccepted(&self) -> Option<Submitter> {
+        let is_alone = self.bulk.len() == 1
+            && self.control.is_empty()
+            && self.line.is_empty()
+            && !self.is_paused
+            && matches!(self.stage, Stage::Bound(_));
+        self.bulk.front().filter(|_| is_alone).map(|only| only.of)
     }
 
     /// The next link with a heartbeat among what is accepted of the control lane up to `total`.

@@ -23,14 +23,17 @@ pub struct Request {
 }
 
 impl Request {
+    pub(crate) fn limit_ms(&self) -> Option<u64> {
+        Some(u64::try_from(self.limit?.as_millis()).unwrap_or(u64::MAX))
+    }
+
     pub(crate) fn options(&self) -> Option<Box<RequestOptions>> {
         if self.key.is_none() && self.limit.is_none() && self.headers.is_empty() {
             return None;
         }
-        let millis = |limit: Duration| u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
         let options = RequestOptions {
             key: self.key.clone(),
-            limit_ms: self.limit.map(millis),
+            limit_ms: self.limit_ms(),
             headers: self.headers.clone(),
             parent_id: None,
         };

@@ -39,23 +39,34 @@ impl Alarm {
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     set: BTreeSet<(Instant, Timer)>,
+    /// The time of the first, which a driver asks for after every input.
+    next: Option<Instant>,
 }
 
 impl Timers {
     /// An owner must be called at `at`, if that is before its alarm.
+    #[inline]
     pub(crate) fn set(&mut self, alarm: &mut Alarm, at: Option<Instant>) {
-        let Some(at) = at.filter(|at| alarm.at.is_none_or(|set| *at < set)) else {
-            return;
-        };
+        if let Some(at) = at
+            && alarm.at.is_none_or(|set| at < set)
+        {
+            self.advance(alarm, at);
+        }
+    }
+
+    #[inline(never)]
+    fn advance(&mut self, alarm: &mut Alarm, at: Instant) {
         self.clear(alarm);
         alarm.at = Some(at);
         self.set.insert((at, alarm.owner));
+        self.next = self.set.first().map(|(at, _)| *at);
     }
 
     /// An owner has been called, or is no more.
     pub(crate) fn clear(&mut self, alarm: &mut Alarm) {
         if let Some(at) = alarm.at.take() {
             self.set.remove(&(at, alarm.owner));
+            self.next = self.set.first().map(|(at, _)| *at);
         }
     }
 
@@ -64,7 +75,7 @@ impl Timers {
     }
 
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.set.first().map(|(at, _)| *at)
+        self.next
     }
 
     /// The earliest alarm that is due. It stays set until its owner clears it.

@@ -1,13 +1,13 @@
 //! What waits for the app: calls with their response timeouts, and our subscriptions (specification, sections 4.6 and 8).
 
 mod abandoned;
+mod deadlines;
 mod items;
 mod streams;
 
 pub(super) use abandoned::{ABANDON, read_notice};
 pub(super) use items::Items;
 
-use std::collections::BTreeSet;
 use std::time::Instant;
 
 use hashbrown::HashMap;
@@ -19,13 +19,14 @@ use crate::out::Out;
 use crate::record::Record;
 use crate::{Answered, Event, Settlement, StreamEnd, Token, Undelivered};
 use abandoned::Abandoned;
+use deadlines::Deadlines;
 use streams::Streams;
 
 #[derive(Debug, Default)]
 #[expect(clippy::box_collection, reason = "it keeps an idle link within 2 KiB")]
 pub(crate) struct Calls {
     waiting: HashMap<MessageId, Call>,
-    deadlines: Option<Box<BTreeSet<(Instant, MessageId)>>>,
+    deadlines: Option<Box<Deadlines>>,
     streams: Streams,
     /// `Some` while a notice of abandoned calls is unanswered.
     abandoned: Option<Box<Abandoned>>,
@@ -66,18 +67,22 @@ impl Call {
 }
 
 impl Calls {
+    #[inline]
     pub(super) fn insert(&mut self, id: MessageId, call: Call) {
         if let Some(at) = call.deadline {
             let deadlines = self.deadlines.get_or_insert_default();
-            deadlines.insert((at, id.clone()));
+            deadlines.insert(at, id.clone());
         }
         self.waiting.insert(id, call);
     }
 
+    #[inline]
     pub(super) fn remove(&mut self, id: &MessageId) -> Option<Call> {
         let call = self.waiting.remove(id)?;
-        if let Some((at, deadlines)) = call.deadline.zip(self.deadlines.as_mut()) {
-            deadlines.remove(&(at, id.clone()));
+        if let Some(at) = call.deadline
+            && let Some(deadlines) = &mut self.deadlines
+        {
+            deadlines.remove(at, id);
         }
         Some(call)
     }
@@ -143,13 +148,13 @@ impl Calls {
     // ---- failure
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.as_ref()?.first().map(|(at, _)| *at)
+        self.deadlines.as_ref()?.first()
     }
 
     /// Removes the first deadline, and returns the call to cancel. An unsubscribe only loses its waiter, since nothing else
     /// would end the subscription.
     pub(super) fn expire_first(&mut self, out: &mut Out) -> Option<MessageId> {
-        let (_, id) = self.deadlines.as_mut()?.pop_first()?;
+        let id = self.deadlines.as_mut()?.pop_first()?;
         let call = self.waiting.get_mut(&id)?;
         call.deadline = None;
         if let CallKind::Unsubscribe(_) = call.kind {

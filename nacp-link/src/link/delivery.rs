@@ -5,7 +5,7 @@ use nacp_proto::{Body, MessageId, MessageType, Payload};
 use nacp_queue::{Place, Rank};
 
 use super::Link;
-use super::outbound::{self, Acceptance, Evidence, Outbound, Submission};
+use super::outbound::{self, Acceptance, Evidence, Outbound, Outgoing, Submission};
 use crate::out::{self, Out};
 use crate::peer::Peer;
 use crate::record::Record;
@@ -38,7 +38,7 @@ impl Link {
     /// Encodes a message and appends it to the backlog.
     pub(super) fn enqueue(
         &mut self,
-        body: Body,
+        body: impl Outgoing,
         rank: Rank,
         token: Option<Token>,
         out: &mut Out,
@@ -46,7 +46,7 @@ impl Link {
         self.flush_events(out);
         match outbound::evicting_rank(&self.cx, rank) {
             None => self.outbound.push(&self.cx, body, rank, token, out),
-            Some(rank) => self.enqueue_evicting(body, rank, token, out),
+            Some(rank) => self.enqueue_evicting(body.into_body(), rank, token, out),
         }
     }
 
@@ -56,21 +56,25 @@ impl Link {
         self.peer().filter(|_| is_ready)
     }
 
-    /// Hands the oldest record of the backlog to the transport.
+    /// Hands the backlog to the transport, or only its oldest record if other links wait for their turn.
     pub(crate) fn submit(&mut self, peer: &mut Peer, out: &mut Out) -> Submission {
         let cx = &mut self.cx;
         if cx.session.is_sentinel_due() {
             cx.session.send_sentinel(&cx.app, &cx.config, peer, out);
         }
-        if !self.outbound.has_backlog() || cx.session.is_in_doubt() {
-            return Submission::Done;
-        }
-        loop {
+        while self.outbound.has_backlog() && !self.cx.session.is_in_doubt() {
             match self.outbound.submit(&self.cx, peer, out) {
+                Ok(Submission::Sent) if !peer.is_contended() => {}
+                Ok(Submission::Done) => break,
                 Ok(submission) => return submission,
                 Err(place) => self.discard(place, Undeliverable::TOO_LARGE, out),
             }
         }
+        if self.cx.session.is_foreign() {
+            // The sentinel's timeout may have started.
+            self.set_alarm(out);
+        }
+        Submission::Done
     }
 
     /// Starts the ACK timeout of a record that the transport has accepted.
@@ -86,6 +90,11 @@ impl Link {
                 out.touch(self.cx.key);
             }
         }
+    }
+
+    /// Returns whether the acceptance of a record would only start its ACK timeout.
+    pub(crate) fn accepts_quietly(&self, place: Place, out: &Out) -> bool {
+        out.has_fast_path() && !self.waits_for_room() && self.outbound.needs_ack(place)
     }
 
     fn waits_for_room(&self) -> bool {
@@ -118,6 +127,7 @@ impl Link {
         }
     }
 
+    #[cold]
     fn discard(&mut self, place: Place, why: Undeliverable, out: &mut Out) {
         let Some(record) = self.outbound.remove_at(place) else {
             return;

@@ -14,13 +14,14 @@ mod poison;
 mod submission;
 
 pub(crate) use capacity::{Unread, cap_reason, evicting_rank};
+pub(crate) use encoding::Outgoing;
 pub(crate) use poison::Evidence;
 pub(crate) use submission::{Acceptance, Submission};
 
 use std::time::Instant;
 
 use nacp_proto::{Account, Body, MessageId, MessageType};
-use nacp_queue::{Caps, Load, Outbox, Part, Place};
+use nacp_queue::{Caps, Load, Outbox, Part, Place, Rank};
 
 use super::context::Context;
 use crate::Config;
@@ -61,12 +62,12 @@ impl Outbound {
 
     /// Settles a record on its ACK or response. Returns `false` if there is no such record.
     pub(super) fn acknowledge(&mut self, cx: &Context, id: &MessageId, out: &mut Out) -> bool {
-        let Some(record) = self.remove(id) else {
+        let Some(record) = &self.remove(id) else {
             return false;
         };
         self.poison.acknowledged();
         if let Some(sent) = record.submitted_at
-            && !encoding::has_patient_ack(cx, &record, out)
+            && !encoding::has_patient_ack(cx, record, out)
         {
             out.acknowledged(sent);
         }
@@ -108,6 +109,13 @@ impl Outbound {
     /// Returns whether nothing shows yet that the app has read a message.
     pub(crate) fn is_unacknowledged(&self, id: &MessageId) -> bool {
         out::is_aside(id) || self.holds(id)
+    }
+
+    /// Returns whether a record stays after its acceptance, as all but notifies do.
+    pub(super) fn needs_ack(&self, place: Place) -> bool {
+        self.outbox
+            .get(place)
+            .is_some_and(|record| record.rank != Rank::Droppable)
     }
 
     /// Returns whether a record is waiting for its first submission.

@@ -43,17 +43,25 @@ impl Link {
             self.handle_request(requested, out);
             return false;
         }
+        if let Body::Response(_) = message.body {
+            return self.handle_response(peer, message, out);
+        }
+        self.handle_other(peer, &message, out);
+        false
+    }
+
+    #[inline(never)]
+    fn handle_other(&mut self, peer: PeerId, message: &Message, out: &mut Out) {
         let (cx, id) = (&self.cx, &message.id);
         match &message.body {
-            Body::Response(_) => return self.handle_response(peer, message, out),
             Body::Notify {
                 parent_id,
                 target_sub_name,
                 ..
             } => {
-                if !self.calls.handle_notify(cx, &message, out) {
+                if !self.calls.handle_notify(cx, message, out) {
                     let reason = Reason::HasNoConsumer;
-                    out.report_message(MessageReport::NotifyError, Some(peer), reason, &message);
+                    out.report_message(MessageReport::NotifyError, Some(peer), reason, message);
                     if *target_sub_name != inbound::process_name(parent_id) {
                         self.unsubscribe_orphan(parent_id, out);
                     }
@@ -61,21 +69,24 @@ impl Link {
             }
             Body::Signal { parent_id, signal } => {
                 if let Err(reason) = self.inbound.handle_signal(cx, parent_id, signal, out) {
-                    out.report_message(MessageReport::SignalError, Some(peer), reason, &message);
+                    out.report_message(MessageReport::SignalError, Some(peer), reason, message);
                 }
             }
             Body::Subscribe { target_sub_name } => {
                 let result = self.inbound.subscribe(cx, id, target_sub_name, out);
-                self.reply_to_subscriber(result, peer, &message, out);
+                self.reply_to_subscriber(result, peer, message, out);
             }
             Body::Unsubscribe { target_sub_id } => {
                 let result = self.inbound.unsubscribe(cx, target_sub_id, out);
-                self.reply_to_subscriber(result, peer, &message, out);
+                self.reply_to_subscriber(result, peer, message, out);
             }
-            // The node has handled the others.
-            Body::Request { .. } | Body::Register(_) | Body::Unregister | Body::Ack { .. } => {}
+            // These are handled already.
+            Body::Request { .. }
+            | Body::Response(_)
+            | Body::Register(_)
+            | Body::Unregister
+            | Body::Ack { .. } => {}
         }
-        false
     }
 
     fn handle_request(&mut self, requested: Requested, out: &mut Out) {
@@ -98,6 +109,7 @@ impl Link {
         }
     }
 
+    #[cold]
     fn handle_abandon(&mut self, notice: Requested, out: &mut Out) {
         let Some(ids) = calls::read_notice(&notice.payload) else {
             return self.refuse(notice.id, Some(notice.kind), Reason::Malformed, out);
@@ -109,6 +121,7 @@ impl Link {
     }
 
     /// Handles a partial result or status of a job that we requested.
+    #[inline(never)]
     fn handle_told(&mut self, what: Tell, requested: Requested, out: &mut Out) {
         let job = requested.options.and_then(|options| options.parent_id);
         if let Some(token) = job.and_then(|job| self.calls.job_token(&job)) {
@@ -171,6 +184,7 @@ impl Link {
         false
     }
 
+    #[cold]
     fn handle_sentinel_response(&mut self, is_ok: bool, out: &mut Out) {
         if self.cx.session.is_checking() {
             self.sentinel_checked(is_ok, out);
@@ -184,6 +198,7 @@ impl Link {
     }
 
     /// Handles a response that no call waits for. Returns `false` if it has no use.
+    #[cold]
     fn handle_unawaited(&mut self, response: &Response, out: &mut Out) -> bool {
         let parent = &response.parent_id;
         self.liveness.probe_answered(parent)

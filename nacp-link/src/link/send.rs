@@ -5,6 +5,7 @@ use nacp_queue::Rank;
 
 use super::Link;
 use super::calls::{ABANDON, Call, CallKind, Items};
+use super::outbound::Outgoing;
 use crate::out::Out;
 use crate::wire_level::WireLevel;
 use crate::{Refused, Request, StreamEnd, Token, Undelivered};
@@ -13,7 +14,7 @@ impl Link {
     /// Queues a message, and registers the waiter for its response.
     pub(super) fn call(
         &mut self,
-        body: Body,
+        body: impl Outgoing,
         rank: Rank,
         call: Call,
         out: &mut Out,
@@ -38,10 +39,11 @@ impl Link {
             token: Some(token),
             deadline: request.limit.and_then(|timeout| out.after(timeout)),
         };
+        if !self.cx.session.is_foreign() {
+            return self.call(request, Rank::Usual, call, out);
+        }
         let mut body = request.to_body();
-        if let Body::Request { options, .. } = &mut body
-            && self.cx.session.is_foreign()
-        {
+        if let Body::Request { options, .. } = &mut body {
             *options = None;
         }
         self.call(body, Rank::Usual, call, out)

@@ -100,6 +100,12 @@ impl Memory {
         (held > self.mark).then(|| held - self.mark + self.step())
     }
 
+    /// Returns whether usage is below the mark, and has been since the last look.
+    #[inline]
+    pub(super) fn is_ample(&self) -> bool {
+        self.next_look == self.mark && self.used() <= self.mark
+    }
+
     /// Returns whether an eviction is due.
     pub(super) fn runs_short(&mut self) -> bool {
         let used = self.all.used();

@@ -21,13 +21,32 @@ impl Node {
         if let Some(known) = self.peers.get_mut(peer) {
             known.completed(|| lane_of(&inbound.decoded, inbound.bytes.len()));
             self.out.inbound(peer, &inbound.decoded);
+            let is_compact = Compact::matches(&inbound.bytes);
             // An ACK may free memory that the next request needs.
-            let is_small = Compact::matches(&inbound.bytes)
+            let is_small = is_compact
                 && inbound.bytes.len() <= Compact::MAX_PAYLOAD
                 && inbound.decoded.message_type() != Some(MessageType::Ack);
-            self.sort(peer, inbound);
+            // `sort` would reach the same call, but move the message several times.
+            if let Stage::Bound(link) = *known.stage()
+                && self.is_direct(link, &inbound.decoded)
+            {
+                self.handle_inline(peer, link, link, inbound.decoded, is_compact);
+                drop(inbound.bytes);
+            } else {
+                self.sort(peer, inbound);
+            }
             self.update_or_defer(is_small);
         }
+    }
+
+    /// Returns whether a message is from the link's own app, for this node, and no register.
+    fn is_direct(&self, link: LinkKey, decoded: &Decoded) -> bool {
+        let Decoded::Message(Message { from, to, body, .. }) = decoded else {
+            return false;
+        };
+        !matches!(body, Body::Register(_))
+            && *to == self.config.app_id
+            && self.links.get(link).is_some_and(|link| link.app() == from)
     }
 
     /// Handles what was kept beside a register, now that it is answered.
@@ -133,6 +152,7 @@ impl Node {
     }
 
     /// A message of an app for this node. `bound` is the link of the peer that brought it, `key` the app's.
+    #[inline(never)]
     pub(super) fn handle(
         &mut self,
         peer: PeerId,
@@ -141,13 +161,62 @@ impl Node {
         decoded: Decoded,
         is_compact: bool,
     ) {
-        let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
+        self.handle_inline(peer, bound, key, decoded, is_compact);
+    }
+
+    #[inline(always)]
+    fn handle_inline(
+        &mut self,
+        peer: PeerId,
+        bound: LinkKey,
+        key: LinkKey,
+        decoded: Decoded,
+        is_compact: bool,
+    ) {
+        if !self.acknowledge(peer, key, &decoded, is_compact) {
             return;
+        }
+        if let Decoded::Message(message) = &decoded
+            && self.intercept(peer, bound, key, message)
+        {
+            return;
+        }
+        let Some(link) = self.links.get_mut(key) else {
+            return;
+        };
+        match decoded {
+            Decoded::Message(message) => {
+                if link.handle(peer, message, &mut self.out) {
+                    self.drop_link(key, Cause::Disconnecting);
+                }
+            }
+            Decoded::Malformed(malformed) => {
+                link.handle_malformed(peer, malformed, &mut self.out);
+            }
+            Decoded::Unknown { .. } => {
+                let (kind, reason) = (MessageReport::MessageError, Reason::UnknownType);
+                self.out.report_message(kind, Some(peer), reason, &decoded);
+            }
+        }
+    }
+
+    /// Handles an ACK, or acknowledges and deduplicates another message. Returns whether its body is still to be handled.
+    #[inline(always)]
+    fn acknowledge(
+        &mut self,
+        peer: PeerId,
+        key: LinkKey,
+        decoded: &Decoded,
+        is_compact: bool,
+    ) -> bool {
+        let (Some(link), Some(known)) = (self.links.get_mut(key), self.peers.get_mut(peer)) else {
+            return false;
         };
         link.liveness_mut().count_message();
         if let Some(Body::Ack { parent_id, more }) = decoded.body() {
             if *parent_id == RECEIPT {
-                return self.handle_receipt(peer, key);
+                self.handle_receipt(peer, key);
+                return false;
             }
             let mut is_known = true;
             for id in std::iter::once(parent_id).chain(more) {
@@ -155,13 +224,13 @@ impl Node {
             }
             if !is_known {
                 let (kind, reason) = (MessageReport::AckError, Reason::HasNoConsumer);
-                self.out.report_message(kind, Some(peer), reason, &decoded);
+                self.out.report_message(kind, Some(peer), reason, decoded);
             }
-            return;
+            return false;
         }
         if decoded.message_type().is_none_or(MessageType::is_reliable) {
             if link.is_flooded() {
-                return;
+                return false;
             }
             let answered = match decoded.body() {
                 Some(Body::Response(response)) => Some(&response.parent_id),
@@ -190,58 +259,42 @@ impl Node {
                 if is_challenge {
                     self.refuse_claims(key);
                 }
-                return;
+                return false;
             }
             // This response is what reveals a new instance, whose ids may repeat those of the old one.
             if !link.is_new(id)
                 && !answered.is_some_and(|id| link.session().introduction().awaits(id))
             {
-                return;
+                return false;
             }
         }
-        match decoded {
-            Decoded::Message(message) => self.handle_body(peer, bound, key, message),
-            Decoded::Malformed(malformed) => {
-                link.handle_malformed(peer, malformed, &mut self.out);
-            }
-            Decoded::Unknown { .. } => {
-                let (kind, reason) = (MessageReport::MessageError, Reason::UnknownType);
-                self.out.report_message(kind, Some(peer), reason, &decoded);
-            }
-        }
+        true
     }
 
-    /// What concerns more than one link is the node's; the rest is the link's.
-    fn handle_body(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, message: Message) {
-        if let Body::Request {
-            kind: RequestKind::Ability,
-            target,
-            ..
-        } = &message.body
-        {
-            match target.as_deref() {
-                Some(HEARTBEAT) => return self.answer_heartbeat(peer, &message),
-                Some(INTRODUCE) => return self.tell_decl(key, &message),
-                Some(_) | None => {}
-            }
+    /// Handles what concerns more than one link. Returns `false` if the message is the link's.
+    #[inline(always)]
+    fn intercept(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, message: &Message) -> bool {
+        match &message.body {
+            Body::Request {
+                kind: RequestKind::Ability,
+                target,
+                ..
+            } => match target.as_deref() {
+                Some(HEARTBEAT) => self.answer_heartbeat(peer, message),
+                Some(INTRODUCE) => self.tell_decl(key, message),
+                Some(_) | None => return false,
+            },
+            Body::Response(response) => return self.introduction_answered(bound, key, response),
+            Body::Notify { .. } => return bound == key && self.handle_presence(key, message),
+            Body::Unregister => self.handle_unregister(peer, key, message),
+            Body::Request { .. }
+            | Body::Register(_)
+            | Body::Subscribe { .. }
+            | Body::Unsubscribe { .. }
+            | Body::Signal { .. }
+            | Body::Ack { .. } => return false,
         }
-        if let Body::Response(response) = &message.body
-            && self.introduction_answered(bound, key, response)
-        {
-            return;
-        }
-        if bound == key && self.handle_presence(key, &message) {
-            return;
-        }
-        if matches!(message.body, Body::Unregister) {
-            return self.handle_unregister(peer, key, &message);
-        }
-        let Some(link) = self.links.get_mut(key) else {
-            return;
-        };
-        if link.handle(peer, message, &mut self.out) {
-            self.drop_link(key, Cause::Disconnecting);
-        }
+        true
     }
 
     fn answer_heartbeat(&mut self, peer: PeerId, message: &Message) {

@@ -60,9 +60,14 @@ impl Node {
         if *app == self.config.app_id {
             return Err(Undelivered::SelfAddressed);
         }
-        if let Some(key) = self.links.key(app) {
+        if let Some(key) = self.links.select(app) {
             return Ok(key);
         }
+        self.open_behind_gateway(app)
+    }
+
+    #[cold]
+    fn open_behind_gateway(&mut self, app: &AppId) -> Result<LinkKey, Undelivered> {
         if self.gateways.all().is_empty() || app.is_any() || !self.is_running() {
             return Err(Undelivered::NoRoute);
         }

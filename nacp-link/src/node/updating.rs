@@ -7,8 +7,16 @@ const MAX_DEFERRED_UPDATES: u8 = 32;
 
 impl Node {
     /// Lets go out what may, sets the alarms of the links that have changed, and sees to it that there is memory left.
+    #[inline]
     pub(super) fn update_touched(&mut self) {
         self.deferred_updates = 0;
+        if self.out.has_touched() || !self.memory.is_ample() {
+            self.update();
+        }
+    }
+
+    #[inline(never)]
+    fn update(&mut self) {
         loop {
             self.update_links();
             if !self.relieve() {
@@ -32,12 +40,15 @@ impl Node {
                 continue;
             };
             link.update(&mut self.out);
-            if let Some(peer) = link.ready_at()
-                && self
-                    .peers
-                    .get_mut(peer)
-                    .is_some_and(|peer| peer.line_up(key))
-            {
+            let Some(peer) = link.ready_at().and_then(|peer| self.peers.get_mut(peer)) else {
+                continue;
+            };
+            if peer.first_in_line().is_none() {
+                if link.submit(peer, &mut self.out) == Submission::NoRoom {
+                    peer.line_up(key);
+                }
+            } else if peer.line_up(key) {
+                let peer = peer.id();
                 self.write(peer);
             }
         }
@@ -58,13 +69,7 @@ impl Node {
                 Submission::Sent => peer.pass_turn(),
                 // It stays the first, so that a large message gets its room.
                 Submission::NoRoom => return,
-                Submission::Done => {
-                    peer.leave_line();
-                    if link.session().is_foreign() {
-                        // The sentinel's timeout may have started.
-                        link.set_alarm(&mut self.out);
-                    }
-                }
+                Submission::Done => peer.leave_line(),
             }
         }
     }

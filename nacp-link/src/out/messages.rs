@@ -55,6 +55,10 @@ impl Out {
         }
     }
 
+    pub(crate) const fn unix_ms(&self) -> f64 {
+        self.unix_ms
+    }
+
     pub(crate) fn heartbeat(&self) -> Payload {
         self.heartbeat.clone()
     }

@@ -42,8 +42,8 @@ impl Out {
     }
 
     pub(crate) fn inbound(&mut self, peer: PeerId, decoded: &Decoded) {
-        let (envelope, message_type) = (decoded.envelope(), decoded.message_type());
-        tracing::debug!(target: LOG, ?peer, ?message_type, id = %envelope.id, from = %envelope.from, "inbound");
+        let message_type = decoded.message_type();
+        tracing::debug!(target: LOG, ?peer, ?message_type, id = %decoded.envelope().id, from = %decoded.envelope().from, "inbound");
         self.totals.received(message_type);
         if self.interest.contains(Interest::inbound(message_type)) {
             let subject = Box::new(decoded.into());
@@ -61,10 +61,18 @@ impl Out {
     }
 
     /// Reports an encoded message, decoding it only if the report is enabled.
+    #[inline]
     pub(crate) fn outbound_encoded(&mut self, peer: PeerId, encoded: &Encoded) {
         let is_wanted =
             self.interest.any_outbound() || tracing::enabled!(target: LOG, tracing::Level::DEBUG);
-        if let Some(message) = is_wanted.then(|| read(encoded)).flatten() {
+        if is_wanted {
+            self.decode_outbound(peer, encoded);
+        }
+    }
+
+    #[cold]
+    fn decode_outbound(&mut self, peer: PeerId, encoded: &Encoded) {
+        if let Some(message) = read(encoded) {
             self.outbound(Some(peer), &message);
         }
     }

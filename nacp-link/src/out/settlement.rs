@@ -10,8 +10,11 @@ impl Out {
         }
     }
 
+    #[inline]
     pub(crate) fn delivered(&mut self, token: Option<Token>) {
-        self.settle(token, Settlement::Delivered);
+        if token.is_some() {
+            self.settle(token, Settlement::Delivered);
+        }
     }
 
     pub(crate) fn undelivered(&mut self, token: Option<Token>, reason: Undelivered) {

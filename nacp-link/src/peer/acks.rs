@@ -1,5 +1,6 @@
 //! Batching and deferral of ACKs (specification, section 8).
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use nacp_proto::{AppId, Body, Compact, Encoded, MessageId};
@@ -55,7 +56,7 @@ impl Ack {
 pub(super) struct Acks {
     to: AppId,
     first: MessageId,
-    more: Vec<MessageId>,
+    more: VecDeque<MessageId>,
     when: Ack,
     responses: u16,
     /// When the oldest was added.
@@ -72,7 +73,7 @@ impl Peer {
             if acks.more.is_empty() {
                 acks.more.reserve(MAX_OVERTAKEN.into());
             }
-            acks.more.push(id);
+            acks.more.push_back(id);
             acks.responses += responses;
             if acks.responses > MAX_OVERTAKEN {
                 when = when.min(Ack::CompactResponse);
@@ -86,7 +87,7 @@ impl Peer {
             self.acks = Some(Acks {
                 to: to.clone(),
                 first: id,
-                more: Vec::new(),
+                more: VecDeque::new(),
                 when,
                 responses,
                 since: out.now(),
@@ -102,16 +103,23 @@ impl Peer {
     }
 
     fn schedule_acks(&mut self, when: Ack, since: Instant, out: &mut Out) {
-        let due = since.checked_add(when.delay());
+        let due = || since.checked_add(when.delay());
         if when == Ack::Patient {
-            out.timers.set(&mut self.alarm, due);
+            out.timers.set(&mut self.alarm, due());
         } else if !std::mem::replace(&mut self.awaits_ack_timer, true) {
-            out.defer_acks(self.id, due);
+            out.defer_acks(self.id, due());
         }
     }
 
     /// Sends the pending ACKs unless `next` may overtake them. An ACK must never follow the response to its request.
+    #[inline]
     pub(super) fn acknowledge_before(&mut self, next: &Encoded, out: &mut Out) {
+        if self.acks.is_some() {
+            self.overtake_or_flush(next, out);
+        }
+    }
+
+    fn overtake_or_flush(&mut self, next: &Encoded, out: &mut Out) {
         let Some(acks) = &mut self.acks else { return };
         let is_prompt = self.own_bytes <= MAX_BYTES_AHEAD && self.relayed.is_empty();
         let is_old = acks.responses > 0 && out.now() >= acks.since + MAX_OVERTAKEN_AGE;
@@ -125,10 +133,10 @@ impl Peer {
         let Some(request) = parent else { return };
         if acks.first != request {
             acks.more.retain(|id| *id != request);
-        } else if acks.more.is_empty() {
-            self.acks = None;
+        } else if let Some(next) = acks.more.pop_front() {
+            acks.first = next;
         } else {
-            acks.first = acks.more.remove(0);
+            self.acks = None;
         }
     }
 
@@ -150,11 +158,19 @@ impl Peer {
         }
     }
 
+    #[inline]
     pub(crate) fn flush_acks(&mut self, out: &mut Out) {
+        if self.acks.is_some() {
+            self.send_acks(out);
+        }
+    }
+
+    #[inline(never)]
+    fn send_acks(&mut self, out: &mut Out) {
         if let Some(acks) = self.acks.take() {
             let body = Body::Ack {
                 parent_id: acks.first,
-                more: acks.more,
+                more: acks.more.into(),
             };
             self.send_control(&acks.to, body, out);
         }

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use nacp_proto::{Account, Body, MessageId, MessageType, Payload};
+use nacp_proto::{Account, MessageId, MessageType, Payload};
 use nacp_queue::{Load, Part, Place, Rank};
 
-use super::Outbound;
+use super::{Outbound, Outgoing};
 use crate::link::context::Context;
 use crate::link::memory::RECORD_COST;
 use crate::out::Out;
@@ -135,14 +135,14 @@ impl Outbound {
     pub(crate) fn push(
         &mut self,
         cx: &Context,
-        body: Body,
+        body: impl Outgoing,
         rank: Rank,
         token: Option<Token>,
         out: &mut Out,
     ) -> Result<MessageId, Refused> {
-        let least = body.payload().map_or(0, Payload::len) as u64;
-        if rank != Rank::Exempt && !self.has_room_for(cx, least) {
-            return Err(self.refuse(cx, least, out));
+        let least = || body.payload().map_or(0, Payload::len) as u64;
+        if rank != Rank::Exempt && !self.has_room_for(cx, least()) {
+            return Err(self.refuse(cx, least(), out));
         }
         let record = self.encode(cx, body, rank, token, out)?;
         let (id, bytes) = (record.id.clone(), record.encoded.len() as u64);

@@ -1,6 +1,8 @@
 //! Encodes each message once, in the compact or the map envelope (specification, section 3.3).
 
-use nacp_proto::{Body, Compact, Encoded, Message, MessageType};
+use nacp_proto::{
+    Body, Compact, Encoded, EnvelopeRef, MessageId, MessageType, Payload, RequestKind,
+};
 use nacp_queue::Rank;
 
 use super::Outbound;
@@ -10,33 +12,91 @@ use crate::peer::MAX_JOINED_ACKS;
 use crate::record::Record;
 use crate::report::Reason;
 use crate::sharing::MIN_SHARED;
-use crate::{Token, Undelivered};
+use crate::{Request, Token, Undelivered};
+
+/// The content of a message. The compact envelope encodes it from borrowed parts.
+pub(crate) trait Outgoing {
+    fn message_type(&self) -> MessageType;
+    fn payload(&self) -> Option<&Payload>;
+    fn compact<'a>(&'a self, envelope: EnvelopeRef<'a>) -> Option<Compact<'a>>;
+    fn into_body(self) -> Body;
+}
+
+impl Outgoing for Body {
+    fn message_type(&self) -> MessageType {
+        self.message_type()
+    }
+
+    fn payload(&self) -> Option<&Payload> {
+        self.payload()
+    }
+
+    fn compact<'a>(&'a self, envelope: EnvelopeRef<'a>) -> Option<Compact<'a>> {
+        Compact::from_parts(envelope, self)
+    }
+
+    fn into_body(self) -> Body {
+        self
+    }
+}
+
+impl Outgoing for &Request {
+    fn message_type(&self) -> MessageType {
+        MessageType::Request
+    }
+
+    fn payload(&self) -> Option<&Payload> {
+        Some(&self.payload)
+    }
+
+    fn compact<'a>(&'a self, envelope: EnvelopeRef<'a>) -> Option<Compact<'a>> {
+        if self.kind != RequestKind::Ability || self.key.is_some() || !self.headers.is_empty() {
+            return None;
+        }
+        Compact::request(envelope, &self.target, self.limit_ms(), &self.payload)
+    }
+
+    fn into_body(self) -> Body {
+        self.to_body()
+    }
+}
 
 impl Outbound {
     /// Builds the record for the next position of the outbox.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn encode(
         &mut self,
         cx: &Context,
-        body: Body,
+        body: impl Outgoing,
         rank: Rank,
         token: Option<Token>,
         out: &mut Out,
     ) -> Result<Record, Undelivered> {
         let id = out.id_at(self.outbox.next_place());
-        let message = out.message(id.clone(), &cx.app, body);
-        let encoded = self.encode_message(cx, &message, token.is_some(), out);
+        let message_type = body.message_type();
+        // A token means that the application waits for the message's ACK.
+        let encoded = if cx.is_compact(out)
+            && (message_type == MessageType::Signal
+                || (token.is_none() && self.tolerates_deferred_ack(cx)))
+            && let Some(compact) = &body.compact(EnvelopeRef {
+                id: &id,
+                from: &cx.config.app_id,
+                to: &cx.app,
+                time: Some(out.unix_ms()),
+            })
+            && compact.encoded_len() as u64 <= cx.max_message_bytes()
+        {
+            out.arena.encode(cx.key, compact)
+        } else {
+            encode_map(cx, id.clone(), body.into_body(), out)?
+        };
         let len = encoded.len();
-        if len as u64 > cx.max_message_bytes() {
-            out.route_error(&message, Reason::TooLarge);
-            return Err(Undelivered::TooLarge);
-        }
         let share =
             (len >= MIN_SHARED).then(|| out.sharing.share(cx.key, &encoded, &mut self.shared));
         Ok(Record {
             _share: share.flatten(),
             id,
-            message_type: message.message_type(),
+            message_type,
             rank,
             encoded,
             token,
@@ -45,24 +105,6 @@ impl Outbound {
             is_cancelled: false,
             is_at_most_once: false,
         })
-    }
-
-    /// `is_awaited` means that the application waits for the message's ACK.
-    fn encode_message(
-        &self,
-        cx: &Context,
-        message: &Message,
-        is_awaited: bool,
-        out: &mut Out,
-    ) -> Encoded {
-        let is_signal = matches!(message.body, Body::Signal { .. });
-        if cx.is_compact(out)
-            && (is_signal || (!is_awaited && self.tolerates_deferred_ack(cx)))
-            && let Some(compact) = Compact::new(message)
-        {
-            return out.arena.encode(cx.key, &compact);
-        }
-        message.encode()
     }
 
     /// Deferred ACKs must not exhaust a small window or the memory. The app defers no more than one ACK message holds.
@@ -86,6 +128,23 @@ impl Outbound {
         }
         encoded.clone()
     }
+}
+
+/// The map envelope is the longer one, so it also refuses what was too large as a compact message.
+#[inline(never)]
+fn encode_map(
+    cx: &Context,
+    id: MessageId,
+    body: Body,
+    out: &mut Out,
+) -> Result<Encoded, Undelivered> {
+    let message = out.message(id, &cx.app, body);
+    let encoded = message.encode();
+    if encoded.len() as u64 > cx.max_message_bytes() {
+        out.route_error(&message, Reason::TooLarge);
+        return Err(Undelivered::TooLarge);
+    }
+    Ok(encoded)
 }
 
 /// Returns whether the app may hold back this record's ACK for long, which then says nothing about the connection.

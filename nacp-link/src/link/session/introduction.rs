@@ -95,13 +95,12 @@ impl Introduction {
 
     /// Returns whether its response counts: it is the latest, or no other gateway was tried since. The app also chooses the
     /// later of two routes.
+    #[inline]
     pub(crate) fn is_ours(&self, introduction: &MessageId) -> bool {
-        let latest = self.sent.back().map(|(_, by)| *by);
-        let mut same_route = self
-            .sent
-            .iter()
-            .rev()
-            .take_while(|(_, by)| Some(*by) == latest);
+        let Some((_, latest)) = self.sent.back() else {
+            return false;
+        };
+        let mut same_route = self.sent.iter().rev().take_while(|(_, by)| by == latest);
         same_route.any(|(id, _)| id == introduction)
     }
 

@@ -13,6 +13,8 @@ pub(crate) struct Links {
     /// Boxed, so that spare capacity costs little.
     by_key: SlotMap<LinkKey, Box<Link>>,
     by_app: HashMap<AppId, LinkKey>,
+    /// The link that was last opened or sent to, which is found without hashing.
+    recent: LinkKey,
     /// The ids that our registers have announced for links that do not exist yet.
     reserved: HashMap<AppId, LinkId>,
 }
@@ -35,6 +37,7 @@ impl Links {
         self.release_id(app);
         let key = self.by_key.insert_with_key(|key| Box::new(create(key)));
         self.by_app.insert(app.clone(), key);
+        self.recent = key;
         key
     }
 
@@ -53,7 +56,16 @@ impl Links {
     }
 
     pub(crate) fn key(&self, app: &AppId) -> Option<LinkKey> {
+        if self.get(self.recent).is_some_and(|link| link.app() == app) {
+            return Some(self.recent);
+        }
         self.by_app.get(app).copied()
+    }
+
+    /// As [`key`](Self::key), for an app that is likely to be looked up again.
+    pub(crate) fn select(&mut self, app: &AppId) -> Option<LinkKey> {
+        self.recent = self.key(app)?;
+        Some(self.recent)
     }
 
     pub(crate) fn of(&self, app: &AppId) -> Option<&Link> {
