@@ -55,8 +55,9 @@ pub struct Refused<R> {
     pub record: R,
 }
 
-// `submit`, `accept` and `remove` pass the common rank as a constant. The addresses of its list and sums then do not depend
-// on reading the slot, so the processor can overlap consecutive operations.
+// `submit`, `accept` and `remove` first try the record at a cursor. Its slot, list and sums are then known without waiting
+// for the place or the rank to be read, so the processor can overlap consecutive operations. The functions that return a
+// record are not inlined, because they then move it only once, straight to the caller.
 impl<R: Record> Outbox<R> {
     /// Creates an empty outbox without allocating.
     ///
@@ -95,7 +96,7 @@ impl<R: Record> Outbox<R> {
     /// # Errors
     ///
     /// Returns the record if the backlog is full, unless it is [exempt](Rank::Exempt).
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, record: R) -> Result<Place, Refused<R>> {
         let (rank, bytes) = (record.rank(), record.bytes());
         let fits = match rank {
@@ -161,7 +162,7 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Moves the next record from the backlog into flight.
-    #[inline]
+    #[inline(always)]
     pub fn submit(&mut self) -> Option<Place> {
         match self.row.next_if_usual() {
             Some(at) => self.submit_at(at, Rank::Usual),
@@ -169,80 +170,18 @@ impl<R: Record> Outbox<R> {
         }
     }
 
-    #[inline(never)]
-    fn submit_oldest(&mut self) -> Option<Place> {
-        let at = self.row.next();
-        self.submit_at(at, self.row.slot(at)?.rank)
-    }
-
-    #[inline(always)]
-    fn submit_at(&mut self, at: u32, rank: Rank) -> Option<Place> {
-        let slot = self.row.pass(at, rank, Part::Backlog)?;
-        let (order, bytes, before) = (slot.order, slot.bytes, self.gone_out);
-        self.books.leave(rank, Part::Backlog, bytes);
-        self.submitted = order + 1;
-        if !slot.went_out {
-            self.gone_out = before.plus(weight(rank, bytes));
-            (slot.went_out, slot.before) = (true, before);
-        }
-        Some(Place::new(at, order))
-    }
-
     /// Marks this record, and all submitted before it, as accepted by the transport.
     ///
     /// They become ack-pending until `deadline`. A [droppable](Rank::Droppable) record is removed and returned, but
     /// only by its own acceptance. Records that are not in flight are unchanged.
-    #[inline]
+    #[inline(never)]
     pub fn accept(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
-        // Records are usually accepted one by one, in order.
-        if let Some(slot) = self.row.find(place)
-            && slot.order == self.accepted
-            && slot.order < self.submitted
+        if self.accept_next(place, Rank::Usual, deadline)
+            || self.accept_next(place, Rank::Exempt, deadline)
         {
-            let (at, rank) = (place.slot(), slot.rank);
-            self.mark_accepted(self.accepted + 1);
-            if rank != Rank::Usual {
-                return self.accept_one(at, rank, deadline);
-            }
-            self.make_pending(at, Rank::Usual, deadline);
             return None;
         }
         self.accept_up_to(place, deadline)
-    }
-
-    #[inline(never)]
-    fn accept_one(&mut self, at: u32, rank: Rank, deadline: Option<Instant>) -> Option<R> {
-        if rank == Rank::Droppable {
-            return self.take_as(at, rank, Part::InFlight);
-        }
-        self.make_pending(at, rank, deadline);
-        None
-    }
-
-    #[cold]
-    fn accept_up_to(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
-        // Also the place of a record that was taken out tells how far the transport is.
-        let order = place.order_before(self.row.end());
-        if order >= self.submitted {
-            return None;
-        }
-        for rank in [Rank::Usual, Rank::Exempt] {
-            while let at = self.row.first_of(rank, Part::InFlight)
-                && self.row.slot(at).is_some_and(|slot| slot.order <= order)
-            {
-                self.make_pending(at, rank, deadline);
-            }
-        }
-        self.mark_accepted(self.accepted.max(order + 1));
-        if self.row.find(place)?.rank != Rank::Droppable {
-            return None;
-        }
-        self.take(place.slot())
-    }
-
-    fn mark_accepted(&mut self, end: u64) {
-        self.accepted = end;
-        self.ever_accepted = self.ever_accepted.max(end);
     }
 
     /// Records an acceptance that was reported after [`set_back`](Self::set_back). The receiver may have seen the
@@ -287,15 +226,17 @@ impl<R: Record> Outbox<R> {
     }
 
     /// Removes an acknowledged or cancelled record from any part.
-    #[inline]
+    #[inline(never)]
     pub fn remove(&mut self, place: Place) -> Option<R> {
-        let slot = self.row.find(place)?;
-        match (slot.rank, self.part_of(slot)) {
-            (Rank::Usual, Part::AckPending) => {
-                self.take_as(place.slot(), Rank::Usual, Part::AckPending)
-            }
-            _ => self.take(place.slot()),
+        let oldest = self.row.first_of(Rank::Usual, Part::AckPending);
+        if let Some(slot) = self.row.slot(oldest)
+            && Place::new(oldest, slot.order) == place
+            && slot.order < self.accepted
+        {
+            return self.take_as(oldest, Rank::Usual, Part::AckPending);
         }
+        self.row.find(place)?;
+        self.take(place.slot())
     }
 
     /// Rewinds both cursors after a disconnect: all records return to the backlog in order. Evicts nothing.
@@ -429,7 +370,7 @@ impl<R: Record> Outbox<R> {
         total.count < MOST && total.bytes.checked_add(bytes).is_some()
     }
 
-    #[inline]
+    #[inline(always)]
     fn insert(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
         self.books.push(rank, bytes);
         self.row.push(record, rank, bytes)
@@ -455,6 +396,65 @@ impl<R: Record> Outbox<R> {
     pub fn evict(&mut self) -> Option<R> {
         self.take(self.row.first_of(Rank::Droppable, Part::Backlog))
             .or_else(|| self.take(self.row.first_of(Rank::Usual, Part::Backlog)))
+    }
+
+    #[inline(never)]
+    fn submit_oldest(&mut self) -> Option<Place> {
+        let at = self.row.next();
+        self.submit_at(at, self.row.slot(at)?.rank)
+    }
+
+    #[inline(always)]
+    fn submit_at(&mut self, at: u32, rank: Rank) -> Option<Place> {
+        let slot = self.row.pass(at, rank, Part::Backlog)?;
+        let (order, bytes, before) = (slot.order, slot.bytes, self.gone_out);
+        self.books.leave(rank, Part::Backlog, bytes);
+        self.submitted = order + 1;
+        if !slot.went_out {
+            self.gone_out = before.plus(weight(rank, bytes));
+            (slot.went_out, slot.before) = (true, before);
+        }
+        Some(Place::new(at, order))
+    }
+
+    /// Accepts a record if it has this rank and directly follows the last accepted one. Returns whether it did.
+    #[inline(always)]
+    fn accept_next(&mut self, place: Place, rank: Rank, deadline: Option<Instant>) -> bool {
+        let (at, order) = (self.row.first_of(rank, Part::InFlight), self.accepted);
+        let is_next = order < self.submitted
+            && Place::new(at, order) == place
+            && self.row.slot(at).is_some_and(|slot| slot.order == order);
+        if is_next {
+            self.mark_accepted(order + 1);
+            self.make_pending(at, rank, deadline);
+        }
+        is_next
+    }
+
+    #[inline(never)]
+    fn accept_up_to(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
+        // Also the place of a record that was taken out tells how far the transport is.
+        let order = place.order_before(self.row.end());
+        if order >= self.submitted {
+            return None;
+        }
+        for rank in [Rank::Usual, Rank::Exempt] {
+            while let at = self.row.first_of(rank, Part::InFlight)
+                && self.row.slot(at).is_some_and(|slot| slot.order <= order)
+            {
+                self.make_pending(at, rank, deadline);
+            }
+        }
+        self.mark_accepted(self.accepted.max(order + 1));
+        if self.row.find(place)?.rank != Rank::Droppable {
+            return None;
+        }
+        self.take_as(place.slot(), Rank::Droppable, Part::InFlight)
+    }
+
+    fn mark_accepted(&mut self, end: u64) {
+        self.accepted = end;
+        self.ever_accepted = self.ever_accepted.max(end);
     }
 
     /// Accepts the first record of its rank in flight.

@@ -1,6 +1,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::hash::{BuildHasher, Hash};
+use std::hint::select_unpredictable;
 
 use hashbrown::DefaultHashBuilder;
 
@@ -22,7 +23,7 @@ use hashbrown::DefaultHashBuilder;
 /// collisions, but it is not a cryptographic one.
 #[doc(alias("dedup"))]
 pub struct Received<K> {
-    window: usize,
+    window: u32,
     /// The oldest first.
     keys: VecDeque<Entry<K>>,
     /// The number of the next key. Numbers wrap; what counts is how long ago one was given.
@@ -31,8 +32,16 @@ pub struct Received<K> {
     ///
     /// Nothing is ever taken out of here: a number that is too old ends the search, and a wrong one
     /// costs a comparison, never a wrong answer.
-    newest: Vec<u32>,
+    newest: Vec<Bucket>,
     hasher: Option<DefaultHashBuilder>,
+}
+
+#[derive(Clone, Copy)]
+#[repr(C, packed(2))]
+struct Bucket {
+    number: u32,
+    /// A Bloom filter of the keys since the bucket was last empty. It spares most new keys the cache misses of a search.
+    filter: u16,
 }
 
 struct Entry<K> {
@@ -50,7 +59,7 @@ impl<K: Hash + Eq> Received<K> {
             window => window,
         };
         Self {
-            window,
+            window: window as u32,
             keys: VecDeque::new(),
             next: 0,
             newest: Vec::new(),
@@ -64,28 +73,31 @@ impl<K: Hash + Eq> Received<K> {
         if self.contains(&key, hash) {
             return false;
         }
-        if self.keys.len() == self.window {
+        if self.keys.len() == self.window as usize {
             self.keys.pop_front();
         } else if self.keys.len() == self.newest.len() {
             self.grow();
         }
-        self.keys.push_back(Entry { key, older: 0 });
+        let older = self.link(self.next, hash);
+        self.keys.push_back(Entry { key, older });
         self.next = self.next.wrapping_add(1);
-        self.link(self.keys.len() - 1, hash);
         true
     }
 
     /// Removes all keys and frees the memory.
     pub fn clear(&mut self) {
-        *self = Self::new(self.window);
+        *self = Self::new(self.window as usize);
     }
 
     fn contains(&self, key: &K, hash: u64) -> bool {
         let mut age = 0;
-        let mut number = match self.newest.len() {
+        let Bucket { mut number, filter } = match self.newest.len() {
             0 => return false,
             buckets => self.newest[bucket(hash, buckets)],
         };
+        if filter & filter_bit(hash) == 0 {
+            return false;
+        }
         loop {
             let older = self.next.wrapping_sub(number) as usize;
             if older <= age || older > self.keys.len() {
@@ -100,23 +112,29 @@ impl<K: Hash + Eq> Received<K> {
         }
     }
 
-    /// Makes the key at `at` the newest of its hash.
-    fn link(&mut self, at: usize, hash: u64) {
-        let age = (self.keys.len() - at) as u32;
+    /// Makes a key's number the newest of its hash, and returns the one before.
+    fn link(&mut self, number: u32, hash: u64) -> u32 {
         let buckets = self.newest.len();
         let newest = &mut self.newest[bucket(hash, buckets)];
-        self.keys[at].older = std::mem::replace(newest, self.next.wrapping_sub(age));
+        let is_empty = self.next.wrapping_sub(newest.number) as usize > self.keys.len();
+        let filter = select_unpredictable(is_empty, 0, newest.filter) | filter_bit(hash);
+        std::mem::replace(newest, Bucket { number, filter }).number
     }
 
     #[cold]
     fn grow(&mut self) {
-        self.newest = vec![self.next; (self.newest.len() * 2).max(4)];
+        let empty = Bucket {
+            number: self.next,
+            filter: 0,
+        };
+        self.newest = vec![empty; (self.newest.len() * 2).max(4)];
         for at in 0..self.keys.len() {
             let hash = self
                 .hasher
                 .get_or_insert_default()
                 .hash_one(&self.keys[at].key);
-            self.link(at, hash);
+            let age = (self.keys.len() - at) as u32;
+            self.keys[at].older = self.link(self.next.wrapping_sub(age), hash);
         }
     }
 }
@@ -138,6 +156,11 @@ impl<K> Received<K> {
 /// The length of the table is a power of two.
 fn bucket(hash: u64, buckets: usize) -> usize {
     hash as usize & (buckets - 1)
+}
+
+/// Uses bits of the hash that do not choose the bucket.
+fn filter_bit(hash: u64) -> u16 {
+    1 << (hash >> 60)
 }
 
 const MOST: usize = 1 << 31;

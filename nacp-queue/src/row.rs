@@ -88,7 +88,7 @@ impl<R> Row<R> {
     }
 
     /// There must be less than [`MOST`] records.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&mut self, record: R, rank: Rank, bytes: u64) -> Place {
         if self.free == NONE {
             self.grow();
@@ -256,7 +256,7 @@ impl<R> Slot<R> {
 
 impl List {
     /// Appends a record, and returns the one before it.
-    #[inline]
+    #[inline(always)]
     fn push(&mut self, at: u32) -> u32 {
         for first in self.first.iter_mut().rev() {
             if *first != NONE {

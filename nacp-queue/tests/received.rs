@@ -8,13 +8,13 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
 
-/// Only a few hashes for all keys.
+/// A value, and the number of hashes that all keys share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Key(u16);
+struct Key(u16, u16);
 
 impl Hash for Key {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        (self.0 % 3).hash(state);
+        (self.0 % self.1).hash(state);
     }
 }
 
@@ -33,6 +33,7 @@ proptest! {
     fn a_key_is_new_unless_it_is_among_the_last(
         window in 0..40_usize,
         keys in vec(0..60_u16, 0..400),
+        hashes in prop_oneof![Just(3), Just(u16::MAX)],
         cleared_at in 0..400_usize,
     ) {
         let mut received = Received::new(window);
@@ -49,7 +50,7 @@ proptest! {
             if last.len() > window.max(1) {
                 last.pop_front();
             }
-            prop_assert_eq!(received.insert(Key(key)), is_new);
+            prop_assert_eq!(received.insert(Key(key, hashes)), is_new);
             prop_assert_eq!(received.len(), last.len());
         }
     }
