@@ -119,7 +119,9 @@ impl Link {
     #[inline]
     pub(crate) fn update(&mut self, out: &mut Out) {
         self.flush_events(out);
-        self.flush_progress(out);
+        if self.inbound.next_progress().is_some() {
+            self.flush_progress(out);
+        }
         self.charge();
         self.outbound.announce_room(&self.cx, out);
         self.set_alarm(out);

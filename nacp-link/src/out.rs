@@ -117,7 +117,8 @@ impl Out {
     fn advance_wall_clock(&mut self) {
         let (start, unix_ms) = self.epoch;
         let elapsed = self.now.saturating_duration_since(start);
-        self.unix_ms = unix_ms + elapsed.as_millis() as f64;
+        self.unix_ms =
+            unix_ms + (elapsed.as_secs() as f64 * 1e3 + f64::from(elapsed.subsec_millis()));
         let remaining = Duration::new(0, 1_000_000 - elapsed.subsec_nanos() % 1_000_000);
         self.next_ms = self.after(remaining).unwrap_or(self.now);
     }

@@ -116,6 +116,7 @@ impl FrameDecoder {
 
     /// Frees the read buffer if it is empty. Call it when the connection becomes idle.
     #[doc(alias = "shrink")]
+    #[inline]
     pub fn rest(&mut self) {
         self.count_unfinished();
         if self.buf.is_empty() && self.read.is_empty() && self.buf_charge.bytes() > 0 {

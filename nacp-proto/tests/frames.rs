@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::{BufMut, Bytes};
 use nacp_proto::{
-    ChunkSize, Chunker, FrameDecoder, FrameError, FrameHeader, MsgId, ReassemblyLimits,
+    Account, ChunkSize, Chunker, FrameDecoder, FrameError, FrameHeader, MsgId, ReassemblyLimits,
 };
 
 #[expect(
@@ -380,4 +380,51 @@ fn frame_that_came_as_one_piece_is_as_long_as_it_says() {
         }
     );
     assert_eq!(fault.reason(), "frame-size-mismatch");
+}
+
+#[test]
+fn copied_reads_of_any_size_yield_the_same_messages() {
+    let messages = [5, 0, 300, 70_000, 64, 5_000, 1].map(message);
+    let stream: Vec<_> = messages
+        .iter()
+        .flat_map(|message| framed(message, 40_000))
+        .collect();
+    for size in [1, 31, 37, 100, FrameDecoder::SMALL_READ, 50_000] {
+        for reads_per_poll in [1, 3] {
+            let (mut decoder, mut decoded) = (decoder(), Vec::new());
+            for reads in stream.chunks(size * reads_per_poll) {
+                reads
+                    .chunks(size)
+                    .for_each(|read| decoder.handle_read(read));
+                decoded.extend(std::iter::from_fn(|| decoder.poll_message(now()).unwrap()));
+                decoder.rest();
+            }
+            assert!(decoded == messages, "{reads_per_poll} reads of {size}");
+            assert_eq!(decoder.handle_end(), Ok(()));
+        }
+    }
+}
+
+#[test]
+fn a_copied_read_is_charged_until_its_message_is_dropped() {
+    let (mut decoder, account) = (decoder(), Account::default());
+    decoder.charge_to(&account);
+    decoder.handle_read(&framed(&message(100), 1_000));
+    assert!(!decoder.is_resting());
+    let message = decoder.poll_message(now()).unwrap();
+    assert!(decoder.is_resting());
+    assert_eq!(account.used(), 100 + 32 + 96);
+    drop(message);
+    assert_eq!(account.used(), 0);
+}
+
+#[test]
+fn a_full_small_read_ends_the_rest() {
+    let (mut decoder, sent) = (
+        decoder(),
+        message(FrameDecoder::SMALL_READ - FrameHeader::LEN),
+    );
+    decoder.handle_read(&framed(&sent, 10_000));
+    assert_eq!(decoder.poll_message(now()), Ok(Some(sent)));
+    assert!(!decoder.is_resting());
 }

@@ -26,11 +26,15 @@ impl Node {
             let is_small = is_compact
                 && inbound.bytes.len() <= Compact::MAX_PAYLOAD
                 && inbound.decoded.message_type() != Some(MessageType::Ack);
-            // `sort` would reach the same call, but move the message several times.
+            // `sort` would reach the same calls, but move the message several times.
             if let Stage::Bound(link) = *known.stage()
                 && self.is_direct(link, &inbound.decoded)
             {
-                self.handle_inline(peer, link, link, inbound.decoded, is_compact);
+                if self.screen(peer, link, link, &inbound.decoded, is_compact)
+                    && let Decoded::Message(message) = inbound.decoded
+                {
+                    self.pass_to_link(peer, link, message);
+                }
                 drop(inbound.bytes);
             } else {
                 self.sort(peer, inbound);
@@ -152,7 +156,6 @@ impl Node {
     }
 
     /// A message of an app for this node. `bound` is the link of the peer that brought it, `key` the app's.
-    #[inline(never)]
     pub(super) fn handle(
         &mut self,
         peer: PeerId,
@@ -161,47 +164,50 @@ impl Node {
         decoded: Decoded,
         is_compact: bool,
     ) {
-        self.handle_inline(peer, bound, key, decoded, is_compact);
+        if self.screen(peer, bound, key, &decoded, is_compact)
+            && let Decoded::Message(message) = decoded
+        {
+            self.pass_to_link(peer, key, message);
+        }
     }
 
     #[inline(always)]
-    fn handle_inline(
+    fn pass_to_link(&mut self, peer: PeerId, key: LinkKey, message: Message) {
+        if let Some(link) = self.links.get_mut(key)
+            && link.handle(peer, message, &mut self.out)
+        {
+            self.drop_link(key, Cause::Disconnecting);
+        }
+    }
+
+    /// Does the node's part. Returns whether the message is valid, new, and left for its link.
+    fn screen(
         &mut self,
         peer: PeerId,
         bound: LinkKey,
         key: LinkKey,
-        decoded: Decoded,
+        decoded: &Decoded,
         is_compact: bool,
-    ) {
-        if !self.acknowledge(peer, key, &decoded, is_compact) {
-            return;
+    ) -> bool {
+        if !self.acknowledge(peer, key, decoded, is_compact) {
+            return false;
         }
-        if let Decoded::Message(message) = &decoded
-            && self.intercept(peer, bound, key, message)
-        {
-            return;
-        }
-        let Some(link) = self.links.get_mut(key) else {
-            return;
-        };
         match decoded {
-            Decoded::Message(message) => {
-                if link.handle(peer, message, &mut self.out) {
-                    self.drop_link(key, Cause::Disconnecting);
-                }
-            }
+            Decoded::Message(message) => return !self.intercept(peer, bound, key, message),
             Decoded::Malformed(malformed) => {
-                link.handle_malformed(peer, malformed, &mut self.out);
+                if let Some(link) = self.links.get_mut(key) {
+                    link.handle_malformed(peer, malformed.clone(), &mut self.out);
+                }
             }
             Decoded::Unknown { .. } => {
                 let (kind, reason) = (MessageReport::MessageError, Reason::UnknownType);
-                self.out.report_message(kind, Some(peer), reason, &decoded);
+                self.out.report_message(kind, Some(peer), reason, decoded);
             }
         }
+        false
     }
 
     /// Handles an ACK, or acknowledges and deduplicates another message. Returns whether its body is still to be handled.
-    #[inline(always)]
     fn acknowledge(
         &mut self,
         peer: PeerId,
@@ -272,7 +278,6 @@ impl Node {
     }
 
     /// Handles what concerns more than one link. Returns `false` if the message is the link's.
-    #[inline(always)]
     fn intercept(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, message: &Message) -> bool {
         match &message.body {
             Body::Request {

@@ -61,7 +61,7 @@ impl Out {
     }
 
     /// Reports an encoded message, decoding it only if the report is enabled.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn outbound_encoded(&mut self, peer: PeerId, encoded: &Encoded) {
         let is_wanted =
             self.interest.any_outbound() || tracing::enabled!(target: LOG, tracing::Level::DEBUG);

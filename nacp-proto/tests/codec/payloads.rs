@@ -552,3 +552,15 @@ fn numbers_are_a_choice_between_variants_where_a_type_leaves_it() {
     assert_eq!(payload("6161").decode::<Any>(), Ok(Any::Text("a".into())));
     assert_eq!(payload("f6").decode::<Any>(), Ok(Any::Nothing));
 }
+
+#[test]
+fn a_value_is_the_same_wherever_it_outgrows_its_buffer() {
+    for len in 0..400 {
+        let value = ("x".repeat(len), 1_000, "end".to_owned());
+        let mut expected = Vec::new();
+        ciborium::into_writer(&value, &mut expected).unwrap();
+        let payload = Payload::new(&value).unwrap();
+        assert_eq!(payload.as_cbor(), expected);
+        assert_eq!(payload.decode(), Ok(value));
+    }
+}
