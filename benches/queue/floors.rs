@@ -3,21 +3,19 @@
 use std::collections::VecDeque;
 use std::hint::black_box;
 
-use criterion::BenchmarkId;
 use hashbrown::HashMap;
 use indexmap::IndexMap;
 
-use crate::{Group, Id, Message, mix};
+use crate::harness::Group;
+use crate::{Id, Message, mix};
 
 pub(crate) fn deque(group: &mut Group<'_>, resident: u64) {
     let mut deque: VecDeque<Message> = (0..resident).map(Message::new).collect();
     let mut next = resident;
-    group.bench_function(BenchmarkId::new("floor_deque_by_ends", resident), |b| {
-        b.iter(|| {
-            deque.push_back(Message::new(next));
-            next += 1;
-            black_box(deque.pop_front())
-        });
+    group.bench("floor_deque_by_ends", resident, || {
+        deque.push_back(Message::new(next));
+        next += 1;
+        black_box(deque.pop_front())
     });
 }
 
@@ -27,19 +25,17 @@ pub(crate) fn addressed_deque(group: &mut Group<'_>, resident: u64) {
         (0..resident).map(|n| Some(Message::new(n))).collect();
     let mut first = 0;
     let mut next = resident;
-    group.bench_function(BenchmarkId::new("floor_deque_by_sequence", resident), |b| {
-        b.iter(|| {
-            deque.push_back(Some(Message::new(next)));
-            let key = Id::of(next - resident);
-            next += 1;
-            let slot = deque.get_mut((key.sequence - first) as usize);
-            let found = slot.and_then(|slot| slot.take_if(|message| message.id == key));
-            while matches!(deque.front(), Some(None)) {
-                deque.pop_front();
-                first += 1;
-            }
-            black_box(found)
-        });
+    group.bench("floor_deque_by_sequence", resident, || {
+        deque.push_back(Some(Message::new(next)));
+        let key = Id::of(next - resident);
+        next += 1;
+        let slot = deque.get_mut((key.sequence - first) as usize);
+        let found = slot.and_then(|slot| slot.take_if(|message| message.id == key));
+        while matches!(deque.front(), Some(None)) {
+            deque.pop_front();
+            first += 1;
+        }
+        black_box(found)
     });
 }
 
@@ -48,12 +44,10 @@ pub(crate) fn hashbrown(group: &mut Group<'_>, resident: u64) {
         .map(|n| (Id::of(n), Message::new(n)))
         .collect();
     let mut next = resident;
-    group.bench_function(BenchmarkId::new("floor_hashbrown", resident), |b| {
-        b.iter(|| {
-            map.insert(Id::of(next), Message::new(next));
-            next += 1;
-            black_box(map.remove(&Id::of(next - 1 - resident)))
-        });
+    group.bench("floor_hashbrown", resident, || {
+        map.insert(Id::of(next), Message::new(next));
+        next += 1;
+        black_box(map.remove(&Id::of(next - 1 - resident)))
     });
 }
 
@@ -120,12 +114,10 @@ pub(crate) fn slab(group: &mut Group<'_>, resident: u64) {
     let mut slab = SlabList::default();
     (0..resident).for_each(|n| slab.push(Message::new(n)));
     let mut next = resident;
-    group.bench_function(BenchmarkId::new("floor_slab", resident), |b| {
-        b.iter(|| {
-            slab.push(Message::new(next));
-            next += 1;
-            black_box(slab.remove(&Id::of(next - 1 - resident)))
-        });
+    group.bench("floor_slab", resident, || {
+        slab.push(Message::new(next));
+        next += 1;
+        black_box(slab.remove(&Id::of(next - 1 - resident)))
     });
 }
 
@@ -134,13 +126,10 @@ pub(crate) fn slab_middle(group: &mut Group<'_>, resident: u64) {
     let mut slab = SlabList::default();
     (0..resident).for_each(|n| slab.push(Message::new(n)));
     let mut round = 0;
-    let id = BenchmarkId::new("floor_slab", resident);
-    group.bench_function(id, |b| {
-        b.iter(|| {
-            round += 1;
-            let found = slab.remove(&Id::of(mix(round) % resident));
-            found.map(|message| slab.push(message))
-        });
+    group.bench("floor_slab", resident, || {
+        round += 1;
+        let found = slab.remove(&Id::of(mix(round) % resident));
+        found.map(|message| slab.push(message))
     });
 }
 
@@ -149,11 +138,9 @@ pub(crate) fn indexmap(group: &mut Group<'_>, resident: u64) {
         .map(|n| (Id::of(n), Message::new(n)))
         .collect();
     let mut next = resident;
-    group.bench_function(BenchmarkId::new("floor_indexmap", resident), |b| {
-        b.iter(|| {
-            map.insert(Id::of(next), Message::new(next));
-            next += 1;
-            black_box(map.shift_remove(&Id::of(next - 1 - resident)))
-        });
+    group.bench("floor_indexmap", resident, || {
+        map.insert(Id::of(next), Message::new(next));
+        next += 1;
+        black_box(map.shift_remove(&Id::of(next - 1 - resident)))
     });
 }

@@ -4,16 +4,15 @@
 //! unless the throughput says otherwise.
 
 mod floors;
+mod harness;
 
 use std::collections::VecDeque;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use criterion::measurement::WallTime;
-use criterion::{
-    BenchmarkGroup, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main,
-};
 use nacp_queue::{Caps, Outbox, Place, Rank, Received, Record};
+
+use harness::{Group, measure, now};
 
 const RESIDENT: [u64; 3] = [1, 1_000, 100_000];
 
@@ -121,51 +120,37 @@ fn capped(count: u64) -> Caps {
     Caps::new(count as usize, u64::MAX).unwrap_or(Caps::NONE)
 }
 
-#[expect(clippy::disallowed_methods, reason = "benches read the clock")]
-fn now() -> Instant {
-    Instant::now()
-}
-
-type Group<'a> = BenchmarkGroup<'a, WallTime>;
-
-fn group<'a>(c: &'a mut Criterion, name: &str) -> Group<'a> {
-    c.benchmark_group(format!("queue/{name}"))
-}
-
 /// A droppable record's whole life: pushed, submitted, and done when it is accepted.
-fn push_pop(c: &mut Criterion) {
-    let mut group = group(c, "push_pop");
+fn push_pop(group: &mut Group<'_>) {
     for resident in RESIDENT {
-        floors::deque(&mut group, resident);
+        floors::deque(group, resident);
         let mut outbox = Outbox::new(Caps::NONE);
         for n in 0..resident {
             black_box(outbox.push(Message::droppable(n)).is_ok());
         }
         let mut next = resident;
-        group.bench_function(BenchmarkId::new("outbox", resident), |b| {
-            b.iter(|| {
-                black_box(outbox.push(Message::droppable(next)).is_ok());
-                next += 1;
-                let place = outbox.submit();
-                black_box(place.and_then(|place| outbox.accept(place, None)))
-            });
+        group.bench("outbox", resident, || {
+            black_box(outbox.push(Message::droppable(next)).is_ok());
+            next += 1;
+            let place = outbox.submit();
+            black_box(place.and_then(|place| outbox.accept(place, None)))
         });
     }
-    group.finish();
 }
 
 /// Any other record's whole life: pushed, submitted, accepted, and acknowledged by its id.
-fn push_settle(c: &mut Criterion) {
-    let mut group = group(c, "push_settle");
+fn push_settle(group: &mut Group<'_>) {
     for resident in RESIDENT {
-        floors::indexmap(&mut group, resident);
-        floors::hashbrown(&mut group, resident);
-        floors::slab(&mut group, resident);
-        floors::addressed_deque(&mut group, resident);
-        bench_push_settle(&mut group, resident, 1);
-        bench_push_settle(&mut group, resident, 1_000);
+        // Its removal is O(n), which takes too long under callgrind.
+        if group.is_timed() {
+            floors::indexmap(group, resident);
+        }
+        floors::hashbrown(group, resident);
+        floors::slab(group, resident);
+        floors::addressed_deque(group, resident);
+        bench_push_settle(group, resident, 1);
+        bench_push_settle(group, resident, 1_000);
     }
-    group.finish();
 }
 
 fn bench_push_settle(group: &mut Group<'_>, resident: u64, outboxes: u64) {
@@ -177,33 +162,26 @@ fn bench_push_settle(group: &mut Group<'_>, resident: u64, outboxes: u64) {
         (0..link.next).for_each(|_| link.send(deadline));
     }
     let mut turns = (0..outboxes as usize).cycle();
-    let id = BenchmarkId::new(format!("{outboxes}_outbox"), resident);
-    group.bench_function(id, |b| {
-        b.iter(|| {
-            let link = &mut links[turns.next()?];
-            link.push();
-            link.send(deadline);
-            let oldest = link.ids.pop_front()?;
-            black_box(link.acknowledge(oldest))
-        });
+    group.bench(&format!("{outboxes}_outbox"), resident, || {
+        let link = &mut links[turns.next()?];
+        link.push();
+        link.send(deadline);
+        let oldest = link.ids.pop_front()?;
+        black_box(link.acknowledge(oldest))
     });
 }
 
 /// The floor of eviction is `push_settle`, which takes one out as well.
-fn push_at_cap(c: &mut Criterion) {
-    let mut group = group(c, "push_at_cap");
+fn push_at_cap(group: &mut Group<'_>) {
     for resident in RESIDENT {
         let mut outbox = Link::new(resident, capped(resident)).outbox;
         let mut next = resident;
-        group.bench_function(BenchmarkId::new("oldest", resident), |b| {
-            b.iter(|| {
-                next += 1;
-                black_box(outbox.push_evicting(Message::new(next)))
-            });
+        group.bench("oldest", resident, || {
+            next += 1;
+            black_box(outbox.push_evicting(Message::new(next)))
         });
-        bench_evict_droppable(&mut group, resident);
+        bench_evict_droppable(group, resident);
     }
-    group.finish();
 }
 
 /// Each round a droppable record goes for one that is not, which is then given up so that the next
@@ -214,87 +192,71 @@ fn bench_evict_droppable(group: &mut Group<'_>, resident: u64) {
         black_box(outbox.push(Message::droppable(n)).is_ok());
     }
     let mut next = resident;
-    group.throughput(Throughput::Elements(2));
-    group.bench_function(BenchmarkId::new("droppable", resident), |b| {
-        b.iter(|| {
-            next += 2;
-            if let Ok((place, evicted)) = outbox.push_evicting(Message::new(next)) {
-                black_box((evicted, outbox.remove(place)));
-            }
-            black_box(outbox.push_evicting(Message::droppable(next + 1)).is_ok())
-        });
+    group.set_elements(2);
+    group.bench("droppable", resident, || {
+        next += 2;
+        if let Ok((place, evicted)) = outbox.push_evicting(Message::new(next)) {
+            black_box((evicted, outbox.remove(place)));
+        }
+        black_box(outbox.push_evicting(Message::droppable(next + 1)).is_ok())
     });
-    group.throughput(Throughput::Elements(1));
+    group.set_elements(1);
 }
 
 /// A record chosen at random leaves and comes back at the end.
-fn remove_middle(c: &mut Criterion) {
-    let mut group = group(c, "remove_middle");
+fn remove_middle(group: &mut Group<'_>) {
     for resident in RESIDENT {
-        floors::slab_middle(&mut group, resident);
+        floors::slab_middle(group, resident);
         let Link {
             mut outbox, ids, ..
         } = Link::new(resident, Caps::NONE);
         let mut places: Vec<Place> = ids.iter().map(|id| Place::from_bits(id.sequence)).collect();
         let mut round = 0;
-        group.bench_function(BenchmarkId::new("outbox", resident), |b| {
-            b.iter(|| {
-                round += 1;
-                let place = &mut places[(mix(round) % resident) as usize];
-                let message = outbox.remove(*place)?;
-                *place = outbox.push(message).ok()?;
-                Some(*place)
-            });
+        group.bench("outbox", resident, || {
+            round += 1;
+            let place = &mut places[(mix(round) % resident) as usize];
+            let message = outbox.remove(*place)?;
+            *place = outbox.push(message).ok()?;
+            Some(*place)
         });
     }
-    group.finish();
 }
 
 /// The connection is lost, and 1024 records go out again.
-fn put_back(c: &mut Criterion) {
-    let mut group = group(c, "put_back_1024");
-    group.throughput(Throughput::Elements(1_024));
+fn put_back(group: &mut Group<'_>) {
+    group.set_elements(1_024);
     for resident in RESIDENT {
         let mut link = Link::new(1_024 + resident, Caps::NONE);
-        group.bench_function(BenchmarkId::new("outbox", resident), |b| {
-            b.iter(|| {
-                link.outbox.set_back();
-                (0..1_024).for_each(|_| link.send(None));
-            });
+        group.bench("outbox", resident, || {
+            link.outbox.set_back();
+            (0..1_024).for_each(|_| link.send(None));
         });
     }
-    group.finish();
 }
 
 /// Only the drain is timed; the records are pushed again behind the clock's back.
-fn drain(c: &mut Criterion) {
-    let mut group = group(c, "drain_one_of_1000_outboxes");
-    for resident in &RESIDENT[1..] {
+fn drain(group: &mut Group<'_>) {
+    for &resident in &RESIDENT[1..] {
         let mut links: Vec<Link> = (0..1_000)
             .map(|_| Link::new(resident / 1_000, Caps::NONE))
             .collect();
-        group.throughput(Throughput::Elements(resident / 1_000));
-        group.bench_function(BenchmarkId::new("outbox", resident), |b| {
-            b.iter_custom(|rounds| {
-                let mut spent = Duration::ZERO;
-                for round in 0..rounds {
-                    let outbox = &mut links[(round % 1_000) as usize].outbox;
-                    let start = now();
-                    let drained = outbox.drain();
-                    spent += start.elapsed();
-                    for message in drained {
-                        black_box(outbox.push(message).is_ok());
-                    }
+        group.set_elements(resident / 1_000);
+        group.bench_custom("outbox", resident, &mut |rounds| {
+            let mut spent = Duration::ZERO;
+            for round in 0..rounds {
+                let outbox = &mut links[(round % 1_000) as usize].outbox;
+                let mut drained = Vec::new();
+                spent += measure(&mut || drained = outbox.drain());
+                for message in drained {
+                    black_box(outbox.push(message).is_ok());
                 }
-                spent
-            });
+            }
+            spent
         });
     }
-    group.finish();
 }
 
-fn dedup(c: &mut Criterion) {
-    let mut group = group(c, "dedup");
+fn dedup(group: &mut Group<'_>) {
     for window in [4_096, 100_000] {
         let mut received = Received::new(window as usize);
         let mut next = 0;
@@ -302,30 +264,26 @@ fn dedup(c: &mut Criterion) {
             received.insert(Id::of(next));
             next += 1;
         }
-        group.bench_function(BenchmarkId::new("insert", window), |b| {
-            b.iter(|| {
-                next += 1;
-                black_box(received.insert(Id::of(next - 1)))
-            });
+        group.bench("insert", window, || {
+            next += 1;
+            black_box(received.insert(Id::of(next - 1)))
         });
-        group.bench_function(BenchmarkId::new("hit", window), |b| {
-            let mut round = 0;
-            b.iter(|| {
-                round += 1;
-                black_box(received.insert(Id::of(next - 1 - mix(round) % window)))
-            });
+        let mut round = 0;
+        group.bench("hit", window, || {
+            round += 1;
+            black_box(received.insert(Id::of(next - 1 - mix(round) % window)))
         });
     }
-    group.finish();
 }
 
-// Defaults belong here: settings on a benchmark group would override the command line.
-criterion_group! {
-    name = benches;
-    config = Criterion::default()
-        .warm_up_time(Duration::from_millis(300))
-        .measurement_time(Duration::from_secs(1))
-        .sample_size(30);
-    targets = push_pop, push_settle, push_at_cap, remove_middle, put_back, drain, dedup
+fn main() {
+    harness::run(&[
+        ("push_pop", push_pop),
+        ("push_settle", push_settle),
+        ("push_at_cap", push_at_cap),
+        ("remove_middle", remove_middle),
+        ("put_back_1024", put_back),
+        ("drain_one_of_1000_outboxes", drain),
+        ("dedup", dedup),
+    ]);
 }
-criterion_main!(benches);
