@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use bytes::BytesMut;
 use bytes::buf::Limit;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadHalf, WriteHalf, split};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, ReadHalf, WriteHalf, split};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
@@ -71,6 +71,19 @@ impl Source {
                 pin!(stream.read_buf(&mut room())).poll(cx)
             }
             Self::Other(stream) => pin!(stream.read_buf(&mut room())).poll(cx),
+        };
+        again_if_interrupted(result, cx)
+    }
+
+    /// Reads into a buffer that exists already.
+    pub(crate) fn poll_read_into(
+        &mut self,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let result = match self {
+            Self::Tcp(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Self::Other(stream) => Pin::new(stream).poll_read(cx, buffer),
         };
         again_if_interrupted(result, cx)
     }

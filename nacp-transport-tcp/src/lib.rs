@@ -36,6 +36,7 @@ mod reuse;
 mod sender;
 mod shared;
 mod socket;
+mod spare;
 mod write_batch;
 mod writer;
 mod writer_task;

@@ -1,18 +1,24 @@
 use std::fmt;
 use std::future::poll_fn;
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use nacp_proto::{Account, FrameDecoder, FrameError, Inbound, Message, ReassemblyLimits};
+use nacp_proto::{
+    Account, Body, Compact, Decoded, FrameDecoder, FrameError, Inbound, Message, Payload,
+    ReassemblyLimits, Response,
+};
+use tokio::io::ReadBuf;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::budget::{Budget, Share};
 use crate::deadline::{LATE, READING};
+use crate::io::Source;
 use crate::reuse::Activity;
 use crate::shared::Shared;
-use crate::{Fault, Options};
+use crate::{Fault, Options, spare};
 
 /// The receiving side of a connection.
 ///
@@ -24,6 +30,8 @@ pub struct Receiver {
     shared: Arc<Shared>,
     decoder: FrameDecoder,
     batch: Batch,
+    /// An earlier message, whose names need not be validated again in the first one of a batch.
+    hint: Option<Box<Decoded>>,
     /// Whether the decoder may have more messages than the last batch had room for.
     has_more: bool,
     /// What comes behind the messages that were handed on.
@@ -65,12 +73,16 @@ const MAX_READS: usize = 32;
 /// After how many bytes of unfinished messages a batch is handed on although it has no message.
 const MAX_PROGRESS: u64 = 1 << 20;
 
+/// The size of the largest message that serves as a hint, whose memory is not charged.
+const MAX_HINT: usize = 1024;
+
 impl Receiver {
     pub(crate) fn new(shared: Arc<Shared>, options: &Options) -> Self {
         Self {
             shared,
             decoder: FrameDecoder::new(options.limits),
             batch: Batch::default(),
+            hint: None,
             has_more: false,
             end: None,
             timer: None,
@@ -166,14 +178,14 @@ impl Receiver {
 
     /// Lets go of what is empty: most connections are idle most of the time.
     fn rest(&mut self) {
-        if self.activity.busy_until().is_some() && self.decoder.poll_timeout().is_none() {
-            return;
+        spare::keep_messages(std::mem::take(&mut self.batch.messages));
+        if self.activity.busy_until().is_none() || self.decoder.poll_timeout().is_some() {
+            self.decoder.rest();
         }
-        self.decoder.rest();
-        self.batch.messages = Vec::new();
     }
 
     /// What can be handed on now, if it is worth it.
+    #[inline]
     fn take_outcome(&mut self) -> Option<Result<bool, Fault>> {
         self.batch.progress += self.decoder.take_progress();
         if !self.batch.messages.is_empty() || self.batch.progress >= MAX_PROGRESS {
@@ -191,7 +203,7 @@ impl Receiver {
             self.end = Some(End::Clean);
             return Poll::Ready(());
         };
-        let Poll::Ready(result) = source.poll_read(cx, || self.decoder.read_buf()) else {
+        let Poll::Ready(result) = poll_fill(&mut self.decoder, source, cx) else {
             if !reader
                 .receiver
                 .as_ref()
@@ -224,7 +236,9 @@ impl Receiver {
     /// that always has something to read must not hide a message that stays unfinished.
     fn decode(&mut self) {
         let now = Instant::now().into_std();
-        self.activity.note_read(now);
+        if self.batch.messages.capacity() == 0 {
+            self.batch.messages = spare::take_messages();
+        }
         (self.has_more, self.was_late) = (false, false);
         while self.end.is_none() && !self.has_more {
             match self.decoder.poll_message(now) {
@@ -236,6 +250,12 @@ impl Receiver {
         }
         if self.end.is_none() && !self.has_more {
             self.check_timeout(now);
+        }
+        if self.hint.is_none() {
+            self.hint = self.batch.messages.last().and_then(hint_of);
+        }
+        if !self.decoder.is_resting() {
+            self.activity.note_read(now);
         }
         self.check_budget();
     }
@@ -267,7 +287,7 @@ impl Receiver {
 
     fn take_in(&mut self, bytes: Bytes) {
         let previous = self.batch.messages.last().map(|last| &last.decoded);
-        match Message::decode_after(&bytes, previous) {
+        match Message::decode_after(&bytes, previous.or(self.hint.as_deref())) {
             Ok(decoded) => self.batch.messages.push(Inbound { bytes, decoded }),
             Err(error) => self.end = Some(End::Fault(Fault::Decode(error))),
         }
@@ -313,6 +333,38 @@ impl Receiver {
             End::Fault(fault) => Err(fault),
         }
     }
+}
+
+/// Reads once. Copying a small read costs less than allocating a buffer with room for a larger one.
+fn poll_fill(
+    decoder: &mut FrameDecoder,
+    source: &mut Source,
+    cx: &mut Context<'_>,
+) -> Poll<io::Result<usize>> {
+    if !decoder.is_resting() {
+        return source.poll_read(cx, || decoder.read_buf());
+    }
+    spare::with_read_buffer(|buffer| {
+        let mut buffer = ReadBuf::new(buffer);
+        ready!(source.poll_read_into(cx, &mut buffer))?;
+        decoder.handle_read(buffer.filled());
+        Poll::Ready(Ok(buffer.filled().len()))
+    })
+}
+
+/// Returns a small compact request or response without its payload, which would keep a read buffer alive.
+fn hint_of(inbound: &Inbound) -> Option<Box<Decoded>> {
+    if inbound.bytes.len() > MAX_HINT || !Compact::matches(&inbound.bytes) {
+        return None;
+    }
+    let mut message = inbound.decoded.clone().into_message()?;
+    let (Body::Request { payload, .. } | Body::Response(Response { payload, .. })) =
+        &mut message.body
+    else {
+        return None;
+    };
+    *payload = Payload::empty();
+    Some(Box::new(Decoded::Message(message)))
 }
 
 impl Drop for Receiver {

@@ -14,20 +14,14 @@ pub(crate) struct WriteBatch {
     joined: Vec<u8>,
     /// How much of `joined` has been written.
     joined_at: usize,
-    parts: VecDeque<Part>,
+    /// The larger bodies, each with the offset in `joined` at which it belongs.
+    apart: VecDeque<(usize, Bytes)>,
     /// Where messages end: after how many bytes, and in which lane.
     ends: VecDeque<(u64, Lane)>,
     /// How many messages have ended in the batch.
     messages: usize,
     filled: u64,
     written: u64,
-}
-
-#[derive(Debug)]
-enum Part {
-    /// The next bytes of `joined`.
-    Joined(usize),
-    Apart(Bytes),
 }
 
 impl WriteBatch {
@@ -49,12 +43,12 @@ impl WriteBatch {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.filled - self.written >= Self::FULL || self.parts.len() + 4 > Self::MAX_PARTS
+        self.filled - self.written >= Self::FULL || self.parts() + 6 > Self::MAX_PARTS
     }
 
-    /// How many slices a write has.
+    /// How many slices a write has at most.
     pub(crate) fn parts(&self) -> usize {
-        self.parts.len()
+        2 * self.apart.len() + 1
     }
 
     /// How many bytes have been written since the connection began.
@@ -79,7 +73,7 @@ impl WriteBatch {
                 self.join(piece);
             } else {
                 self.filled += piece.len() as u64;
-                self.parts.push_back(Part::Apart(piece.clone()));
+                self.apart.push_back((self.joined.len(), piece.clone()));
             }
         }
         if is_last {
@@ -91,53 +85,46 @@ impl WriteBatch {
     fn join(&mut self, bytes: &[u8]) {
         self.joined.extend_from_slice(bytes);
         self.filled += bytes.len() as u64;
-        match self.parts.back_mut() {
-            Some(Part::Joined(len)) => *len += bytes.len(),
-            _ if bytes.is_empty() => {}
-            _ => self.parts.push_back(Part::Joined(bytes.len())),
-        }
+    }
+
+    /// Returns what is left to be written, if all of it is joined.
+    pub(crate) fn as_slice(&self) -> Option<&[u8]> {
+        self.apart
+            .is_empty()
+            .then(|| &self.joined[self.joined_at..])
     }
 
     /// Lays out what is left to be written, as far as there are slices, and returns how many it took.
     pub(crate) fn slices<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let mut joined = &self.joined[self.joined_at..];
-        let mut count = 0;
-        for (slice, part) in slices.iter_mut().zip(&self.parts) {
-            *slice = match part {
-                Part::Apart(bytes) => IoSlice::new(bytes),
-                Part::Joined(len) => {
-                    let (now, later) = joined.split_at(*len);
-                    joined = later;
-                    IoSlice::new(now)
-                }
-            };
-            count += 1;
+        let (mut start, mut count) = (self.joined_at, 0);
+        let mut push = |part: &'a [u8]| {
+            if let Some(slice) = slices.get_mut(count).filter(|_| !part.is_empty()) {
+                *slice = IoSlice::new(part);
+                count += 1;
+            }
+        };
+        for (offset, body) in &self.apart {
+            push(&self.joined[start..*offset]);
+            push(body);
+            start = *offset;
         }
+        push(&self.joined[start..]);
         count
     }
 
     /// Takes note that the next `count` bytes have been written.
     pub(crate) fn advance(&mut self, count: usize, accepted: &mut Accepted) {
         self.written += count as u64;
-        let mut left = count;
-        while let Some(part) = self.parts.front_mut() {
-            let len = match part {
-                Part::Joined(len) => *len,
-                Part::Apart(bytes) => bytes.len(),
-            };
-            let taken = len.min(left);
-            left -= taken;
-            match part {
-                Part::Joined(len) => {
-                    *len -= taken;
-                    self.joined_at += taken;
-                }
-                Part::Apart(bytes) => bytes.advance(taken),
-            }
-            if taken < len {
+        self.joined_at += count;
+        // What reaches beyond a body's offset was taken from that body first.
+        while let Some((offset, body)) = self.apart.front_mut() {
+            let taken = self.joined_at.saturating_sub(*offset).min(body.len());
+            self.joined_at -= taken;
+            body.advance(taken);
+            if !body.is_empty() {
                 break;
             }
-            self.parts.pop_front();
+            self.apart.pop_front();
         }
         while let Some(&(_, lane)) = self.ends.front().filter(|(end, _)| *end <= self.written) {
             accepted.count(lane);

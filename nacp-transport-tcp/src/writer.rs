@@ -81,6 +81,10 @@ impl Writer {
                 if left == 0 {
                     return Ok(Turn::Spent);
                 }
+                // A sender looks at the lanes again anyway, after it has unlocked the writer.
+                if cx.is_none() && left < Self::SHARE && self.bulk.is_empty() {
+                    return Ok(Turn::Done);
+                }
                 self.fill(outbox);
                 if self.batch.is_empty() {
                     return Ok(Turn::Done);
@@ -104,7 +108,9 @@ impl Writer {
 
     fn poll_write(&mut self, cx: Option<&mut Context<'_>>) -> io::Result<Poll<usize>> {
         // Most batches are one part, and clearing room for many takes longer than laying it out.
-        if self.batch.parts() <= 4 {
+        if let Some(joined) = self.batch.as_slice() {
+            poll_write_to(&mut self.sink, cx, &[IoSlice::new(joined)])
+        } else if self.batch.parts() <= 4 {
             self.poll_write_in::<4>(cx)
         } else {
             self.poll_write_in::<{ WriteBatch::MAX_PARTS }>(cx)
@@ -115,14 +121,9 @@ impl Writer {
         &mut self,
         cx: Option<&mut Context<'_>>,
     ) -> io::Result<Poll<usize>> {
-        let sink = self.sink.as_mut().ok_or(io::ErrorKind::NotConnected)?;
         let mut slices = [IoSlice::new(&[]); N];
         let count = self.batch.slices(&mut slices);
-        match sink.poll_write(cx, &slices[..count]) {
-            Poll::Ready(Ok(0)) => Err(io::ErrorKind::WriteZero.into()),
-            Poll::Ready(result) => result.map(Poll::Ready),
-            Poll::Pending => Ok(Poll::Pending),
-        }
+        poll_write_to(&mut self.sink, cx, &slices[..count])
     }
 
     fn poll_flush(
@@ -171,5 +172,18 @@ impl Writer {
                 self.bulk.pop_front();
             }
         }
+    }
+}
+
+fn poll_write_to(
+    sink: &mut Option<Sink>,
+    cx: Option<&mut Context<'_>>,
+    slices: &[IoSlice<'_>],
+) -> io::Result<Poll<usize>> {
+    let sink = sink.as_mut().ok_or(io::ErrorKind::NotConnected)?;
+    match sink.poll_write(cx, slices) {
+        Poll::Ready(Ok(0)) => Err(io::ErrorKind::WriteZero.into()),
+        Poll::Ready(result) => result.map(Poll::Ready),
+        Poll::Pending => Ok(Poll::Pending),
     }
 }
