@@ -1,4 +1,5 @@
 use async_trait::async_trait;
+use futures_util::FutureExt as _;
 use nacp_jobs::Failure;
 use nacp_link::{ANSWER_LOST, Answer};
 use nacp_proto::{Payload, PayloadError, Text};
@@ -152,9 +153,9 @@ pub(crate) struct BoxedAbility(pub(crate) Box<dyn AbilityHandler>);
 pub(crate) struct BoxedJob(pub(crate) Box<dyn JobHandler>);
 
 impl Handler for BoxedAbility {
-    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
-        let result = self.0.handle(AbilityContext { invocation }, argument).await;
-        result.map_or_else(|error| error.answer, Answer::ok)
+    fn call(&self, invocation: Invocation, argument: Payload) -> impl Future<Output = Answer> {
+        let handling = self.0.handle(AbilityContext { invocation }, argument);
+        handling.map(|result| result.map_or_else(|error| error.answer, Answer::ok))
     }
 }
 

@@ -2,20 +2,23 @@
 //!
 //! With a task each, short handlers are spread over the worker threads, contend for the node's lock, and respond in many
 //! small writes. A cohort keeps them on one thread. The watchdog dissolves it after a fixed time, even during a poll, so
-//! a member that blocks cannot hold up the others for longer.
+//! a member that blocks cannot hold up the others for longer. With a single thread a cohort only saves the tasks, and is
+//! never dissolved.
+
+mod wakers;
 
 use std::future::poll_fn;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use futures_util::task::AtomicWaker;
 
 use crate::scheduler::Scheduler;
+use wakers::Wakers;
 
-/// Each member has one bit in [`Woken`].
+/// Each member has one bit in [`wakers::Woken`].
 pub(crate) const MAX_MEMBERS: usize = u64::BITS as usize;
 
 /// A future, and the key that identifies its output.
@@ -28,10 +31,11 @@ pub(crate) type Member<K, T> = (K, BoxFuture<'static, T>);
 pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
     scheduler: &Scheduler,
     members: Vec<Member<K, T>>,
+    is_slow: fn(&K) -> bool,
     deliver: impl Fn(Vec<(K, T)>) + Send + Sync + 'static,
 ) -> Vec<Member<K, T>> {
     assert!(members.len() <= MAX_MEMBERS);
-    let cohort = Arc::new(Cohort::new(members, deliver));
+    let cohort = Arc::new(Cohort::new(members, is_slow, deliver));
     if let Some(watchdog) = scheduler.watchdog() {
         let (watching, mut polling) = (
             Arc::clone(watchdog),
@@ -39,14 +43,17 @@ pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
         );
         let watched = poll_fn(move |cx| watching.watch(|| polling.as_mut().poll(cx)));
         watchdog.briefly(scheduler.spawn(watched)).await;
+    } else {
+        Arc::clone(&cohort).poll_members().await;
     }
     cohort.dissolve().collect()
 }
 
 struct Cohort<K, T, F> {
     state: Mutex<State<K, T>>,
-    woken: Arc<Woken>,
-    wakers: Vec<Waker>,
+    wakers: Wakers,
+    /// After polling such a member, the cohort delivers its outputs and yields.
+    is_slow: fn(&K) -> bool,
     deliver: F,
 }
 
@@ -58,36 +65,16 @@ struct State<K, T> {
     first: usize,
 }
 
-/// Separate from the members, which may store their wakers and would otherwise form a reference cycle.
-struct Woken {
-    members: AtomicU64,
-    task: AtomicWaker,
-}
-
-struct MemberWaker(Arc<Woken>, usize);
-
-impl Wake for MemberWaker {
-    fn wake(self: Arc<Self>) {
-        self.0.members.fetch_or(1 << self.1, Ordering::AcqRel);
-        self.0.task.wake();
-    }
-}
-
 impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
-    fn new(members: Vec<Member<K, T>>, deliver: F) -> Self {
-        let woken = Arc::new(Woken {
-            members: AtomicU64::new(u64::MAX),
-            task: AtomicWaker::new(),
-        });
-        let waker = |index| Arc::new(MemberWaker(Arc::clone(&woken), index)).into();
+    fn new(members: Vec<Member<K, T>>, is_slow: fn(&K) -> bool, deliver: F) -> Self {
         Self {
-            wakers: (0..members.len()).map(waker).collect(),
+            wakers: Wakers::new(members.len()),
             state: Mutex::new(State {
                 outputs: Vec::with_capacity(members.len()),
                 slots: members.into_iter().map(Some).collect(),
                 first: 0,
             }),
-            woken,
+            is_slow,
             deliver,
         }
     }
@@ -105,18 +92,19 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
 
     /// Completes when no member is left, with the unfinished one that was being polled at the dissolution, if any.
     fn poll_woken(&self, cx: &Context<'_>) -> Poll<Option<Member<K, T>>> {
-        self.woken.task.register(cx.waker());
-        let mut woken = self.woken.members.swap(0, Ordering::AcqRel);
+        self.wakers.woken.task.register(cx.waker());
+        let mut woken = self.wakers.woken.members.swap(0, Ordering::AcqRel);
         let mut state = self.lock();
         let first = std::mem::take(&mut state.first);
-        for index in (first..self.wakers.len()).chain(0..first) {
+        let mut was_slow = false;
+        for index in (first..state.slots.len()).chain(0..first) {
             if woken & (1 << index) == 0 {
                 continue;
             }
             // Members share tokio's budget, so one that spends it must not always precede the others.
-            if !tokio::task::coop::has_budget_remaining() {
+            if was_slow || !tokio::task::coop::has_budget_remaining() {
                 state.first = index;
-                self.woken.members.fetch_or(woken, Ordering::AcqRel);
+                self.wakers.woken.members.fetch_or(woken, Ordering::AcqRel);
                 cx.waker().wake_by_ref();
                 break;
             }
@@ -127,7 +115,8 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
             drop(state);
             let poll = future
                 .as_mut()
-                .poll(&mut Context::from_waker(&self.wakers[index]));
+                .poll(&mut Context::from_waker(&self.wakers.of_members[index]));
+            was_slow = (self.is_slow)(&key);
             state = self.lock();
             match (poll, state.slots.get_mut(index)) {
                 (Poll::Ready(output), _) => state.outputs.push((key, output)),
@@ -148,7 +137,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
         let mut state = self.lock();
         let slots = std::mem::take(&mut state.slots);
         self.deliver_outputs(state);
-        self.woken.task.wake();
+        self.wakers.woken.task.wake();
         slots.into_iter().flatten()
     }
 
@@ -164,6 +153,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
+    use std::task::Waker;
     use std::time::Duration;
 
     use tokio::runtime::Handle;
@@ -181,9 +171,11 @@ mod tests {
         let members = receivers
             .into_iter()
             .map(|receiver| receiver.map(drop).boxed());
-        let cohort = Cohort::new(members.enumerate().collect(), |batch| {
-            sent.send(batch).unwrap()
-        });
+        let cohort = Cohort::new(
+            members.enumerate().collect(),
+            |_| false,
+            |batch| sent.send(batch).unwrap(),
+        );
         let is_done = || {
             cohort
                 .poll_woken(&Context::from_waker(Waker::noop()))
@@ -209,11 +201,25 @@ mod tests {
             }
         };
         let members = vec![('a', spend(1000).boxed()), ('b', spend(1).boxed())];
-        let cohort = Cohort::new(members, |batch| sent.send(batch).unwrap());
+        let cohort = Cohort::new(members, |_| false, |batch| sent.send(batch).unwrap());
         Arc::new(cohort).poll_members().await;
         assert_eq!(
             Vec::from_iter(batches.try_iter()),
             [[('b', ())], [('a', ())]]
+        );
+    }
+
+    #[tokio::test]
+    async fn a_slow_members_output_does_not_wait_for_the_next_member() {
+        let (sent, batches) = mpsc::channel();
+        let members = Vec::from_iter("aBcd".chars().map(|key| (key, async {}.boxed())));
+        let deliver = move |batch| sent.send(batch).unwrap();
+        let scheduler = Scheduler::new(Handle::current());
+        let rest = run(&scheduler, members, char::is_ascii_uppercase, deliver).await;
+        assert_eq!(rest.len(), 0);
+        assert_eq!(
+            Vec::from_iter(batches.try_iter()),
+            [[('a', ()), ('B', ())], [('c', ()), ('d', ())]]
         );
     }
 
@@ -222,9 +228,12 @@ mod tests {
         let (sent, batches) = mpsc::channel();
         let members = (0..MAX_MEMBERS).map(|key| (key, std::future::pending::<()>().boxed()));
         let scheduler = Scheduler::new(Handle::current());
-        let rest = run(&scheduler, members.collect(), move |batch| {
-            sent.send(batch).unwrap()
-        })
+        let rest = run(
+            &scheduler,
+            members.collect(),
+            |_| false,
+            move |batch| sent.send(batch).unwrap(),
+        )
         .await;
         assert!(rest.iter().map(|member| member.0).eq(0..MAX_MEMBERS));
         assert_eq!(
@@ -251,7 +260,11 @@ mod tests {
                 ('b', blocks.boxed()),
                 ('c', async { 3 }.boxed()),
             ];
-            let cohort = Arc::new(Cohort::new(members, move |batch| sent.send(batch).unwrap()));
+            let cohort = Arc::new(Cohort::new(
+                members,
+                |_| false,
+                move |batch| sent.send(batch).unwrap(),
+            ));
             let task = tokio::spawn(Arc::clone(&cohort).poll_members());
             entered.recv_timeout(TIMEOUT).unwrap();
             assert!(cohort.dissolve().map(|member| member.0).eq(['c']));

@@ -1,15 +1,17 @@
 //! The driver's record of one connection.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::task::{Context, Poll, Waker};
 
 use nacp_link::Authorize;
 use nacp_net::{HttpHeaders, Proof, Validity};
 use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
-use tokio::sync::mpsc;
 
 use crate::attempt::Attempt;
+use crate::unreported::Unreported;
 
 /// What is known of one peer under the lock.
 pub(crate) struct Peer {
@@ -32,9 +34,16 @@ pub(crate) struct Peer {
 /// What the driver and the tasks of one peer share.
 pub(crate) struct PeerIo {
     pub(crate) sender: Sender,
-    pub(crate) orders: mpsc::UnboundedSender<Order>,
+    orders: Mutex<Orders>,
+    pub(crate) unreported: Unreported,
     /// Set while the reader task is about to flush, so that other tasks need not.
     pub(crate) is_gathering: AtomicBool,
+}
+
+/// The reader checks this before every read, which would cost several times as much with a channel.
+struct Orders {
+    queue: VecDeque<Order>,
+    reader: Waker,
 }
 
 /// A command for a connection's reader task.
@@ -76,12 +85,33 @@ impl Peer {
 }
 
 impl PeerIo {
-    pub(crate) fn order(&self, order: Order) {
-        // A reader that has ended needs no orders.
-        let _ = self.orders.send(order);
+    pub(crate) fn new(sender: Sender) -> Self {
+        Self {
+            sender,
+            orders: Mutex::new(Orders {
+                queue: VecDeque::new(),
+                reader: Waker::noop().clone(),
+            }),
+            unreported: Unreported::default(),
+            is_gathering: AtomicBool::new(false),
+        }
     }
 
-    /// Writes what is queued, and returns what has been accepted; `None` if another task does it.
+    pub(crate) fn order(&self, order: Order) {
+        let mut orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
+        orders.queue.push_back(order);
+        let reader = std::mem::replace(&mut orders.reader, Waker::noop().clone());
+        drop(orders);
+        reader.wake();
+    }
+
+    pub(crate) fn poll_order(&self, cx: &Context<'_>) -> Poll<Order> {
+        let mut orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
+        orders.reader.clone_from(cx.waker());
+        orders.queue.pop_front().map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Writes what is queued, and returns what has been accepted; `None` if another task writes or reports it.
     pub(crate) fn flush(&self, leaves: bool) -> Option<Accepted> {
         if self.is_gathering.load(Ordering::SeqCst) {
             // Whoever reads `true` here has queued before the reader writes.
@@ -89,7 +119,7 @@ impl PeerIo {
         } else if leaves {
             self.sender.flush_soon()
         } else {
-            Some(self.sender.flush())
+            self.unreported.leave(self.sender.flush())
         }
     }
 }

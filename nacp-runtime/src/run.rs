@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
@@ -18,12 +19,13 @@ pub(crate) struct Run {
     pub(crate) kind: RequestKind,
     pub(crate) name: Text,
     pub(crate) deadline: Option<Instant>,
-    pub(crate) headers: Headers,
+    headers: Option<Box<Headers>>,
     pub(crate) owner: Owner,
     has_responded: AtomicBool,
     is_slow: AtomicBool,
     wants_yield: AtomicBool,
-    pub(crate) input: Watched<Input>,
+    /// Most ability calls never need it.
+    pub(crate) input: LazyLock<Box<Watched<Input>>>,
 }
 
 thread_local! {
@@ -62,7 +64,7 @@ pub(crate) struct Input {
 
 impl Run {
     /// Returns the run of a request, and its argument.
-    pub(crate) fn of_request(request: Requested, now: Instant) -> (Self, Payload) {
+    pub(crate) fn of_request(request: Requested, now: Instant) -> (Arc<Self>, Payload) {
         let limit = request
             .options
             .as_ref()
@@ -73,28 +75,25 @@ impl Run {
             kind: request.kind,
             name: request.target.unwrap_or_default(),
             deadline: limit.and_then(|ms| now.checked_add(Duration::from_millis(ms))),
-            headers: request
-                .options
-                .map(|options| options.headers)
-                .unwrap_or_default(),
+            headers: request.options.and_then(|options| boxed(options.headers)),
             owner: Owner::Node(request.running),
             has_responded: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
             wants_yield: AtomicBool::new(false),
-            input: Watched::new(Input::default()),
+            input: LazyLock::new(Box::default),
         };
-        (run, request.payload)
+        (Arc::new(run), request.payload)
     }
 
     /// Returns the run of a job, and its argument.
-    pub(crate) fn of_job(start: Start) -> (Self, Payload) {
+    pub(crate) fn of_job(start: Start) -> (Arc<Self>, Payload) {
         let run = Self {
             from: start.from,
             id: start.request,
             kind: RequestKind::Event,
             name: start.name,
             deadline: start.deadline,
-            headers: start.headers,
+            headers: boxed(start.headers),
             owner: Owner::Worker(Box::new(Job {
                 run: start.run,
                 key: start.key,
@@ -104,12 +103,15 @@ impl Run {
             has_responded: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
             wants_yield: AtomicBool::new(false),
-            input: Watched::new(Input {
-                mailbox: start.mailbox,
-                ..Input::default()
-            }),
+            input: LazyLock::new(Box::default),
         };
-        (run, start.argument)
+        run.input.lock().mailbox = start.mailbox;
+        (Arc::new(run), start.argument)
+    }
+
+    pub(crate) fn headers(&self) -> &Headers {
+        static NONE: LazyLock<Headers> = LazyLock::new(Headers::default);
+        self.headers.as_deref().unwrap_or_else(|| &NONE)
     }
 
     /// Returns whether this thread is polling this run's handler.
@@ -170,4 +172,8 @@ impl Run {
     pub(crate) fn claim_response(&self) -> bool {
         !self.has_responded.swap(true, Ordering::AcqRel)
     }
+}
+
+fn boxed(headers: Headers) -> Option<Box<Headers>> {
+    (!headers.is_empty()).then(|| Box::new(headers))
 }

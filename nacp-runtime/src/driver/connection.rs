@@ -1,6 +1,7 @@
 //! The reader and writer tasks of a connection.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::future::poll_fn;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::vec::Drain;
@@ -9,7 +10,6 @@ use nacp_link::{Origin, PeerId, Transmit};
 use nacp_net::{Channel, ConnectStage, Stages};
 use nacp_proto::{Accepted, ChunkSize, Close, Encoded, Inbound, Lane};
 use nacp_transport_tcp::{Batch, Fault, Receiver, WriterTask};
-use tokio::sync::mpsc;
 
 use super::deferred::Deferred;
 use super::{Driver, State};
@@ -56,12 +56,7 @@ impl Driver {
             local,
             sender: sender.clone(),
         });
-        let (orders, ordered) = mpsc::unbounded_channel();
-        let io = Arc::new(PeerIo {
-            sender,
-            orders,
-            is_gathering: AtomicBool::new(false),
-        });
+        let io = Arc::new(PeerIo::new(sender));
         let (peer, account) = self.drive(|state, now| {
             let peer = state.node().handle_connected(now, origin);
             let known = Peer {
@@ -87,7 +82,6 @@ impl Driver {
             driver: Arc::clone(self),
             peer,
             io: Arc::clone(&io),
-            orders: ordered,
             stages,
             hurries_until: now(),
         };
@@ -120,7 +114,6 @@ struct Reader {
     driver: Arc<Driver>,
     peer: PeerId,
     io: Arc<PeerIo>,
-    orders: mpsc::UnboundedReceiver<Order>,
     stages: Stages,
     /// Until when it has little patience with slow readers.
     hurries_until: Instant,
@@ -145,9 +138,9 @@ impl Reader {
         loop {
             let batch = tokio::select! {
                 biased;
-                order = self.orders.recv() => {
+                order = poll_fn(|cx| self.io.poll_order(cx)) => {
                     match order {
-                        Some(Order::Registered { native, account }) => {
+                        Order::Registered { native, account } => {
                             receiver.registered();
                             if let Some(account) = account {
                                 receiver.charge_to(&account);
@@ -156,10 +149,10 @@ impl Reader {
                                 receiver.enable_quickack();
                             }
                         }
-                        Some(Order::Pause) => is_paused = true,
-                        Some(Order::Resume) => is_paused = false,
-                        Some(Order::ReadOut) => reads_out = true,
-                        Some(Order::Close) | None => return Ok(()),
+                        Order::Pause => is_paused = true,
+                        Order::Resume => is_paused = false,
+                        Order::ReadOut => reads_out = true,
+                        Order::Close => return Ok(()),
                     }
                     continue;
                 }
@@ -176,6 +169,7 @@ impl Reader {
     async fn handle(&mut self, batch: &mut Batch) {
         self.stages.observe(&batch.messages);
         let is_progress = batch.progress > 0;
+        let is_lone = batch.messages.len() == 1;
         let mut messages = batch.messages.drain(..);
         loop {
             let mut deferred = Deferred::reuse(false);
@@ -188,15 +182,15 @@ impl Reader {
                 self.io.is_gathering.store(false, Ordering::SeqCst);
                 deferred.flush(self.peer, &self.io);
             }
-            let may_block = self.driver.serve(&mut deferred).await;
-            if may_block {
-                self.driver
-                    .feed(&mut deferred, |state, _| state.node().flush_acks(self.peer));
+            if !deferred.queues.is_empty() {
+                self.driver.serve(self.peer, is_lone, &mut deferred).await;
             }
             let tight = std::mem::take(&mut deferred.congested);
             self.driver.finish(&mut deferred);
             deferred.recycle();
-            self.wait_for_readers(&tight).await;
+            if !tight.is_empty() {
+                self.wait_for_readers(&tight).await;
+            }
             if messages.len() == 0 {
                 return;
             }
@@ -235,9 +229,6 @@ impl Reader {
 
     /// Lets those catch up whose queues are filled faster than they are read.
     async fn wait_for_readers(&mut self, readers: &[Arc<Pace>]) {
-        if readers.is_empty() {
-            return;
-        }
         let now = now();
         let patience = if now < self.hurries_until {
             BRIEFLY
@@ -322,6 +313,23 @@ impl State {
             self.endpoint
                 .node_mut()
                 .handle_accepted(now, peer, accepted);
+        }
+    }
+
+    /// Lets the next holder of the lock report a lone write, if nothing in the node waits for it.
+    pub(super) fn defer_accepted(&mut self, deferred: &Deferred) {
+        if let [(peer, io)] = deferred.flushes.as_slice()
+            && self.endpoint.node().may_defer_accepted(*peer)
+        {
+            io.unreported.open();
+            self.unreported = Some(*peer);
+        }
+    }
+
+    pub(super) fn report_deferred(&mut self, peer: PeerId) {
+        let known = self.peers.get(peer);
+        if let Some((written, accepted)) = known.and_then(|known| known.io.unreported.close()) {
+            self.accepted(written, peer, accepted);
         }
     }
 

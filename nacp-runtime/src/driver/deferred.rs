@@ -161,31 +161,37 @@ impl Driver {
 
     /// Writes what is queued, and reports to the node what the transports have accepted.
     fn write(self: &Arc<Self>, deferred: &mut Deferred) {
-        for (to, message) in deferred.carried.drain(..) {
-            // The apps at both ends replay what the fabric drops.
-            if !self
-                .options
-                .fabric
-                .as_ref()
-                .is_some_and(|fabric| fabric.send(self.instance, to, message))
-            {
-                self.lock().node().handle_not_carried();
+        if !deferred.carried.is_empty() {
+            self.carry(deferred);
+        }
+        for (peer, io) in &deferred.flushes {
+            if let Some(accepted) = io.flush(deferred.may_batch) {
+                deferred.accepted.push((*peer, accepted));
             }
         }
-        let mut written = std::mem::take(&mut deferred.accepted);
-        let flushes = deferred.flushes.drain(..);
-        written
-            .extend(flushes.filter_map(|(peer, io)| Some((peer, io.flush(deferred.may_batch)?))));
-        for (io, how) in deferred.closes.drain(..) {
-            io.sender.close(how);
+        deferred.flushes.clear();
+        for (io, how) in &deferred.closes {
+            io.sender.close(*how);
         }
-        if !written.is_empty() {
+        deferred.closes.clear();
+        if !deferred.accepted.is_empty() {
+            let mut written = std::mem::take(&mut deferred.accepted);
             self.feed(deferred, |state, now| {
                 for (peer, accepted) in written.drain(..) {
                     state.accepted(now, peer, accepted);
                 }
             });
+            deferred.accepted = written;
         }
-        deferred.accepted = written;
+    }
+
+    fn carry(&self, deferred: &mut Deferred) {
+        let fabric = self.options.fabric.as_ref();
+        for (to, message) in deferred.carried.drain(..) {
+            // The apps at both ends replay what the fabric drops.
+            if !fabric.is_some_and(|fabric| fabric.send(self.instance, to, message)) {
+                self.lock().node().handle_not_carried();
+            }
+        }
     }
 }

@@ -2,9 +2,11 @@
 
 use std::any::Any;
 use std::future::poll_fn;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
+use std::time::Instant;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, maybe_done};
@@ -17,6 +19,7 @@ use super::invocation::Invocation;
 use crate::clock::now;
 use crate::pace::{Pace, Polls, SLOW_POLL, TimeSlice};
 use crate::per_caller::PerCaller;
+use crate::run::Run;
 
 /// Serves an ability or runs a job.
 pub trait Handler: Send + Sync + 'static {
@@ -50,13 +53,44 @@ pub(super) trait DynHandler: Send + Sync {
 pub(super) struct Timed<H> {
     handler: H,
     polls: Polls,
+    #[cfg(feature = "metrics")]
+    durations: super::metrics::Durations,
 }
 
 impl<H> Timed<H> {
-    pub(super) const fn new(handler: H) -> Self {
-        let polls = Polls::new();
-        Self { handler, polls }
+    pub(super) fn new(handler: H) -> Self {
+        Self {
+            handler,
+            polls: Polls::new(),
+            #[cfg(feature = "metrics")]
+            durations: super::metrics::Durations::default(),
+        }
     }
+
+    /// Runs one poll. `began` is given for the first.
+    fn poll(
+        &self,
+        run: &Run,
+        began: Option<Instant>,
+        poll: impl FnOnce() -> Poll<Answer>,
+    ) -> Poll<Answer> {
+        let since = began.unwrap_or_else(now);
+        let polled = guarded(run, poll).unwrap_or_else(|panic| Poll::Ready(panicked(&*panic)));
+        let took = now().saturating_duration_since(since);
+        if took > SLOW_POLL {
+            run.set_slow();
+        }
+        match began {
+            Some(_) => self.polls.note_first(took),
+            None => self.polls.note_later(took, polled.is_ready()),
+        }
+        polled
+    }
+}
+
+/// Runs a handler's code, and catches its panic.
+fn guarded<T>(run: &Run, code: impl FnOnce() -> T) -> std::thread::Result<T> {
+    run.enter(|| catch_unwind(AssertUnwindSafe(code)))
 }
 
 impl<H: Handler> DynHandler for Timed<H> {
@@ -68,31 +102,21 @@ impl<H: Handler> DynHandler for Timed<H> {
         Box::pin(async move {
             #[cfg(feature = "metrics")]
             let driver = Arc::clone(invocation.driver());
-            let (run, began, mut is_first) = (Arc::clone(&invocation.run), now(), true);
+            let (run, began) = (Arc::clone(&invocation.run), now());
             if run.job().is_some() {
                 run.input.lock().slice = Some(TimeSlice::new(began));
             }
-            let mut call = pin!(
-                AssertUnwindSafe(async { self.handler.call(invocation, argument).await })
-                    .catch_unwind()
-            );
-            let caught = poll_fn(|cx| {
-                let since = if is_first { began } else { now() };
-                let poll = run.enter(|| call.as_mut().poll(cx));
-                let took = now().saturating_duration_since(since);
-                if took > SLOW_POLL {
-                    run.set_slow();
+            let answer = match guarded(&run, || self.handler.call(invocation, argument)) {
+                Ok(call) => {
+                    let (mut call, mut first, timed, run) =
+                        (pin!(call), Some(began), &*self, &*run);
+                    poll_fn(move |cx| timed.poll(run, first.take(), || call.as_mut().poll(cx)))
+                        .await
                 }
-                if std::mem::take(&mut is_first) {
-                    self.polls.note_first(took);
-                } else {
-                    self.polls.note_later(took, poll.is_ready());
-                }
-                poll
-            });
-            let answer = caught.await.unwrap_or_else(|panic| panicked(&*panic));
+                Err(panic) => panicked(&*panic),
+            };
             #[cfg(feature = "metrics")]
-            driver.record_handler(&run, began, &answer);
+            driver.record_handler(&self.durations, &run, began, &answer);
             answer
         })
     }

@@ -51,7 +51,7 @@ impl Invocation {
 
     /// Returns the headers of the request.
     pub fn headers(&self) -> &Headers {
-        &self.run.headers
+        self.run.headers()
     }
 
     /// Returns an argument that is one large byte string, without a copy and no longer charged to the caller.

@@ -31,6 +31,40 @@ const OUTCOMES: [&str; 4] = ["ok", "failed", "aborted", "given-up"];
 #[derive(Debug, Default)]
 pub(crate) struct Published(Mutex<Times>);
 
+/// An exporter may forget an idle series, so a handle is looked up again after this long.
+const HANDLE_LIFETIME: Duration = Duration::from_millis(100);
+
+/// The histogram in which a handler's last duration was recorded.
+#[derive(Default)]
+pub(super) struct Durations(Mutex<Option<Cached>>);
+
+struct Cached {
+    /// The recorder's address, since one may be installed at any time, and the outcome.
+    key: (usize, &'static str),
+    expires: Instant,
+    histogram: Histogram,
+}
+
+impl Durations {
+    fn histogram(
+        &self,
+        now: Instant,
+        outcome: &'static str,
+        look_up: impl FnOnce() -> Histogram,
+    ) -> Histogram {
+        let recorder = metrics::with_recorder(|recorder| std::ptr::from_ref(recorder).addr());
+        let key = (recorder, outcome);
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        cached.take_if(|cached| cached.key != key || cached.expires <= now);
+        let cached = cached.get_or_insert_with(|| Cached {
+            key,
+            expires: now + HANDLE_LIFETIME,
+            histogram: look_up(),
+        });
+        cached.histogram.clone()
+    }
+}
+
 impl Driver {
     /// Publishes the metrics now. They are also published every 5 s.
     pub fn publish_metrics(&self) {
@@ -168,10 +202,19 @@ impl Driver {
         }
     }
 
-    pub(super) fn record_handler(&self, run: &Run, began: Instant, answer: &Answer) {
-        let outcome = outcome(answer.result().is_some(), run.interrupted());
-        let took = now().saturating_duration_since(began);
-        self.handler_seconds(run.kind, &run.name, outcome)
+    pub(super) fn record_handler(
+        &self,
+        durations: &Durations,
+        run: &Run,
+        began: Instant,
+        answer: &Answer,
+    ) {
+        let (is_ok, now) = (answer.result().is_some(), now());
+        let outcome = outcome(is_ok, if is_ok { None } else { run.interrupted() });
+        let look_up = || self.handler_seconds(run.kind, &run.name, outcome);
+        let took = now.saturating_duration_since(began);
+        durations
+            .histogram(now, outcome, look_up)
             .record(took.as_secs_f64());
     }
 
@@ -259,6 +302,30 @@ fn describe() {
 mod tests {
     use super::*;
     use nacp_link::Undelivered;
+
+    #[test]
+    fn a_histogram_is_looked_up_again_for_another_outcome_or_recorder_and_when_it_expires() {
+        let (durations, start) = (Durations::default(), now());
+        let looks_up = |ms, outcome| {
+            let mut has_looked = false;
+            drop(
+                durations.histogram(start + Duration::from_millis(ms), outcome, || {
+                    has_looked = true;
+                    Histogram::noop()
+                }),
+            );
+            has_looked
+        };
+        assert_eq!(
+            [0, 99, 100].map(|ms| looks_up(ms, "ok")),
+            [true, false, true]
+        );
+        assert_eq!([100; 2].map(|ms| looks_up(ms, "failed")), [true, false]);
+        let recorder = metrics::NoopRecorder;
+        assert!(metrics::with_local_recorder(&recorder, || looks_up(
+            100, "failed"
+        )));
+    }
 
     #[test]
     fn only_what_goes_wrong_by_itself_has_failed() {

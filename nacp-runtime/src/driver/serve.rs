@@ -71,10 +71,14 @@ impl State {
         }
     }
 
-    fn launch(&self, (run, argument): (Run, Payload), handler: Option<SharedHandler>) -> Launch {
+    fn launch(
+        &self,
+        (run, argument): (Arc<Run>, Payload),
+        handler: Option<SharedHandler>,
+    ) -> Launch {
         Launch {
             handler: handler.unwrap_or_else(|| self.handlers.not_found(run.kind, &run.name)),
-            run: Arc::new(run),
+            run,
             argument,
         }
     }
@@ -105,7 +109,7 @@ impl Driver {
             mut light,
             others,
         } = started;
-        if light.len() > 1 && self.scheduler.watchdog().is_some() {
+        if light.len() > 1 {
             self.spawn_cohort(std::mem::take(&mut light));
         }
         light
@@ -136,48 +140,50 @@ impl Driver {
 
     fn spawn_cohort(self: &Arc<Self>, members: Vec<Member<Arc<Run>, Answer>>) {
         let (driver, responder) = (Arc::clone(self), Arc::clone(self));
-        let respond = move |answers: Vec<_>| {
+        let respond = move |answers: Vec<(Arc<Run>, _)>| {
             // A lone response may wait for others to share its write.
-            let mut deferred = Deferred::reuse(answers.len() == 1);
+            let mut deferred =
+                Deferred::reuse(matches!(&answers[..], [(run, _)] if !run.is_slow()));
             responder.respond_all(answers, &mut deferred);
             responder.finish(&mut deferred);
             deferred.recycle();
         };
         self.scheduler.spawn(async move {
-            for member in cohort::run(&driver.scheduler, members, respond).await {
+            for member in
+                cohort::run(&driver.scheduler, members, |run| run.is_slow(), respond).await
+            {
                 driver.spawn_rest(member);
             }
         });
     }
 
     fn spawn_rest(self: &Arc<Self>, (run, handling): Member<Arc<Run>, Answer>) {
-        let driver = Arc::clone(self);
         self.scheduler
-            .spawn(async move { driver.complete(&run, handling).await });
+            .spawn(Arc::clone(self).complete(run, handling));
     }
 
     /// Runs a handler to its end on the current task, and responds.
+    // Tokio copies a task's future several times, so the rare waits are boxed.
     pub(super) async fn complete(
-        self: &Arc<Self>,
-        run: &Run,
+        self: Arc<Self>,
+        run: Arc<Run>,
         mut handling: BoxFuture<'static, Answer>,
     ) {
-        let mut poll = |cx: &mut Context<'_>| {
-            if run.take_yield_request() {
-                return Poll::Ready(None);
+        let gathers = loop {
+            let poll = |cx: &mut Context<'_>| {
+                if run.take_yield_request() {
+                    return Poll::Ready(None);
+                }
+                let polled = self.scheduler.watch(|| handling.as_mut().poll(cx));
+                polled.map(|answer| Some(self.respond_or_gather(&run, answer)))
+            };
+            if let Some(gathers) = poll_fn(poll).await {
+                break gathers;
             }
-            self.scheduler
-                .watch(|| handling.as_mut().poll(cx))
-                .map(Some)
+            Box::pin(self.scheduler.yield_to_io()).await;
         };
-        let answer = loop {
-            match poll_fn(&mut poll).await {
-                Some(answer) => break answer,
-                None => self.scheduler.yield_to_io().await,
-            }
-        };
-        if self.respond_or_gather(run, answer) {
-            self.scheduler.yield_now().await;
+        if gathers {
+            Box::pin(self.scheduler.yield_now()).await;
             self.drive_with(false, |state, _| state.gathering = None);
         }
     }

@@ -3,85 +3,97 @@
 //! Requests join their caller's [`Queue`] under the driver's lock, and whoever adds one then visits the queue. A visitor
 //! polls the short handlers at its front once each, and holds the queue meanwhile. It leaves any other handler to a
 //! *starter* task, which lets I/O run first. Before a slow handler, the starter spawns its own successor and does not hold
-//! the queue, so such handlers run in parallel.
+//! the queue, so such handlers run in parallel. Successors let I/O run only once in [`IO_INTERVAL`].
 
 use std::ops::BitOr;
 use std::sync::{Arc, MutexGuard};
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use nacp_link::Answer;
+use nacp_link::{Answer, PeerId};
 use tokio::sync::oneshot;
 
 use super::Driver;
 use super::deferred::Deferred;
 use super::start_queue::{Queue, State};
+use crate::clock::now;
 use crate::cohort::{MAX_MEMBERS, Member};
 use crate::pace::Pace;
 use crate::run::Run;
+use crate::watchdog::Watchdog;
+
+/// How long a backlog of slow handlers may keep I/O waiting, beyond the handler that is running. Each poll tends to read one
+/// request and write its ACK alone, which costs both ends about a tenth of a millisecond.
+const IO_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The queues that a visitor has been to.
-pub(super) struct Visited {
+struct Visited {
     queues: Vec<Arc<Queue>>,
+    /// Whether a handler that may block is about to start.
     may_block: bool,
 }
 
 impl Driver {
     /// Visits the queues in `deferred` for a connection's reader, which then writes once for all their handlers. With several
-    /// workers, this returns soon even if a handler blocks. Returns whether a handler that may block is about to start.
-    pub(super) async fn serve(self: &Arc<Self>, deferred: &mut Deferred) -> bool {
-        if deferred.queues.is_empty() {
-            return false;
-        }
-        let mut queues = std::mem::take(&mut deferred.queues);
-        let may_block = if let Some(watchdog) = self.scheduler.watchdog() {
-            // Tokio runs a newly spawned task next on the same worker, so this wakes no other thread.
-            let (reader, mut visitor) = oneshot::channel();
-            self.spawn_visitor(queues, Some(reader));
-            let mut visited = None;
-            let waiting = (&mut visitor).map(|sent| visited = sent.ok());
-            watchdog.briefly(waiting).await;
-            visitor.close();
-            let Some(visited) = visited.or_else(|| visitor.try_recv().ok()) else {
-                return true;
-            };
-            queues = visited.queues;
-            visited.may_block
-        } else {
-            self.visit_all(&queues)
+    /// workers, this returns soon even if a handler blocks, and at once if the response to a lone message is all there is to write.
+    pub(super) async fn serve(
+        self: &Arc<Self>,
+        peer: PeerId,
+        is_lone: bool,
+        deferred: &mut Deferred,
+    ) {
+        let queues = std::mem::take(&mut deferred.queues);
+        let visited = match self.scheduler.watchdog() {
+            None => self.visit_all(queues),
+            Some(_) if is_lone && deferred.flushes.is_empty() => {
+                return self.spawn_visitor(queues, Some(peer));
+            }
+            Some(watchdog) => self.await_visitor(queues, watchdog).await,
         };
-        self.collect(queues, deferred);
-        may_block
+        self.collect(visited, Some(peer), deferred);
     }
 
-    /// The visitor responds itself unless `reader` still waits for it.
-    pub(super) fn spawn_visitor(
+    /// Spawns a visitor, which responds itself only if it blocks.
+    async fn await_visitor(
         self: &Arc<Self>,
         queues: Vec<Arc<Queue>>,
-        reader: Option<oneshot::Sender<Visited>>,
-    ) {
-        let driver = Arc::clone(self);
+        watchdog: &Arc<Watchdog>,
+    ) -> Visited {
+        let ((reader, mut visitor), driver) = (oneshot::channel(), Arc::clone(self));
+        // Tokio runs a newly spawned task next on the same worker, so this wakes no other thread.
         self.scheduler.spawn(async move {
-            let may_block = driver.visit_all(&queues);
-            let visited = Visited { queues, may_block };
-            let unclaimed = match reader {
-                Some(reader) => reader.send(visited).err(),
-                None => Some(visited),
-            };
-            if let Some(visited) = unclaimed {
-                driver.collect_and_finish(visited.queues);
+            if let Err(visited) = reader.send(driver.visit_all(queues)) {
+                driver.collect_and_finish(visited, None);
             }
         });
+        let mut visited = None;
+        let waiting = (&mut visitor).map(|sent| visited = sent.ok());
+        watchdog.briefly(waiting).await;
+        visitor.close();
+        let blocked = Visited {
+            queues: Vec::new(),
+            may_block: true,
+        };
+        visited
+            .or_else(|| visitor.try_recv().ok())
+            .unwrap_or(blocked)
     }
 
-    /// Returns whether a starter will continue in any of the queues.
-    fn visit_all(self: &Arc<Self>, queues: &[Arc<Queue>]) -> bool {
+    /// Spawns a visitor that responds itself. `peer` is the connection that brought the requests.
+    pub(super) fn spawn_visitor(self: &Arc<Self>, queues: Vec<Arc<Queue>>, peer: Option<PeerId>) {
+        let driver = Arc::clone(self);
+        self.scheduler
+            .spawn(async move { driver.collect_and_finish(driver.visit_all(queues), peer) });
+    }
+
+    fn visit_all(self: &Arc<Self>, queues: Vec<Arc<Queue>>) -> Visited {
         let visit = |queue: &Arc<Queue>| self.visit(queue, queue.lock());
-        let Some((last, earlier)) = queues.split_last() else {
-            return false;
-        };
         // The next caller's handlers follow on this thread.
         let visit_earlier = |queue| self.scheduler.hand_off(|| visit(queue));
-        earlier.iter().map(visit_earlier).fold(false, BitOr::bitor) | visit(last)
+        let may_block = queues.split_last().is_some_and(|(last, earlier)| {
+            earlier.iter().map(visit_earlier).fold(false, BitOr::bitor) | visit(last)
+        });
+        Visited { queues, may_block }
     }
 
     /// Starts the short handlers at the front. Returns whether a starter will continue.
@@ -98,13 +110,14 @@ impl Driver {
         }
         let has_more = state.front().is_some();
         if has_more && state.starters == 0 {
-            self.spawn_starter(queue, state);
+            self.spawn_starter(queue, state, None);
         }
         has_more
     }
 
-    /// Continues what has started in the queues.
-    fn collect(self: &Arc<Self>, mut queues: Vec<Arc<Queue>>, deferred: &mut Deferred) {
+    /// Continues what has started in the queues, and acknowledges `peer`'s requests before a handler can block the timer.
+    fn collect(self: &Arc<Self>, visited: Visited, peer: Option<PeerId>, deferred: &mut Deferred) {
+        let mut queues = visited.queues;
         for queue in queues.drain(..) {
             let started = std::mem::take(&mut queue.lock().started);
             self.continue_started(started, deferred);
@@ -112,11 +125,14 @@ impl Driver {
         if deferred.queues.capacity() == 0 {
             deferred.queues = queues;
         }
+        if let Some(peer) = peer.filter(|_| visited.may_block) {
+            self.feed(deferred, |state, _| state.node().flush_acks(peer));
+        }
     }
 
-    fn collect_and_finish(self: &Arc<Self>, queues: Vec<Arc<Queue>>) {
+    fn collect_and_finish(self: &Arc<Self>, visited: Visited, peer: Option<PeerId>) {
         let mut deferred = Deferred::reuse(false);
-        self.collect(queues, &mut deferred);
+        self.collect(visited, peer, &mut deferred);
         self.finish(&mut deferred);
         deferred.recycle();
     }
@@ -144,33 +160,49 @@ impl Driver {
         state
     }
 
-    fn spawn_starter(self: &Arc<Self>, queue: &Arc<Queue>, mut state: MutexGuard<'_, State>) {
+    /// `polled` is when a predecessor last let I/O run.
+    fn spawn_starter(
+        self: &Arc<Self>,
+        queue: &Arc<Queue>,
+        mut state: MutexGuard<'_, State>,
+        polled: Option<Instant>,
+    ) {
         state.starters += 1;
         drop(state);
         let (driver, queue) = (Arc::clone(self), Arc::clone(queue));
         self.scheduler.spawn(async move {
-            driver.scheduler.yield_to_io().await;
-            if let Some((run, handling)) = driver.start_front(&queue) {
+            let polled = polled.filter(|polled| now() < *polled + IO_INTERVAL);
+            if polled.is_none() {
+                driver.scheduler.yield_to_io().await;
+            }
+            let polled = polled.unwrap_or_else(now);
+            if let Some((run, handling)) = driver.start_front(&queue, polled) {
                 drop(queue);
-                driver.complete(&run, handling).await;
+                driver.complete(run, handling).await;
             }
         });
     }
 
     /// Does a starter's work. Returns a slow handler, which the caller must poll at once.
-    fn start_front(self: &Arc<Self>, queue: &Arc<Queue>) -> Option<Member<Arc<Run>, Answer>> {
+    fn start_front(
+        self: &Arc<Self>,
+        queue: &Arc<Queue>,
+        polled: Instant,
+    ) -> Option<Member<Arc<Run>, Answer>> {
         let mut state = queue.lock();
         // Waking a thread can cost this one its core, so it precedes the choice of the request.
         while state.front() == Some(Pace::Slow) && state.starters == 1 && !state.is_front_last() {
-            self.scheduler.hand_off(|| self.spawn_starter(queue, state));
+            self.scheduler
+                .hand_off(|| self.spawn_starter(queue, state, Some(polled)));
             state = queue.lock();
         }
         state.starters -= 1;
         if state.front()? == Pace::Slow && (state.starters > 0 || state.is_front_last()) {
             return Some(state.pop(self)?.0);
         }
-        self.visit(queue, self.poll_front(queue, state));
-        self.collect_and_finish(vec![Arc::clone(queue)]);
+        let may_block = self.visit(queue, self.poll_front(queue, state));
+        let queues = vec![Arc::clone(queue)];
+        self.collect_and_finish(Visited { queues, may_block }, None);
         None
     }
 }

@@ -106,7 +106,9 @@ impl State {
         if self.waiting.is_empty() {
             self.waiting.shrink_to(MAX_MEMBERS);
         }
-        let is_light = run.job().is_none() && handler.is_light();
+        // With one thread, a task of its own would not let a heavy handler run in parallel.
+        let is_parallel = driver.scheduler.watchdog().is_some();
+        let is_light = run.job().is_none() && (!is_parallel || handler.is_light());
         let handling = handler.start(Invocation::new(driver, &run), argument);
         Some(((run, handling), is_light))
     }
@@ -135,6 +137,7 @@ impl State {
     pub(super) fn push_unfinished(&mut self, member: Member<Arc<Run>, Answer>, is_light: bool) {
         let Started { light, others, .. } = &mut self.started;
         if is_light && light.len() < MAX_MEMBERS {
+            light.reserve(self.waiting.len().min(MAX_MEMBERS) + 1);
             light.push(member);
         } else {
             others.push(member);
