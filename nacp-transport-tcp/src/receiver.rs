@@ -178,14 +178,14 @@ impl Receiver {
 
     /// Lets go of what is empty: most connections are idle most of the time.
     fn rest(&mut self) {
-        spare::keep_messages(std::mem::take(&mut self.batch.messages));
-        if self.activity.busy_until().is_none() || self.decoder.poll_timeout().is_some() {
-            self.decoder.rest();
+        if self.activity.busy_until().is_some() && self.decoder.poll_timeout().is_none() {
+            return;
         }
+        self.decoder.rest();
+        spare::keep_messages(std::mem::take(&mut self.batch.messages));
     }
 
     /// What can be handed on now, if it is worth it.
-    #[inline]
     fn take_outcome(&mut self) -> Option<Result<bool, Fault>> {
         self.batch.progress += self.decoder.take_progress();
         if !self.batch.messages.is_empty() || self.batch.progress >= MAX_PROGRESS {

@@ -6,6 +6,9 @@ use nacp_proto::{FrameDecoder, Inbound};
 
 type ReadBuffer = Box<[u8; FrameDecoder::SMALL_READ]>;
 
+/// A list with room for more messages is freed.
+const MAX_KEPT: usize = 128;
+
 // Access fails only while the thread exits, and the buffers are then allocated and freed instead.
 thread_local! {
     static READ_BUFFER: Cell<Option<ReadBuffer>> = const { Cell::new(None) };
@@ -27,7 +30,7 @@ pub(crate) fn take_messages() -> Vec<Inbound> {
 
 /// Keeps an empty list for the next batch of any connection.
 pub(crate) fn keep_messages(messages: Vec<Inbound>) {
-    if messages.capacity() > 0 {
+    if (1..=MAX_KEPT).contains(&messages.capacity()) {
         let _ = MESSAGES.try_with(|spare| spare.set(messages));
     }
 }

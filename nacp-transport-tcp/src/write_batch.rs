@@ -144,3 +144,46 @@ impl WriteBatch {
         self.messages = 0;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use nacp_proto::{ChunkSize, Chunker, Encoded, MsgId};
+
+    use super::*;
+
+    #[test]
+    fn partial_writes_of_any_size_give_the_same_bytes() {
+        let piece = |len: usize| Bytes::from_iter((0..len).map(|n| (n % 251) as u8));
+        let large = WriteBatch::JOINED;
+        for step in [1, 31, 32, 33, large, large + 32, 3 * large, usize::MAX] {
+            let (mut batch, mut expected) = (WriteBatch::default(), Vec::new());
+            for lens in [
+                [0, large, 0],
+                [3, 0, 0],
+                [large, large + 1, 5],
+                [7, 0, large],
+            ] {
+                let [head, payload, tail] = lens.map(piece);
+                let message = Encoded::from_pieces(head, payload, tail);
+                let mut chunker = Chunker::new(message, MsgId([7; 16])).unwrap();
+                let frame = chunker.next_frame(ChunkSize::NATIVE).unwrap();
+                expected.extend(frame.header.to_bytes());
+                expected.extend(frame.body.to_bytes());
+                batch.push_frame(frame, true);
+            }
+            let (mut written, mut accepted) = (Vec::<u8>::new(), Accepted::default());
+            while !batch.is_empty() {
+                let mut slices = [IoSlice::new(&[]); WriteBatch::MAX_PARTS];
+                let (count, before) = (batch.slices(&mut slices), written.len());
+                written.extend(
+                    slices[..count]
+                        .iter()
+                        .flat_map(|slice| slice.iter())
+                        .take(step),
+                );
+                batch.advance(written.len() - before, &mut accepted);
+            }
+            assert_eq!((written, accepted.bulk), (expected, 4), "step {step}");
+        }
+    }
+}

@@ -169,6 +169,24 @@ fn allocations_of_a_thousand(send: impl Fn(&Sender)) -> u64 {
     allocations
 }
 
+/// The bytes that are allocated for a small message that wakes an idle connection.
+fn allocated_for_a_wake_up() -> usize {
+    runtime().block_on(async {
+        let options = Options::default();
+        let any = Address::to_listen_on("127.0.0.1:0").unwrap();
+        let listener = Listener::bind(&any, options.clone()).await.unwrap();
+        let [mut near, mut far] = pair(&listener, &options).await;
+        let (small, mut fewest) = (request(64), usize::MAX);
+        for _ in 0..5 {
+            let before = HEAP.stats().bytes_allocated;
+            pass(&near, &mut far, &small, 1).await;
+            wait([&mut near, &mut far]);
+            fewest = fewest.min(HEAP.stats().bytes_allocated - before);
+        }
+        fewest
+    })
+}
+
 fn total(sender: &Sender) -> u64 {
     let accepted = sender.accepted();
     accepted.control + accepted.bulk
@@ -182,6 +200,9 @@ fn connections_and_messages_are_cheap() {
         formerly_busy <= 12 << 10,
         "{formerly_busy} bytes for one that was busy"
     );
+
+    let woken = allocated_for_a_wake_up();
+    assert!(woken <= 512, "{woken} bytes for a wake-up");
 
     let ack = message(Body::Ack {
         parent_id: MessageId::sequenced(2, 0),

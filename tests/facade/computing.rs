@@ -9,8 +9,9 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::task::{Context, Wake};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use futures_util::future::try_join_all;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use nacp::{Builder, HandlerError, HubConfig, JobContext, JobQuery, JobStore, NApp, RequestError};
 use nacp_test_support::stopwatch::Stopwatch;
 use tokio::runtime::Runtime;
@@ -195,6 +196,31 @@ async fn calls_that_need_two_threads_in_all_do_not_pile_up() -> Outcome {
     };
     let results = within("the calls", try_join_all((0..150).map(call))).await?;
     assert_eq!(results, Vec::from_iter(0..150));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_backlog_of_slow_calls_lets_a_heartbeat_through_on_a_single_thread() -> Outcome {
+    let started = Arc::new(AtomicUsize::new(0));
+    let work = async |started: Arc<AtomicUsize>, (): ()| {
+        started.fetch_add(1, SeqCst);
+        std::thread::sleep(3 * MS);
+        Ok::<_, HandlerError>(())
+    };
+    let worker = worker().ability("work", (Arc::clone(&started), work));
+    let worker = worker.start().await?;
+    let caller = NApp::builder("caller").start().await?;
+    caller.connect(target(&worker)).await?;
+    let calls = (0..60).map(|_| caller.request::<()>("worker", "work", &()));
+    let mut calls = FuturesUnordered::from_iter(calls);
+    // By then the handler counts as slow.
+    for _ in 0..8 {
+        calls.next().await.unwrap()?;
+    }
+    within("a heartbeat", caller.heartbeat("worker")).await?;
+    // I/O runs after every second handler. Tokio alone would poll it after 61.
+    let started = started.load(SeqCst);
+    assert!(started <= 30, "{started} calls came first");
     Ok(())
 }
 

@@ -336,6 +336,26 @@ async fn a_link_with_a_dead_connection_goes_offline_by_its_acks_and_comes_back_w
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_ack_timeout_of_a_lone_call_counts_from_its_write() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let echo = async |n: u32| Ok::<_, HandlerError>(n);
+    let server = net.server("server").ability("echo", echo).start().await?;
+    let line = net.line_to(&server).await;
+    let client = net.node("client").ack_timeout(Duration::from_secs(10));
+    let client = client.heartbeat_interval(None).start().await?;
+    client.connect(line.target()).await?;
+    // This leaves a timer, so nothing takes the client's lock for 7 s after the next write.
+    client.request::<u32>("server", "echo", &0).await?;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    line.both(Flow::Swallow);
+    let (mut watch, clock) = (client.watch_links(), Clock::start());
+    let _call = under_way(client.request::<u32>("server", "echo", &1));
+    while watch.next().await.unwrap().state != LinkState::Offline {}
+    assert!(clock.is_at(10.0), "{} ms", clock.ms());
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_does_not_answer_a_heartbeat_goes_offline() -> Outcome {
     let net = Net::Wire(Wire::default());
     let server = net.server("server").start().await?;

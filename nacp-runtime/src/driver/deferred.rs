@@ -141,22 +141,27 @@ impl Deferred {
 }
 
 impl Driver {
+    #[inline]
     pub(super) fn finish(self: &Arc<Self>, deferred: &mut Deferred) {
+        if !deferred.is_empty() {
+            self.execute(deferred);
+        }
+    }
+
+    fn execute(self: &Arc<Self>, deferred: &mut Deferred) {
         for _ in 0..MAX_ROUNDS {
-            if deferred.is_empty() {
-                return;
-            }
             deferred.wake_all(self);
             if !deferred.queues.is_empty() {
                 self.spawn_visitor(std::mem::take(&mut deferred.queues), None);
             }
             self.write(deferred);
+            if deferred.is_empty() {
+                return;
+            }
         }
-        if !deferred.is_empty() {
-            let (driver, mut deferred) = (Arc::clone(self), std::mem::take(deferred));
-            self.scheduler
-                .spawn(async move { driver.finish(&mut deferred) });
-        }
+        let (driver, mut deferred) = (Arc::clone(self), std::mem::take(deferred));
+        self.scheduler
+            .spawn(async move { driver.execute(&mut deferred) });
     }
 
     /// Writes what is queued, and reports to the node what the transports have accepted.

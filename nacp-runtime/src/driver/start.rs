@@ -23,7 +23,7 @@ use crate::run::Run;
 use crate::watchdog::Watchdog;
 
 /// How long a backlog of slow handlers may keep I/O waiting, beyond the handler that is running. Each poll tends to read one
-/// request and write its ACK alone, which costs both ends about a tenth of a millisecond.
+/// request and write its ACK alone, which also wakes the caller.
 const IO_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The queues that a visitor has been to.
