@@ -11,15 +11,21 @@ use std::future::poll_fn;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
+use crate::clock::now;
 use crate::scheduler::Scheduler;
 use wakers::Wakers;
 
 /// Each member has one bit in [`wakers::Woken`].
 pub(crate) const MAX_MEMBERS: usize = u64::BITS as usize;
+
+/// Tokio counts a round as one poll, and runs dozens between two polls of I/O.
+const MAX_ROUND: Duration = Duration::from_millis(1);
+const POLLS_PER_CHECK: usize = 8;
 
 /// A future, and the key that identifies its output.
 pub(crate) type Member<K, T> = (K, BoxFuture<'static, T>);
@@ -96,7 +102,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
         let mut woken = self.wakers.woken.members.swap(0, Ordering::AcqRel);
         let mut state = self.lock();
         let first = std::mem::take(&mut state.first);
-        let mut was_slow = false;
+        let (began, mut polls, mut was_slow) = (now(), 0, false);
         for index in (first..state.slots.len()).chain(0..first) {
             if woken & (1 << index) == 0 {
                 continue;
@@ -116,7 +122,9 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
             let poll = future
                 .as_mut()
                 .poll(&mut Context::from_waker(&self.wakers.of_members[index]));
-            was_slow = (self.is_slow)(&key);
+            polls += 1;
+            was_slow =
+                (self.is_slow)(&key) || (polls % POLLS_PER_CHECK == 0 && now() > began + MAX_ROUND);
             state = self.lock();
             match (poll, state.slots.get_mut(index)) {
                 (Poll::Ready(output), _) => state.outputs.push((key, output)),
@@ -154,7 +162,6 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
 mod tests {
     use std::sync::mpsc;
     use std::task::Waker;
-    use std::time::Duration;
 
     use tokio::runtime::Handle;
     use tokio::sync::oneshot;
@@ -207,6 +214,16 @@ mod tests {
             Vec::from_iter(batches.try_iter()),
             [[('b', ())], [('a', ())]]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_ends_once_its_polls_have_taken_a_millisecond() {
+        let (sent, batches) = mpsc::channel();
+        let compute = async || tokio::time::advance(Duration::from_micros(150)).now_or_never();
+        let members = (0..20).map(|key| (key, compute().boxed())).collect();
+        let cohort = Cohort::new(members, |_| false, |batch| sent.send(batch.len()).unwrap());
+        Arc::new(cohort).poll_members().await;
+        assert_eq!(Vec::from_iter(batches.try_iter()), [8, 8, 4]);
     }
 
     #[tokio::test]

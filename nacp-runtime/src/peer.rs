@@ -105,6 +105,11 @@ impl PeerIo {
         reader.wake();
     }
 
+    pub(crate) fn wake_reader(&self) {
+        let orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
+        orders.reader.wake_by_ref();
+    }
+
     pub(crate) fn poll_order(&self, cx: &Context<'_>) -> Poll<Order> {
         let mut orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
         orders.reader.clone_from(cx.waker());

@@ -225,6 +225,34 @@ async fn a_backlog_of_slow_calls_lets_a_heartbeat_through_on_a_single_thread() -
 }
 
 #[tokio::test]
+async fn a_quick_response_of_a_slow_handler_leaves_before_its_next_call_blocks() -> Outcome {
+    let (received, wait) = mpsc::channel();
+    let work = async |wait: Arc<Mutex<mpsc::Receiver<()>>>, kind: String| {
+        match kind.as_str() {
+            "slow" => std::thread::sleep(MS),
+            "blocked" => wait.lock().unwrap().recv_timeout(10_000 * MS)?,
+            _ => {}
+        }
+        Ok::<_, HandlerError>(())
+    };
+    let worker = worker().ability("work", (Arc::new(Mutex::new(wait)), work));
+    let worker = worker.start().await?;
+    let target = target(&worker);
+    let calls = async move {
+        let caller = NApp::builder("caller").start().await.unwrap();
+        caller.connect(target).await.unwrap();
+        let call = |kind: &str| caller.request::<()>("worker", "work", &kind);
+        for _ in 0..8 {
+            call("slow").await?;
+        }
+        let quick = async { call("quick").await.map(|()| received.send(()).unwrap()) };
+        futures_util::future::try_join3(call("slow"), quick, call("blocked")).await
+    };
+    tokio::task::spawn_blocking(|| Runtime::new().unwrap().block_on(calls)).await??;
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_computing_job_reports_at_once_and_delays_nothing_else() -> Outcome {
     async fn work(steps: Steps, ctx: JobContext, (): ()) -> Result<(), HandlerError> {
         tokio::task::yield_now().await;

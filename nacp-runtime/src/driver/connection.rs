@@ -169,7 +169,7 @@ impl Reader {
     async fn handle(&mut self, batch: &mut Batch) {
         self.stages.observe(&batch.messages);
         let is_progress = batch.progress > 0;
-        let is_lone = batch.messages.len() == 1;
+        let is_lone = batch.messages.len() == 1 && !is_progress;
         let mut messages = batch.messages.drain(..);
         loop {
             let mut deferred = Deferred::reuse(false);

@@ -108,8 +108,9 @@ impl<H: Handler> DynHandler for Timed<H> {
             }
             let answer = match guarded(&run, || self.handler.call(invocation, argument)) {
                 Ok(call) => {
+                    // A fused future is dropped within its last poll, where a panic is caught.
                     let (mut call, mut first, timed, run) =
-                        (pin!(call), Some(began), &*self, &*run);
+                        (pin!(call.fuse()), Some(began), &*self, &*run);
                     poll_fn(move |cx| timed.poll(run, first.take(), || call.as_mut().poll(cx)))
                         .await
                 }

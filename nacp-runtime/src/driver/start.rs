@@ -20,6 +20,7 @@ use crate::clock::now;
 use crate::cohort::{MAX_MEMBERS, Member};
 use crate::pace::Pace;
 use crate::run::Run;
+use crate::scheduler::give_way;
 use crate::watchdog::Watchdog;
 
 /// How long a backlog of slow handlers may keep I/O waiting, beyond the handler that is running. Each poll tends to read one
@@ -171,9 +172,13 @@ impl Driver {
         drop(state);
         let (driver, queue) = (Arc::clone(self), Arc::clone(queue));
         self.scheduler.spawn(async move {
-            let polled = polled.filter(|polled| now() < *polled + IO_INTERVAL);
-            if polled.is_none() {
-                driver.scheduler.yield_to_io().await;
+            // A response that waits for others is written only after a poll of I/O.
+            let polled = polled.filter(|polled| {
+                now() < *polled + IO_INTERVAL && driver.lock().gathering.is_none()
+            });
+            match polled {
+                Some(_) => give_way().await,
+                None => driver.scheduler.yield_to_io().await,
             }
             let polled = polled.unwrap_or_else(now);
             if let Some((run, handling)) = driver.start_front(&queue, polled) {
@@ -192,8 +197,10 @@ impl Driver {
         let mut state = queue.lock();
         // Waking a thread can cost this one its core, so it precedes the choice of the request.
         while state.front() == Some(Pace::Slow) && state.starters == 1 && !state.is_front_last() {
+            // A job leaves its progress and its result to other tasks.
+            let polled = (!state.is_front_job()).then_some(polled);
             self.scheduler
-                .hand_off(|| self.spawn_starter(queue, state, Some(polled)));
+                .hand_off(|| self.spawn_starter(queue, state, polled));
             state = queue.lock();
         }
         state.starters -= 1;

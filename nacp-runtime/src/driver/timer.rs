@@ -52,6 +52,8 @@ pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watc
         let state = driver.lock();
         for (id, peer) in &state.peers {
             deferred.flush(id, &peer.io);
+            // One that has spent its budget would be resumed only by the blocked thread.
+            peer.io.wake_reader();
         }
         let queues = state.queues.values();
         let stuck = queues.filter(|queue| queue.overtake(watchdog.ticks()));
