@@ -106,7 +106,13 @@ impl Attempts {
         if let Some((_, worker)) = self.with_worker(id).filter(|(_, it)| !it.is_reachable) {
             (worker.via_gateway, worker.was_unreachable) = (record.via_gateway, true);
         }
-        if record.reservation.is_some() {
+        let worker = record.current_attempt().map(|it| &it.worker);
+        if record
+            .reservation
+            .as_ref()
+            .zip(worker)
+            .is_some_and(|(it, app)| it.candidate(app).is_some())
+        {
             self.unconfirmed.insert(id);
         }
         self.schedule(id);

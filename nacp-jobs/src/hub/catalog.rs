@@ -73,7 +73,6 @@ impl Job {
     pub(super) fn decode(location: Location, value: &Payload) -> Option<Box<Self>> {
         let mut record: Record = value.decode().ok()?;
         record.position = location.position;
-        record.assume_reservation_used();
         Some(Self::new(record))
     }
 

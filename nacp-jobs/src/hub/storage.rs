@@ -191,6 +191,8 @@ impl<C, R> Store<C, R> {
     pub(super) fn encode_records<'a>(&mut self, record_of: impl Fn(JobId) -> Option<&'a Record>) {
         for id in std::mem::take(&mut self.unencoded).iter() {
             if let Some(record) = record_of(id) {
+                let started = record.as_if_started();
+                let record = started.as_ref().unwrap_or(record);
                 self.journal
                     .put(Location::of(id, record).record_key(), Some(encode(record)));
             }

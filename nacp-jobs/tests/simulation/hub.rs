@@ -116,8 +116,20 @@ impl Stored {
     }
 
     /// Returns whether a restart has made its reservation an attempt. That takes no slot if it was never sent, or has ended.
-    fn is_unconfirmed(&self) -> bool {
+    pub(crate) fn is_unconfirmed(&self) -> bool {
         self.current().is_some() && self.reservation.is_some()
+    }
+
+    /// Returns a job as the hub that has reserved it sees it.
+    pub(crate) fn queued_if_reserved(mut self) -> Self {
+        if self.reservation.is_some() {
+            assert_eq!(
+                self.attempts.pop().map(|it| (it.number, it.end)),
+                Some((1, None))
+            );
+            self.stage = JobStage::Queued;
+        }
+        self
     }
 
     /// Returns the number of the attempt that may be running.

@@ -43,6 +43,8 @@ struct Env {
     events: BTreeMap<(u64, u32), (Host, Event)>,
     machines: BTreeMap<Host, Machine>,
     active_hub: Host,
+    /// The jobs that were reserved when it started.
+    inherited: Vec<u64>,
     /// What the hub's store held before each commit, if it may be rewound.
     backups: Vec<Entries>,
     network: Network,
@@ -82,6 +84,7 @@ impl World {
                 .map(|host| (*host, Machine::default()))
                 .collect(),
             active_hub: HUBS[0],
+            inherited: Vec::new(),
             backups: Vec::new(),
             network: Network::default(),
             history: Vec::new(),

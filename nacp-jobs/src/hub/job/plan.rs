@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::record::is_default;
 
 /// The batch after which a job runs.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::hub) struct Dependency {
     pub(in crate::hub) batch: Text,
@@ -19,7 +19,7 @@ pub(in crate::hub) struct Dependency {
 }
 
 /// What a job's options have become.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(in crate::hub) struct Plan {
     #[serde(skip_serializing_if = "is_default")]

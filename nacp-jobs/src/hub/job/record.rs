@@ -38,7 +38,7 @@ impl Field {
 }
 
 /// A job without its values. Times are milliseconds since 1970.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::hub) struct Record {
     pub(in crate::hub) id: MessageId,
@@ -111,7 +111,7 @@ pub(in crate::hub) struct Record {
     pub(in crate::hub) boot: u32,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(in crate::hub) plan: Option<Box<Plan>>,
-    /// With a current attempt, it lists the workers that may have that. Releases up to 0.2.2 drop it.
+    /// With a current attempt, it lists the workers that may have that. Releases up to 0.2.2 ask only the first.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(in crate::hub) reservation: Option<Box<Reservation>>,
 }
@@ -125,7 +125,7 @@ pub(in crate::hub) struct Operators {
 }
 
 /// Why a job failed or was aborted.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(in crate::hub) struct Error {
     pub(in crate::hub) why: Text,
@@ -308,19 +308,16 @@ impl Record {
         number
     }
 
-    /// Turns the reservation of a stored job into an attempt, since the hub that made it may have sent that.
-    pub(in crate::hub) fn assume_reservation_used(&mut self) {
-        let Some(reservation) = self.reservation.take() else {
-            return;
-        };
-        let Some(first) = reservation.workers.first() else {
-            return;
-        };
-        if self.stage == JobStage::Queued && self.attempts.is_empty() {
-            self.start_attempt(reservation.run, first.app.clone(), reservation.date);
-            (self.stage, self.via_gateway) = (JobStage::Running, first.via_gateway);
-        }
-        self.reservation = self.current_attempt().map(|_| reservation);
+    /// Returns what is stored for a queued job that is reserved. Any later hub must assume that its attempt was sent.
+    pub(in crate::hub) fn as_if_started(&self) -> Option<Self> {
+        let reservation = self
+            .reservation
+            .as_ref()
+            .filter(|_| self.stage == JobStage::Queued)?;
+        let (first, mut record) = (reservation.workers.first()?, self.clone());
+        record.start_attempt(reservation.run, first.app.clone(), reservation.date);
+        (record.stage, record.via_gateway) = (JobStage::Running, first.via_gateway);
+        Some(record)
     }
 
     /// Adds an attempt that this run of the hub makes, and forgets the oldest.

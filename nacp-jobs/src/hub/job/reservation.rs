@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::is_default;
 
+/// In milliseconds. A hub that has been frozen for longer may have been replaced, which only a commit reveals.
+const LIFETIME: u64 = 1000;
+
 /// Lets one run of the hub send a queued job to one of some workers without a further commit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(in crate::hub) struct Reservation {
@@ -23,6 +26,10 @@ pub(in crate::hub) struct Candidate {
 }
 
 impl Reservation {
+    pub(in crate::hub) fn allows(&self, app: &AppId, date: u64) -> bool {
+        self.candidate(app).is_some() && date.abs_diff(self.date) <= LIFETIME
+    }
+
     pub(in crate::hub) fn candidate(&self, app: &AppId) -> Option<&Candidate> {
         self.workers.iter().find(|it| it.app == *app)
     }

@@ -94,9 +94,6 @@ impl Hub {
         attempt.due = due;
         self.insert_attempt(io, id, (&record.name, record.concurrency_key()), attempt);
         self.attempts.await_worker(id, record);
-        if record.reservation.is_some() {
-            self.store.save(id, record);
-        }
     }
 
     /// Lets other jobs join the suspects that have run for long, since those may be waiting for them.
@@ -134,15 +131,16 @@ impl Hub {
             return;
         };
         let (record, peer) = (&mut job.record, self.attempts.workers.get(&worker));
-        let number = record.start_attempt(self.store.run, worker.clone(), self.clock.date(io.now));
+        let date = self.clock.date(io.now);
+        let number = record.start_attempt(self.store.run, worker.clone(), date);
         record.via_gateway = peer.is_some_and(|it| it.via_gateway);
         let is_reserved = record
             .reservation
             .take()
-            .is_some_and(|it| it.candidate(&worker).is_some())
+            .is_some_and(|it| it.allows(&worker, date))
             && peer.is_some_and(|it| it.kind == Some(Kind::Leasing))
             && self.scheduler.is_unrestricted(name)
-            && self.store.error().is_none();
+            && self.store.any_error().is_none();
         let reserved = self.attempts.reservations.remove(name, id);
         let mark = match &reserved {
             Some(reserved) if is_reserved => reserved.mark,

@@ -182,3 +182,20 @@ fn a_worker_that_dies_with_the_hub_loses_only_the_attempt_that_it_is_known_to_ha
     ];
     assert_eq!(ends.map(|end| world.attempts_ending(end)), [1, 16, COUNT]);
 }
+
+#[test]
+fn a_hub_that_was_frozen_starts_no_job_before_a_commit() {
+    let mut scenario = held_up();
+    scenario.works[5].step_time = 1000;
+    scenario.at(1500, HUBS[0], Action::StallWrites { time: 3000 });
+    // This write keeps the hub from withdrawing the reservations.
+    scenario.at(1510, HUBS[0], Action::Steer { nth: 30 });
+    scenario.at(1600, HUBS[0], Action::Suspend { time: 2000 });
+    let world = scenario.run();
+    let stalled = world
+        .history()
+        .iter()
+        .filter(|it| (1500..4500).contains(&it.at));
+    let starts = stalled.filter(|it| matches!(it.fact, Fact::Started { .. }));
+    assert_eq!((world.reserved_at(4499), starts.count()), (16, 0));
+}

@@ -36,6 +36,7 @@ impl World {
             None => {}
         }
         self.env.active_hub = host;
+        self.env.inherit_reservations();
         true
     }
 
@@ -222,6 +223,20 @@ impl Process {
 }
 
 impl Env {
+    /// To a new hub, the reserved jobs have attempts.
+    fn inherit_reservations(&mut self) {
+        let entries = &self.machines[HUBS[0]].disk.entries;
+        let ids: BTreeSet<_> = entries.keys().filter_map(|key| job_of(key)).collect();
+        let jobs = ids
+            .into_iter()
+            .filter_map(|id| Some((id, Stored::read(entries, id)?)));
+        let jobs: Vec<_> = jobs.filter(|(_, job)| job.is_unconfirmed()).collect();
+        self.inherited = jobs.iter().map(|(id, _)| *id).collect();
+        for (id, job) in jobs {
+            self.record(self.active_hub, Fact::HubStored(id, Some(Box::new(job))));
+        }
+    }
+
     pub(super) fn record_hub_commit(&mut self, changes: &[Change]) {
         archive::check_commit(&self.machines[HUBS[0]].disk.entries, changes);
         for job in changes
@@ -229,7 +244,10 @@ impl Env {
             .filter_map(|(key, _)| job_of(key))
             .collect::<BTreeSet<_>>()
         {
-            let stored = Stored::read(&self.machines[HUBS[0]].disk.entries, job);
+            let mut stored = Stored::read(&self.machines[HUBS[0]].disk.entries, job);
+            if !self.inherited.contains(&job) {
+                stored = stored.map(Stored::queued_if_reserved);
+            }
             self.record(self.active_hub, Fact::HubStored(job, stored.map(Box::new)));
         }
         if self.scenario.cluster.has_plans() {
