@@ -9,8 +9,9 @@ use super::disk::Disk;
 use super::error::Fault;
 use super::export::{Export, Snapshot};
 use super::header::{Commit, Header, UNUSED};
+use super::space::UsedPages;
 use super::tables::JOBS;
-use super::verify::latest_commit;
+use super::verify::{latest_commit, recover_primary};
 use super::watch::Watch;
 use crate::storage::{Change, Entries};
 
@@ -229,22 +230,20 @@ impl Engine {
 
     fn recover(&mut self) -> Result<Session, Fault> {
         self.roll_back()?;
-        let (commit, used) = latest_commit(&self.disk)?;
-        // The previous process may have been killed before it synced this commit.
-        self.disk.sync_data(false)?;
-        Header::read(&self.disk)?.pinned(&commit).seal(&self.disk)?;
-        // Format 2 keeps its free-page maps outside the commit.
-        if commit.format() == 3 {
-            // No other commit may be recoverable once its pages are gone.
-            self.disk.sync_data(false)?;
-            used.gaps(self.disk.len()?)
-                .filter(|gap| self.is_full || gap.end - gap.start >= LONG_GAP)
-                .for_each(|gap| self.disk.0.release(gap));
-        }
+        let (disk, is_full) = (self.disk.clone(), self.is_full);
+        let adopt = move |commit: &Commit, used: &UsedPages| adopt(&disk, commit, used, is_full);
+        let (database, used) = match recover_primary(&self.disk, builder(), adopt.clone())? {
+            Some(recovered) => recovered,
+            None => {
+                let (commit, used) = latest_commit(&self.disk)?;
+                adopt(&commit, &used)?;
+                (builder().create_with_backend(self.disk.clone())?, used)
+            }
+        };
         self.used_bytes = used.bytes();
         Ok(Session {
             snapshot: None,
-            database: builder().create_with_backend(self.disk.clone())?,
+            database,
         })
     }
 
@@ -264,6 +263,22 @@ impl Drop for Engine {
         // Closing the database writes to the file, which a failed check prevents.
         let _ = self.check();
     }
+}
+
+/// Makes a verified commit the only one, and releases the space that it does not use.
+fn adopt(disk: &Disk, commit: &Commit, used: &UsedPages, is_full: bool) -> Result<(), Fault> {
+    // The previous process may have been killed before it synced this commit.
+    disk.sync_data(false)?;
+    Header::read(disk)?.pinned(commit).seal(disk)?;
+    // Format 2 keeps its free-page maps outside the commit.
+    if commit.format() == 3 {
+        // No other commit may be recoverable once its pages are gone.
+        disk.sync_data(false)?;
+        used.gaps(disk.len()?)
+            .filter(|gap| is_full || gap.end - gap.start >= LONG_GAP)
+            .for_each(|gap| disk.0.release(gap));
+    }
+    Ok(())
 }
 
 pub(super) fn builder() -> redb::Builder {

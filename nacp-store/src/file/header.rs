@@ -110,6 +110,11 @@ impl Header {
         Commit(array(&self.0, COMMITS[usize::from(index)]))
     }
 
+    /// Returns whether the file was not closed.
+    pub(super) const fn needs_recovery(&self) -> bool {
+        self.0[FLAGS] & RECOVERY_REQUIRED != 0
+    }
+
     /// Returns whether a power failure may have interrupted the primary commit.
     pub(super) const fn may_be_torn(&self) -> bool {
         self.0[FLAGS] & (RECOVERY_REQUIRED | SEALED) == RECOVERY_REQUIRED
