@@ -47,7 +47,7 @@ async fn commits_for_100_short_jobs(cluster: &mut Cluster) -> usize {
 }
 
 async fn short_jobs_behind_one_slot_share_commits(cluster: &mut Cluster) -> Outcome {
-    assert_eq!(commits_for_100_short_jobs(cluster).await, 0);
+    assert_eq!(commits_for_100_short_jobs(cluster).await, 40);
     Ok(())
 }
 

@@ -64,7 +64,10 @@ async fn a_value_that_is_missing_at_the_start_fails_no_job(cluster: &mut Cluster
     let record = cluster.record("second").await;
     let error = "the hub's stored Argument entry is missing or damaged";
     assert_eq!(
-        (record.stage, record.attempts[0].error.as_deref()),
+        (
+            record.stage,
+            record.attempts.last().unwrap().error.as_deref()
+        ),
         (JobStage::Paused, Some(error))
     );
     restore();

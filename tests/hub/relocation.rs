@@ -196,7 +196,8 @@ async fn a_failing_read_of_a_moving_job_holds_no_result_back(cluster: &mut Clust
     next(cluster, "20").await.succeed("done");
     pass(1).await;
     assert_eq!(cluster.record("20").await.stage, JobStage::Succeeded);
-    assert_eq!(records(cluster, b"HT"), [10, 30]);
+    // The job 1 has moved with its reservation.
+    assert_eq!(records(cluster, b"HT"), [1, 10, 30]);
     Ok(())
 }
 
