@@ -1,4 +1,5 @@
 use std::collections::BTreeMap;
+use std::hash::Hasher as _;
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{
@@ -29,9 +30,15 @@ pub fn records(data: &[u8]) {
         store.insert(input.bytes().to_vec(), input.bytes().to_vec());
     }
     work(store.clone());
-    let Some(mut hub) = App::hub(store) else {
+    let has_segments = correct_checksums(&mut store);
+    let Some(mut hub) = App::hub(store, data.len() % 4) else {
         return;
     };
+    if has_segments {
+        // A forged stub can hide a record until the hub has looked for it and restarted.
+        hub.keys();
+        hub = App::hub(hub.store, 2).unwrap();
+    }
     let query = Payload::new(&JobQuery::default()).unwrap();
     for action in [
         BulkAction::Retry,
@@ -46,9 +53,29 @@ pub fn records(data: &[u8]) {
         hub.call(wire::SELECT, &selection.next_request().unwrap());
         hub.wait(Duration::from_secs(40));
     }
-    let mut restarted = App::hub(hub.store.clone()).unwrap();
+    let mut restarted = App::hub(hub.store.clone(), 0).unwrap();
     assert_eq!(restarted.keys(), hub.keys());
     restarted.wait(Duration::from_secs(8 * 86_400));
+}
+
+/// Lets the parser see changed segments, unless their key ends in 0xff. Returns whether there are any.
+#[expect(deprecated, reason = "the format uses this hash")]
+fn correct_checksums(store: &mut Store) -> bool {
+    let mut has_segments = false;
+    for (key, value) in store.range_mut(b"HN".to_vec()..b"HO".to_vec()) {
+        has_segments = true;
+        let payload = Payload::from_received(value.clone()).ok();
+        if let Some(bytes) = payload.and_then(|it| it.as_byte_string())
+            && let Some((contents, _)) = bytes.split_last_chunk::<8>()
+            && !key.ends_with(&[0xff])
+        {
+            let mut hasher = std::hash::SipHasher::new();
+            hasher.write(contents);
+            let bytes = [contents, &hasher.finish().to_le_bytes()].concat();
+            *value = Payload::byte_string(bytes).as_cbor().to_vec();
+        }
+    }
+    has_segments
 }
 
 fn work(store: Store) {
@@ -83,8 +110,12 @@ impl App {
         }
     }
 
-    fn hub(store: Store) -> Option<Self> {
+    /// With 0 for `segment_jobs`, it archives no more jobs.
+    fn hub(store: Store, segment_jobs: usize) -> Option<Self> {
         let mut index = HubIndex::default();
+        if segment_jobs > 0 {
+            index.archive_eagerly(segment_jobs, 1);
+        }
         let entries = store.range(index.remaining());
         let entries = entries.map(|(key, value)| (key.clone(), value.clone()));
         index.extend(entries.collect()).ok()?;

@@ -225,3 +225,7 @@ pub(crate) fn after_abort(answer: Answer) -> Answer {
         _ => answer,
     }
 }
+
+pub(crate) fn not_running(job: &nacp_proto::MessageId) -> Answer {
+    not_found(format!("no job `{job}` runs here"))
+}

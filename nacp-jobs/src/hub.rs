@@ -167,11 +167,13 @@ impl Hub {
             let age = hub.clock.date(io.now).saturating_sub(date);
             hub.scheduler.restore_pace(&limiter, age, hub.clock.now(io));
         }
-        for number in index.archived.damaged() {
-            tracing::error!(
-                number,
-                "replacing a damaged segment of finished jobs from their records"
+        if let segments @ 1.. = index.archived.damaged().count() {
+            tracing::warn!(
+                segments,
+                "rebuilding incomplete or damaged segments from their jobs' records"
             );
+        }
+        for number in index.archived.damaged() {
             hub.store.save_members(number, None);
         }
         hub.restore_all(io, jobs, &mut index.archived.segments);

@@ -184,7 +184,7 @@ pub(crate) struct Supersede {
 }
 
 /// The argument of [`STEER`].
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Control {
     pub(crate) job: MessageId,

@@ -13,6 +13,7 @@ use nacp::{
 };
 use tempfile::TempDir;
 
+use crate::archive::archive;
 use crate::cluster::{
     Cluster, Outcome, add, apply_to_all, join, kind, pass, result, secs, send, submit, within,
 };
@@ -69,6 +70,41 @@ async fn a_store_with_new_dependencies_and_rates_opens_whole() -> Outcome {
         fs::copy(&path, fixture)?;
     }
     Cluster::test(false, async |cluster| check_controls(cluster, &path).await).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_in_format_5_opens_whole() -> Outcome {
+    let (_folder, path) = unpack("5")?;
+    check_archived(&path).await
+}
+
+/// Also copies the store to `NACP_RECORD_ARCHIVED`, if that is set.
+#[tokio::test(start_paused = true)]
+async fn a_store_in_format_1_opens_whole_once_its_outcomes_are_archived() -> Outcome {
+    let (folder, old) = unpack("1")?;
+    let path = folder.path().join("archived.redb");
+    let record = async |cluster: &mut Cluster| {
+        configure(cluster);
+        open(cluster, &old).await?;
+        archive(cluster, 3).await?;
+        save(cluster, &path).await
+    };
+    Cluster::test(false, record).await?;
+    if let Some(fixture) = std::env::var_os("NACP_RECORD_ARCHIVED") {
+        fs::copy(&path, fixture)?;
+    }
+    check_archived(&path).await
+}
+
+async fn check_archived(path: &Path) -> Outcome {
+    Cluster::test(false, async |cluster| {
+        check(cluster, path).await?;
+        // A segment that the hub could not read would have been deleted.
+        assert_eq!(cluster.database.keys(b"HNS").len(), 1);
+        assert_eq!(cluster.format(), 5);
+        Ok(())
+    })
+    .await
 }
 
 fn configure_controls(cluster: &mut Cluster) -> Outcome {

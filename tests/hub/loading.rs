@@ -1,5 +1,7 @@
 //! A store whose records fill several pages, which are decoded in parallel.
 
+use std::ops::RangeInclusive;
+
 use ciborium::Value;
 use nacp::JobStorage as _;
 
@@ -24,25 +26,34 @@ fn record_key(number: u64) -> Vec<u8> {
     [b"HR", &number.to_be_bytes()[..]].concat()
 }
 
+/// Adds jobs whose keys are their numbers to a stopped hub's store, which is much quicker than submitting them.
+pub(crate) async fn copy_record(
+    cluster: &Cluster,
+    original: u64,
+    name: &str,
+    numbers: RangeInclusive<u64>,
+) {
+    let [mut record, mut meta]: [Value; 2] = [record_key(original), b"HM".to_vec()]
+        .map(|key| ciborium::from_reader(&*cluster.database.get(&key).unwrap()).unwrap());
+    set(&mut meta, "lastJob", *numbers.end());
+    set(&mut record, "name", name);
+    let copies = numbers.map(|number| {
+        set(&mut record, "key", number.to_string());
+        set(&mut record, "id", number.to_string());
+        change(record_key(number), &record)
+    });
+    let meta = change(b"HM".to_vec(), &meta);
+    let changes = copies.chain([meta]).collect();
+    cluster.database.open().write(changes).await.unwrap();
+}
+
 #[tokio::test(start_paused = true)]
 async fn every_job_of_a_large_store_is_loaded_once_and_in_order() -> Outcome {
     Cluster::test(false, async |cluster| {
         let caller = cluster.start().await;
         caller.enqueue("hub", "work", "1", "1").await?;
         cluster.crash("hub").await;
-        // Copies of a record are much quicker than submissions.
-        let [mut record, mut meta]: [Value; 2] = [record_key(1), b"HM".to_vec()]
-            .map(|key| ciborium::from_reader(&*cluster.database.get(&key).unwrap()).unwrap());
-        let copies = (2..=JOBS).map(|number| {
-            set(&mut record, "key", number.to_string());
-            set(&mut record, "id", number.to_string());
-            change(record_key(number), &record)
-        });
-        set(&mut meta, "lastJob", JOBS);
-        let meta = change(b"HM".to_vec(), &meta);
-        let changes = copies.chain([meta]).collect();
-        cluster.database.open().write(changes).await.unwrap();
-
+        copy_record(cluster, 1, "work", 2..=JOBS).await;
         let hub = cluster.hub().await;
         let queues = hub.queues("hub").await?;
         assert_eq!(queues.iter().map(|it| it.queued).sum::<u64>(), JOBS);

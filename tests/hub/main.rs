@@ -6,6 +6,7 @@ mod cluster;
 mod database;
 
 mod answers;
+mod archive;
 mod batches;
 mod blame;
 mod callers;

@@ -179,6 +179,11 @@ impl Endpoint {
             let refusal = Answer::rejected(&format!("no such signal: {}", control.kind));
             return operator.respond(io, refusal);
         };
+        if let Some(hub) = self.hub.as_mut().filter(|hub| hub.is_behind(app))
+            && self.worker.find_controlled(io, app, control).is_none()
+        {
+            return hub.defer_control(io, app, control, signal, operator);
+        }
         if let Some(hub) = &mut self.hub
             && let Some(id) = hub.find_unfinished(io, app, control)
         {

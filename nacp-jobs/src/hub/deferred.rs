@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::{HashMap, HashSet};
 use nacp_link::{Requested, RunningId, Undelivered};
-use nacp_proto::{AppId, Headers, Payload, Text};
+use nacp_proto::{AppId, Headers, Payload, Signal, Text};
 
 use crate::ids::JobId;
 use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
-use crate::wire::Locate;
+use crate::wire::{Control, Locate};
 
 /// The tasks of one lane run in order, so that a request which needs no record does not overtake its app's earlier ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,6 +30,7 @@ pub(super) enum Task {
         operator: Operator,
     },
     Locate(AppId, Locate, RunningId),
+    Control(AppId, Box<Control>, Signal, Operator),
     Ticks,
     /// Empties a segment. Its jobs then join a new one.
     Unarchive(Vec<JobId>),

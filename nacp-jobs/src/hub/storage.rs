@@ -8,6 +8,8 @@ mod purge;
 mod reads;
 mod relocation;
 
+use std::time::{Duration, Instant};
+
 use nacp_proto::Payload;
 
 use super::catalog::{Group, Job, Losses, Stub};
@@ -39,6 +41,9 @@ const MAX_RESERVED: u64 = 4096;
 /// The newest jobs never move, since this many share a few pages.
 const NEWEST: u64 = 256;
 
+/// How long no stubs are stored once they may have been too large for the store.
+const SEGMENT_PAUSE: Duration = Duration::from_secs(60);
+
 /// About the size of a record.
 const RECORD_BYTES: u64 = 512;
 
@@ -56,6 +61,7 @@ pub(super) struct Store<C, R> {
     reads: Reads<R>,
     relocation: Relocation,
     purge: Purge,
+    omits_stubs_until: Option<Instant>,
     /// Why the last check of the store has failed. Only a failed read or write refuses jobs.
     outage: Option<String>,
 }
@@ -71,6 +77,7 @@ impl<C, R> Store<C, R> {
             reads: Reads::new(),
             relocation,
             purge: Purge::default(),
+            omits_stubs_until: None,
             outage: None,
         }
     }
@@ -166,9 +173,20 @@ impl<C, R> Store<C, R> {
         self.journal.put(key, date.as_ref().map(encode));
     }
 
-    pub(super) fn save_segment(&mut self, number: u32, stubs: Payload) {
+    pub(super) fn save_segment(&mut self, io: &Io, number: u32, stubs: Payload) {
         self.require_format(5);
-        self.journal.put(segment_key(STUBS, number), Some(stubs));
+        if self.omits_stubs_until.is_none_or(|until| until <= io.now) {
+            self.journal.put(segment_key(STUBS, number), Some(stubs));
+        }
+    }
+
+    /// Stubs must not keep results out of a full store. Without them, the next start only has more records to load.
+    fn omit_blocking_stubs(&mut self, io: &Io) {
+        let key = self.journal.blocking().find(|key| key.starts_with(STUBS));
+        if let Some(key) = key.map(<[u8]>::to_vec) {
+            self.journal.put(key, None);
+            self.omits_stubs_until = Some(io.after(SEGMENT_PAUSE));
+        }
     }
 
     /// `None` deletes the segment.
@@ -432,6 +450,7 @@ impl<C, R> Store<C, R> {
         {
             self.journal.after_commit(commit);
         }
+        self.omit_blocking_stubs(io);
         Vec::new()
     }
 

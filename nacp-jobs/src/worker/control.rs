@@ -171,21 +171,10 @@ impl Worker {
         signal: Signal,
         operator: Operator,
     ) {
-        let request = &control.job;
-        // A caller that has joined knows the job by the id of its own request.
-        let found = self.jobs.iter().find(|(id, job)| {
-            let is_meant = job.header.id == *request
-                || self
-                    .readers
-                    .of(**id)
-                    .any(|(_, reader)| reader.request == *request);
-            is_meant && self.allows(io, app, JobAction::Watch, **id, job)
-        });
+        let found = self.find_controlled(io, app, control);
+        let found = found.and_then(|id| self.jobs.get_key_value(&id));
         let Some((&id, job)) = found else {
-            return operator.respond(
-                io,
-                failure::not_found(format!("no job `{request}` runs here")),
-            );
+            return operator.respond(io, failure::not_running(&control.job));
         };
         if !self.allows(io, app, JobAction::Control, id, job) {
             return operator.respond(io, failure::forbidden());
@@ -209,6 +198,20 @@ impl Worker {
         self.controls.push(io, id, pending, Timer::Control(id));
         self.signal(io, id, app, signal);
         self.complete_controls(io, id);
+    }
+
+    pub(crate) fn find_controlled(&self, io: &Io, app: &AppId, control: &Control) -> Option<JobId> {
+        let request = &control.job;
+        // A caller that has joined knows the job by the id of its own request.
+        let found = self.jobs.iter().find(|(id, job)| {
+            let is_meant = job.header.id == *request
+                || self
+                    .readers
+                    .of(**id)
+                    .any(|(_, reader)| reader.request == *request);
+            is_meant && self.allows(io, app, JobAction::Watch, **id, job)
+        });
+        found.map(|(id, _)| *id)
     }
 
     pub(crate) fn complete_controls(&mut self, io: &mut Io, id: JobId) {

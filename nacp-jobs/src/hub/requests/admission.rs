@@ -358,7 +358,19 @@ impl Hub {
             let found = self.catalog.find(&key).filter(|(_, job)| {
                 access::allows_by_key(io, app, JobAction::Watch, &key, Some(&job.record.from))
             });
-            match found.map(|(_, job)| job.stage()) {
+            // While reads fail, the hash must do: a key that seems unknown would run again elsewhere.
+            let unread = || {
+                let id = self
+                    .catalog
+                    .archived_with_key(&key)
+                    .find(|id| self.lacks_any(&[*id]))?;
+                let is_allowed = access::allows_by_key(io, app, JobAction::Watch, &key, None);
+                self.catalog
+                    .state(id)
+                    .filter(|_| is_allowed)
+                    .map(State::stage)
+            };
+            match found.map(|(_, job)| job.stage()).or_else(unread) {
                 None => Holding::Unknown,
                 Some(JobStage::Succeeded) => Holding::Succeeded,
                 Some(stage) if stage.is_finished() => Holding::Ended,

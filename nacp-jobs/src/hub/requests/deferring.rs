@@ -3,11 +3,14 @@
 use nacp_link::{Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Signal};
 
+use crate::failure;
 use crate::hub::Hub;
-use crate::hub::deferred::{Lane, Task, Waiting};
+use crate::hub::deferred::{Lane, Missed, Task, Waiting};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::mailbox::Mailbox;
+use crate::owner::controls::Operator;
+use crate::wire::Control;
 
 /// Beyond so many records, only the first task of each lane fetches any.
 const MAX_PREFETCHED: usize = 8192;
@@ -19,8 +22,25 @@ impl Hub {
         app: &AppId,
         needs: impl FnOnce() -> Option<Vec<JobId>>,
     ) -> bool {
-        (self.deferred.has_requests_of(app) && self.can_fetch())
+        self.is_behind(app)
             || (self.catalog.has_archive() && needs().is_some_and(|jobs| self.lacks_any(&jobs)))
+    }
+
+    /// Returns whether an app's next request would overtake an earlier one.
+    pub(crate) fn is_behind(&self, app: &AppId) -> bool {
+        self.deferred.has_requests_of(app) && self.can_fetch()
+    }
+
+    pub(crate) fn defer_control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        control: &Control,
+        signal: Signal,
+        operator: Operator,
+    ) {
+        let task = Task::Control(app.clone(), Box::new(control.clone()), signal, operator);
+        self.defer(io, Lane::App(app.clone()), task);
     }
 
     pub(in crate::hub) fn lacks_any(&self, jobs: &[JobId]) -> bool {
@@ -61,11 +81,9 @@ impl Hub {
     }
 
     pub(in crate::hub) fn defer(&mut self, io: &mut Io, lane: Lane, task: Task) {
-        if !self.can_fetch()
-            && let Task::Ability { operator, .. } = task
-        {
-            return self.refuse_unread(io, operator);
-        }
+        let Some(task) = self.unless_hopeless(io, task) else {
+            return;
+        };
         let fetches = !self.deferred.is_busy(&lane) || self.deferred.pinned() < MAX_PREFETCHED;
         let needs = if fetches {
             self.needs(io, &task)
@@ -109,15 +127,39 @@ impl Hub {
             for waiting in tasks {
                 if !self.lacks_any(&self.needs(io, &waiting.task)) {
                     self.run(io, waiting.task);
-                } else if let Task::Ability { operator, .. } = waiting.task {
-                    self.refuse_unread(io, operator);
-                } else {
-                    self.deferred.lane(lane.clone()).push_back(waiting);
+                } else if let Some(task) = self.unless_hopeless(io, waiting.task) {
+                    self.deferred
+                        .lane(lane.clone())
+                        .push_back(Waiting { task, ..waiting });
                     continue;
                 }
                 self.unpin(waiting.pinned);
             }
         }
+    }
+
+    /// Ends a task that lacks records if reads are failing, and it is not one that waits for them. Otherwise returns it.
+    fn unless_hopeless(&mut self, io: &mut Io, task: Task) -> Option<Task> {
+        let has_left = |it: &Missed| it.is_abandoned || it.cancellation.is_some();
+        match task {
+            _ if self.can_fetch() => return Some(task),
+            Task::Ability { operator, .. } => self.refuse_unread(io, operator),
+            Task::Locate(..) => self.run(io, task),
+            Task::Job(request)
+                if self
+                    .deferred
+                    .missed
+                    .get(&request.running)
+                    .is_some_and(has_left) =>
+            {
+                self.deferred.missed.remove(&request.running);
+                self.refuse_unread(io, Operator::Remote(request.running));
+            }
+            Task::Job(_) | Task::Control(..) | Task::Ticks | Task::Unarchive(_) => {
+                return Some(task);
+            }
+        }
+        None
     }
 
     /// Returns the archived jobs that a task may look at. An invalid request has none.
@@ -133,6 +175,7 @@ impl Hub {
                 .needs_of_ability(io, app, name, argument)
                 .unwrap_or_default(),
             Task::Locate(app, locate, _) => self.needs_of_locate(io, app, locate),
+            Task::Control(..) => Vec::new(),
             Task::Ticks => self.needs_of_ticks(io),
             Task::Unarchive(jobs) => jobs.clone(),
         }
@@ -149,6 +192,12 @@ impl Hub {
                 operator,
             } => self.serve_now(io, &app, &name, (&argument, headers.as_ref()), operator),
             Task::Locate(app, locate, request) => self.locate_now(io, &app, locate, &request),
+            Task::Control(app, control, signal, operator) => {
+                match self.find_unfinished(io, &app, &control) {
+                    Some(id) => self.control(io, &app, (id, &control), signal, operator),
+                    None => operator.respond(io, failure::not_running(&control.job)),
+                }
+            }
             Task::Ticks | Task::Unarchive(_) if self.is_closed => {}
             Task::Ticks => self.handle_ticks(io),
             Task::Unarchive(jobs) => jobs.into_iter().for_each(|id| self.catalog.unarchive(id)),

@@ -59,7 +59,7 @@ impl Hub {
         self.defer(io, Lane::App(app.clone()), task);
     }
 
-    /// Refuses an ability that needs records which the failing store cannot give.
+    /// Refuses a request that needs records which the failing store cannot give.
     pub(super) fn refuse_unread(&mut self, io: &mut Io, operator: Operator) {
         if let Err(unavailable) = self.check_store() {
             operator.respond(io, unavailable);

@@ -11,6 +11,9 @@ use crate::hub::{Hub, Read};
 use crate::ids::JobId;
 use crate::io::Io;
 
+/// Reads complete in order, so the inputs of a job that starts wait for one such fetch at a time.
+const MAX_FETCHED: usize = 512;
+
 impl Hub {
     /// Adds the stored jobs in the order of their numbers, which is also that of their batches.
     pub(in crate::hub) fn restore_all(
@@ -61,7 +64,7 @@ impl Hub {
         if !self.is_closed && self.store.error().is_none() {
             let is_in_use = |id| self.deferred.is_pinned(id);
             if let Some((number, stubs)) = self.catalog.seal(&self.store.meta, is_in_use) {
-                self.store.save_segment(number, stubs);
+                self.store.save_segment(io, number, stubs);
             }
             if !self.deferred.is_busy(&Lane::Compaction)
                 && let Some(jobs) = self.catalog.sparsest_segment()
@@ -76,9 +79,10 @@ impl Hub {
         }
     }
 
-    /// Reads those records that are not in memory, and then resumes a lane. Returns the number of the fetch.
+    /// Reads the first of those records that are not in memory, and then resumes a lane. Returns the number of the fetch.
     pub(in crate::hub) fn fetch(&mut self, mut jobs: Vec<JobId>, lane: Option<Lane>) -> u64 {
         jobs.retain(|id| self.catalog.unfetched(*id).is_some());
+        jobs.truncate(MAX_FETCHED);
         let number = self.deferred.begin_fetch(&mut jobs);
         jobs.iter().for_each(|id| self.deferred.pin(*id));
         let locations = jobs.iter().filter_map(|id| self.catalog.location(*id));
@@ -114,6 +118,11 @@ impl Hub {
             _ if stub.is_fresh() => return self.store.handle_rewind(io),
             held => held.and_then(Result::err),
         };
+        if other.is_none() {
+            for (group, losses) in self.catalog.lose(id) {
+                self.store.save_losses(&group, Some(losses));
+            }
+        }
         self.catalog.remove_archived(id);
         if let Some(job) = other {
             tracing::error!(

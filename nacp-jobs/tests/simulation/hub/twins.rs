@@ -311,6 +311,7 @@ fn a_missing_record_stops_the_hub_that_wrote_it_and_is_skipped_by_the_next() {
         (hub.history().jobs.len(), members(&hub.store).len()),
         (999, 999)
     );
+    assert_eq!(hub.keys(b"HO").len(), 1, "its batch has lost it");
 }
 
 #[test]
