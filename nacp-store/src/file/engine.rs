@@ -69,6 +69,7 @@ impl Engine {
             is_full: false,
             has_reserve: false,
         };
+        engine.session = contain_panic(|| engine.recover_quickly())?;
         engine.run(|_, session| Ok(session.database.upgrade()?))?;
         if engine.disk.len()? > engine.used_bytes * COMPACTION_RATIO + COMPACTION_SLACK {
             engine.compact()?;
@@ -230,20 +231,35 @@ impl Engine {
 
     fn recover(&mut self) -> Result<Session, Fault> {
         self.roll_back()?;
-        let (disk, is_full) = (self.disk.clone(), self.is_full);
-        let adopt = move |commit: &Commit, used: &UsedPages| adopt(&disk, commit, used, is_full);
-        let (database, used) = match recover_primary(&self.disk, builder(), adopt.clone())? {
-            Some(recovered) => recovered,
-            None => {
-                let (commit, used) = latest_commit(&self.disk)?;
-                adopt(&commit, &used)?;
-                (builder().create_with_backend(self.disk.clone())?, used)
-            }
+        let (commit, used) = latest_commit(&self.disk)?;
+        adopt(&self.disk, &commit, &used, self.is_full)?;
+        self.start_session(&used)
+    }
+
+    /// A quicker way to the first session on a file that was not closed. Without a result, [`recover`](Self::recover) must follow.
+    fn recover_quickly(&mut self) -> Result<Option<Session>, Fault> {
+        let disk = self.disk.clone();
+        let adopt = move |commit: &Commit, used: &UsedPages| adopt(&disk, commit, used, false);
+        let Some((database, used)) = recover_primary(&self.disk, adopt)? else {
+            return Ok(None);
         };
+        // With its free-page maps stored, the file reopens at once with a full cache. They may not fit.
+        let previous = Header::read(&self.disk)?.primary();
+        let mut transaction = database.begin_write()?;
+        transaction.set_quick_repair(true);
+        if let Err(fault) = transaction.commit().map_err(Fault::from) {
+            self.rollback = matches!(fault, Fault::Io(_)).then_some(previous);
+            return Ok(None);
+        }
+        drop(database);
+        self.start_session(&used).map(Some)
+    }
+
+    fn start_session(&mut self, used: &UsedPages) -> Result<Session, Fault> {
         self.used_bytes = used.bytes();
         Ok(Session {
             snapshot: None,
-            database,
+            database: builder().create_with_backend(self.disk.clone())?,
         })
     }
 

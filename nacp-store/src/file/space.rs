@@ -32,7 +32,7 @@ impl UsedPages {
         })
     }
 
-    fn contains(&self, page: u64) -> bool {
+    pub(super) fn contains(&self, page: u64) -> bool {
         let word = self.0.get((page / 64) as usize);
         word.is_some_and(|word| word & (1 << (page % 64)) != 0)
     }

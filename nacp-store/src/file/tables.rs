@@ -27,7 +27,7 @@ const DEFINITION_ROOT: usize = 10;
 const ALLOCATOR_STATE: &[u8] = b"allocator_state";
 const MAX_ALLOCATOR_TAG: u8 = 2;
 
-const LEAF: u8 = 1;
+pub(super) const LEAF: u8 = 1;
 const BRANCH: u8 = 2;
 
 /// Fails unless [`JOBS`] is the only table, and this version of redb can open the commit.

@@ -4,19 +4,21 @@
 //! even before `check_integrity` can be called. This module therefore runs the first stage of recovery on a read-only view.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 
 use redb::{Database, DatabaseError, StorageBackend};
 
 use super::disk::Disk;
 use super::error::Fault;
-use super::header::{Commit, Header};
+use super::header::{Commit, Header, PAGE_SIZE, page_offset};
 use super::space::UsedPages;
-use super::tables::check_tables;
+use super::tables::{LEAF, check_tables};
 
 /// The progress that redb's recovery reports once all checksums have matched.
 const VERIFIED: f64 = 0.6;
+
+/// Recovery reads each page once per pass. A cache that outgrows the processor's makes that much slower.
+const CACHE_BYTES: usize = 64 << 10;
 
 /// Returns the newest intact commit, unless a later one was acknowledged or the file is another program's.
 pub(super) fn latest_commit(disk: &Disk) -> Result<(Commit, UsedPages), Fault> {
@@ -47,10 +49,10 @@ pub(super) fn latest_commit(disk: &Disk) -> Result<(Commit, UsedPages), Fault> {
 /// Opens a file that was not closed, if its primary commit is the [latest](latest_commit). Otherwise it changes nothing.
 ///
 /// redb must recover such a file, and would verify it a second time. So here its recovery continues on the real file, once the
-/// checksums have matched and `adopt` has succeeded.
+/// checksums have matched and `adopt` has succeeded. The database has almost no cache.
 pub(super) fn recover_primary(
     disk: &Disk,
-    mut builder: redb::Builder,
+
     adopt: impl Fn(&Commit, &UsedPages) -> Result<(), Fault> + 'static,
 ) -> Result<Option<(Database, UsedPages)>, Fault> {
     let header = Header::read(disk)?;
@@ -60,12 +62,18 @@ pub(super) fn recover_primary(
     }
     let view = View::new(disk, header.pinned(&commit));
     let (backend, (report, adoption)) = (view.clone(), mpsc::channel());
+    let mut builder = Database::builder();
+    builder.set_cache_size(CACHE_BYTES);
     builder.set_repair_callback(move |repair| {
-        if repair.progress() >= VERIFIED && view.real().is_none() {
-            let used = std::mem::take(&mut *view.used());
+        let mut state = view.state();
+        if state.stage != Stage::Verifying {
+            state.stage = Stage::Real;
+        } else if repair.progress() >= VERIFIED {
+            let used = std::mem::take(&mut state.used);
             let result = check_tables(&view.disk, &commit).and_then(|()| adopt(&commit, &used));
+            let catalog = commit.user_root().and_then(page_offset);
             match result {
-                Ok(()) => view.is_real.store(true, Ordering::Release),
+                Ok(()) => state.stage = Stage::Marking { catalog },
                 Err(_) => repair.abort(),
             }
             let _ = report.send(result.map(|()| used));
@@ -82,7 +90,7 @@ pub(super) fn recover_primary(
 fn verify(disk: &Disk, header: Header) -> Result<Option<UsedPages>, Fault> {
     let view = View::new(disk, header);
     let recovery = Database::builder()
-        .set_cache_size(1 << 20)
+        .set_cache_size(CACHE_BYTES)
         .set_repair_callback(|repair| {
             if repair.progress() >= VERIFIED {
                 repair.abort();
@@ -93,7 +101,7 @@ fn verify(disk: &Disk, header: Header) -> Result<Option<UsedPages>, Fault> {
         return Err(io::Error::other("redb did not verify the file").into());
     };
     if matches!(error, DatabaseError::RepairAborted) {
-        return Ok(Some(std::mem::take(&mut view.used())));
+        return Ok(Some(std::mem::take(&mut view.state().used)));
     }
     unless_io(error)
 }
@@ -113,8 +121,26 @@ fn unless_io<T>(error: DatabaseError) -> Result<Option<T>, Fault> {
 struct View {
     disk: Disk,
     header: Header,
-    used: Arc<Mutex<UsedPages>>,
-    is_real: Arc<AtomicBool>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    stage: Stage,
+    used: UsedPages,
+    leaves: UsedPages,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Verifying,
+    /// Until its next report, redb marks the pages of the user's tables as allocated. It looks only at the first byte of their
+    /// leaves, and clears its cache before it commits, so no leaf but the catalog at this offset is read again.
+    Marking {
+        catalog: Option<u64>,
+    },
+    Real,
 }
 
 impl View {
@@ -122,17 +148,16 @@ impl View {
         Self {
             disk: disk.clone(),
             header,
-            used: Arc::default(),
-            is_real: Arc::default(),
+            state: Arc::default(),
         }
     }
 
-    fn used(&self) -> MutexGuard<'_, UsedPages> {
-        self.used.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn real(&self) -> Option<&Disk> {
-        self.is_real.load(Ordering::Acquire).then_some(&self.disk)
+        (self.state().stage != Stage::Verifying).then_some(&self.disk)
     }
 }
 
@@ -142,14 +167,21 @@ impl StorageBackend for View {
     }
 
     fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
-        if let Some(disk) = self.real() {
-            return disk.read(offset, len);
-        }
-        match self.header.as_bytes().get(..len) {
-            Some(header) if offset == 0 => Ok(header.to_vec()),
-            _ => self.disk.read(offset, len).inspect(|_| {
-                self.used().insert(offset..offset + len as u64);
+        let mut state = self.state();
+        match (state.stage, self.header.as_bytes().get(..len)) {
+            (Stage::Verifying, Some(header)) if offset == 0 => Ok(header.to_vec()),
+            (Stage::Verifying, _) => self.disk.read(offset, len).inspect(|page| {
+                state.used.insert(offset..offset + len as u64);
+                if page.starts_with(&[LEAF]) {
+                    state.leaves.insert(offset..offset + 1);
+                }
             }),
+            (Stage::Marking { catalog }, _)
+                if catalog != Some(offset) && state.leaves.contains(offset / PAGE_SIZE) =>
+            {
+                Ok(vec![LEAF; len])
+            }
+            (Stage::Marking { .. } | Stage::Real, _) => self.disk.read(offset, len),
         }
     }
 
