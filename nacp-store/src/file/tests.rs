@@ -452,3 +452,34 @@ fn a_bit_flip_in_a_page_is_refused_or_harmless() {
         assert!(bits.filter(|bit| is_flip_refused(&image, *bit)).count() > 10);
     }
 }
+
+#[test]
+fn a_crash_at_any_step_of_a_recovery_leaves_every_leaf_allocated() {
+    let entries = |keys: Range<u8>| keys.map(|key| (vec![key], vec![key; 200 * usize::from(key)]));
+    let changes = |keys| Vec::from_iter(entries(keys).map(|(key, value)| (key, Some(value))));
+    let (disk, mut rng) = (
+        Arc::<SimulatedDisk>::default(),
+        ChaCha8Rng::seed_from_u64(1),
+    );
+    create(&Disk(disk.clone())).unwrap();
+    let mut engine = disk.open().unwrap();
+    engine.write(&changes(0..30)).unwrap();
+    let killed = disk.image();
+    for steps in 0.. {
+        let disk = SimulatedDisk::new(&killed);
+        disk.fail_after(Some(steps));
+        let opened = disk.open();
+        for image in [disk.image(), disk.torn_image(&mut rng)] {
+            let mut engine = SimulatedDisk::new(&image).open().unwrap();
+            // These would overwrite a page that counts as free.
+            engine.write(&changes(30..60)).unwrap();
+            assert!(
+                engine.load().unwrap().into_iter().eq(entries(0..60)),
+                "step {steps}"
+            );
+        }
+        if opened.is_ok() {
+            break;
+        }
+    }
+}
