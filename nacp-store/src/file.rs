@@ -8,6 +8,7 @@ mod export;
 mod header;
 mod locked;
 mod open;
+mod read_ahead;
 mod space;
 mod tables;
 #[cfg(test)]

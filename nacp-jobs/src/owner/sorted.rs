@@ -35,7 +35,11 @@ impl<K: Ord + Copy> SortedSet<K> {
             Some(last) => last.into_mut(),
             None => self.chunk_for(value),
         };
-        let Err(index) = chunk.binary_search(&value) else {
+        let found = match chunk.last() < Some(&value) {
+            true => Err(chunk.len()),
+            false => chunk.binary_search(&value),
+        };
+        let Err(index) = found else {
             return;
         };
         chunk.insert(index, value);

@@ -11,6 +11,7 @@ use redb::{Database, DatabaseError, StorageBackend};
 use super::disk::Disk;
 use super::error::Fault;
 use super::header::{Commit, Header, PAGE_SIZE, page_offset};
+use super::read_ahead::ReadAhead;
 use super::space::UsedPages;
 use super::tables::{LEAF, check_tables};
 
@@ -52,7 +53,6 @@ pub(super) fn latest_commit(disk: &Disk) -> Result<(Commit, UsedPages), Fault> {
 /// checksums have matched and `adopt` has succeeded. The database has almost no cache.
 pub(super) fn recover_primary(
     disk: &Disk,
-
     adopt: impl Fn(&Commit, &UsedPages) -> Result<(), Fault> + 'static,
 ) -> Result<Option<(Database, UsedPages)>, Fault> {
     let header = Header::read(disk)?;
@@ -129,6 +129,7 @@ struct State {
     stage: Stage,
     used: UsedPages,
     leaves: UsedPages,
+    read_ahead: Option<ReadAhead>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -148,7 +149,10 @@ impl View {
         Self {
             disk: disk.clone(),
             header,
-            state: Arc::default(),
+            state: Arc::new(Mutex::new(State {
+                read_ahead: ReadAhead::start(disk),
+                ..State::default()
+            })),
         }
     }
 
@@ -172,6 +176,9 @@ impl StorageBackend for View {
             (Stage::Verifying, Some(header)) if offset == 0 => Ok(header.to_vec()),
             (Stage::Verifying, _) => self.disk.read(offset, len).inspect(|page| {
                 state.used.insert(offset..offset + len as u64);
+                if let Some(read_ahead) = &mut state.read_ahead {
+                    read_ahead.note(offset);
+                }
                 if page.starts_with(&[LEAF]) {
                     state.leaves.insert(offset..offset + 1);
                 }

@@ -123,7 +123,7 @@ impl Archive {
         self.segments.insert(number, segment);
         let (segments, hasher, mask) = (&self.segments, &self.hasher, self.tuning.hash_mask);
         let stub = |slot: &Slot| slot.member(segments).stub();
-        let of_job = |stub: &Stub| hasher.hash_one(stub.job);
+        let of_job = |stub: &Stub| hash_job(hasher, stub.job);
         let of_id = |stub: &Stub| hasher.hash_one(stub.id_hash & mask);
         for member in segments[&number].members() {
             let (slot, new) = (Slot::new(number, member.index), member.stub());
@@ -136,7 +136,7 @@ impl Archive {
 
     pub(super) fn remove(&mut self, job: JobId) -> Option<Stub> {
         let is_job = |slot: &Slot| slot.member(&self.segments).stub().job == job;
-        let entry = self.by_job.find_entry(self.hasher.hash_one(job), is_job);
+        let entry = self.by_job.find_entry(hash_job(&self.hasher, job), is_job);
         let (slot, _) = entry.ok()?.remove();
         let stub = *self.stub(slot);
         let hash = self.hasher.hash_one(stub.id_hash & self.tuning.hash_mask);
@@ -161,7 +161,7 @@ impl Archive {
     }
 
     pub(super) fn get(&self, job: JobId) -> Option<Member<'_>> {
-        let hash = self.hasher.hash_one(job);
+        let hash = hash_job(&self.hasher, job);
         let slot = self.by_job.find(hash, |it| self.stub(*it).job == job)?;
         Some(slot.member(&self.segments))
     }
@@ -219,6 +219,12 @@ impl Archive {
             self.segments.get(&number).map(Segment::encode_members),
         ))
     }
+}
+
+/// Gives eight consecutive jobs adjacent buckets and different tags, so that they share a cache miss.
+fn hash_job(hasher: &DefaultHashBuilder, JobId(number): JobId) -> u64 {
+    let offset = number % 8;
+    hasher.hash_one(number / 8) ^ offset ^ offset.rotate_right(3)
 }
 
 impl Tuning {

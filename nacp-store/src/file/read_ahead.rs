@@ -1,0 +1,112 @@
+//! Reads a large file into the page cache ahead of its verification, which asks for one page at a time.
+
+use std::collections::HashSet;
+use std::sync::mpsc::{self, Sender};
+use std::thread::{self, JoinHandle};
+
+use redb::StorageBackend as _;
+
+use super::disk::Disk;
+
+const BLOCK: u64 = 1 << 20;
+/// The blocks that are read after each one that the verification reaches.
+const AHEAD: u64 = 32;
+/// A piece of this size stays in the processor's cache.
+const PIECE: usize = 64 << 10;
+
+#[derive(Debug)]
+pub(super) struct ReadAhead {
+    reached: HashSet<u64>,
+    /// `None` once dropped.
+    reader: Option<(Sender<u64>, JoinHandle<()>)>,
+}
+
+impl ReadAhead {
+    /// Returns `None` for a small file, or if no thread can be started.
+    pub(super) fn start(disk: &Disk) -> Option<Self> {
+        disk.len().ok().filter(|len| *len > 2 * AHEAD * BLOCK)?;
+        let ((sender, reached), disk) = (mpsc::channel::<u64>(), disk.clone());
+        let read = move || {
+            let mut done = HashSet::new();
+            let blocks = reached.iter().flat_map(|block| block..=block + AHEAD);
+            for block in blocks.filter(|block| done.insert(*block)) {
+                let mut pieces = (block * BLOCK..(block + 1) * BLOCK).step_by(PIECE);
+                // The verification reports any error that matters.
+                let _ = pieces.try_for_each(|offset| disk.read(offset, PIECE).map(drop));
+            }
+        };
+        Some(Self {
+            reached: HashSet::new(),
+            reader: Some((sender, thread::Builder::new().spawn(read).ok()?)),
+        })
+    }
+
+    /// Notes a successful read.
+    pub(super) fn note(&mut self, offset: u64) {
+        if self.reached.insert(offset / BLOCK)
+            && let Some((sender, _)) = &self.reader
+        {
+            let _ = sender.send(offset / BLOCK);
+        }
+    }
+}
+
+impl Drop for ReadAhead {
+    /// Waits for the thread, whose handle would keep the file locked.
+    fn drop(&mut self) {
+        if let Some((sender, thread)) = self.reader.take() {
+            drop(sender);
+            let _ = thread.join();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::{Arc, Mutex};
+
+    use super::*;
+    use crate::file::disk::Device;
+
+    #[derive(Debug, Default)]
+    struct Offsets(Mutex<Vec<u64>>);
+
+    impl Device for Offsets {}
+
+    impl redb::StorageBackend for Offsets {
+        fn len(&self) -> io::Result<u64> {
+            Ok(1000 * BLOCK)
+        }
+
+        fn read(&self, offset: u64, _: usize) -> io::Result<Vec<u8>> {
+            self.0.lock().unwrap().push(offset);
+            Ok(Vec::new())
+        }
+
+        fn set_len(&self, _: u64) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn sync_data(&self, _: bool) -> io::Result<()> {
+            unreachable!()
+        }
+
+        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn each_block_near_a_read_is_read_once_and_the_file_is_released() {
+        let device = Arc::<Offsets>::default();
+        let mut ahead = ReadAhead::start(&Disk(device.clone())).unwrap();
+        for block in [0, 0, 2, 500] {
+            ahead.note(block * BLOCK + 4096);
+        }
+        drop(ahead);
+        let read = Arc::into_inner(device).unwrap().0.into_inner().unwrap();
+        let ranges = [0..35 * BLOCK, 500 * BLOCK..533 * BLOCK];
+        assert!(ranges.into_iter().flat_map(|it| it.step_by(PIECE)).eq(read));
+    }
+}
