@@ -12,6 +12,7 @@ mod stub;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 
 use hashbrown::HashMap;
 use nacp_proto::{AppId, MessageId, Payload, Text};
@@ -19,7 +20,6 @@ use nacp_proto::{AppId, MessageId, Payload, Text};
 use super::config::{HubConfig, HubJob};
 use super::job::record::{Field, Record};
 use super::job::state::State;
-use super::storage::keys::Location;
 use crate::history::JobStage;
 use crate::ids::{JobId, JobKey};
 use crate::io::{HubTimer, Io, Timer};
@@ -70,9 +70,9 @@ impl Job {
     }
 
     /// Returns `None` if the stored record is damaged.
-    pub(super) fn decode(location: Location, value: &Payload) -> Option<Box<Self>> {
+    pub(super) fn decode(position: Option<NonZeroU64>, value: &Payload) -> Option<Box<Self>> {
         let mut record: Record = value.decode().ok()?;
-        record.position = location.position;
+        record.position = position;
         Some(Self::new(record))
     }
 
@@ -218,13 +218,6 @@ impl Catalog {
 
     pub(super) fn outline(&self, id: JobId) -> Option<(Outline<'_>, JobStage)> {
         outline(&self.jobs, &self.archive, id)
-    }
-
-    pub(super) fn location(&self, id: JobId) -> Option<Location> {
-        match self.jobs.get(&id) {
-            Some(job) => Some(Location::of(id, &job.record)),
-            None => self.stub(id).map(Location::of_stub),
-        }
     }
 
     pub(super) fn record_mut(&mut self, id: JobId) -> Option<&mut Record> {

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use nacp_proto::{AppId, MessageId, Payload};
+use nacp_proto::{AppId, MessageId, Payload, Text};
 
 use super::archive::{Archive, Tuning};
 use super::segment::{CAPACITY, Member, PastAttempts, Segment};
 use super::stub::{Outline, Stub, hash_id, hash_job_key};
 use super::{Catalog, Job};
+use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
-use crate::hub::storage::format::Meta;
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
 use crate::owner::access;
@@ -59,7 +59,7 @@ impl Catalog {
     /// Archives the oldest whole outcomes if there are enough, and returns the number and the stubs of their segment.
     pub(in crate::hub) fn seal(
         &mut self,
-        meta: &Meta,
+        attempt_key: impl Fn(JobId, &Record, u32) -> Text,
         is_in_use: impl Fn(JobId) -> bool,
     ) -> Option<(u32, Payload)> {
         let Tuning {
@@ -79,7 +79,7 @@ impl Catalog {
         let records = jobs.iter();
         let records =
             records.filter_map(|(id, job)| Some((*id, &job.record, job.state.verdict()?)));
-        let mut segment = Segment::new(&records.collect::<Vec<_>>(), meta);
+        let mut segment = Segment::new(&records.collect::<Vec<_>>(), attempt_key);
         let stubs = segment.encode_stubs();
         segment.activate(|index, _, _, _| {
             let (id, job) = &jobs[index];

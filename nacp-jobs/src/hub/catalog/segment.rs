@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use super::stub::{Class, Outline, Stub, hash};
 use crate::history::AttemptEnd;
 use crate::hub::job::record::Record;
-use crate::hub::storage::format::Meta;
 use crate::ids::JobId;
 use crate::record::Verdict;
 use crate::wire::encode;
@@ -57,7 +56,10 @@ pub(in crate::hub) struct PastAttempts {
 
 impl Segment {
     /// Takes at most [`CAPACITY`] jobs.
-    pub(super) fn new(jobs: &[(JobId, &Record, Verdict)], meta: &Meta) -> Self {
+    pub(super) fn new(
+        jobs: &[(JobId, &Record, Verdict)],
+        attempt_key: impl Fn(JobId, &Record, u32) -> Text,
+    ) -> Self {
         let (mut classes, mut owners) = (Interner::new(), Interner::new());
         let (mut tables, mut members) = (Tables::default(), [0; _]);
         let stubs = jobs
@@ -68,7 +70,9 @@ impl Segment {
                 if record.order(id) != id.0 {
                     tables.orders.push((index as u16, record.order(id)));
                 }
-                tables.attempts.add(id, record, meta);
+                tables
+                    .attempts
+                    .add(id, record, |number| attempt_key(id, record, number));
                 let class = classes.index(Class::of(record, verdict));
                 Stub::new(id, record, class, owners.index(Some(record.from.clone())))
             });
@@ -213,9 +217,9 @@ impl<'a> Member<'a> {
 }
 
 impl PastAttempts {
-    fn add(&mut self, id: JobId, record: &Record, meta: &Meta) {
+    fn add(&mut self, id: JobId, record: &Record, attempt_key: impl Fn(u32) -> Text) {
         for attempt in record.orphans() {
-            let key = meta.attempt_key(id, record, attempt.number);
+            let key = attempt_key(attempt.number);
             self.orphans.push((id.0, attempt.worker.clone(), key));
         }
         let last = record.attempts.last();

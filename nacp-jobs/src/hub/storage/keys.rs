@@ -21,7 +21,7 @@
 
 use std::num::NonZeroU64;
 
-use crate::hub::catalog::Stub;
+use crate::hub::catalog::{Catalog, Stub};
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
 
@@ -59,6 +59,13 @@ impl Location {
         Self {
             job: stub.job,
             position: stub.position,
+        }
+    }
+
+    pub(in crate::hub) fn find(catalog: &Catalog, id: JobId) -> Option<Self> {
+        match catalog.get(id) {
+            Some(job) => Some(Self::of(id, &job.record)),
+            None => catalog.stub(id).map(Self::of_stub),
         }
     }
 

@@ -80,7 +80,8 @@ impl HubPage {
     pub fn decode(entries: Vec<(Vec<u8>, Vec<u8>)>) -> Self {
         let entries = entries.into_iter().map(|(key, value)| {
             let value = Payload::from_received(value).ok();
-            let job = Location::parse(&key).and_then(|at| Job::decode(at, value.as_ref()?));
+            let job =
+                Location::parse(&key).and_then(|at| Job::decode(at.position, value.as_ref()?));
             Entry { key, value, job }
         });
         Self(entries.collect())

@@ -62,8 +62,10 @@ impl Hub {
         self.store
             .encode_records(|id| Some(&self.catalog.get(id)?.record));
         if !self.is_closed && self.store.error().is_none() {
+            let attempt_key =
+                |id, record: &_, number| self.store.meta.attempt_key(id, record, number);
             let is_in_use = |id| self.deferred.is_pinned(id);
-            if let Some((number, stubs)) = self.catalog.seal(&self.store.meta, is_in_use) {
+            if let Some((number, stubs)) = self.catalog.seal(attempt_key, is_in_use) {
                 self.store.save_segment(io, number, stubs);
             }
             if !self.deferred.is_busy(&Lane::Compaction)
@@ -85,7 +87,9 @@ impl Hub {
         jobs.truncate(MAX_FETCHED);
         let number = self.deferred.begin_fetch(&mut jobs);
         jobs.iter().for_each(|id| self.deferred.pin(*id));
-        let locations = jobs.iter().filter_map(|id| self.catalog.location(*id));
+        let locations = jobs
+            .iter()
+            .filter_map(|id| Location::find(&self.catalog, *id));
         self.store
             .read_records(locations.collect(), Read::Records(jobs, lane));
         number
@@ -112,7 +116,7 @@ impl Hub {
         let Some(&stub) = self.catalog.unfetched(id) else {
             return;
         };
-        let job = value.and_then(|value| Job::decode(Location::of_stub(&stub), value));
+        let job = value.and_then(|value| Job::decode(stub.position, value));
         let other = match job.map(|job| self.catalog.hold(id, job)) {
             Some(Ok(())) => return,
             _ if stub.is_fresh() => return self.store.handle_rewind(io),

@@ -40,7 +40,7 @@ impl Hub {
         // A failure must not leave the store ahead of its count, or a job that waits for its batch could run.
         let may_go_first = losses.is_empty()
             || self.catalog.state(id).map(State::stage) == Some(JobStage::Succeeded);
-        if let Some(location) = self.catalog.location(id).filter(|_| may_go_first) {
+        if let Some(location) = Location::find(&self.catalog, id).filter(|_| may_go_first) {
             self.store.purge(location);
         }
         for (group, losses) in losses {
