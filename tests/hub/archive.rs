@@ -94,6 +94,11 @@ async fn while_reads_fail_callers_and_their_signals_wait_and_pages_are_refused()
             page.unwrap_err().remote_error().unwrap(),
             "the job store is failing: a read has failed"
         );
+        let abort = within(1, caller.steer("hub", &replacement.id(), Signal::Abort)).await;
+        assert_eq!(
+            abort.unwrap_err().remote_error().unwrap(),
+            "the job store is failing: a read has failed"
+        );
         within(1, caller.queues("hub")).await?;
         cluster.database.set(Mode::Healthy);
         assert_eq!(result(joined).await?, "result");

@@ -249,6 +249,7 @@ impl Engine {
         transaction.set_quick_repair(true);
         if let Err(fault) = transaction.commit().map_err(Fault::from) {
             self.rollback = matches!(fault, Fault::Io(_)).then_some(previous);
+            self.is_full = fault.is_full();
             return Ok(None);
         }
         drop(database);

@@ -1,7 +1,7 @@
 //! Reads a large file into the page cache ahead of its verification, which asks for one page at a time.
 
 use std::collections::HashSet;
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, SyncSender};
 use std::thread::{self, JoinHandle};
 
 use redb::StorageBackend as _;
@@ -13,19 +13,21 @@ const BLOCK: u64 = 1 << 20;
 const AHEAD: u64 = 32;
 /// A piece of this size stays in the processor's cache.
 const PIECE: usize = 64 << 10;
+/// Further blocks are skipped while so many wait, so that the thread ends soon after the verification.
+const BACKLOG: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct ReadAhead {
     reached: HashSet<u64>,
     /// `None` once dropped.
-    reader: Option<(Sender<u64>, JoinHandle<()>)>,
+    reader: Option<(SyncSender<u64>, JoinHandle<()>)>,
 }
 
 impl ReadAhead {
     /// Returns `None` for a small file, or if no thread can be started.
     pub(super) fn start(disk: &Disk) -> Option<Self> {
         disk.len().ok().filter(|len| *len > 2 * AHEAD * BLOCK)?;
-        let ((sender, reached), disk) = (mpsc::channel::<u64>(), disk.clone());
+        let ((sender, reached), disk) = (mpsc::sync_channel::<u64>(BACKLOG), disk.clone());
         let read = move || {
             let mut done = HashSet::new();
             let blocks = reached.iter().flat_map(|block| block..=block + AHEAD);
@@ -46,7 +48,7 @@ impl ReadAhead {
         if self.reached.insert(offset / BLOCK)
             && let Some((sender, _)) = &self.reader
         {
-            let _ = sender.send(offset / BLOCK);
+            let _ = sender.try_send(offset / BLOCK);
         }
     }
 }

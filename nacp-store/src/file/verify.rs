@@ -77,6 +77,9 @@ pub(super) fn recover_primary(
                 Err(_) => repair.abort(),
             }
             let _ = report.send(result.map(|()| used));
+        } else {
+            // The checksums have not matched, and the other slot holds the same commit.
+            repair.abort();
         }
     });
     let recovery = builder.create_with_backend(backend);

@@ -22,13 +22,13 @@ impl Hub {
         app: &AppId,
         needs: impl FnOnce() -> Option<Vec<JobId>>,
     ) -> bool {
-        self.is_behind(app)
+        (self.is_behind(app) && self.can_fetch())
             || (self.catalog.has_archive() && needs().is_some_and(|jobs| self.lacks_any(&jobs)))
     }
 
     /// Returns whether an app's next request would overtake an earlier one.
     pub(crate) fn is_behind(&self, app: &AppId) -> bool {
-        self.deferred.has_requests_of(app) && self.can_fetch()
+        self.deferred.has_requests_of(app)
     }
 
     pub(crate) fn defer_control(
@@ -144,7 +144,10 @@ impl Hub {
         match task {
             _ if self.can_fetch() => return Some(task),
             Task::Ability { operator, .. } => self.refuse_unread(io, operator),
-            Task::Locate(..) => self.run(io, task),
+            Task::Locate(ref app, ref locate, _) if self.needs_owners(io, app, locate) => {
+                return Some(task);
+            }
+            Task::Locate(..) | Task::Control(..) => self.run(io, task),
             Task::Job(request)
                 if self
                     .deferred
@@ -155,7 +158,7 @@ impl Hub {
                 self.deferred.missed.remove(&request.running);
                 self.refuse_unread(io, Operator::Remote(request.running));
             }
-            Task::Job(_) | Task::Control(..) | Task::Ticks | Task::Unarchive(_) => {
+            Task::Job(_) | Task::Ticks | Task::Unarchive(_) => {
                 return Some(task);
             }
         }
@@ -195,6 +198,10 @@ impl Hub {
             Task::Control(app, control, signal, operator) => {
                 match self.find_unfinished(io, &app, &control) {
                     Some(id) => self.control(io, &app, (id, &control), signal, operator),
+                    // It may concern a request that still waits for a read.
+                    None if self.is_behind(&app) && !self.can_fetch() => {
+                        self.refuse_unread(io, operator)
+                    }
                     None => operator.respond(io, failure::not_running(&control.job)),
                 }
             }

@@ -33,6 +33,14 @@ impl Hub {
         self.needs_of_keys(io, app, &locate.name, keys)
     }
 
+    /// Returns whether a key's permission may depend on its owner, whom a stub does not name.
+    pub(super) fn needs_owners(&self, io: &Io, app: &AppId, locate: &Locate) -> bool {
+        locate.keys.iter().take(wire::MAX_LOCATE).any(|key| {
+            let key = access::scoped(io, app, locate.name.clone(), key.clone());
+            !access::allows_by_key(io, app, JobAction::Watch, &key, None)
+        })
+    }
+
     pub(super) fn needs_of_ability(
         &self,
         io: &Io,
