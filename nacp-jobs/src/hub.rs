@@ -415,9 +415,7 @@ impl Hub {
         let was_failing = self.store.is_write_failing();
         let commits = self.store.handle_written(io, result);
         if was_failing && !self.store.is_write_failing() {
-            for id in self.attempts.jobs() {
-                self.restart_timeout(io, id);
-            }
+            self.restart_timeouts(io);
         }
         for commit in commits {
             match commit {
@@ -454,7 +452,11 @@ impl Hub {
         io: &mut Io,
         result: Result<Vec<Option<Vec<u8>>>, String>,
     ) {
+        let was_failing = self.store.is_read_failing();
         self.store.handle_read(io, result);
+        if was_failing && !self.store.is_read_failing() {
+            self.restart_timeouts(io);
+        }
         self.abandon_store(io);
     }
 

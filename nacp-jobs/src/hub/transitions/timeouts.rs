@@ -23,6 +23,13 @@ impl Hub {
         self.extend_timeout(io, id, u64::MAX);
     }
 
+    /// Call it when the store recovers. While reads or writes failed, no attempt could checkpoint.
+    pub(in crate::hub) fn restart_timeouts(&mut self, io: &mut Io) {
+        for id in self.attempts.jobs() {
+            self.restart_timeout(io, id);
+        }
+    }
+
     /// Applies a reloaded timeout to an attempt that has had another. It counts from now, as after a resume.
     pub(in crate::hub) fn change_timeout(
         &mut self,

@@ -117,3 +117,8 @@ fn every_seed_keeps_the_invariants_of_a_hub_with_an_archive() {
         ],
     );
 }
+
+#[test]
+fn an_outage_of_reads_alone_costs_no_timeout() {
+    assert_eq!(crate::simulate(scenario(1652)).1, None);
+}
