@@ -22,7 +22,7 @@ async fn commits_stay_cheap_while_an_old_snapshot_is_held() {
         for _ in 0..100 {
             put(&store, &value).await.unwrap();
         }
-        let pages = "SELECT shared_blks_hit + shared_blks_read FROM pg_stat_statements WHERE query LIKE 'WITH fence%'";
+        let pages = "SELECT sum(shared_blks_hit + shared_blks_read) FROM pg_stat_statements WHERE query LIKE 'WITH fence%'";
         server.sql(pages).parse::<u32>().unwrap()
     };
 
