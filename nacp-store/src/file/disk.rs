@@ -16,6 +16,9 @@ pub(super) trait Device: StorageBackend {
     fn reserve(&self, _range: Range<u64>) -> io::Result<()> {
         Ok(())
     }
+
+    /// Starts to read `range` into the page cache, if possible. Blocks only while the disk's queue is full.
+    fn prefetch(&self, _range: Range<u64>) {}
 }
 
 impl Device for redb::backends::InMemoryBackend {}

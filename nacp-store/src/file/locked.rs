@@ -12,7 +12,7 @@ use std::sync::Arc;
 use redb::StorageBackend;
 use redb::backends::FileBackend;
 #[cfg(target_os = "linux")]
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 
 use super::disk::Device;
 use super::error::Fault;
@@ -105,6 +105,12 @@ impl Device for LockedFile {
             Err(error @ (Errno::NOSPC | Errno::DQUOT)) => Err(error.into()),
             Ok(()) | Err(_) => Ok(()),
         }
+    }
+
+    fn prefetch(&self, range: Range<u64>) {
+        let len = (range.end - range.start).try_into().ok();
+        // The reads that follow report any error that matters.
+        let _ = fadvise(&self.file, range.start, len, Advice::WillNeed);
     }
 }
 

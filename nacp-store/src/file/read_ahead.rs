@@ -11,8 +11,8 @@ use super::disk::Disk;
 const BLOCK: u64 = 1 << 20;
 /// The blocks that are read after each one that the verification reaches.
 const AHEAD: u64 = 32;
-/// A piece of this size stays in the processor's cache.
-const PIECE: usize = 64 << 10;
+/// Linux may cut a longer request to the disk's read-ahead size, which is this by default.
+const PIECE: usize = 128 << 10;
 /// Further blocks are skipped while so many wait, so that the thread ends soon after the verification.
 const BACKLOG: usize = 4;
 
@@ -32,9 +32,9 @@ impl ReadAhead {
             let mut done = HashSet::new();
             let blocks = reached.iter().flat_map(|block| block..=block + AHEAD);
             for block in blocks.filter(|block| done.insert(*block)) {
-                let mut pieces = (block * BLOCK..(block + 1) * BLOCK).step_by(PIECE);
-                // The verification reports any error that matters.
-                let _ = pieces.try_for_each(|offset| disk.read(offset, PIECE).map(drop));
+                for offset in (block * BLOCK..(block + 1) * BLOCK).step_by(PIECE) {
+                    disk.0.prefetch(offset..offset + PIECE as u64);
+                }
             }
         };
         Some(Self {
@@ -74,16 +74,19 @@ mod tests {
     #[derive(Debug, Default)]
     struct Offsets(Mutex<Vec<u64>>);
 
-    impl Device for Offsets {}
+    impl Device for Offsets {
+        fn prefetch(&self, range: std::ops::Range<u64>) {
+            self.0.lock().unwrap().push(range.start);
+        }
+    }
 
     impl redb::StorageBackend for Offsets {
         fn len(&self) -> io::Result<u64> {
             Ok(1000 * BLOCK)
         }
 
-        fn read(&self, offset: u64, _: usize) -> io::Result<Vec<u8>> {
-            self.0.lock().unwrap().push(offset);
-            Ok(Vec::new())
+        fn read(&self, _: u64, _: usize) -> io::Result<Vec<u8>> {
+            unreachable!()
         }
 
         fn set_len(&self, _: u64) -> io::Result<()> {

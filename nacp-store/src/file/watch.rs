@@ -83,6 +83,10 @@ impl Device for Watch {
     fn reserve(&self, range: Range<u64>) -> io::Result<()> {
         self.disk.0.reserve(range)
     }
+
+    fn prefetch(&self, range: Range<u64>) {
+        self.disk.0.prefetch(range);
+    }
 }
 
 // `Disk` wraps this type too, so its own checks are bypassed here.
