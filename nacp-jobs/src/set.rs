@@ -53,13 +53,17 @@ impl<T: Numbered> JobSet<T> {
 
     pub(crate) fn insert(&mut self, job: T) {
         let (base, bit) = split(job);
+        self.insert_bits(base, bit);
+    }
+
+    fn insert_bits(&mut self, base: T, bits: u64) {
         // Most jobs are the newest, whose word is found without a search.
         let word = match self.words.last_entry().filter(|last| *last.key() == base) {
             Some(last) => last.into_mut(),
             None => self.words.entry(base).or_default(),
         };
-        self.len += usize::from(*word & bit == 0);
-        *word |= bit;
+        self.len += (bits & !*word).count_ones() as usize;
+        *word |= bits;
     }
 
     /// Returns whether the job was in the set.
@@ -142,10 +146,22 @@ impl JobSet {
     }
 }
 
+impl<T: Numbered> Extend<T> for JobSet<T> {
+    fn extend<I: IntoIterator<Item = T>>(&mut self, jobs: I) {
+        let mut jobs = jobs.into_iter().map(split).peekable();
+        while let Some((base, mut bits)) = jobs.next() {
+            while let Some((_, bit)) = jobs.next_if(|(next, _)| *next == base) {
+                bits |= bit;
+            }
+            self.insert_bits(base, bits);
+        }
+    }
+}
+
 impl FromIterator<JobId> for JobSet {
     fn from_iter<I: IntoIterator<Item = JobId>>(ids: I) -> Self {
         let mut set = Self::default();
-        ids.into_iter().for_each(|id| set.insert(id));
+        set.extend(ids);
         set
     }
 }
@@ -208,7 +224,10 @@ mod tests {
         let (mut set, mut model) = (JobSet::default(), BTreeSet::new());
         for step in 0..5000 {
             let [id, a, b] = [(); 3].map(|()| (rng.next_u32() % 2, JobId(rng.next_u64() % 140)));
-            if step < 1000 && step % 2 == 0 {
+            if step < 1000 && step % 10 == 0 {
+                set.extend([id, id, a, b]);
+                model.extend([id, a, b]);
+            } else if step < 1000 && step % 2 == 0 {
                 set.insert(id);
                 model.insert(id);
             } else {

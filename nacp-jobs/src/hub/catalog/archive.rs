@@ -125,12 +125,22 @@ impl Archive {
         let stub = |slot: &Slot| slot.member(segments).stub();
         let of_job = |stub: &Stub| hash_job(hasher, stub.job);
         let of_id = |stub: &Stub| hasher.hash_one(stub.id_hash & mask);
-        for member in segments[&number].members() {
-            let (slot, new) = (Slot::new(number, member.index), member.stub());
-            self.by_job
-                .insert_unique(of_job(new), slot, |it| of_job(stub(it)));
-            self.by_id
-                .insert_unique(of_id(new), slot, |it| of_id(stub(it)));
+        // In a loop that does nothing else, a table's cache misses overlap.
+        let entries: Vec<_> = segments[&number]
+            .members()
+            .map(|it| {
+                (
+                    Slot::new(number, it.index),
+                    of_job(it.stub()),
+                    of_id(it.stub()),
+                )
+            })
+            .collect();
+        for &(slot, hash, _) in &entries {
+            self.by_job.insert_unique(hash, slot, |it| of_job(stub(it)));
+        }
+        for &(slot, _, hash) in &entries {
+            self.by_id.insert_unique(hash, slot, |it| of_id(stub(it)));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nacp_proto::{AppId, MessageId, Payload, Text};
+use nacp_proto::{MessageId, Payload, Text};
 
 use super::archive::{Archive, Tuning};
 use super::segment::{CAPACITY, Member, PastAttempts, Segment};
@@ -22,12 +22,7 @@ impl Catalog {
         segment: &mut Segment,
         expiry: impl Fn(u32, u64) -> u64,
     ) -> PastAttempts {
-        let mut shares = BTreeMap::<u16, Option<AppId>>::new();
-        let attempts = segment.activate(|_, stub, boot, caller| {
-            let share = shares.entry(stub.owner);
-            let share = share.or_insert_with(|| access::principal(io, caller?));
-            (expiry(boot, stub.deadline), share.clone())
-        });
+        let attempts = segment.activate_stored(expiry, |caller| access::principal(io, caller));
         let mut members: Vec<_> = segment.members().collect();
         members.sort_by_key(|it| it.stub().owner);
         for run in members.chunk_by(|a, b| a.stub().owner == b.stub().owner) {
@@ -81,10 +76,10 @@ impl Catalog {
             records.filter_map(|(id, job)| Some((*id, &job.record, job.state.verdict()?)));
         let mut segment = Segment::new(&records.collect::<Vec<_>>(), attempt_key);
         let stubs = segment.encode_stubs();
-        segment.activate(|index, _, _, _| {
-            let (id, job) = &jobs[index];
-            (job.age(*id).0, job.share.as_deref().cloned())
-        });
+        let terms = jobs
+            .iter()
+            .map(|(id, job)| (job.age(*id).0, job.share.as_deref().cloned()));
+        segment.activate(terms);
         self.archive.push(number, segment);
         for (id, job) in jobs {
             self.by_key.remove(&job.record.job_key(), id);

@@ -129,23 +129,40 @@ impl Segment {
         with_checksum(self.members.to_vec())
     }
 
-    /// Gives each stub its expiry and its share in this run of the hub. `terms` gets its index, itself, its boot and its caller.
-    pub(super) fn activate(
+    /// Gives each stub of a new segment its expiry and its share in this run of the hub.
+    pub(super) fn activate(&mut self, terms: impl Iterator<Item = (u64, Option<AppId>)>) {
+        let mut shares = Interner::new();
+        for (stub, (deadline, share)) in self.stubs.iter_mut().zip(terms) {
+            (stub.deadline, stub.owner) = (deadline, shares.index(share));
+        }
+        self.tables.owners = shares.into_values();
+        self.tables.attempts = PastAttempts::default();
+    }
+
+    /// The same for a stored segment. `expiry` gets the boot and the date at which a job finished, and `share` its caller.
+    pub(super) fn activate_stored(
         &mut self,
-        mut terms: impl FnMut(usize, &Stub, u32, Option<&AppId>) -> (u64, Option<AppId>),
+        expiry: impl Fn(u32, u64) -> u64,
+        share: impl Fn(&AppId) -> Option<AppId>,
     ) -> PastAttempts {
         let (tables, mut shares) = (&mut self.tables, Interner::new());
-        for (index, stub) in self.stubs.iter_mut().enumerate() {
-            let boot = tables.classes[usize::from(stub.class)].boot;
-            let caller = tables.owners[usize::from(stub.owner)].as_ref();
-            let (deadline, share) = terms(index, stub, boot, caller);
-            (stub.deadline, stub.owner) = (deadline, shares.index(share));
+        let callers = tables.owners.iter().map(Option::as_ref);
+        let owners: Vec<_> = callers
+            .map(|it| shares.index(it.and_then(&share)))
+            .collect();
+        let ended_together = |a: &Stub, b: &Stub| (a.class, a.deadline) == (b.class, b.deadline);
+        for run in self.stubs.chunk_by_mut(ended_together) {
+            let boot = tables.classes[usize::from(run[0].class)].boot;
+            let deadline = expiry(boot, run[0].deadline);
+            for stub in run {
+                (stub.deadline, stub.owner) = (deadline, owners[usize::from(stub.owner)]);
+            }
         }
         tables.owners = shares.into_values();
         std::mem::take(&mut tables.attempts)
     }
 
-    /// Returns the boot and the date at which each member finished. Call it before [`activate`](Self::activate).
+    /// Returns the boot and the date at which each member finished. Call it before [`activate_stored`](Self::activate_stored).
     pub(in crate::hub) fn outcomes(&self) -> impl Iterator<Item = (u32, u64)> {
         self.members()
             .map(|it| (it.class().boot, it.stub().deadline))

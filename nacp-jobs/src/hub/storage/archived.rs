@@ -37,13 +37,12 @@ impl Archived {
         let Some(segment) = segment.filter(is_valid) else {
             return;
         };
-        for stub in segment.members().map(|it| it.stub()) {
-            if let Some(position) = stub.position {
-                self.moved.insert(stub.job);
-                self.positions.insert(JobId(!position.get()));
-            } else {
-                self.in_place.insert(stub.job);
-            }
+        let stubs = || segment.members().map(|it| it.stub());
+        let in_place = stubs().filter(|it| it.position.is_none());
+        self.in_place.extend(in_place.map(|it| it.job));
+        for (job, position) in stubs().filter_map(|it| Some((it.job, it.position?))) {
+            self.moved.insert(job);
+            self.positions.insert(JobId(!position.get()));
         }
         self.incomplete.remove(&number);
         self.segments.insert(number, segment);

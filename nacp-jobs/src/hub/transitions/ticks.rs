@@ -115,7 +115,7 @@ impl Hub {
         if self.deferred.is_busy(&Lane::Ticks) {
             return;
         }
-        if self.lacks_any(&self.needs_of_ticks(io)) {
+        if self.catalog.has_archive() && self.lacks_any(&self.needs_of_ticks(io)) {
             return self.defer(io, Lane::Ticks, Task::Ticks);
         }
         while let Some(mut entry) = self.schedules.pop_due(now) {
