@@ -3,7 +3,7 @@ mod strangers;
 
 use std::sync::LazyLock;
 
-use nacp_link::NodeInfo;
+use nacp_link::{Interest, MessageReport, NodeInfo};
 use nacp_test_support::link::secs;
 
 use crate::input::Input;
@@ -17,7 +17,7 @@ use self::strangers::Strangers;
 pub fn node(data: &[u8]) {
     let mut input = Input::new(data);
     let is_behind = input.below(2) == 1;
-    let told = play(is_behind, &mut input);
+    let told = play(is_behind, interest(data), &mut input);
     let expected = &ALONE[usize::from(is_behind)];
     assert_eq!(told.0, expected.0, "strangers change what the two are told");
     assert_eq!(told.1, expected.1, "something is left of the strangers");
@@ -27,11 +27,44 @@ pub fn node(data: &[u8]) {
 type Told = (Vec<String>, Vec<NodeInfo>);
 
 /// The outcome without hostile peers, for a direct link and through a gateway.
-static ALONE: LazyLock<[Told; 2]> =
-    LazyLock::new(|| [false, true].map(|is_behind| play(is_behind, &mut Input::new(&[]))));
+static ALONE: LazyLock<[Told; 2]> = LazyLock::new(|| {
+    [false, true].map(|is_behind| play(is_behind, Interest::ALL, &mut Input::new(&[])))
+});
 
-fn play(is_behind: bool, input: &mut Input<'_>) -> Told {
+/// Reports of ordinary traffic decode and copy every message again, so only one input in four asks for them.
+fn interest(data: &[u8]) -> Interest {
+    if data.len().is_multiple_of(4) {
+        return Interest::ALL;
+    }
+    let kinds = [
+        MessageReport::RouteError,
+        MessageReport::AckWarning,
+        MessageReport::AckError,
+        MessageReport::ResponseError,
+        MessageReport::NotifyError,
+        MessageReport::BacklogWarning,
+        MessageReport::RequestError,
+        MessageReport::SignalError,
+        MessageReport::SubscribeError,
+        MessageReport::MessageError,
+        MessageReport::InboundError,
+        MessageReport::GatewaySuccess,
+        MessageReport::GatewayError,
+    ];
+    let links = Interest::PEERS
+        .union(Interest::APPS)
+        .union(Interest::REGISTERS);
+    kinds
+        .into_iter()
+        .map(Interest::message)
+        .fold(links, Interest::union)
+}
+
+fn play(is_behind: bool, interest: Interest, input: &mut Input<'_>) -> Told {
     let (mut world, mut pair) = Pair::meet(is_behind);
+    for site in &mut world.sites {
+        site.node.set_interest(interest);
+    }
     let mut strangers = Strangers::default();
     while !input.is_empty() {
         let pause = strangers.act(&mut world, input);

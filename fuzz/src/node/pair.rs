@@ -46,6 +46,7 @@ impl Pair {
                 .max_subscriptions(MAX_SUBSCRIPTIONS)
         });
         let mut world = World::with(configs);
+        world.is_described = false;
         let dials = if is_behind {
             vec![(ONE, GATEWAY), (OTHER, GATEWAY)]
         } else {

@@ -55,6 +55,8 @@ pub struct World {
     pub log: Vec<Crossing>,
     /// Whether the log is kept.
     pub is_logged: bool,
+    /// Whether a line of the log describes a good message. Otherwise it only names the type, which is much cheaper.
+    pub is_described: bool,
     labels: HashMap<MessageId, String>,
     launched: u64,
     tokens: u64,
@@ -97,6 +99,7 @@ impl World {
             cut_off: HashSet::new(),
             log: Vec::new(),
             is_logged: true,
+            is_described: true,
             labels: HashMap::new(),
             launched: 0,
             tokens: 0,

@@ -185,6 +185,9 @@ impl World {
             End::Hand => true,
         };
         let way = &wire.ways[from];
+        if way.line.is_empty() && way.writing.is_none() {
+            return None;
+        }
         let reads = way.passes > 0 && !wire.paused[1 - from] && runs(1 - from);
         let first = way.line.front().filter(|_| reads);
         let writes = runs(from) && !wire.gone[from] && way.line.len() < way.room;
@@ -278,6 +281,9 @@ impl World {
         let entry = self.is_logged.then(|| {
             let decoded = Message::decode(&bytes).ok();
             let line = match &decoded {
+                Some(Decoded::Message(message)) if !self.is_described => {
+                    message.message_type().as_str().to_owned()
+                }
                 Some(decoded) => text::describe(&mut self.labels, decoded),
                 None => "undecodable".to_owned(),
             };
@@ -348,8 +354,10 @@ impl World {
             (End::Hand, Some(entry)) => return hand::hear(self, wire, to, entry),
             (End::Hand, None) => return,
         };
+        let logged = entry.and_then(|entry| self.log[entry].decoded.clone());
+        let decoded = logged.map_or_else(|| Message::decode(&bytes), Ok);
         if nacp_proto::Compact::matches(&bytes)
-            && let Ok(decoded) = Message::decode(&bytes)
+            && let Ok(decoded) = &decoded
             && self.wires[wire].ends[1 - to] != End::Hand
         {
             assert!(
@@ -362,7 +370,7 @@ impl World {
                 "a compact message to relay"
             );
         }
-        let fault = match Message::decode(&bytes) {
+        let fault = match decoded {
             Ok(decoded) => match self.poison(wire, to, &decoded) {
                 Some(KILLS) => return self.stop(site, Stop::Reset),
                 Some(_) => "decode-failed",
