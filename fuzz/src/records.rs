@@ -3,8 +3,8 @@ use std::hash::Hasher as _;
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{
-    BulkAction, Change, Config, Effect, Endpoint, HubConfig, HubIndex, JobPage, JobQuery,
-    JobSelection, wire,
+    BulkAction, Change, Config, Effect, Endpoint, HubConfig, HubIndex, HubSchedule, JobPage,
+    JobQuery, JobSelection, Recurrence, wire,
 };
 use nacp_link::{Answer, Node, Token};
 use nacp_proto::{AppId, Payload};
@@ -91,6 +91,17 @@ fn work(store: Store) {
     }
 }
 
+/// A hub uses a stored pace or cursor only if it has that rate or schedule.
+fn hub_config() -> HubConfig {
+    let mut config = HubConfig::new(NAMES);
+    let job = config.jobs.last_mut().unwrap();
+    job.rate = Some("1/min".parse().unwrap());
+    job.rate_per_key = Some("1/h".parse().unwrap());
+    let recurrence = Recurrence::every(Duration::from_secs(10)).unwrap();
+    config.schedules = vec![HubSchedule::new("s", &job.name, recurrence)];
+    config
+}
+
 struct App {
     endpoint: Endpoint,
     store: Store,
@@ -120,8 +131,7 @@ impl App {
         let entries = entries.map(|(key, value)| (key.clone(), value.clone()));
         index.extend(entries.collect()).ok()?;
         let mut app = Self::new(store);
-        let config = HubConfig::new(NAMES);
-        app.endpoint.start_hub(app.now, DATE, config, index);
+        app.endpoint.start_hub(app.now, DATE, hub_config(), index);
         app.run();
         Some(app)
     }
