@@ -4,11 +4,17 @@ use nacp::Target;
 use nacp::net::{IpRange, SocketUrl};
 use nacp::transport::Address;
 
-/// An address prints as text that parses to an equal one, and no address that asks for TLS loses it.
+use crate::proxies;
+
+/// An address prints as text that parses to an equal one, and no address that asks for TLS loses it. The input also serves
+/// as a proxy's URL, its response and a `no_proxy` list.
 pub fn addresses(data: &[u8]) {
+    proxies::response(data);
     let Ok(text) = str::from_utf8(data) else {
         return;
     };
+    proxies::url(text);
+    proxies::exceptions(text);
     round_trip(text, str::parse::<Address>);
     round_trip(text, Address::to_listen_on);
     round_trip(text, str::parse::<SocketUrl>);

@@ -15,9 +15,19 @@ mod frames;
 mod input;
 mod messages;
 mod node;
+mod proxies;
 mod records;
+mod schedules;
 mod store_urls;
 mod templates;
+
+// The sources that `proxies` includes import these from the root of their crate.
+#[expect(unreachable_pub, reason = "public in its own crate")]
+#[path = "../../nacp-net/src/error/proxy.rs"]
+mod error;
+#[expect(unreachable_pub, reason = "public in its own crate")]
+#[path = "../../nacp-net/src/ip_range.rs"]
+mod ip_range;
 
 pub use addresses::addresses;
 pub use batch_input::batch_input;
@@ -26,5 +36,6 @@ pub use frames::frames;
 pub use messages::messages;
 pub use node::node;
 pub use records::records;
+pub use schedules::schedules;
 pub use store_urls::store_urls;
 pub use templates::templates;

@@ -66,6 +66,11 @@ fn any_store_is_served_or_refused() {
 }
 
 #[test]
+fn rates_are_bounded_and_ticks_ascend() {
+    run("schedules", nacp_fuzz::schedules);
+}
+
+#[test]
 fn no_error_shows_a_password() {
     run("store_urls", nacp_fuzz::store_urls);
 }

@@ -63,6 +63,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nacp-link",
             "nacp-proto",
             "nacp-test-support",
+            "nacp-transport-tcp",
         ],
     ),
     (
