@@ -8,8 +8,16 @@ use thiserror::Error;
 
 const MAX_PERIOD: Duration = Duration::from_secs(366 * 86_400);
 
-/// The periods that are written without a number.
-const UNITS: [(u64, &str); 4] = [(1, "s"), (60, "min"), (3600, "h"), (86_400, "d")];
+const SECOND: u128 = 1_000_000_000;
+
+/// The nanoseconds of a unit, how one is written, and what follows the number of several.
+const UNITS: [(u128, &str, &str); 5] = [
+    (86_400 * SECOND, "d", "d"),
+    (3600 * SECOND, "h", "h"),
+    (60 * SECOND, "min", "m"),
+    (SECOND, "s", "s"),
+    (SECOND / 1000, "1ms", "ms"),
+];
 
 /// A number of starts in a period, which a hub spaces evenly: `60/min` is the same as `1/s`, and allows no burst.
 ///
@@ -60,8 +68,8 @@ impl FromStr for Rate {
     fn from_str(text: &str) -> Result<Self, RateError> {
         let (count, period) = text.split_once('/').ok_or(RateError)?;
         let period = period.trim();
-        // The parser panics on a sum of exactly 2^64 seconds, which takes a longer text.
-        if period.len() > MAX_PERIOD_BYTES {
+        // The parser panics on a sum of exactly 2^64 seconds, which takes a longer text. It would take `M` for months.
+        if period.len() > MAX_PERIOD_BYTES || period.contains('M') {
             return Err(RateError);
         }
         let one = if period.starts_with(char::is_alphabetic) {
@@ -79,15 +87,12 @@ impl FromStr for Rate {
 
 impl fmt::Display for Rate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_period = |(seconds, _): &&(u64, &str)| Duration::from_secs(*seconds) == self.period;
-        match UNITS.iter().find(is_period) {
-            Some((_, unit)) => write!(f, "{}/{unit}", self.count),
-            None => write!(
-                f,
-                "{}/{}",
-                self.count,
-                humantime::format_duration(self.period)
-            ),
+        // A single number always fits in `MAX_PERIOD_BYTES`.
+        let (count, nanos) = (self.count, self.period.as_nanos());
+        match UNITS.iter().find(|(unit, ..)| nanos.is_multiple_of(*unit)) {
+            Some((unit, one, _)) if nanos == *unit => write!(f, "{count}/{one}"),
+            Some((unit, _, suffix)) => write!(f, "{count}/{}{suffix}", nanos / unit),
+            None => write!(f, "{count}/{nanos}ns"),
         }
     }
 }
@@ -102,7 +107,9 @@ mod tests {
             ("5/s", "5/s", 200_000),
             (" 1 / minute ", "1/min", 60_000_000),
             ("3/1s", "3/s", 333_334),
-            ("2/90s", "2/1m 30s", 45_000_000),
+            ("2/90s", "2/90s", 45_000_000),
+            ("43/43d", "43/43d", 86_400_000_000),
+            ("1/365d 1ns", "1/31536000000000001ns", 31_536_000_000_000),
             ("4294967295/ms", "4294967295/1ms", 1),
         ] {
             let rate: Rate = text.parse().unwrap();
@@ -113,7 +120,7 @@ mod tests {
             assert_eq!(shown.parse(), Ok(rate));
         }
         for text in [
-            "", "5", "0/s", "-1/s", "0.5/s", "5/", "5/0s", "5/10", "1/2y", "5/s/s",
+            "", "5", "0/s", "-1/s", "0.5/s", "5/", "5/0s", "5/10", "1/2y", "5/s/s", "60/M",
         ] {
             assert_eq!(text.parse::<Rate>(), Err(RateError), "{text}");
         }
