@@ -34,8 +34,9 @@ const TOO_LONG: &str = "must be at most 100 years";
 
 /// Returns whether several numbers could add up to 2^64 seconds, at which the parser panics. No unit has 10^8 seconds.
 fn may_overflow(text: &str) -> bool {
-    let numbers = text.split(|c: char| !c.is_ascii_digit() && c != ' ');
-    let numbers = numbers.filter_map(|it| it.replace(' ', "").parse::<f64>().ok());
+    let text = text.replace(char::is_whitespace, "");
+    let numbers = text.split(|c: char| !c.is_ascii_digit());
+    let numbers = numbers.filter_map(|it| it.parse::<f64>().ok());
     numbers.clone().count() > 1 && numbers.sum::<f64>() >= 1e11
 }
 
@@ -46,8 +47,12 @@ mod tests {
 
     #[test]
     fn a_sum_at_the_limit_of_the_parser_is_too_long() {
-        let error = interval("18446744073709551615s 1000000000ns");
-        assert_eq!(error.unwrap_err(), super::TOO_LONG);
+        for text in [
+            "18446744073709551615s 1000000000ns",
+            "184467\t4407370\t9551615s 1000ms",
+        ] {
+            assert_eq!(interval(text).unwrap_err(), super::TOO_LONG);
+        }
     }
 
     #[test]
