@@ -12,7 +12,6 @@ mod clock;
 mod config;
 mod deferred;
 mod job;
-mod pending;
 mod requests;
 mod retention;
 mod scheduler;
@@ -25,24 +24,26 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use nacp_link::{Event, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Payload, RequestKind};
+use nacp_link::{Answer, Event, Requested, RunningId, Settlement, Token, Undelivered};
+use nacp_proto::{AppId, Payload, RequestKind, Text};
 
 use crate::directory::Directory;
-use crate::ids::JobId;
+use crate::ids::{JobId, ReaderId};
 use crate::io::{HubPurpose, HubTimer, Io, Purpose};
 use crate::mailbox::Mailbox;
-use crate::owner::controls::{Controls, Operator};
+use crate::owner::controls::{Controls, Operator, PendingControl};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Readers;
-use attempts::Attempts;
+use crate::record::Verdict;
+use attempts::{Attempts, Mark};
 use catalog::{Catalog, Segment};
 use clock::Clock;
 pub use config::{HubConfig, HubConfigError, HubJob};
 use deferred::{Deferred, Lane};
-use pending::{Commit, Read};
+use requests::batches::PageReader;
+use requests::reports::LogReader;
 use retention::Retention;
-use scheduler::Scheduler;
+use scheduler::{Limiter, Scheduler};
 use schedules::Schedules;
 use storage::Store;
 use storage::format::{self, Meta};
@@ -52,6 +53,65 @@ use transitions::lifecycle;
 
 /// The hub's own app may have a request and a status open for each job, and at least so many messages.
 const MIN_OWN_REQUESTS: usize = 16_384;
+
+/// What follows a commit.
+#[derive(Debug)]
+enum Commit {
+    Accept(JobId),
+    Abort(JobId),
+    /// The number of an attempt, or its reservation.
+    Start(Mark),
+    /// A start that counts against a rate, and when it was assigned.
+    Paced(Box<Limiter>, u64),
+    /// With the attempt number.
+    Overdue(JobId, u32),
+    /// With the verdict that the job had been given, which an abort can still change.
+    Finish(JobId, Verdict, Answer),
+    Respond(Operator, Answer),
+    /// With the report that has brought it, and when.
+    Checkpoint(JobId, RunningId, u64),
+    Control(JobId, PendingControl),
+    /// An attempt key that a worker may forget, with the job name if the attempt may still be running.
+    Release(AppId, Text, Option<Text>),
+}
+
+impl Commit {
+    /// Returns whether these accept jobs, and otherwise only respond, as to `NApp.enqueue`.
+    fn only_accept(commits: &[Self]) -> bool {
+        let mut others = commits.iter().filter(|it| !matches!(it, Self::Respond(..)));
+        let is_accept = |it: &Self| matches!(it, Self::Accept(_));
+        others.next().is_some_and(is_accept) && others.all(is_accept)
+    }
+}
+
+/// What a read is for.
+#[derive(Debug)]
+enum Read {
+    Inputs {
+        job: JobId,
+        number: u32,
+        /// Whether the job [moves](Store::relocate) with them.
+        moves: bool,
+    },
+    /// The inputs of a job that is reserved under this mark.
+    Reserved {
+        job: JobId,
+        mark: Mark,
+        moves: bool,
+    },
+    Outcome {
+        reader: ReaderId,
+        job: JobId,
+        why: Option<Text>,
+        parts: u64,
+    },
+    Log(Box<LogReader>),
+    Page(Box<PageReader>),
+    /// The records of archived jobs, and the lane that waits for them.
+    Records(Vec<JobId>, Option<Lane>),
+    /// The log that a report appends to.
+    Report(JobId, u32, Box<Requested>),
+}
 
 #[derive(Debug)]
 pub(crate) struct Hub {
@@ -218,8 +278,24 @@ impl Hub {
             return;
         }
         let (commits, reads) = self.store.abandon();
-        let commits = commits.into_iter().filter_map(Commit::into_operator);
-        let reads = reads.into_iter().filter_map(Read::into_operator);
+        let commits = commits.into_iter().filter_map(|commit| {
+            if let Commit::Respond(operator, _)
+            | Commit::Control(_, PendingControl { operator, .. }) = commit
+            {
+                Some(operator)
+            } else {
+                None
+            }
+        });
+        let reads = reads.into_iter().filter_map(|read| match read {
+            Read::Log(reader) => Some(reader.operator),
+            Read::Page(reader) => Some(reader.operator),
+            Read::Inputs { .. }
+            | Read::Reserved { .. }
+            | Read::Outcome { .. }
+            | Read::Records(..)
+            | Read::Report(..) => None,
+        });
         for operator in commits.chain(reads) {
             if let Operator::Local(token) = operator {
                 io.settle(token, Err(Undelivered::Terminated));
