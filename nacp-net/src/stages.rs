@@ -6,24 +6,17 @@ use std::sync::{Arc, Mutex};
 use nacp_proto::{AppId, Body, Decoded, Inbound, Outcome, PeerInfo, Text};
 use nacp_transport_tcp::{Address, Sender};
 
-/// A stage of a connection attempt, in order. An attempt that needs several connections repeats the stages for each.
+/// A stage of a connection attempt, in order unless noted. An attempt that needs several connections repeats the stages for each.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum ConnectStage {
     /// Dialling has started.
     Dialling,
-    /// The connection goes through an HTTP proxy, so it is the proxy's name that is resolved.
-    Proxied {
-        /// Its host and port.
-        proxy: Address,
-    },
     /// The host name was resolved. Transports without host names skip this stage.
     Resolved {
         /// Its addresses, in the order in which they are tried.
         addrs: Vec<SocketAddr>,
     },
-    /// The proxy has opened the tunnel.
-    Tunnelled,
     /// The connection is established.
     Connected {
         /// The peer's address, if the transport knows it.
@@ -44,6 +37,13 @@ pub enum ConnectStage {
         /// The peer's description of itself, or its `whyNotOk` if it refused.
         answer: Result<PeerInfo, Text>,
     },
+    /// Before `Resolved`: the connection goes through an HTTP proxy, so it is the proxy's name that is resolved.
+    Proxied {
+        /// Its host and port.
+        proxy: Address,
+    },
+    /// Before `Connected`: the proxy has opened the tunnel.
+    Tunnelled,
 }
 
 /// A callback for the stages of a connection attempt. See `nacp::Connect::on_stage`.
