@@ -23,6 +23,7 @@ mod templates;
 
 // The sources that `proxies` includes import these from the root of their crate.
 #[expect(unreachable_pub, reason = "public in its own crate")]
+#[expect(rustdoc::broken_intra_doc_links, reason = "links into its own crate")]
 #[path = "../../nacp-net/src/error/proxy.rs"]
 mod error;
 #[expect(unreachable_pub, reason = "public in its own crate")]
