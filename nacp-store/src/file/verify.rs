@@ -153,7 +153,10 @@ impl View {
             disk: disk.clone(),
             header,
             state: Arc::new(Mutex::new(State {
-                read_ahead: ReadAhead::start(disk),
+                // Elsewhere `prefetch` does nothing.
+                read_ahead: cfg!(target_os = "linux")
+                    .then(|| ReadAhead::start(disk))
+                    .flatten(),
                 ..State::default()
             })),
         }
