@@ -74,7 +74,8 @@ fn add_short_call(scenario: &mut Scenario, name: &'static str, at: u64, rng: &mu
 fn every_seed_keeps_the_invariants_with_reserved_starts() {
     crate::run_seeds(
         scenario,
-        &[],
+        // A worker is broken for one of the names that share its slot.
+        &[9930],
         &[
             (
                 "an unconfirmed attempt with several candidates",

@@ -32,8 +32,10 @@ struct Oracle<'a> {
     starts: BTreeMap<&'a str, usize>,
     /// The names that start an attempt in the current commit.
     starting: BTreeSet<&'a str>,
-    /// The names that a worker has declined, which it is then not offered for a while.
+    /// The names that a worker has declined or is broken for (16.2.7), which it is then not offered for a while.
     declined: BTreeSet<&'a str>,
+    /// The jobs in the streak of each worker and name.
+    streaks: BTreeMap<(&'a str, &'a str), BTreeSet<u64>>,
 }
 
 pub(super) fn check(scenario: &Scenario, history: &[Entry]) {
@@ -103,6 +105,21 @@ impl<'a> Oracle<'a> {
             .extend(job.is_unconfirmed().then_some((id, 1)));
         if job.attempts.last().and_then(|it| it.end) == Some(AttemptEnd::HandedOver) {
             self.declined.insert(&job.name);
+        }
+        let attempts = job.attempts.iter();
+        for attempt in attempts.filter(|it| before.is_none_or(|old| !old.attempts.contains(it))) {
+            let streak = self
+                .streaks
+                .entry((attempt.worker.as_str(), &job.name))
+                .or_default();
+            match attempt.end {
+                Some(AttemptEnd::Succeeded) => streak.clear(),
+                Some(AttemptEnd::Failed | AttemptEnd::TimedOut) => _ = streak.insert(id),
+                _ => {}
+            }
+            if streak.len() >= 3 {
+                self.declined.insert(&job.name);
+            }
         }
         if job.attempts.len() > before.map_or(0, |it| it.attempts.len()) {
             self.starting.insert(&job.name);
