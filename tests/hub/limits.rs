@@ -1,13 +1,15 @@
 //! Refusals and permissions.
 
-use nacp::{Allowed, Grants, JobQuery, Signal};
+use nacp::{Allowed, Grants, Job, JobQuery, NApp, Signal};
 
-use crate::cluster::{Cluster, Outcome, join, pass, result, send, submit, within};
+use crate::cluster::{Attempt, Cluster, Outcome, join, pass, result, send, submit, within};
 
 in_each_topology! {
     an_unknown_name_is_refused_and_jobs_of_a_removed_name_are_kept,
     a_full_queue_refuses_new_jobs_and_keeps_the_accepted_ones,
     an_oversized_argument_checkpoint_or_result_is_refused,
+    log_text_outlives_a_checkpoint_that_cannot_be_sent,
+    log_text_that_cannot_be_sent_does_not_hold_back_the_result,
     only_permitted_apps_work_on_a_job_or_see_it,
     private_keys_separate_callers_across_a_restart,
 }
@@ -90,6 +92,41 @@ async fn an_oversized_argument_checkpoint_or_result_is_refused(cluster: &mut Clu
     Ok(())
 }
 
+const MESSAGE_BYTES: usize = 32 << 10;
+
+async fn running_with_small_messages(cluster: &mut Cluster) -> (NApp, Job, Attempt) {
+    cluster
+        .hub_with(|hub| hub.max_message_bytes(MESSAGE_BYTES as u64))
+        .await;
+    let caller = cluster.caller("caller").await;
+    cluster.worker("a").await;
+    let job = submit(&caller, "k").await;
+    (caller, job, cluster.attempt(1).await)
+}
+
+async fn log_text_outlives_a_checkpoint_that_cannot_be_sent(cluster: &mut Cluster) -> Outcome {
+    let (caller, job, attempt) = running_with_small_messages(cluster).await;
+    attempt.log("before\n");
+    let large = "x".repeat(MESSAGE_BYTES);
+    within(1, attempt.checkpoint(&large)).await.unwrap_err();
+    attempt.log("after\n");
+    attempt.succeed("done");
+    assert_eq!(result(job).await?, "done");
+    let log = caller.job_log("hub", &cluster.record("k").await, 0).await?;
+    assert_eq!(log.text, "before\nafter\n");
+    Ok(())
+}
+
+async fn log_text_that_cannot_be_sent_does_not_hold_back_the_result(
+    cluster: &mut Cluster,
+) -> Outcome {
+    let (_caller, job, attempt) = running_with_small_messages(cluster).await;
+    attempt.log(&"x".repeat(MESSAGE_BYTES));
+    attempt.succeed("done");
+    assert_eq!(result(job).await?, "done");
+    Ok(())
+}
+
 async fn only_permitted_apps_work_on_a_job_or_see_it(cluster: &mut Cluster) -> Outcome {
     cluster.grants = Grants::new(Allowed::default().offer("other"));
     cluster
@@ -162,7 +199,7 @@ async fn private_keys_separate_callers_across_a_restart(cluster: &mut Cluster) -
 #[tokio::test(start_paused = true)]
 async fn a_hub_beyond_loopback_must_say_who_may_work() -> Outcome {
     Cluster::test(false, async |cluster| {
-        let builder = nacp::NApp::builder("hub")
+        let builder = NApp::builder("hub")
             .listen("0.0.0.0:0")
             .policy(nacp::Allowlist::new([]));
         let started = builder

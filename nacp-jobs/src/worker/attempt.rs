@@ -20,6 +20,8 @@ pub(super) struct Attempt {
     pub(super) checkpoints: Vec<Token>,
     /// The report that the hub has not answered, with the checkpoints in it.
     pub(super) report: Option<(Payload, Vec<Token>)>,
+    /// Whether that report is the text of one that could not be delivered.
+    pub(super) is_salvage: bool,
     pub(super) request: Option<Outstanding>,
     pub(super) is_throttled: bool,
     pub(super) is_released: bool,
@@ -33,6 +35,7 @@ impl Attempt {
     }
 
     pub(super) fn complete_report(&mut self, io: &mut Io, result: Result<(), Undelivered>) {
+        self.is_salvage = false;
         for token in self
             .report
             .take()
@@ -40,6 +43,21 @@ impl Attempt {
             .flat_map(|(_, tokens)| tokens)
         {
             io.settle(token, result);
+        }
+    }
+
+    /// Fails the checkpoints of a report that cannot be delivered. Its log text is rarely the cause, so it gets one more try.
+    pub(super) fn fail_report(&mut self, io: &mut Io, reason: Undelivered) {
+        let text = self.report.as_ref().and_then(|(it, _)| it.items().next());
+        let was_salvage = self.is_salvage;
+        self.complete_report(io, Err(reason));
+        if reason == Undelivered::Terminated {
+            return;
+        }
+        if was_salvage {
+            tracing::warn!(key = self.key.as_str(), %reason, "log text cannot be sent to the hub");
+        } else if let Some(text) = text {
+            (self.report, self.is_salvage) = (Some((Payload::array(&[text]), Vec::new())), true);
         }
     }
 

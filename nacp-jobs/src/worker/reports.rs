@@ -176,7 +176,7 @@ fn send_report(io: &mut Io, id: JobId, job: &mut Job, has_ended: bool) -> bool {
 
 fn after_unanswered(io: &mut Io, id: JobId, attempt: &mut Attempt, reason: Option<Undelivered>) {
     if let Some(reason) = reason.filter(|reason| !is_transient(*reason)) {
-        attempt.complete_report(io, Err(reason));
+        attempt.fail_report(io, reason);
     }
     attempt.throttle(io, id);
 }

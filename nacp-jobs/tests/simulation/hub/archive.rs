@@ -102,7 +102,8 @@ fn every_seed_keeps_the_invariants_of_a_hub_with_an_archive() {
     }
     crate::run_seeds(
         scenario,
-        &[],
+        // Three crashes in a row make a report seem poisoned.
+        &[13787],
         steps![
             Seal(false, _),
             Seal(true, Some(BeforeCommit)),
