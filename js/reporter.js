@@ -118,8 +118,8 @@ export class Reporter {
     clearTimeout(this.#ageTimer);
     [this.#next, this.#log, this.#skipped, this.#mustCommit, this.#ageTimer] = [undefined, "", 0, false, undefined];
     const error = await this.#deliver(header, checkpoint ? [checkpoint.value] : []);
-    // The text must not be lost with a refused checkpoint.
-    if (error && checkpoint && header.log) await this.#deliver({ ...header, sequence: ++this.#sequence }, []);
+    // The text must not be lost with a refused checkpoint. The hub may have stored it, so the sequence number stays.
+    if (error && checkpoint && header.log) await this.#deliver(header, []);
     checkpoint?.settle(error);
   }
 

@@ -68,7 +68,7 @@ test("a refused checkpoint loses neither the attempt nor its log", async (t) => 
   await settled();
   wire.answer(reports(wire)[1]);
   await assert.rejects(stored, { reason: "limit-reached" });
-  assert.deepEqual([reports(wire)[1].payload, context.signal.aborted], [[{ key: "a", sequence: 2, log: "text" }], false]);
+  assert.deepEqual([reports(wire)[1].payload, context.signal.aborted], [[{ key: "a", sequence: 1, log: "text" }], false]);
 });
 
 test("the log keeps its last 64 KiB in whole characters, and precedes the response", async (t) => {

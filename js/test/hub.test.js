@@ -61,6 +61,16 @@ test("jobs are accepted without a worker, listed in pages, and run in order late
   assert.deepEqual([succeeded, workers], [3, [{ app: "one", running: 0, slots: 1 }]]);
 });
 
+test("the log text beside a refused checkpoint is stored once", async (t) => {
+  const { link, worker } = await setUp(t, "--max-value-bytes", "1000");
+  await worker("one", (_, { log, checkpoint }) => {
+    log("saving\n");
+    return checkpoint("x".repeat(1001)).catch(({ reason }) => reason);
+  });
+  assert.equal(await link.run("train", {}, { key: "k" }).response(), "limit-reached");
+  assert.equal((await link.log({ key: "k" })).text, "saving\n");
+});
+
 for (const [how, stop, end, ...options] of [
   ["is lost", crash, "lost", "--lease", "2s"],
   ["drains", (app) => app.drain(), "handed-over"],
