@@ -70,9 +70,14 @@ impl Worker {
         {
             self.fail_items(io, run);
         }
+        // A handler that has been told to stop can still crash the process.
         if !matches!(
             to,
-            State::Isolating | State::Queued | State::Starting | State::Running
+            State::Isolating
+                | State::Queued
+                | State::Starting
+                | State::Running
+                | State::Stopping(_)
         ) {
             self.clear_suspect(io, id);
         }

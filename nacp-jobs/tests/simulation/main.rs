@@ -31,8 +31,8 @@ use world::World;
 
 const DEFAULT_SEEDS: u64 = 400;
 
-/// Later seeds that are the first to reach a situation in [`coverage`], which a longer run prints, or to detect a mutation.
-const RARE_SEEDS: &[u64] = &[994, 1180, 1435, 1570];
+/// Later seeds that are the first to reach a situation in [`coverage`], which a longer run prints, or to detect a bug.
+const RARE_SEEDS: &[u64] = &[994, 1180, 1435, 1570, 31041];
 
 #[test]
 fn every_seed_keeps_the_invariants() {
