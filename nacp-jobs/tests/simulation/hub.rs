@@ -202,7 +202,8 @@ fn rare_seeds_keep_the_invariants_of_a_hub() {
 fn every_seed_keeps_the_invariants_of_a_hub() {
     crate::run_seeds(
         scenario,
-        &[],
+        // A handler is removed and added again while an attempt is on its way.
+        &[47156],
         &[
             ("a lost attempt", |fact| ends(fact, AttemptEnd::Lost)),
             ("a handover", |fact| ends(fact, AttemptEnd::HandedOver)),

@@ -48,7 +48,9 @@ pub(super) fn check(scenario: &Scenario, history: &[Entry]) {
     let takes_turns =
         scenario.faults == Faults::None && hub.broken.is_none() && !cluster.has_plans();
     let (mut oracle, mut runs) = (Oracle::default(), BTreeMap::new());
-    let (mut removed, mut arrived) = (BTreeSet::new(), BTreeSet::new());
+    let (mut removed, mut arrived) = (BTreeMap::new(), BTreeSet::new());
+    // An attempt that is assigned before the hub hears of a removal waits for two writes and a read.
+    let crossing = 2 * cluster.max_latency + 3 * cluster.max_write_time;
     for entry in history {
         match &entry.fact {
             Fact::HubStored(id, job) => oracle.store(*id, job.as_deref()),
@@ -59,7 +61,7 @@ pub(super) fn check(scenario: &Scenario, history: &[Entry]) {
                         .current()
                         .filter(|it| !oracle.inherited.contains(&(*id, it.number)));
                     attempt.filter(|it| {
-                        !removed.contains(&(it.worker.as_str(), job.name.as_str()))
+                        !removed.contains_key(&(it.worker.as_str(), job.name.as_str()))
                             || arrived.contains(&(it.worker.as_str(), *id, it.number))
                     })
                 });
@@ -83,9 +85,16 @@ pub(super) fn check(scenario: &Scenario, history: &[Entry]) {
                 );
             }
             Fact::Did(Action::RemoveHandler { name, .. }) => {
-                _ = removed.insert((entry.host, *name))
+                _ = removed.insert((entry.host, *name), entry.at)
             }
-            Fact::Attempt { job, number, .. } => _ = arrived.insert((entry.host, *job, *number)),
+            Fact::Attempt { job, number, .. } => {
+                // If the handler is back by then, such an attempt runs although the worker has listed its slots without that name.
+                let name = oracle.jobs.get(job).map(|job| job.name.as_str());
+                let removal = name.and_then(|name| removed.get(&(entry.host, name)));
+                if removal.is_none_or(|at| entry.at > at + crossing) {
+                    arrived.insert((entry.host, *job, *number));
+                }
+            }
             Fact::Exited(_) => arrived.retain(|(host, ..)| *host != entry.host),
             Fact::Ended { run, .. } => drop(runs.remove(run)),
             _ => {}
