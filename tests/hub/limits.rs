@@ -10,6 +10,7 @@ in_each_topology! {
     an_oversized_argument_checkpoint_or_result_is_refused,
     log_text_outlives_a_checkpoint_that_cannot_be_sent,
     log_text_that_cannot_be_sent_does_not_hold_back_the_result,
+    log_text_behind_a_report_that_cannot_be_sent_is_stored,
     only_permitted_apps_work_on_a_job_or_see_it,
     private_keys_separate_callers_across_a_restart,
 }
@@ -124,6 +125,18 @@ async fn log_text_that_cannot_be_sent_does_not_hold_back_the_result(
     attempt.log(&"x".repeat(MESSAGE_BYTES));
     attempt.succeed("done");
     assert_eq!(result(job).await?, "done");
+    Ok(())
+}
+
+async fn log_text_behind_a_report_that_cannot_be_sent_is_stored(cluster: &mut Cluster) -> Outcome {
+    let (caller, job, attempt) = running_with_small_messages(cluster).await;
+    attempt.log(&"x".repeat(MESSAGE_BYTES));
+    within(1, attempt.checkpoint(&1)).await.unwrap_err();
+    attempt.log("after\n");
+    attempt.succeed("done");
+    assert_eq!(result(job).await?, "done");
+    let log = caller.job_log("hub", &cluster.record("k").await, 0).await?;
+    assert_eq!(log.text, "after\n");
     Ok(())
 }
 

@@ -119,7 +119,7 @@ impl Worker {
     }
 }
 
-/// Sends or repeats a report if one is due. Returns whether one is unanswered.
+/// Sends or repeats a report if one is due. Returns whether one is unanswered or still due.
 fn send_report(io: &mut Io, id: JobId, job: &mut Job, has_ended: bool) -> bool {
     let (hub, key, parts) = (
         job.header.from.clone(),
@@ -171,7 +171,10 @@ fn send_report(io: &mut Io, id: JobId, job: &mut Job, has_ended: bool) -> bool {
             }
         }
     }
+    // If the link has just refused a report, what waited behind it goes out after the throttle.
     attempt.report.is_some()
+        || !attempt.checkpoints.is_empty()
+        || attempt.log.due(io.now, has_ended).is_some()
 }
 
 fn after_unanswered(io: &mut Io, id: JobId, attempt: &mut Attempt, reason: Option<Undelivered>) {

@@ -70,7 +70,7 @@ impl Worker {
         {
             self.fail_items(io, run);
         }
-        // A handler that has been told to stop can still crash the process.
+        // An interrupted handler can still crash the process.
         if !matches!(
             to,
             State::Isolating
