@@ -187,6 +187,7 @@ fn rare_seeds_keep_the_invariants_of_a_hub() {
             "a start, a handover and a new priority in one commit",
         ),
         (44_085, "a plain worker's lost attempt outlives two hubs"),
+        (47_156, "an attempt crosses the removal of its handler"),
         (59_555, "a rewind revives a job whose caller has retried"),
         (
             66_478,
@@ -202,8 +203,7 @@ fn rare_seeds_keep_the_invariants_of_a_hub() {
 fn every_seed_keeps_the_invariants_of_a_hub() {
     crate::run_seeds(
         scenario,
-        // A handler is removed and added again while an attempt is on its way.
-        &[47156],
+        &[],
         &[
             ("a lost attempt", |fact| ends(fact, AttemptEnd::Lost)),
             ("a handover", |fact| ends(fact, AttemptEnd::HandedOver)),
