@@ -7,6 +7,7 @@ use std::time::Duration;
 use nacp::proto::{Outcome, Payload};
 
 use crate::support::fake_peer::FakePeer;
+use crate::support::native::NativePeer;
 use crate::support::{
     NEVER_SLOW, Run, UNRESOLVABLE, closed_port, command, finish, run, server, stay_silent,
 };
@@ -426,4 +427,22 @@ fn a_server_that_waits_for_a_whole_line_is_named_long_before_the_timeout() {
             "not a NACP app: an HTTP server answers there"
         );
     }
+}
+
+#[test]
+fn the_hint_for_a_missing_or_needless_websocket_scheme_gives_the_other_address() {
+    let peer = NativePeer::start("host", |builder| builder.listen("ws://127.0.0.1:0"));
+    let addresses = peer.node.listen_addrs();
+    let (tcp, web) = (addresses[0], addresses[1]);
+    let hint = |target: String| {
+        run(&["ls", &target, "--timeout", "1h", "--json"]).json()["error"]["hint"].clone()
+    };
+    assert_eq!(
+        hint(web.to_string()),
+        format!("for a WebSocket, use ws://{web}; otherwise check the port number")
+    );
+    assert_eq!(
+        hint(format!("ws://{tcp}")),
+        "does it speak WebSocket? Without it, the address is HOST:PORT"
+    );
 }

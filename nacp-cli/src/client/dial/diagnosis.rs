@@ -99,6 +99,14 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     {
         return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
     }
+    if let (TransportError::Io(error), Place::Web(_)) = (error, &target.address)
+        && matches!(
+            error.kind(),
+            io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof
+        )
+    {
+        return failure.hint("does it speak WebSocket? Without it, the address is HOST:PORT");
+    }
     let is_cut = |error: &io::Error| error.kind() != io::ErrorKind::InvalidData;
     if let (TransportError::Io(error), Place::Tls(address)) = (error, &target.address)
         && is_cut(error)
@@ -263,14 +271,12 @@ fn silent(target: &Target, limit: Duration) -> Failure {
     failure.hint(match &target.app {
         Some(app) => format!(
             "check that the app id is {app}: a TypeScript app ignores other ids. Behind a \
-             TypeScript gateway, use APP@GATEWAY@HOST:PORT. The port may also belong to \
-             another program"
+             TypeScript gateway, use APP@GATEWAY@HOST:PORT. The app may also be frozen, or the \
+             port may belong to another program"
         ),
-        None => {
-            "a TypeScript app responds only to its own app id: use APP@HOST:PORT. The port may \
-         also belong to another program"
-                .to_owned()
-        }
+        None => "a TypeScript app responds only to its own app id: use APP@HOST:PORT. The app may \
+             also be frozen, or the port may belong to another program"
+            .to_owned(),
     })
 }
 
@@ -288,12 +294,13 @@ pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8], target: &Target) 
 pub(super) fn not_nacp(stranger: &str, target: &Target) -> Failure {
     let message = format!("not a NACP app: {stranger} answers there");
     let failure = Failure::new(Exit::Violation, "register", "not-nacp", message);
-    if stranger != stranger::TLS {
-        return failure.hint("this port belongs to another program; check the port number");
-    }
     let address = &target.address;
-    failure.hint(match &target.app {
-        Some(app) => format!("try TLS: {app}@tls://{address}"),
-        None => format!("try TLS, with the app's id: gateway@tls://{address}"),
+    failure.hint(match (stranger, &target.app) {
+        (stranger::TLS, Some(app)) => format!("try TLS: {app}@tls://{address}"),
+        (stranger::TLS, None) => format!("try TLS, with the app's id: gateway@tls://{address}"),
+        (stranger::HTTP, _) => {
+            format!("for a WebSocket, use ws://{address}; otherwise check the port number")
+        }
+        _ => "this port belongs to another program; check the port number".to_owned(),
     })
 }

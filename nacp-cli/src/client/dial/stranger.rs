@@ -16,12 +16,15 @@ pub(super) async fn first_bytes(remote: SocketAddr) -> Option<Vec<u8>> {
 /// What may well be a NACP peer behind its encryption.
 pub(super) const TLS: &str = "a TLS server";
 
+/// Also what an app's WebSocket listener looks like.
+pub(super) const HTTP: &str = "an HTTP server";
+
 /// What speaks so, if it is something well known.
 pub(super) fn name(first_bytes: &[u8]) -> Option<&'static str> {
     const KNOWN: [(&[u8], &str); 12] = [
-        (b"HTTP/", "an HTTP server"),
-        (b"<!DOC", "an HTTP server"),
-        (b"<html", "an HTTP server"),
+        (b"HTTP/", HTTP),
+        (b"<!DOC", HTTP),
+        (b"<html", HTTP),
         (b"\x00\x00\x12\x04", "an HTTP/2 server"),
         (b"\x00\x00\x06\x04", "an HTTP/2 server"),
         (b"SSH-", "an SSH server"),

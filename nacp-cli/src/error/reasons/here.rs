@@ -45,7 +45,7 @@ pub(super) const HERE: &[Known] = &[
         met: Met::Here,
         meaning: "A different protocol is served on this port; its first bytes identify it.",
         heals: "Not by itself.",
-        advice: "this port belongs to another program; check the port number",
+        advice: "check the port number, and whether the address needs tls:// or ws://",
     },
     Known {
         word: "local",
