@@ -165,14 +165,16 @@ async fn of_nats(size: &Size, server: &Child, at: &str) -> Outcome<()> {
     };
     let (worker, caller) = (connected().await?, connected().await?);
     let mut asked = worker.subscribe("worker").await?;
-    worker.flush().await?;
+    let replier = worker.clone();
     tokio::spawn(async move {
         while let Some(message) = asked.next().await {
             if let Some(reply) = message.reply {
-                let _ = worker.publish(reply, message.payload).await;
+                let _ = replier.publish(reply, message.payload).await;
             }
         }
     });
+    // `flush` only writes. A round trip on the same connection shows that the server has the subscription.
+    worker.request("worker", "1".into()).await?;
     let call = async || {
         caller.request("worker", "1".into()).await?;
         Ok(())
