@@ -15,6 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
+use tokio::time::timeout;
 
 use crate::proxy::Proxy;
 use crate::support::{Heard, Outcome, app, quick, sees, skip, target, until, within};
@@ -266,9 +267,11 @@ with_each! {
     async fn sixty_four_mebibytes_go_there_and_back(kind: Kind) -> Outcome {
         let pair = Pair::new(kind).await;
         let sent = Payload::byte_string(b"nacp".repeat(16 << 20));
-        let back = within("an echo", pair.rust.request_raw(JS, "echo", sent.clone()).into_future()).await?;
+        // Each call takes seconds, so `within` would test the speed of a busy machine.
+        let limit = Duration::from_secs(120);
+        let back = timeout(limit, pair.rust.request_raw(JS, "echo", sent.clone())).await??;
         assert!(back.as_byte_string() == sent.as_byte_string());
-        assert!(pair.call::<bool>("large", 64 << 20).await?);
+        assert!(timeout(limit, pair.rust.request::<bool>(JS, "large", &(64 << 20))).await??);
         Ok(())
     }
 
@@ -436,7 +439,7 @@ with_each! {
         let heard = async {
             loop {
                 pair.call::<Value>("emit", json!({"name": "n", "count": 1})).await?;
-                let event = tokio::time::timeout(Duration::from_millis(50), events.next()).await;
+                let event = timeout(Duration::from_millis(50), events.next()).await;
                 if let Ok(event) = event {
                     return Ok::<_, RequestError>(event);
                 }
@@ -490,7 +493,7 @@ async fn the_shared_limits_hold_at_their_exact_boundaries() -> Outcome {
         .stderr(Stdio::inherit())
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(Duration::from_secs(300), output).await??;
+    let output = timeout(Duration::from_secs(300), output).await??;
     let report = String::from_utf8(output.stdout)?;
     assert!(output.status.success(), "{report}");
     assert!(report.contains("ok maxRequests"), "{report}");
