@@ -163,16 +163,11 @@ fn the_facade_stays_within_its_line_budget() {
     );
 }
 
-#[test]
-fn dependencies_between_the_crates_point_down_only() {
+/// Runs Cargo at the root of the workspace, and returns its output.
+fn cargo(args: &[&str]) -> String {
     let output = Command::new(env!("CARGO"))
-        .args([
-            "metadata",
-            "--no-deps",
-            "--format-version",
-            "1",
-            "--offline",
-        ])
+        .args(args)
+        .args(["--offline", "--color=never"])
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()
         .unwrap();
@@ -181,7 +176,21 @@ fn dependencies_between_the_crates_point_down_only() {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn released_features_can_be_selected_at_the_root_without_a_package() {
+    let features = "--features=cron,metrics,postgres,redb,schema,store,tls,ws";
+    let tree = cargo(&["tree", "--depth=0", "--format={lib} {f}", features]);
+    let facade = tree.lines().find_map(|line| line.strip_prefix("nacp "));
+    assert_eq!(facade, Some("cron,metrics,postgres,schema,store,tls,ws"));
+}
+
+#[test]
+fn dependencies_between_the_crates_point_down_only() {
+    let metadata = cargo(&["metadata", "--no-deps", "--format-version=1"]);
+    let metadata: serde_json::Value = serde_json::from_str(&metadata).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
 
     let known: BTreeSet<&str> = ARROWS.iter().map(|(name, _)| *name).collect();
