@@ -146,15 +146,12 @@ pub(crate) enum Command {
 
 /// A command that other programs depend on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[cfg_attr(
-    not(all(feature = "server", feature = "mcp")),
-    expect(dead_code, reason = "this build lacks some of the commands")
-)]
 enum Service {
     TestServer,
     /// A gateway or a hub, which takes its identity from a configuration file.
     Configured,
     Worker,
+    #[cfg(feature = "mcp")]
     Mcp,
 }
 
