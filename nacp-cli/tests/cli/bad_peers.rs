@@ -443,6 +443,6 @@ fn the_hint_for_a_missing_or_needless_websocket_scheme_gives_the_other_address()
     );
     assert_eq!(
         hint(format!("ws://{tcp}")),
-        "does it speak WebSocket? Without it, the address is HOST:PORT"
+        format!("does it speak WebSocket? Without it, the address is {tcp}")
     );
 }

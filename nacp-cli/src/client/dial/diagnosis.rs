@@ -3,7 +3,8 @@
 use std::io;
 use std::time::Duration;
 
-use nacp::transport::{Attempt, ConnectError as TcpError};
+use nacp::net::SocketUrl;
+use nacp::transport::{Address, Attempt, ConnectError as TcpError};
 use nacp::websocket::UpgradeError;
 use nacp::{ConnectError, DialError, Proxy, ProxyError, TlsError, TransportError};
 
@@ -67,9 +68,7 @@ fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure
         TlsError::OtherName => failure("other-name"),
         TlsError::Distrusted => failure("distrusted"),
         TlsError::NotTls => failure("unreachable").hint(match &target.address {
-            Place::Tls(address) => {
-                format!("does it speak TLS? Without it, the address is {address}")
-            }
+            Place::Tls(address) => try_without("TLS", address),
             Place::Tcp(_) | Place::Web(_) | Place::Unix(_) => "does it speak TLS?".to_owned(),
         }),
         TlsError::Expired
@@ -92,30 +91,31 @@ fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure
 /// There is no connection that NACP could be spoken on.
 fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     let failure = cannot_connect("unreachable", error.to_string());
-    if let TransportError::Io(error) = error
-        && let Some(UpgradeError::Refused { status }) =
-            error.get_ref().and_then(|it| it.downcast_ref())
+    let TransportError::Io(error) = error else {
+        return failure;
+    };
+    if let Some(UpgradeError::Refused { status }) = error.get_ref().and_then(|it| it.downcast_ref())
         && matches!(status.as_u16(), 401 | 403)
     {
         return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
     }
-    if let (TransportError::Io(error), Place::Web(_)) = (error, &target.address)
-        && matches!(
-            error.kind(),
-            io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof
-        )
-    {
-        return failure.hint("does it speak WebSocket? Without it, the address is HOST:PORT");
+    match (&target.address, error.kind()) {
+        (Place::Web(url), io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof) => {
+            let url = url.parse::<SocketUrl>().ok();
+            match url.as_ref().and_then(SocketUrl::host) {
+                Some(address) => failure.hint(try_without("WebSocket", address)),
+                None => failure,
+            }
+        }
+        (Place::Tls(address), kind) if kind != io::ErrorKind::InvalidData => {
+            failure.hint(try_without("TLS", address))
+        }
+        _ => failure,
     }
-    let is_cut = |error: &io::Error| error.kind() != io::ErrorKind::InvalidData;
-    if let (TransportError::Io(error), Place::Tls(address)) = (error, &target.address)
-        && is_cut(error)
-    {
-        return failure.hint(format!(
-            "does it speak TLS? Without it, the address is {address}"
-        ));
-    }
-    failure
+}
+
+fn try_without(protocol: &str, address: &Address) -> String {
+    format!("does it speak {protocol}? Without it, the address is {address}")
 }
 
 fn not_tunnelled(error: &ProxyError) -> Failure {
