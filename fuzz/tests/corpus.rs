@@ -5,19 +5,16 @@ use std::fs;
 use std::panic::catch_unwind;
 use std::path::Path;
 
+use data_encoding::BASE64;
+
 fn run(target: &str, check: fn(&[u8])) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("corpus")
-        .join(target);
-    let files: Vec<_> = fs::read_dir(&folder).unwrap().map(Result::unwrap).collect();
-    assert!(!files.is_empty(), "{} is empty", folder.display());
-    for file in files {
-        let data = fs::read(file.path()).unwrap();
-        assert!(
-            catch_unwind(|| check(&data)).is_ok(),
-            "{} fails",
-            file.path().display()
-        );
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("corpus/{target}.txt"));
+    let corpus = fs::read_to_string(path).unwrap();
+    assert!(!corpus.is_empty(), "the corpus of {target} is empty");
+    for line in corpus.lines() {
+        let (name, bytes) = line.split_once(' ').unwrap_or((line, ""));
+        let data = BASE64.decode(bytes.as_bytes()).unwrap();
+        assert!(catch_unwind(|| check(&data)).is_ok(), "{name} fails");
     }
 }
 
