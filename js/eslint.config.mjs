@@ -8,8 +8,7 @@ const UNCHECKED = [
   "js/{callback,cbor,error,frames,handlers,job,link,nacp,node,outbox,registering,run,sockets,stream}.js",
   "js/test/{apps,cli,field,page,peer}.js",
   "js/test/{cbor,console,frames,guide,jobs,links,mcp,meeting,readme}.test.js",
-  // `console.js` and symbolic links into `js/`. The page's other modules are named `*.mjs`.
-  "nacp-cli/console/*.js",
+  "nacp-cli/console/console.js",
 ];
 
 /** @type {import("eslint").Rule.RuleModule} */

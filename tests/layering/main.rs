@@ -1,6 +1,7 @@
 //! The structure of the workspace: dependencies, import cycles, scheduling and size.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
+mod checkout;
 mod commands;
 mod cycles;
 mod hub;
@@ -53,7 +54,8 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("nacp-fabric-nats", &["nacp"]),
-    ("nacp-cli", &["nacp", "nacp-fabric-nats"]),
+    ("nacp-js", &[]),
+    ("nacp-cli", &["nacp", "nacp-fabric-nats", "nacp-js"]),
     (
         "nacp-fuzz",
         &[
@@ -138,7 +140,7 @@ fn no_part_of_the_hub_reaches_the_whole() {
 #[test]
 fn modules_form_no_import_cycle() {
     let crates = ARROWS.iter().map(|(name, _)| *name);
-    let crates = crates.filter(|name| !UNPUBLISHED.contains(name));
+    let crates = crates.filter(|name| !UNPUBLISHED.contains(name) && *name != "nacp-js");
     let crates: Vec<_> = crates.chain(["python"]).collect();
     assert_none(&crates, cycles::find);
 }

@@ -1,1 +1,0 @@
-../../js/digest.js
