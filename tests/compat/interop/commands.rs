@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::process::Version::{Current, V0_2_1, V0_2_2};
+use crate::process::Version::{Current, V0_2_1, V0_2_2, V0_2_3};
 use crate::process::{REPLY_TIMEOUT, Version};
 
 /// The first attempt commits a checkpoint and reports that as progress. It then fails, or waits for the file `finish`.
@@ -252,6 +252,7 @@ macro_rules! against {
 
 against!(v0_2_1, V0_2_1);
 against!(v0_2_2, V0_2_2);
+against!(v0_2_3, V0_2_3);
 
 async fn a_batch_is_submitted_changed_and_deleted(caller: Version, hub: Version) -> Result<()> {
     let mut cluster = Cluster::new(caller)?;
@@ -277,13 +278,49 @@ async fn a_batch_is_submitted_changed_and_deleted(caller: Version, hub: Version)
 }
 
 #[tokio::test]
-async fn an_old_caller_manages_a_batch_at_a_current_hub() -> Result<()> {
+async fn a_v0_2_2_caller_manages_a_batch_at_a_current_hub() -> Result<()> {
     a_batch_is_submitted_changed_and_deleted(V0_2_2, Current).await
 }
 
 #[tokio::test]
-async fn a_current_caller_manages_a_batch_at_an_old_hub() -> Result<()> {
+async fn a_current_caller_manages_a_batch_at_a_v0_2_2_hub() -> Result<()> {
     a_batch_is_submitted_changed_and_deleted(Current, V0_2_2).await
+}
+
+#[tokio::test]
+async fn a_v0_2_3_caller_manages_a_batch_at_a_current_hub() -> Result<()> {
+    a_batch_is_submitted_changed_and_deleted(V0_2_3, Current).await
+}
+
+#[tokio::test]
+async fn a_current_caller_manages_a_batch_at_a_v0_2_3_hub() -> Result<()> {
+    a_batch_is_submitted_changed_and_deleted(Current, V0_2_3).await
+}
+
+async fn a_job_waits_for_a_batch_across_an_upgrade(caller: Version, old: Version) -> Result<()> {
+    let mut cluster = Cluster::new(caller)?;
+    let mut old_hub = cluster.hub(old).await?;
+    for options in ["part --batch june --delay 1h", "merge --after june"] {
+        let call = format!(r#"call work {{"then":"wait"}} --detach --job-key {options}"#);
+        cluster.run(&call, 0).await?;
+    }
+    old_hub.child.kill().await?;
+
+    let _hub = cluster.hub(Current).await?;
+    let job = &cluster.run("jobs --all", 0).await?["jobs"][0];
+    let wait = json!([job["key"], job["after"], job["wait_reason"]]);
+    assert_eq!(wait, json!(["merge", "june", "dependency"]));
+    std::fs::write(cluster.folder.path().join("finish"), "")?;
+    let worker = cluster.worker(old)?;
+    assert_eq!(cluster.run("start part", 0).await?["applied"], 1);
+    assert_eq!(cluster.run("result merge", 0).await?["result"], "finished");
+    worker.drain().await
+}
+
+#[tokio::test]
+async fn a_dependency_outlasts_the_upgrade_of_a_v0_2_3_hub() -> Result<()> {
+    a_job_waits_for_a_batch_across_an_upgrade(V0_2_3, V0_2_3).await?;
+    a_job_waits_for_a_batch_across_an_upgrade(Current, V0_2_3).await
 }
 
 #[tokio::test]

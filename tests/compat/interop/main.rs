@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use tokio::time::timeout;
 
-use process::Version::{Current, V0_1, V0_2, V0_2_1, V0_2_2};
+use process::Version::{Current, V0_1, V0_2, V0_2_1, V0_2_2, V0_2_3};
 use process::{Peer, Version};
 use proxy::{Direction, Proxy};
 
@@ -204,3 +204,4 @@ against!(v0_1, V0_1);
 against!(v0_2, V0_2);
 against!(v0_2_1, V0_2_1);
 against!(v0_2_2, V0_2_2);
+against!(v0_2_3, V0_2_3);

@@ -19,6 +19,7 @@ pub(crate) enum Version {
     V0_2,
     V0_2_1,
     V0_2_2,
+    V0_2_3,
     Current,
 }
 
@@ -32,6 +33,7 @@ impl Version {
             Self::V0_2 => cache.join("compat/0.2.0/target"),
             Self::V0_2_1 => cache.join("compat/0.2.1/target"),
             Self::V0_2_2 => cache.join("compat/0.2.2/target"),
+            Self::V0_2_3 => cache.join("compat/0.2.3/target"),
             Self::Current => target,
         };
         let path = target.join("debug").join(program);
