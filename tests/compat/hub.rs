@@ -3,10 +3,10 @@
 use std::fs;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Error, Result};
 use nacp::{
-    AttemptEnd, HandlerError, HubConfig, HubStorage, JobContext, JobQuery, JobRecord, JobStore,
-    NApp, RequestError, Signal,
+    AttemptEnd, HandlerError, HubConfig, HubStorage, JobContext, JobQuery, JobRecord,
+    JobStorage as _, JobStore, NApp, RequestError, Signal,
 };
 #[cfg(target_os = "linux")]
 use nacp_test_support::postgres::Server;
@@ -15,10 +15,15 @@ use tokio::time::timeout;
 
 use super::store::StoreFile;
 
+mod archive;
+mod controls;
 mod plans;
+mod reserved;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/compat/store");
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+/// Ten centuries after 1970, in milliseconds.
+const FAR: u64 = 10_000 * CENTURY.as_secs();
 
 /// Returns everything that was restored for the job.
 async fn render(ctx: JobContext, frames: u32) -> Result<String, HandlerError> {
@@ -53,6 +58,27 @@ impl Apps {
     async fn history(&self) -> Result<Vec<JobRecord>> {
         let query = JobQuery::default();
         Ok(self.caller.job_history("hub", &query).await?.jobs)
+    }
+
+    /// Returns each job's key without a tick's date, and its argument, stage, priority, batches and concurrency key.
+    async fn summaries(&self) -> Result<Vec<String>> {
+        let page = self.caller.job_results("hub", &JobQuery::default()).await?;
+        let mut listed = Vec::new();
+        for job in page.jobs {
+            let argument: u32 = job.argument.context("no argument")?.decode()?;
+            let job = job.record;
+            let key = job
+                .key
+                .as_ref()
+                .and_then(|key| key.split('@').next())
+                .context("no key")?;
+            let (stage, priority, batches) = (job.stage, job.priority, job.batches.join("+"));
+            let tenant = job.concurrency_key.as_deref().unwrap_or("-");
+            listed.push(format!(
+                "{key} {argument} {stage} {priority} {batches} {tenant}"
+            ));
+        }
+        Ok(listed)
     }
 
     async fn record(&self, key: &str) -> Result<JobRecord> {
@@ -179,10 +205,48 @@ impl Store {
 
     #[cfg(target_os = "linux")]
     fn database(release: &str, name: &str) -> Result<Self> {
-        let dump = fs::read_to_string(format!("{FIXTURES}/{release}/{name}.sql"))?;
+        let path = format!("{FIXTURES}/{release}/{name}.sql");
+        let dump = match fs::File::open(format!("{path}.gz")) {
+            Ok(file) => std::io::read_to_string(flate2::read::GzDecoder::new(file))?,
+            Err(_) => fs::read_to_string(path)?,
+        };
         let server = Runtime::new()?.block_on(Server::new());
-        server.sql(&format!("SET ROLE nacp; {dump}"));
+        // A dump can be too long for a command line.
+        let script = format!("\\set ON_ERROR_STOP on\nSET ROLE nacp;\n{dump}");
+        server.write("dump.sql", &script);
+        server.sql("\\i dump.sql");
         Ok(Self::Database(server))
+    }
+
+    /// Returns the values whose keys have this prefix, and leaves the store as it is.
+    fn values(&self, prefix: &[u8]) -> Result<Vec<Vec<u8>>> {
+        match self {
+            Self::File(file) => {
+                // Opening the file itself would repair it before a hub does.
+                let folder = tempfile::tempdir()?;
+                let copy = folder.path().join("copy.redb");
+                fs::copy(file.path(), &copy)?;
+                let entries =
+                    Runtime::new()?.block_on(async { JobStore::open(copy)?.load().await });
+                let mut entries = entries.map_err(Error::from_boxed)?;
+                entries.retain(|(key, _)| key.starts_with(prefix));
+                Ok(entries.into_iter().map(|(_, value)| value).collect())
+            }
+            #[cfg(target_os = "linux")]
+            Self::Database(server) => {
+                let rows = server.sql(&format!(
+                    "SELECT encode(value, 'hex') FROM nacp_entries WHERE encode(key, 'hex') LIKE '{}%'",
+                    hex::encode(prefix)
+                ));
+                rows.lines().map(|row| Ok(hex::decode(row)?)).collect()
+            }
+        }
+    }
+
+    fn format(&self) -> Result<u64> {
+        let meta = self.values(b"HM")?.pop().context("not a hub's store")?;
+        let meta: serde_json::Value = ciborium::from_reader(meta.as_slice())?;
+        meta["format"].as_u64().context("no format")
     }
 
     async fn start(&self, config: HubConfig) -> Result<Apps> {
@@ -246,4 +310,21 @@ fn the_file_of_a_drained_0_2_2_hub_opens_whole() -> Result<()> {
 #[ignore = "needs PostgreSQL"]
 fn the_database_of_a_killed_0_2_2_hub_opens_whole() -> Result<()> {
     check(&Store::database("0.2.2", "hub")?)
+}
+
+#[test]
+fn the_file_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.3", "hub-killed")?)
+}
+
+#[test]
+fn the_file_of_a_drained_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.3", "hub-drained")?)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.3", "hub")?)
 }

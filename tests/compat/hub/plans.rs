@@ -3,12 +3,9 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use nacp::{HubConfig, HubSchedule, JobQuery, Recurrence};
+use nacp::{HubConfig, HubSchedule, Recurrence};
 
-use super::{Apps, CENTURY, Store};
-
-/// Ten centuries after 1970, in milliseconds.
-const FAR: u64 = 10_000 * CENTURY.as_secs();
+use super::{Apps, CENTURY, FAR, Store};
 
 fn config() -> Result<HubConfig> {
     let mut config = HubConfig::new(["render", "report"]);
@@ -21,22 +18,6 @@ fn config() -> Result<HubConfig> {
 }
 
 async fn jobs_keep_their_arguments_and_options(apps: &Apps) -> Result<()> {
-    let page = apps.caller.job_results("hub", &JobQuery::default()).await?;
-    let mut listed = Vec::new();
-    for job in page.jobs {
-        let argument: u32 = job.argument.context("no argument")?.decode()?;
-        let job = job.record;
-        let key = job
-            .key
-            .as_ref()
-            .and_then(|key| key.split('@').next())
-            .context("no key")?;
-        let (stage, priority, batches) = (job.stage, job.priority, job.batches.join("+"));
-        let tenant = job.concurrency_key.as_deref().unwrap_or("-");
-        listed.push(format!(
-            "{key} {argument} {stage} {priority} {batches} {tenant}"
-        ));
-    }
     let expected = [
         "1 10 running 1 june -",
         "2 20 aborted 0 may -",
@@ -58,7 +39,7 @@ async fn jobs_keep_their_arguments_and_options(apps: &Apps) -> Result<()> {
         "cron 7 queued 3 ticks -",
         "every 7 queued 3 ticks -",
     ];
-    assert_eq!(listed, expected);
+    assert_eq!(apps.summaries().await?, expected);
     assert_eq!(apps.record("17").await?.start_at, Some(FAR));
     let aborted_by = apps.record("2").await?.aborted_by;
     assert_eq!(aborted_by.as_ref(), Some(apps.caller.app_id()));
@@ -162,4 +143,21 @@ fn the_file_of_a_drained_0_2_2_hub_opens_whole() -> Result<()> {
 #[ignore = "needs PostgreSQL"]
 fn the_database_of_a_killed_0_2_2_hub_opens_whole() -> Result<()> {
     check(&Store::database("0.2.2", "plans")?)
+}
+
+#[test]
+fn the_file_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.3", "plans-killed")?)
+}
+
+#[test]
+fn the_file_of_a_drained_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.3", "plans-drained")?)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.3", "plans")?)
 }

@@ -1,0 +1,51 @@
+//! A start that was committed but never sent, which only a crash leaves. `programs/write_reserved.rs` defines the contents.
+
+use anyhow::Result;
+use nacp::{AttemptEnd, HubConfig};
+
+use super::{Apps, Store};
+
+async fn nothing_has_changed(apps: &Apps) -> Result<()> {
+    let expected = [
+        "quick 10 succeeded 0 june -",
+        "running 20 running 0 june -",
+        "reserved 30 running 0 june -",
+    ];
+    assert_eq!(apps.summaries().await?, expected);
+    assert_eq!(apps.run("quick", 10).await?, "10 frames");
+    Ok(())
+}
+
+async fn only_the_attempt_that_ran_is_lost(apps: &Apps) -> Result<()> {
+    let worker = apps.worker().await?;
+    for (key, result, end) in [
+        ("running", "10..20 attempt 2 north", AttemptEnd::Lost),
+        ("reserved", "0..30 attempt 2 north", AttemptEnd::HandedOver),
+    ] {
+        assert_eq!(apps.join("render", key).await?, result);
+        assert_eq!(apps.record(key).await?.attempts[0].end, Some(end), "{key}");
+    }
+    worker.terminate().await;
+    Ok(())
+}
+
+/// Starts two hubs in turn. The first may migrate the store.
+fn check(store: &Store) -> Result<()> {
+    store.serve(HubConfig::new(["render"]), nothing_has_changed)?;
+    store.serve(HubConfig::new(["render"]), async |apps| {
+        nothing_has_changed(apps).await?;
+        only_the_attempt_that_ran_is_lost(apps).await
+    })
+}
+
+#[test]
+fn the_file_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.3", "reserved-killed")?)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.3", "reserved")?)
+}
