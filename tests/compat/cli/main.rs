@@ -201,7 +201,9 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
         format!("default = 'closed'\n[context.closed]\ntarget = '{closed}'\ntimeout = '30s'\n");
     let web =
         format!("[context.web]\ntarget = 'ws://{closed}'\nhttp-headers-file = 'headers.secret'\n");
-    fs::write(directory.join("config.toml"), config + &web).unwrap();
+    let proxied =
+        format!("[context.proxied]\ntarget = 'ws://{closed}'\nproxy = 'http://{closed}'\n");
+    fs::write(directory.join("config.toml"), config + &web + &proxied).unwrap();
 
     let record_with = env::var("NACP_RECORD_WITH").ok();
     let mut shell = Shell {
