@@ -44,6 +44,10 @@ lab.run("train", { epochs: 1 }, { priority: 1, startAt: new Date(), concurrencyK
 // @ts-expect-error Wrong argument.
 lab.add<{ epochs: number }>("train", [{ key: "k", argument: { epochs: "1" } }]);
 for await (const { result } of lab.results<string>({ batch: "june" })) result satisfies string | undefined;
+lab.results({ batch: "june" }).lost satisfies number;
+(await lab.enqueue("train", { epochs: 1 }, { key: "k", after: "june" })).waitReason satisfies string | undefined;
+(await lab.select({ key: "k" }, "start")).applied satisfies number;
+(await lab.startSchedule("nightly")).id satisfies string;
 // @ts-expect-error Misspelt filter.
 lab.select({ bach: "june" }, "delete");
 // @ts-expect-error A job is not an ability.
