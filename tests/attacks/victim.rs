@@ -1,7 +1,7 @@
 //! The app that is attacked: a process of its own, so that its memory and time are seen from outside.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -136,7 +136,7 @@ impl Victim {
         static MACHINE: Mutex<()> = Mutex::new(());
         let exclusive =
             (door == Door::Open).then(|| MACHINE.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut child = Command::new(std::env::current_exe().unwrap())
+        let mut child = nacp_test_support::process::this_program()
             .args(["--ignored", "--exact", "--nocapture", ITSELF])
             .env("NACP_DOOR", format!("{door:?}"))
             // Otherwise glibc keeps freed buffers for each thread, and the peak depends on the cores and their scheduling.

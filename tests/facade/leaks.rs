@@ -29,15 +29,11 @@ async fn until(what: &str, mut is_so: impl FnMut() -> bool) -> Outcome {
 }
 
 fn descriptors() -> usize {
-    std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count)
-}
-
-/// Resident memory in KiB.
-fn resident() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok())
-        .unwrap_or(0)
+    if cfg!(unix) {
+        std::fs::read_dir("/dev/fd").unwrap().count()
+    } else {
+        0
+    }
 }
 
 /// TCP whose last connection can be cut.
@@ -152,13 +148,13 @@ fn many_cycles_leave_no_task_no_descriptor_and_no_memory_behind() -> Outcome {
             cycle(n).await?;
         }
         until("the tasks of the first hundred", || tasks() == 0).await?;
-        let (before, held) = (descriptors(), resident());
+        let (before, held) = (descriptors(), crate::support::resident_bytes());
         for n in 0..400 {
             cycle(n).await?;
         }
         until("the tasks", || tasks() == 0).await?;
         until("the descriptors", || descriptors() <= before).await?;
-        let grown = resident().saturating_sub(held);
+        let grown = crate::support::resident_bytes().saturating_sub(held) >> 10;
         assert!(grown < 1600, "{grown} KiB more than after a hundred cycles");
         Ok(())
     })

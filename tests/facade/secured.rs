@@ -5,9 +5,11 @@ use std::future::IntoFuture as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
+#[cfg(unix)]
+use nacp::Users;
 use nacp::{
     Applicant, Builder, Certificates, ConnectError, Decision, HandlerError, MemoryTransport, NApp,
-    RegisterPolicy, Secrets, Tls, TlsError, TransportError, Users,
+    RegisterPolicy, Secrets, Tls, TlsError, TransportError,
 };
 use nacp_test_support::stopwatch::Stopwatch;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
@@ -196,6 +198,7 @@ async fn what_is_wrong_with_the_files_is_told_at_the_start() -> Outcome {
 
 #[tokio::test]
 async fn stalled_tls_handshakes_are_bounded_and_delay_no_client() -> Outcome {
+    nacp_test_support::process::allow_many_descriptors();
     let authority = Authority::new("door");
     authority.sign("server", 4000);
     authority.sign("client", 4000);

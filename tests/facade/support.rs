@@ -376,12 +376,15 @@ pub(crate) fn capture_warnings() -> impl Fn() -> Vec<String> {
     }
 }
 
-/// Memory of this process that is in use.
+/// Memory of this process that is in use. It is measured only on Linux, and zero elsewhere.
 pub(crate) fn resident_bytes() -> usize {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = statm.split_whitespace().nth(1);
-    let pages: usize = pages.and_then(|pages| pages.parse().ok()).unwrap_or(0);
-    pages * 4096
+    if !cfg!(target_os = "linux") {
+        return 0;
+    }
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let (_, rest) = status.split_once("VmRSS:").unwrap();
+    let kib: usize = rest.split_whitespace().next().unwrap().parse().unwrap();
+    kib << 10
 }
 
 /// Not generic, so that the many tests of the macros below share its code.

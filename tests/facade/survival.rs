@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use nacp_test_support::IS_RELEASE;
@@ -39,7 +39,7 @@ impl Program {
 
     fn start_again(&mut self) {
         let log = OpenOptions::new().create(true).append(true).open(&self.log);
-        let child = Command::new(example(self.name))
+        let child = nacp_test_support::process::built_program(example(self.name))
             .args(&self.args)
             .stdin(Stdio::null())
             .stdout(log.unwrap())
@@ -157,5 +157,6 @@ async fn a_job_survives_its_caller_and_its_worker_however_often_they_are_killed(
             (_, frame) => assert!(frame.parse::<usize>().unwrap() > kept, "{line} again"),
         }
     }
+    drop(worker);
     fs::remove_dir_all(&folder).unwrap();
 }

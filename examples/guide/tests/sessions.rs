@@ -228,8 +228,13 @@ impl Running {
         Ok(())
     }
 
-    /// Whether the main thread is running, stopped or waiting for the disk. Only Linux tells.
+    /// Whether the main thread is running, stopped or waiting for the disk.
     fn is_busy(&self) -> bool {
+        if !cfg!(target_os = "linux") {
+            let (mut ps, pid) = (Command::new("ps"), self.child.id().to_string());
+            let state = ps.args(["-o", "state=", "-p", &pid]).output().unwrap();
+            return matches!(state.stdout.trim_ascii(), [b'R' | b'T' | b'U', ..]);
+        }
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()));
         let status = status.unwrap_or_default();
         let state = status.lines().find_map(|line| line.strip_prefix("State:"));

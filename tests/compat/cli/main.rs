@@ -15,8 +15,8 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{env, fs, thread};
 
+use nacp_test_support::port::closed_port;
 use serde_json::{Deserializer, Value};
-use tokio::net::TcpSocket;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/compat/cli");
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -183,10 +183,7 @@ fn entries(recording: &Path) -> Vec<(String, Facts)> {
 
 #[test]
 fn recorded_command_lines_keep_their_exit_codes_and_fields() {
-    // Bound but not listening: it refuses connections, and no other test can take the port.
-    let closed = TcpSocket::new_v4().unwrap();
-    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    let closed = closed.local_addr().unwrap().to_string();
+    let closed = closed_port().to_string();
 
     let directory =
         Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("cli-{}", std::process::id()));

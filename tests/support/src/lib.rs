@@ -36,6 +36,8 @@ pub mod node_pair;
 pub mod port;
 #[cfg(all(feature = "servers", unix))]
 pub mod postgres;
+#[cfg(feature = "servers")]
+pub mod process;
 pub mod stopwatch;
 #[cfg(feature = "apps")]
 pub mod wire;

@@ -2,7 +2,7 @@
 
 use std::io::{PipeWriter, Write};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, prlimit};
 use serde::Serialize;
@@ -17,7 +17,7 @@ pub struct Process(Child);
 
 impl Process {
     pub fn spawn(name: &str, folder: &Path, log: &PipeWriter) -> Self {
-        let child = Command::new(std::env::current_exe().unwrap())
+        let child = crate::process::this_program()
             .args([
                 "--ignored",
                 "--nocapture",
