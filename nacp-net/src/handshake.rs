@@ -103,7 +103,9 @@ async fn run(
             // A client that disconnects, such as a TCP health check, was not refused.
             let disconnected = matches!(
                 error.kind(),
-                io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset
+                io::ErrorKind::UnexpectedEof
+                    | io::ErrorKind::ConnectionReset
+                    | io::ErrorKind::ConnectionAborted
             );
             let error = TransportError::from(error);
             tracing::debug!(?from, %error, "a handshake failed");

@@ -52,7 +52,7 @@ pub use connection::Connection;
 pub use fault::Fault;
 pub use gauge::LayeredStream;
 pub use lanes::{QueueError, Refusal};
-pub use listener::Listener;
+pub use listener::{Listener, bind};
 pub use options::Options;
 pub use receiver::{Batch, Receiver};
 pub use sender::Sender;

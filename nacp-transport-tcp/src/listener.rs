@@ -4,7 +4,7 @@ use std::process;
 use std::time::Duration;
 
 use socket2::SockRef;
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
@@ -27,7 +27,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 impl Listener {
     /// Binds a listener. Port 0 picks a free port, and a host name uses the first of its addresses
-    /// that can be bound. `[::]` also accepts IPv4 where the operating system supports it.
+    /// that can be bound. `[::]` also accepts IPv4, unless a Unix system is configured otherwise.
     ///
     /// # Errors
     ///
@@ -37,17 +37,7 @@ impl Listener {
     ///
     /// Dropping the future has no side effects.
     pub async fn bind(address: &Address, options: Options) -> io::Result<Self> {
-        tokio::task::coop::consume_budget().await;
-        let listener = match address.ip() {
-            Some(addr) => TcpListener::bind(addr).await?,
-            None => {
-                let host = address.host();
-                let addrs: Vec<_> = lookup_host((host.as_str(), address.port()))
-                    .await?
-                    .collect();
-                TcpListener::bind(&addrs[..]).await?
-            }
-        };
+        let listener = bind(address).await?;
         let local_addr = listener.local_addr()?;
         Ok(Self {
             listener,
@@ -100,6 +90,39 @@ impl Drop for Listener {
         }
     }
 }
+
+/// Binds a plain TCP listener as [`Listener::bind`] does, for a service that does not speak NACP.
+///
+/// # Errors
+///
+/// Returns the operating system's error for the last address tried.
+///
+/// # Cancel safety
+///
+/// Dropping the future has no side effects.
+pub async fn bind(address: &Address) -> io::Result<TcpListener> {
+    tokio::task::coop::consume_budget().await;
+    match address.ip() {
+        // Windows sets `IPV6_V6ONLY` on every new socket. Elsewhere, that is the administrator's choice.
+        Some(SocketAddr::V6(addr)) if cfg!(windows) && addr.ip().is_unspecified() => {
+            let socket = TcpSocket::new_v6()?;
+            SockRef::from(&socket).set_only_v6(false)?;
+            socket.bind(addr.into())?;
+            socket.listen(BACKLOG)
+        }
+        Some(addr) => TcpListener::bind(addr).await,
+        None => {
+            let host = address.host();
+            let addrs: Vec<_> = lookup_host((host.as_str(), address.port()))
+                .await?
+                .collect();
+            TcpListener::bind(&addrs[..]).await
+        }
+    }
+}
+
+/// As in [`TcpListener::bind`].
+const BACKLOG: u32 = 128;
 
 /// Whether an error says something of a connection that was to be accepted, not of the listener.
 fn is_of_one_connection(error: &io::Error) -> bool {

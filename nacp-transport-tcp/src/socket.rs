@@ -31,6 +31,14 @@ pub(crate) fn refuse_self_connection(stream: &TcpStream) -> io::Result<()> {
 
 /// Sets what a connected socket needs.
 pub(crate) fn tune(stream: &TcpStream, options: &Options) -> io::Result<()> {
+    // On a connection that has been reset, macOS refuses every option as invalid.
+    set_options(stream, options).map_err(|error| match stream.peer_addr() {
+        Ok(_) => error,
+        Err(_) => io::ErrorKind::ConnectionReset.into(),
+    })
+}
+
+fn set_options(stream: &TcpStream, options: &Options) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let socket = SockRef::from(stream);
     if let Some(bytes) = options.send_buffer {

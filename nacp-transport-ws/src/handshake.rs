@@ -48,6 +48,9 @@ impl UpgradeError {
         if let Error::Io(error) = error {
             return Self::Io(error);
         }
+        if let Error::Protocol(ProtocolError::HandshakeIncomplete) = error {
+            return Self::Io(io::ErrorKind::UnexpectedEof.into());
+        }
         Self::Protocol { why }
     }
 }
@@ -125,10 +128,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> WebSocket<S> {
         };
         match accept_hdr_async(&mut io, decide).await.map(drop) {
             Ok(()) => Ok(Self::server(io)),
-            Err(Error::Protocol(ProtocolError::HandshakeIncomplete)) => {
-                Err(io::Error::from(io::ErrorKind::UnexpectedEof).into())
-            }
-            Err(error @ (Error::Http(_) | Error::Io(_))) => Err(UpgradeError::new(error)),
+            Err(
+                error @ (Error::Http(_)
+                | Error::Io(_)
+                | Error::Protocol(ProtocolError::HandshakeIncomplete)),
+            ) => Err(UpgradeError::new(error)),
             Err(error) => {
                 // The invalid request is the error to report, even if the client is gone.
                 let _ = io.write_all(error_response(&error).as_bytes()).await;

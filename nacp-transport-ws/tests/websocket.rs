@@ -489,3 +489,13 @@ fn headers_are_limited_to_64_entries_and_16_kib() {
     assert_eq!(many(65), Err(HeaderError::TooLarge));
     assert_eq!(long((16 << 10) + 1), Err(HeaderError::TooLarge));
 }
+
+#[tokio::test]
+async fn a_server_that_closes_without_a_response_has_ended_the_stream() {
+    let closed = tokio::io::join(tokio::io::empty(), tokio::io::sink());
+    let error = WebSocket::connect(closed, "ws://host").await.unwrap_err();
+    let UpgradeError::Io(error) = error else {
+        panic!("{error:?}")
+    };
+    assert_eq!(error.kind(), std::io::ErrorKind::UnexpectedEof);
+}

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use clap::Args;
 use nacp::transport::deadline::timeout;
-use nacp::transport::{Address, Options, connect};
+use nacp::transport::{Address, Options, bind, connect};
 use serde::Serialize;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -138,7 +138,7 @@ pub(crate) async fn run(
 async fn listen(address: &Address) -> Result<TcpListener, Failure> {
     let failure =
         |error: String| Failure::local("listen", format!("cannot listen on {address}: {error}"));
-    TcpListener::bind(address.to_string())
+    bind(address)
         .await
         .map_err(|error| failure(error.to_string()))
 }

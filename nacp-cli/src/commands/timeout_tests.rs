@@ -41,7 +41,8 @@ async fn foreign(answers: usize, acknowledges: bool) -> SocketAddr {
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            stream.set_nodelay(true).unwrap();
+            // macOS refuses this once the peer has reset the connection.
+            let _ = stream.set_nodelay(true);
             tokio::spawn(serve(stream, answers, acknowledges));
         }
     });
@@ -135,6 +136,9 @@ fn plan(app: &str, address: SocketAddr) -> Plan {
     tokio::spawn(async {
         loop {
             sleep(Duration::from_millis(2)).await;
+            // Only Linux delivers on loopback within the sender's system call. Elsewhere the clock must not outrun the data.
+            #[cfg(not(target_os = "linux"))]
+            std::thread::sleep(Duration::from_micros(500));
         }
     });
     Plan {

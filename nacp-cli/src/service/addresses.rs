@@ -57,7 +57,9 @@ fn host(place: &Place) -> Option<Address> {
 }
 
 fn check_path(path: &Path) -> Result<(), &'static str> {
-    if path.is_file() || path.is_dir() {
+    if !cfg!(unix) {
+        Err("Unix sockets need a Unix system")
+    } else if path.is_file() || path.is_dir() {
         Err("the path exists and is not a socket")
     } else if path
         .parent()

@@ -8,9 +8,8 @@ use futures_util::FutureExt as _;
 use hyper::StatusCode;
 use metrics::{counter, describe_counter, describe_gauge, gauge};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
-use nacp::transport::Address;
+use nacp::transport::{Address, bind};
 use nacp::{AppId, NApp};
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::unconstrained;
 use tokio::time::sleep;
@@ -50,9 +49,7 @@ impl Monitor {
                 format!("cannot serve metrics on `{address}`: {error}"),
             )
         };
-        let listener = TcpListener::bind(address.to_string())
-            .await
-            .map_err(unbound)?;
+        let listener = bind(address).await.map_err(unbound)?;
         let recorder = PrometheusBuilder::new()
             .set_buckets(NApp::HISTOGRAM_BUCKETS)
             .and_then(PrometheusBuilder::install_recorder)

@@ -2,7 +2,6 @@
 
 use std::io;
 
-use bytes::Bytes;
 use nacp_transport_tcp::{Close, Connection, Fault, Lane, Options, Refusal, connect};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::net::{TcpListener, TcpStream};
@@ -104,10 +103,16 @@ async fn dropping_the_last_sender_closes_as_a_flush_does() {
 
 #[tokio::test]
 async fn refused_peer_gets_the_answer_although_it_keeps_sending() {
+    // It must fit in the buffers of the sockets.
+    let unread = if cfg!(target_os = "linux") {
+        500_000
+    } else {
+        50_000
+    };
     let _stopped = stop_clock();
     let (mut near, mut socket) = end_and_socket(&Options::default()).await;
     socket
-        .write_all(&framed(encoded(9, 500_000), 1 << 20))
+        .write_all(&framed(encoded(9, unread), 1 << 20))
         .await
         .unwrap();
     near.sender.queue(Lane::Control, ack(1).encode()).unwrap();
@@ -182,11 +187,12 @@ async fn closed_sender_gives_messages_back() {
     assert_eq!(refused.message.to_bytes(), encoded(1, 10));
 }
 
+#[cfg(target_pointer_width = "64")]
 #[tokio::test]
 async fn message_larger_than_a_frame_can_describe_comes_back() {
     let (near, mut far) = tcp_pair(&Options::default()).await;
     // Zeroed memory that is never touched, three times the same.
-    let piece = Bytes::from(vec![0; (1 << 32) / 3 + 1]);
+    let piece = bytes::Bytes::from(vec![0; (1 << 32) / 3 + 1]);
     let message = nacp_proto::Encoded::from_pieces(piece.clone(), piece.clone(), piece);
     let refused = near.sender.queue(Lane::Bulk, message.clone()).unwrap_err();
     assert_eq!(
@@ -237,6 +243,8 @@ async fn writing_to_a_peer_that_is_gone_is_a_transport_error_and_its_last_words_
     })
     .await;
     assert_eq!(fault.reason(), "transport-error");
+    // Windows discards unread input at a reset.
+    #[cfg(unix)]
     assert_eq!(soon(near.recv_many(1)).await, [encoded(2, 10)]);
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use nacp_test_support::port::closed_port;
 use nacp_transport_tcp::{Address, ConnectError, Listener, Options, connect, connect_to};
-use tokio::net::{TcpListener, TcpStream};
+#[cfg(target_os = "linux")]
+use tokio::net::TcpListener;
+use tokio::net::TcpStream;
 #[cfg(target_os = "linux")]
 use tokio::{net::TcpSocket, time::Instant};
 
@@ -35,15 +37,15 @@ async fn refused_connection_says_where_and_why() {
         .unwrap_err();
     assert!(!error.is_timeout());
     let text = error.to_string();
-    assert!(
-        text.starts_with(&format!("cannot connect to {addr} (Connection refused")),
-        "{text}"
-    );
     let ConnectError::Unreachable { attempts } = error else {
         panic!("{error:?}")
     };
     assert_eq!(attempts.len(), 1);
     assert_eq!(attempts[0].error.kind(), io::ErrorKind::ConnectionRefused);
+    assert_eq!(
+        text,
+        format!("cannot connect to {addr} ({})", attempts[0].error)
+    );
 }
 
 #[cfg(target_os = "linux")]

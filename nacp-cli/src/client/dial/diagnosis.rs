@@ -100,7 +100,12 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
         return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
     }
     match (&target.address, error.kind()) {
-        (Place::Web(url), io::ErrorKind::ConnectionReset | io::ErrorKind::UnexpectedEof) => {
+        (
+            Place::Web(url),
+            io::ErrorKind::ConnectionReset
+            | io::ErrorKind::ConnectionAborted
+            | io::ErrorKind::UnexpectedEof,
+        ) => {
             let url = url.parse::<SocketUrl>().ok();
             match url.as_ref().and_then(SocketUrl::host) {
                 Some(address) => failure.hint(try_without("WebSocket", address)),
@@ -196,7 +201,7 @@ fn not_connected(error: &TcpError, attempts: &[Attempt]) -> Failure {
     let kind = attempts.last().map(|attempt| attempt.error.kind());
     match kind {
         // The connection was there, and has been reset before anybody could use it.
-        Some(io::ErrorKind::ConnectionReset) => closed(),
+        Some(io::ErrorKind::ConnectionReset | io::ErrorKind::ConnectionAborted) => closed(),
         Some(io::ErrorKind::ConnectionRefused) => {
             cannot_connect("connection-refused", refusal(attempts)).hint(
                 "check that the app is running on this port; `nacp-cli serve` starts a test server",
