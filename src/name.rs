@@ -24,17 +24,25 @@ impl Name {
             let error = "the prefix before `/*` must not be empty, `.` or `..`";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, error));
         }
-        let folder = folder.join(own);
+        let folder = folder.join(if cfg!(windows) {
+            windows_name(&own)
+        } else {
+            own
+        });
         fs::create_dir_all(&folder)?;
         let mut known: Vec<_> = fs::read_dir(&folder)?.collect::<io::Result<_>>()?;
         known.sort_by_key(fs::DirEntry::file_name);
         let known = known
             .iter()
-            .filter_map(|entry| entry.file_name().into_string().ok());
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            // File managers leave these in the folders that they show.
+            .filter(|name| !name.starts_with('.') && name != "desktop.ini");
         for name in known.chain(std::iter::repeat_with(random)) {
+            // Windows cannot lock a file that is open only for appending.
             let file = File::options()
                 .create(true)
-                .append(true)
+                .truncate(false)
+                .write(true)
                 .open(folder.join(&name))?;
             match file.try_lock() {
                 Ok(()) => {
@@ -49,6 +57,11 @@ impl Name {
     }
 }
 
+/// Avoids reserved characters and device names such as `aux`. Prefixes that then share a folder still get distinct ids.
+fn windows_name(prefix: &str) -> String {
+    format!("_{}", prefix.replace(|it: char| !it.is_alphanumeric(), "_"))
+}
+
 /// Returns the state directory of this service or user.
 fn state_folder() -> PathBuf {
     let of = |variable: &str| {
@@ -57,7 +70,8 @@ fn state_folder() -> PathBuf {
         let first = env::split_paths(&paths).next()?;
         (!first.as_os_str().is_empty()).then_some(first)
     };
-    let home = || Some(of("HOME")?.join(".local/state"));
+    // On Windows only some shells set it, and the id must not depend on the shell.
+    let home = || Some(of("HOME").filter(|_| !cfg!(windows))?.join(".local/state"));
     let folder = of("STATE_DIRECTORY")
         .or_else(|| of("XDG_STATE_HOME"))
         .or_else(home);
@@ -85,6 +99,27 @@ mod tests {
     }
 
     #[test]
+    fn a_prefix_need_not_be_a_valid_file_name_on_windows() {
+        let folder = tempfile::tempdir().unwrap();
+        for kind in ["aux/*", "c:gpu/*", "what?/*", "v1./*"] {
+            let kind = AppId::new(kind).unwrap();
+            let name = Name::draw(&kind, Some(folder.path())).unwrap();
+            assert_eq!(name.app.kind(), Some(kind));
+        }
+        assert_eq!(fs::read_dir(&folder).unwrap().count(), 4);
+    }
+
+    #[test]
+    fn the_files_of_a_file_manager_are_not_names() {
+        let (folder, kind) = (tempfile::tempdir().unwrap(), AppId::new("a/*").unwrap());
+        let draw = || Name::draw(&kind, Some(folder.path())).unwrap().app;
+        let before = draw();
+        let own = fs::read_dir(&folder).unwrap().next().unwrap().unwrap();
+        File::create(own.path().join(".DS_Store")).unwrap();
+        assert_eq!(draw(), before);
+    }
+
+    #[test]
     fn names_are_different_at_one_time_and_the_same_after_a_restart() {
         let folder = env::temp_dir().join(format!("nacp-names-{}", std::process::id()));
         let kind = AppId::new("render/*").unwrap();
@@ -95,6 +130,7 @@ mod tests {
         let before = one.app.clone();
         drop(one);
         assert_eq!(draw().app, before);
+        drop(other);
         fs::remove_dir_all(folder).unwrap();
     }
 }
