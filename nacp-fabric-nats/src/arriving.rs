@@ -20,7 +20,7 @@ use crate::window::Control;
 const BATCH: usize = 24;
 
 /// The limit on bytes of unfinished messages. Beyond it, the largest is dropped.
-const MAX_BYTES: usize = 1 << 30;
+const MAX_BYTES: usize = if usize::BITS > 32 { 1 << 30 } else { 1 << 28 };
 
 /// The interval of checks for expired messages and for termination.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);

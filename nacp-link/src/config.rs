@@ -181,6 +181,7 @@ impl Config {
     ///
     /// The default fits a full backlog and a full ack-pending table: six times [`queue_max_bytes`](Self::queue_max_bytes) or
     /// 4 GiB, whichever is more, but at most half of [`system_memory`](Self::system_memory). If that is unknown, it is 4 GiB.
+    /// In a 32-bit process it is at most 1 GiB.
     #[must_use]
     pub fn memory_max(mut self, memory_max: u64) -> Self {
         self.memory_max = Some(memory_max);
@@ -190,8 +191,14 @@ impl Config {
     /// Returns the effective [`memory_max`](Self::memory_max).
     pub(crate) fn memory_limit(&self) -> u64 {
         const BASE: u64 = 4 << 30;
+        // The kernel may keep half of the address space, and the application needs half of the rest.
+        const ADDRESSABLE: u64 = 1 << (usize::BITS - 2);
         self.memory_max.unwrap_or_else(|| {
-            let wanted = self.queue_max_bytes.saturating_mul(6).max(BASE);
+            let wanted = self
+                .queue_max_bytes
+                .saturating_mul(6)
+                .max(BASE)
+                .min(ADDRESSABLE);
             wanted.min(self.system_memory.map_or(BASE, |bytes| bytes / 2))
         })
     }

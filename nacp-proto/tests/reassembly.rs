@@ -477,6 +477,7 @@ fn bodies_share_the_bytes_of_their_message() {
     );
 }
 
+#[cfg(target_pointer_width = "64")]
 #[test]
 fn message_that_no_frame_can_describe_comes_back() {
     // Zeroed memory that is never touched, three times the same.

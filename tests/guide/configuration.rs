@@ -109,6 +109,7 @@ fn transport_options_match() {
 }
 
 #[tokio::test]
+#[cfg_attr(target_pointer_width = "32", ignore = "the table is for 64 bits")]
 async fn the_announced_message_size_follows_system_memory() {
     let rows = table("Memory");
     assert_eq!(rows.len(), 4);

@@ -95,17 +95,28 @@ fn keep_large_calls(config: Config) -> (usize, Vec<(&'static str, u64)>) {
     (node.info().backlog.count, reasons.collect())
 }
 
+#[cfg(target_pointer_width = "64")]
 #[test]
 fn the_default_memory_limit_leaves_room_for_the_byte_cap() {
     let config = quiet("b").system_memory(Some(24 << 30));
     assert_eq!(keep_large_calls(config), (63, vec![("fifo-evicted", 7)]));
 }
 
+#[cfg(target_pointer_width = "64")]
 #[test]
 fn the_warning_names_the_memory_limit_when_that_applies() {
     let explicit = quiet("b").memory_max(4 << 30).system_memory(Some(64 << 30));
     for config in [explicit, quiet("b").system_memory(Some(8 << 30))] {
         assert_eq!(keep_large_calls(config), (24, vec![("memory-max", 46)]));
+    }
+}
+
+#[cfg(target_pointer_width = "32")]
+#[test]
+fn the_default_memory_limit_fits_the_address_space() {
+    for memory in [None, Some(8 << 30)] {
+        let config = quiet("b").system_memory(memory);
+        assert_eq!(keep_large_calls(config), (6, vec![("memory-max", 64)]));
     }
 }
 
