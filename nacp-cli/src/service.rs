@@ -5,6 +5,7 @@ mod addresses;
 mod apps;
 mod backup;
 mod config;
+mod creation_time;
 pub(crate) mod http;
 mod hub;
 mod monitor;

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Barrier;
 
 use async_trait::async_trait;
-use nacp_store::{
-    Change, Entries, HubStorage, JobStorage, JobStore, OpenErrorKind, StorageError, conformance,
-};
+#[cfg(unix)]
+use nacp_store::HubStorage;
+use nacp_store::{Change, Entries, JobStorage, JobStore, OpenErrorKind, StorageError, conformance};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 use tempfile::TempDir;

@@ -13,6 +13,7 @@ use tempfile::NamedTempFile;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
+use super::creation_time::creation_time;
 use super::store::has_data;
 use crate::error::failure::Failure;
 use crate::ui::output::Notes;
@@ -145,12 +146,12 @@ impl Age {
 
 /// Gives the backup a second, dated name if the store's file was created after it, and may therefore lack its jobs.
 fn keep_if_older(backup: &Path, store: &Path) -> io::Result<()> {
-    let written = fs::metadata(backup).and_then(|file| file.modified());
-    let created = fs::metadata(store).and_then(|file| file.created());
-    let (Ok(written), Ok(created)) = (written, created) else {
+    let created = creation_time(store)?;
+    if !has_data(backup) {
         return Ok(());
-    };
-    if written >= created || !has_data(backup) {
+    }
+    let written = fs::metadata(backup)?.modified()?;
+    if written >= created {
         return Ok(());
     }
     let date = format_rfc3339_millis(written.max(UNIX_EPOCH)).to_string();

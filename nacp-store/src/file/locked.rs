@@ -52,19 +52,24 @@ impl LockedFile {
 
     /// Fails if the path no longer leads to this file.
     pub(super) fn check_path(&self) -> Result<(), Fault> {
-        let found = match fs::metadata(&self.path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(Fault::Unlinked),
-            found => found?,
-        };
+        match self.is_at_path() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(Fault::Unlinked),
+            is_same => is_same?.then_some(()).ok_or(Fault::Unlinked),
+        }
+    }
+
+    #[cfg(unix)]
+    fn is_at_path(&self) -> io::Result<bool> {
+        let (found, own) = (fs::metadata(&self.path)?, self.file.metadata()?);
         // A bind mount still leads to a file that has been deleted outside it.
-        #[cfg(unix)]
-        let is_same = self
-            .file
-            .metadata()
-            .map(|own| (own.dev(), own.ino()) == (found.dev(), found.ino()) && own.nlink() > 0)?;
-        #[cfg(not(unix))]
-        let is_same = self.file.metadata()?.created().ok() == found.created().ok();
-        is_same.then_some(()).ok_or(Fault::Unlinked)
+        Ok((own.dev(), own.ino()) == (found.dev(), found.ino()) && own.nlink() > 0)
+    }
+
+    /// Creation times would not do: NTFS gives a new file that of the one whose name it has just taken.
+    #[cfg(not(unix))]
+    fn is_at_path(&self) -> io::Result<bool> {
+        use same_file::Handle;
+        Ok(Handle::from_path(&self.path)? == Handle::from_file(self.file.try_clone()?)?)
     }
 
     /// Only the owner can change the mode, and a store on a shared volume must still open.

@@ -271,6 +271,8 @@ mod tests {
         for (name, variable, value) in [
             ("service", "PGSERVICE", "jobs"),
             ("require_auth", "PGREQUIREAUTH", "scram-sha-256"),
+            // It applies only to Unix sockets.
+            #[cfg(unix)]
             ("requirepeer", "PGREQUIREPEER", "postgres"),
             ("gssencmode", "PGGSSENCMODE", "require"),
             ("sslcertmode", "PGSSLCERTMODE", "require"),

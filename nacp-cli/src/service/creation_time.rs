@@ -1,0 +1,86 @@
+//! When a file was created, also where the standard library or the file system cannot tell.
+
+use std::fs;
+use std::io;
+use std::path::Path;
+use std::time::SystemTime;
+
+/// Returns the creation time of a file or, if none is recorded, the time of the first call for that file.
+pub(super) fn creation_time(path: &Path) -> io::Result<SystemTime> {
+    // Some file systems report zero instead of an error.
+    let recorded = recorded(path).filter(|time| *time > SystemTime::UNIX_EPOCH);
+    recorded.map_or_else(|| first_seen(path), Ok)
+}
+
+/// With musl, the standard library does not call `statx`.
+#[cfg(target_os = "linux")]
+fn recorded(path: &Path) -> Option<SystemTime> {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+    let status = statx(CWD, path, AtFlags::empty(), StatxFlags::BTIME).ok()?;
+    let time = (status.stx_mask & StatxFlags::BTIME.bits() != 0).then_some(status.stx_btime)?;
+    let since_epoch = std::time::Duration::new(time.tv_sec.try_into().ok()?, time.tv_nsec);
+    SystemTime::UNIX_EPOCH.checked_add(since_epoch)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn recorded(path: &Path) -> Option<SystemTime> {
+    // NTFS gives a new file the time of the one whose name it has just taken.
+    fs::metadata(path)
+        .ok()?
+        .created()
+        .ok()
+        .filter(|_| !cfg!(windows))
+}
+
+/// Keeps the file's inode number in a marker beside it, and returns when that last changed.
+fn first_seen(path: &Path) -> io::Result<SystemTime> {
+    #[cfg(unix)]
+    let inode = std::os::unix::fs::MetadataExt::ino(&fs::metadata(path)?).to_string();
+    #[cfg(windows)]
+    let inode = winapi_util::file::information(fs::File::open(path)?)?
+        .file_index()
+        .to_string();
+    let marker = path.with_added_extension("created");
+    if !fs::read(&marker).is_ok_and(|known| known == inode.as_bytes())
+        && let Err(error) = fs::write(&marker, inode)
+    {
+        // The folder may be read-only. Taking the file for new costs only the space of a kept backup.
+        tracing::warn!(path = %marker.display(), %error, "cannot record when the store was created");
+        return Ok(SystemTime::now());
+    }
+    fs::metadata(marker)?.modified()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn without_a_recorded_time_a_file_is_new_once_and_again_when_it_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let [store, marker, other] =
+            ["jobs", "jobs.created", "other"].map(|name| folder.path().join(name));
+        let long_ago = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000);
+        File::create(&store)
+            .unwrap()
+            .set_modified(long_ago)
+            .unwrap();
+        assert!(first_seen(&store).unwrap() > long_ago);
+
+        File::options()
+            .write(true)
+            .open(marker)
+            .unwrap()
+            .set_modified(long_ago)
+            .unwrap();
+        fs::write(&store, "more jobs").unwrap();
+        assert_eq!(first_seen(&store).unwrap(), long_ago);
+
+        File::create(&other).unwrap();
+        fs::rename(other, &store).unwrap();
+        assert!(first_seen(&store).unwrap() > long_ago);
+    }
+}
