@@ -2,6 +2,8 @@
 
 pub(crate) mod call;
 pub(crate) mod config;
+#[cfg(unix)]
+pub(crate) mod descriptors;
 pub(crate) mod dial;
 pub(crate) mod flood;
 pub(crate) mod job_key;

@@ -108,6 +108,8 @@ pub(super) fn online(
 
 /// Not generic, so that the runtime's entry point is compiled once for all commands.
 fn block_on(output: &mut Output, command: Start) -> Result<(), Stop> {
+    #[cfg(unix)]
+    crate::client::descriptors::raise_limit();
     let runtime = runtime().map_err(|error| Failure::local("runtime", error.to_string()))?;
     let result = runtime.block_on(async {
         let interrupt = Interrupt::listen();

@@ -22,6 +22,7 @@ pub(super) enum AttemptError {
     Unavailable(io::Error),
     /// The program's exit says nothing about the job, since a signal may have caused it.
     #[error("the worker's machine or service is shutting down")]
+    #[cfg_attr(windows, expect(dead_code, reason = "only a supervisor reports it"))]
     Shutdown,
     #[error("the command ended ({status}){}", .last_line.as_ref().map_or_else(String::new, |line| format!(": {line}")))]
     Failed {

@@ -53,6 +53,45 @@ impl Scratch {
     pub(super) async fn write_checkpoint(&self, checkpoint: &Checkpoint) -> io::Result<()> {
         let next = self.path().join("checkpoint.next");
         fs::write(&next, [checkpoint.json(), b"\n"].concat()).await?;
+        // Windows cannot replace a file while a program reads it.
+        #[cfg(windows)]
+        for _ in 0..50 {
+            if fs::rename(&next, self.checkpoint()).await.is_ok() {
+                return Ok(());
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
         fs::rename(next, self.checkpoint()).await
+    }
+}
+
+#[cfg(test)]
+#[cfg(windows)]
+mod tests {
+    use std::os::windows::fs::OpenOptionsExt;
+    use std::time::Duration;
+
+    use super::*;
+
+    /// `FILE_SHARE_READ | FILE_SHARE_WRITE`, with which C and Python open a file.
+    const SHARE_MODE: u32 = 3;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_checkpoint_is_replaced_once_the_program_has_read_it() {
+        let scratch = Scratch::create().unwrap();
+        std::fs::write(scratch.checkpoint(), "1").unwrap();
+        let reader = File::options()
+            .read(true)
+            .share_mode(SHARE_MODE)
+            .open(scratch.checkpoint());
+        tokio::spawn(async {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            drop(reader.unwrap());
+        });
+        scratch
+            .write_checkpoint(&Checkpoint::restore(None))
+            .await
+            .unwrap();
+        assert_eq!(std::fs::read(scratch.checkpoint()).unwrap(), b"null\n");
     }
 }

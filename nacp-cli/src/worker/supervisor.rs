@@ -26,6 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::limits::SHUTDOWN_LAG;
 use super::scratch::ARGUMENT;
 use super::tree::Tree;
+use crate::client::descriptors;
 use crate::ui::interrupt::hangups;
 
 /// The first argument of a supervisor. The scratch directory and the command follow.
@@ -90,7 +91,7 @@ async fn supervise(scratch: &Path, program: &Path, args: ArgsOs) -> io::Result<(
     // If the worker has gone, `watch` notices that and cleans up.
     let _ = send(&mut worker, &Report::Starting).await;
     let spawned = File::open(scratch.join(ARGUMENT)).and_then(|argument| {
-        Command::new(program)
+        descriptors::restore_limit(&mut Command::new(program))
             .args(args)
             .stdin(argument)
             .process_group(0)

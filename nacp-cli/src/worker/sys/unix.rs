@@ -1,4 +1,4 @@
-//! Supervised processes and FIFOs.
+//! Supervised processes.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -7,20 +7,20 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus};
 use std::sync::{Mutex, PoisonError};
 
-use nix::sys::stat::Mode;
 use rustix::process::{Pid, Signal, WaitOptions, wait};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::UnixStream;
-use tokio::net::unix::pipe;
 use tokio::process::{ChildStderr, ChildStdout};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::client::descriptors;
 use crate::worker::error::AttemptError;
 use crate::worker::scratch::Scratch;
 use crate::worker::supervisor::{FLAG, Report};
 use crate::worker::tree::Tree;
 
-/// Keeps [`reap_children`] from taking a child for which a failing `spawn` waits.
+/// Keeps [`reap_children`] from taking a child for which a failing `spawn` waits. It also keeps a supervisor from inheriting
+/// the socket of another, since macOS cannot create one with `CLOEXEC` already set.
 static SPAWNING: Mutex<()> = Mutex::new(());
 
 /// Reaps all children from now on: supervisors, and in process 1 every orphan of the container.
@@ -66,11 +66,12 @@ impl Process {
     }
 
     pub(in crate::worker) async fn spawn(mut command: Command) -> io::Result<Self> {
-        let (ours, theirs) = UnixStream::pair()?;
-        command.stdin(OwnedFd::from(theirs.into_std()?));
-        let supervisor = {
+        descriptors::pass_limit(&mut command);
+        let (ours, supervisor) = {
             let _spawning = SPAWNING.lock().unwrap_or_else(PoisonError::into_inner);
-            command.spawn()?
+            let (ours, theirs) = UnixStream::pair()?;
+            command.stdin(OwnedFd::from(theirs.into_std()?));
+            (ours, command.spawn()?)
         };
         // Its copy of the socket would hide the supervisor's exit.
         drop(command);
@@ -165,11 +166,4 @@ async fn next(socket: &mut Lines<BufReader<UnixStream>>) -> Option<Report> {
 
 fn supervisor_lost() -> io::Error {
     io::Error::other("its supervisor process ended unexpectedly")
-}
-
-/// Creates a FIFO. The program may reopen it any number of times: it ends only after the second value is dropped.
-pub(in crate::worker) fn fifo(path: &Path) -> io::Result<(pipe::Receiver, pipe::Sender)> {
-    nix::unistd::mkfifo(path, Mode::S_IRUSR | Mode::S_IWUSR)?;
-    let options = pipe::OpenOptions::new();
-    Ok((options.open_receiver(path)?, options.open_sender(path)?))
 }

@@ -1,4 +1,4 @@
-//! The fallback without process groups, signals and FIFOs: only the program itself can be killed.
+//! The fallback without signals and FIFOs: a program can be killed, but not paused or asked to stop.
 
 use std::fs::File;
 use std::io;
@@ -11,6 +11,7 @@ use tokio::io::DuplexStream;
 use tokio::process::{Child, ChildStderr, ChildStdout};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
+use win32job::{ExtendedLimitInfo, Job};
 
 use crate::worker::error::AttemptError;
 use crate::worker::scratch::{ARGUMENT, Scratch};
@@ -25,9 +26,13 @@ pub(in crate::worker) const fn reap_children() -> io::Result<()> {
     Ok(())
 }
 
-/// A running program. Dropping it kills the program.
+/// A running program. Dropping it kills the program and its descendants.
 #[derive(Debug)]
-pub(in crate::worker) struct Process(Child);
+pub(in crate::worker) struct Process {
+    child: Child,
+    /// Windows kills its processes when this handle closes, even if the worker has been killed.
+    job_object: Option<Job>,
+}
 
 impl Process {
     pub(in crate::worker) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
@@ -39,23 +44,40 @@ impl Process {
 
     #[expect(clippy::unused_async, reason = "it waits on Unix")]
     pub(in crate::worker) async fn spawn(command: Command) -> io::Result<Self> {
-        tokio::process::Command::from(command)
+        let mut limits = ExtendedLimitInfo::new();
+        let job_object =
+            Job::create_with_limit_info(limits.limit_kill_on_job_close().limit_breakaway_ok())?;
+        let child = tokio::process::Command::from(command)
             .kill_on_drop(true)
-            .spawn()
-            .map(Self)
+            .spawn()?;
+        if let Some(handle) = child.raw_handle() {
+            // It may have exited already.
+            let _ = job_object.assign_process(handle as isize);
+        }
+        Ok(Self {
+            child,
+            job_object: Some(job_object),
+        })
     }
 
     pub(in crate::worker) fn take_pipes(&mut self) -> io::Result<(ChildStdout, ChildStderr)> {
-        let pipes = self.0.stdout.take().zip(self.0.stderr.take());
+        let pipes = self.child.stdout.take().zip(self.child.stderr.take());
         Ok(pipes.expect("both streams are piped"))
     }
 
     pub(in crate::worker) async fn exited(&mut self) -> Result<ExitStatus, AttemptError> {
-        Ok(self.0.wait().await?)
+        let status = self.child.wait().await?;
+        // What a program leaves running when it exits may be a daemon.
+        if let Some(job_object) = self.job_object.take() {
+            job_object
+                .set_extended_limit_info(ExtendedLimitInfo::new().limit_breakaway_ok())
+                .map_err(io::Error::from)?;
+        }
+        Ok(status)
     }
 
     pub(in crate::worker) async fn finished(&mut self) {
-        let _ = self.0.wait().await;
+        let _ = self.child.wait().await;
     }
 
     pub(in crate::worker) fn pause(&self) -> io::Result<()> {
@@ -69,8 +91,9 @@ impl Process {
     }
 
     pub(in crate::worker) fn kill(&mut self) {
+        self.job_object = None;
         // It may have just exited.
-        let _ = self.0.start_kill();
+        let _ = self.child.start_kill();
     }
 }
 
