@@ -27,6 +27,9 @@ impl Folder {
         let mut command = Command::new(env!("CARGO_BIN_EXE_nacp-cli"));
         command.args(line.split_whitespace()).current_dir(&self.0);
         command.env_clear().env("NACP_CONFIG", "absent");
+        // Without these, Windows has no sockets and no temporary folder.
+        let needed = ["SystemRoot", "TMP"].map(|name| Some((name, std::env::var_os(name)?)));
+        command.envs(needed.into_iter().flatten());
         command
     }
 

@@ -269,11 +269,16 @@ fn a_peer_that_resets_the_connection_at_once_loses_the_link() {
 fn what_ends_a_link_is_judged_by_what_came_before_it() {
     // Garbage and the end: that is no lost link but a peer that breaks the rules.
     let address = server(|stream| {
-        let mut peer = FakePeer::new(stream, "mad");
+        let mut peer = FakePeer::new(stream.try_clone().unwrap(), "mad");
         peer.accept();
         while let Some(message) = peer.recv() {
             if message.message_type().as_str() == "request" {
                 peer.write(&[0x9e; 64]);
+                // Closing with unread input is a reset, at which Windows would discard the garbage.
+                if cfg!(windows) {
+                    let _ = stream.shutdown(std::net::Shutdown::Write);
+                    stay_silent(stream);
+                }
                 return;
             }
         }
@@ -378,6 +383,10 @@ fn localhost_with_two_addresses_finds_the_one_that_listens() {
 }
 
 #[test]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "needs a listener without a backlog"
+)]
 fn an_address_that_swallows_packets_cannot_be_connected_to() {
     // With its queue of connections full, a listener answers no more.
     let listener =

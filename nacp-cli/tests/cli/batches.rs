@@ -261,6 +261,7 @@ fn a_key_in_use_is_named_by_its_line_beyond_the_first_request() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn waiting_shows_the_obstacle_and_ctrl_c_leaves_the_jobs() {
     let farm = Farm::new();
     let file = farm.path("in");
@@ -279,6 +280,7 @@ fn waiting_shows_the_obstacle_and_ctrl_c_leaves_the_jobs() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn waiting_survives_a_restart_and_notices_a_deleted_outcome() {
     let mut farm = Farm::new();
     let _worker = farm.worker("", "read n; [ $n = 1 ] || gate go");
@@ -297,6 +299,7 @@ fn waiting_survives_a_restart_and_notices_a_deleted_outcome() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_selection_needs_consent_and_changes_only_its_jobs() {
     let farm = Farm::new();
     submit(&farm, "a\nb\n", "--lines --job-key {line} --batch b");
@@ -335,6 +338,7 @@ fn a_selection_needs_consent_and_changes_only_its_jobs() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn priorities_order_a_batch() {
     let farm = Farm::new();
     submit(&farm, "a\nb\nc\n", "--lines --job-key {line} --batch b");
@@ -351,6 +355,7 @@ fn priorities_order_a_batch() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn results_keep_values_exact_and_formulas_inert() {
     let farm = Farm::new();
     let worker = farm.worker("", "read -r x; [ $x != 0 ] && printf %s $x");

@@ -124,6 +124,7 @@ fn a_bench_that_cannot_connect_says_why() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_ends_a_bench_with_what_was_measured_so_far_and_130() {
     let (sender, calls) = std::sync::mpsc::channel();
     let peer = NativePeer::start("counts", |builder| {
@@ -160,6 +161,7 @@ fn ctrl_c_ends_a_bench_with_what_was_measured_so_far_and_130() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_bar_moves_on_a_terminal_unless_that_is_not_wanted() {
     let bar = "\u{2588}";
     let served = Served::start();

@@ -8,6 +8,7 @@ use std::time::Duration;
 use nacp::proto::{Body, Outcome, Payload};
 
 use crate::support::fake_peer::FakePeer;
+use crate::support::system::{BELOW_A_FILE, NULL};
 use crate::support::{Run, Served, closed_port, command, finish, run, server, signal, stay_silent};
 
 /// The commands that dial, with what they are to do at TARGET.
@@ -19,7 +20,7 @@ const DIALLING: &[&[&str]] = &[
     &["logs", "TARGET", "run-7"],
     &["retry", "TARGET", "run-7"],
     &["start", "TARGET", "run-7"],
-    &["submit", "TARGET", "train", "/dev/null"],
+    &["submit", "TARGET", "train", NULL],
     &["queues", "TARGET"],
     &["results", "TARGET"],
     &["priority", "TARGET", "1", "run-7"],
@@ -197,6 +198,7 @@ fn line_6_a_peer_that_says_no_ends_with_1() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn line_8_ctrl_c_while_waiting_ends_with_130() {
     for args in DIALLING {
         let (came, connected) = std::sync::mpsc::channel();
@@ -248,7 +250,7 @@ fn local_problems_end_with_8() {
     let used = served.address();
     for args in [
         &["serve", used][..],
-        &["serve", "127.0.0.1:0", "--store", "/dev/null/jobs"],
+        &["serve", "127.0.0.1:0", "--store", BELOW_A_FILE],
         &["proxy", used, "h:1"],
         &["emit", "--listen", used, "a:b"],
         &["probe", used, "--report", "/nonexistent/report.md"],
@@ -262,7 +264,7 @@ fn local_problems_end_with_8() {
             "/nonexistent/result",
         ],
         &["probe", "h:1", "--auth-file", "/nonexistent/token"],
-        &["man", "--dir", "/dev/null/man"],
+        &["man", "--dir", BELOW_A_FILE],
     ] {
         as_text_and_json(args, 8);
     }

@@ -7,6 +7,7 @@ use std::process::Child;
 use serde_json::json;
 
 use crate::every::{check_fields, folder};
+use crate::support::system::BELOW_A_FILE;
 use crate::support::terminal::Terminal;
 use crate::support::{Run, command, finish, signal};
 
@@ -20,7 +21,11 @@ struct Demo {
 impl Demo {
     fn start() -> Self {
         let temp = folder();
-        let mut child = command().arg("demo").env("TMPDIR", &temp).spawn().unwrap();
+        let mut child = command()
+            .arg("demo")
+            .envs(temporary(&temp))
+            .spawn()
+            .unwrap();
         let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();
         let lines: Vec<_> = lines.take(4).map(Result::unwrap).collect();
         let (_, worker) = lines[1].split_once("process ").unwrap();
@@ -41,11 +46,16 @@ impl Demo {
     }
 }
 
+/// Returns the variables that select the temporary folder, on Unix and on Windows.
+fn temporary(folder: &str) -> [(&str, &str); 2] {
+    [("TMPDIR", folder), ("TMP", folder)]
+}
+
 #[test]
 fn the_job_survives_a_disconnect_and_a_kill_whatever_the_environment() {
     let temp = folder();
     let mut demo = command();
-    demo.args(["demo", "--json"]).env("TMPDIR", &temp);
+    demo.args(["demo", "--json"]).envs(temporary(&temp));
     demo.env("NACP_CONTEXT", "missing")
         .env("NACP_OUTPUT", "csv");
     let run = finish(demo.spawn().unwrap());
@@ -68,6 +78,7 @@ fn the_job_survives_a_disconnect_and_a_kill_whatever_the_environment() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_terminal_shows_a_progress_bar_and_the_whole_run_fits_one_screen() {
     let mut terminal = Terminal::start_sized((24, 80), &["demo"], &[]);
     terminal.wait_for("/50  offline, backlog: caller 3");
@@ -83,6 +94,7 @@ fn a_terminal_shows_a_progress_bar_and_the_whole_run_fits_one_screen() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_signal_leaves_no_process_and_no_file() {
     // SIGUSR1 is not caught: the worker must notice the death of its parent.
     for name in ["INT", "TERM", "USR1"] {
@@ -117,13 +129,14 @@ fn an_unusable_temporary_folder_is_a_local_problem() {
     let run = finish(
         command()
             .arg("demo")
-            .env("TMPDIR", "/dev/null")
+            .envs(temporary(BELOW_A_FILE))
             .spawn()
             .unwrap(),
     );
     assert_eq!(run.code, 8, "{run:?}");
     assert!(
-        run.stderr.contains("cannot create /dev/null/nacp-demo-"),
+        run.stderr.contains("cannot create ")
+            && run.stderr.replace('\\', "/").contains("/below/nacp-demo-"),
         "{run:?}"
     );
 }

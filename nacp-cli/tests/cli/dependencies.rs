@@ -15,6 +15,7 @@ fn submit(farm: &Farm, options: &str) -> i32 {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn one_retry_of_all_failures_repairs_a_pipeline_in_order() {
     let farm = Farm::new();
     assert_eq!(submit(&farm, ""), 0);
@@ -41,6 +42,7 @@ fn one_retry_of_all_failures_repairs_a_pipeline_in_order() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn after_any_starts_a_job_however_the_batch_has_ended() {
     let farm = Farm::new();
     let _worker = farm.worker("", "[ $NACP_JOB_KEY != b ] && echo 7");
@@ -140,6 +142,7 @@ fn a_caller_is_still_told_of_the_batch_after_a_restart() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn an_export_fails_if_its_batch_has_lost_outcomes_that_it_selects() {
     let farm = Farm::with_config("hub.max-results = 1\n[hub.jobs.train]");
     assert_eq!(submit(&farm, ""), 0);

@@ -70,6 +70,7 @@ fn call_of_a_job_shows_its_items_and_then_its_answer() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_aborts_a_job_and_ends_with_130_and_what_has_become_of_it() {
     let served = Served::start();
     let argument = r#"{"from":1000000,"ms":1}"#;
@@ -83,6 +84,7 @@ fn ctrl_c_aborts_a_job_and_ends_with_130_and_what_has_become_of_it() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_job_with_a_key_goes_on_without_its_caller_and_is_joined_by_the_next() {
     let served = Served::start();
     let call = |from: &str| {
@@ -133,6 +135,7 @@ async fn film(ctx: JobContext, (): ()) -> Result<(), HandlerError> {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn call_tells_whenever_its_job_stands_otherwise() {
     let studio = NativePeer::start("studio", |builder| builder.job("film", film).at_most(1));
     let target = studio.target();
@@ -161,6 +164,7 @@ fn call_tells_whenever_its_job_stands_otherwise() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn call_tells_when_the_app_of_its_job_is_away() {
     let studio = NativePeer::start("studio", |builder| builder.job("film", film));
     let target = studio.target();
@@ -179,6 +183,7 @@ fn call_tells_when_the_app_of_its_job_is_away() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn keys_pause_resume_and_abort_a_job_in_a_terminal() {
     let served = Stepped::start();
     let call = ["call", &served.peer.target(), "countdown"];
@@ -267,6 +272,7 @@ fn a_pattern_that_may_not_be_heard_is_refused_with_its_reason() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn sub_ends_with_6_when_the_peer_unregisters() {
     let mut served = Served::start();
     let (child, mut lines) = start(&["sub", "-t", &served.target, "clock:*", "--json"]);
@@ -278,6 +284,7 @@ fn sub_ends_with_6_when_the_peer_unregisters() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn sub_survives_a_restart_of_the_peer_and_says_so() {
     // It stays reserved during the restart.
     let address = closed_port().to_string();
@@ -433,6 +440,7 @@ fn sub_tells_a_pattern_that_is_refused_after_a_restart_and_goes_on_with_the_othe
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn the_end_of_the_link_is_told_once_however_many_patterns_it_ends() {
     let mut served = Served::start();
     let (child, mut lines) = start(&["sub", "--quiet", "-t", &served.target]);
@@ -481,6 +489,7 @@ fn a_reader_that_sleeps_slows_the_output_and_not_the_link() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_job_that_does_not_answer_an_abort_is_left_by_a_second_ctrl_c_and_ends_with_130() {
     for form in [&[][..], &["--json"]] {
         let (sender, came) = std::sync::mpsc::channel();

@@ -3,7 +3,6 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
 
@@ -15,6 +14,7 @@ use tempfile::TempDir;
 use crate::help;
 use crate::support::fake_peer::FakePeer;
 use crate::support::farm::Farm;
+use crate::support::system::unwritable;
 use crate::support::{
     NEVER_SLOW, Run, Served, closed_port, command, counting, finish, linked, run, server, signal,
 };
@@ -264,6 +264,14 @@ const CASES: &[Case] = &[
     Case::new("man, failed", &["man", "--dir", "/dev/null/man"]).fails(8),
 ];
 
+/// On Windows, a test cannot send Ctrl-C to one process, and there is neither `/dev/null` nor `cat`.
+fn runnable() -> impl Iterator<Item = &'static Case> {
+    CASES.iter().filter(|case| {
+        let has_device = case.args.iter().any(|arg| arg.starts_with("/dev/"));
+        cfg!(unix) || case.goes_on.is_none() && case.program().is_empty() && !has_device
+    })
+}
+
 /// The peers that the cases meet.
 struct World {
     /// It does a job all the time.
@@ -446,7 +454,7 @@ fn every_command_is_in_the_table_going_well_and_failing() {
 #[test]
 fn for_people_results_are_on_standard_output_words_on_standard_error_and_nothing_is_coloured() {
     let world = World::new();
-    for case in CASES {
+    for case in runnable() {
         let run = world.run(case, &[]);
         assert_eq!(run.code, expected(case), "{}: {run:?}", case.name);
         if case.code == 0 {
@@ -473,7 +481,9 @@ fn commands() -> impl Iterator<Item = String> {
 }
 
 /// What differs from run to run, made alike.
-pub(crate) const FILTERS: [(&str, &str); 20] = [
+pub(crate) const FILTERS: [(&str, &str); 21] = [
+    // Linux and macOS number this error differently.
+    (r"in use \(os error \d+\)", "in use (os error NUMBER)"),
     (r#"("resumed": ?true,\s*"replayed": ?)\d+"#, "${1}NUMBER"),
     (r#"/[^ "]*nacp-cli-folder-[0-9A-Za-z]+"#, "FOLDER"),
     (r#"("id": ?)"[0-9a-f-]{36}""#, r#"$1"ID""#),
@@ -505,6 +515,7 @@ pub(crate) const FILTERS: [(&str, &str); 20] = [
 ];
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn as_json_every_command_prints_documents_that_are_described_and_stay_as_they_are() {
     let page = include_str!("../../docs/json.md");
     // These two are printed in the tests of their commands.
@@ -567,7 +578,7 @@ fn is_stream(case: &Case) -> bool {
 #[test]
 fn a_table_has_a_head_and_rows_and_who_has_none_refuses_it() {
     let world = World::new();
-    for case in CASES {
+    for case in runnable() {
         if case.has_table {
             let run = world.run(case, &["-o", "csv"]);
             assert_eq!(run.code, expected(case), "{}: {run:?}", case.name);
@@ -606,13 +617,11 @@ fn with<'a>(args: &'a [String], more: &[&'a str]) -> Vec<&'a str> {
 #[test]
 fn a_closed_pipe_is_success_and_a_full_disk_an_error_for_every_client() {
     let world = World::new();
-    let clients = CASES
-        .iter()
-        .filter(|case| case.code == 0 && !case.is_service());
+    let clients = runnable().filter(|case| case.code == 0 && !case.is_service());
     for case in clients {
         let forms: [&[&str]; 3] = [&[], &["--json"], &["-o", "csv"]];
         for form in &forms[..if case.has_table { 3 } else { 2 }] {
-            let full = File::options().write(true).open("/dev/full").unwrap();
+            let full = unwritable();
             let run = world.run_into(case, form, full);
             assert_eq!(run.code, 8, "{} {form:?}: {run:?}", case.name);
             assert!(run.stderr.contains("cannot write the output"), "{run:?}");

@@ -3,7 +3,6 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Stdio};
 
@@ -11,6 +10,7 @@ use nacp_test_support::nats::Server;
 use serde_json::Value;
 
 use crate::support::farm::eventually;
+use crate::support::system::set_mode;
 use crate::support::{Run, command, run, signal};
 
 struct Gateway {
@@ -34,7 +34,7 @@ impl Gateway {
         for secret in ["worker", "client"] {
             let file = folder.join(secret);
             fs::write(&file, secret).unwrap();
-            fs::set_permissions(file, fs::Permissions::from_mode(0o600)).unwrap();
+            set_mode(file, 0o600);
         }
         let config = "listen = [\"127.0.0.1:0\"]\nmetrics = \"127.0.0.1:0\"\n\
             [apps.worker]\nsecret-file = \"worker\"\n[apps.client]\nsecret-file = \"client\"\n";
@@ -210,6 +210,7 @@ fn nacp_worker(gateway: &str) -> (nacp::NApp, tokio::runtime::Runtime) {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn it_reads_its_file_again_when_it_is_told_and_keeps_what_was_good() {
     let mut gateway = Gateway::start("reload");
     let config = gateway.folder.join("gateway.toml");
@@ -231,6 +232,7 @@ fn it_reads_its_file_again_when_it_is_told_and_keeps_what_was_good() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn it_ends_well_when_the_system_tells_it_to() {
     let gateway = Gateway::start("end");
     signal(gateway.child.id(), "TERM");

@@ -24,6 +24,7 @@ fn keys(farm: &Farm, options: &str) -> Vec<String> {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_detached_job_is_durable_before_any_worker_exists() {
     let mut farm = Farm::new();
     let key = farm.ok("call train 5 --detach");
@@ -50,6 +51,7 @@ fn a_detached_job_is_durable_before_any_worker_exists() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn result_never_starts_a_job_and_retry_does() {
     let farm = Farm::new();
     let _worker = farm.worker(
@@ -70,6 +72,7 @@ fn result_never_starts_a_job_and_retry_does() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs POSIX tools")]
 fn result_reads_the_chosen_job_when_keys_are_private() {
     let folder = tempfile::tempdir().unwrap();
     let store = JobStore::open(folder.path().join("jobs.redb")).unwrap();
@@ -94,6 +97,7 @@ fn result_reads_the_chosen_job_when_keys_are_private() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn jobs_are_filtered_by_stage_name_and_age() {
     let farm = Farm::new();
     let _worker = farm.worker(
@@ -150,10 +154,16 @@ fn watch_prints_a_document_for_each_change_across_a_restart() {
     assert_eq!(watch.json()["jobs"][0]["stage"], "queued");
     farm.restart();
     farm.ok("abort k");
-    assert_eq!(watch.json()["jobs"], json!([]));
+    let mut jobs = watch.json()["jobs"].take();
+    // A poll can fall between the abort and its commit.
+    if jobs[0]["aborted_by"].is_string() {
+        jobs = watch.json()["jobs"].take();
+    }
+    assert_eq!(jobs, json!([]));
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_terminal_gets_a_progress_bar_with_an_eta_and_a_pipe_gets_lines() {
     let farm = Farm::new();
     let _worker = farm.worker("", TWO_STEPS);
@@ -180,6 +190,7 @@ fn a_terminal_gets_a_progress_bar_with_an_eta_and_a_pipe_gets_lines() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_redrawn_line_ends_the_log_and_is_replaced_in_a_terminal_and_held_back_from_a_pipe() {
     let farm = Farm::new();
     let (step, steps) = tokio::sync::watch::channel(0);
@@ -226,6 +237,7 @@ fn a_redrawn_line_ends_the_log_and_is_replaced_in_a_terminal_and_held_back_from_
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_job_with_a_generated_key_keeps_the_table_layout_in_a_narrow_terminal() {
     let farm = Farm::new();
     let _worker = farm.spawn("work train -- false");
@@ -270,6 +282,7 @@ fn an_ordinary_worker_has_results_but_no_history() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs POSIX tools")]
 fn mcp_offers_and_runs_the_jobs_of_a_hub() {
     let farm = Farm::new();
     let (stdin, mut requests) = std::io::pipe().unwrap();
@@ -302,6 +315,7 @@ fn mcp_offers_and_runs_the_jobs_of_a_hub() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs POSIX tools")]
 fn an_mcp_call_survives_a_restart_of_the_hub_and_a_failure_names_its_key() {
     let mut farm = Farm::new();
     let (stdin, mut requests) = std::io::pipe().unwrap();

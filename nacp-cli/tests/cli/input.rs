@@ -8,6 +8,7 @@ use serde_json::json;
 use crate::every::folder;
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
+use crate::support::system::NULL;
 use crate::support::{Run, Served, closed_port, command, finish, run, run_with_input, server};
 
 /// Returns the text with a byte order mark, in UTF-8, UTF-16LE and UTF-16BE.
@@ -73,7 +74,10 @@ fn mistakes_are_named_before_anything_is_dialled() {
     let closed = closed_port().to_string();
     for (args, message) in [
         (&["call", "echo", "-"][..], "standard input is empty"),
-        (&["call", "echo", "@/dev/null"], "/dev/null is empty"),
+        (
+            &["call", "echo", &format!("@{NULL}")],
+            &format!("{NULL} is empty"),
+        ),
         (&["call", "echo", "--jsno"], "unknown option --jsno"),
         (&["call", "echo", "{}", "--jsno"], "unknown option --jsno"),
         (
@@ -86,6 +90,12 @@ fn mistakes_are_named_before_anything_is_dialled() {
     ] {
         assert_fails(&run(&[&["-t", &closed], args].concat()), 2, message);
     }
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs /dev/zero")]
+fn an_endless_argument_is_refused_before_dialling() {
+    let closed = closed_port().to_string();
     let mut endless = command();
     endless
         .args(["call", &closed, "echo", "-", "--timeout", "1m"])
@@ -136,6 +146,7 @@ fn only_port_problems_get_a_hint_about_ports() {
     fs::write(&store, "not a store").unwrap();
     for (args, code, cause) in [
         (&["127.0.0.1:0", "--store", &store][..], 8, "store: "),
+        #[cfg(unix)]
         (&["unix:/dev/null/a.sock"], 8, "cannot listen"),
         (
             &[&format!("unix:/{}", "a".repeat(200))],

@@ -1,6 +1,5 @@
 //! A caller learns the key of a job that may exist, and whether it has created the job.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::process::Child;
 
@@ -10,6 +9,7 @@ use tempfile::TempDir;
 
 use crate::support::farm::{Daemon, Farm, eventually};
 use crate::support::native::NativePeer;
+use crate::support::system::unwritable;
 use crate::support::{Run, Served, command, finish, run, signal};
 
 /// Starts a call without a key, and waits until the hub has queued its job.
@@ -31,6 +31,7 @@ fn assert_names_key(run: &Run, code: i32, key: &serde_json::Value) {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_call_without_a_key_survives_a_restart_of_the_hub() {
     let mut farm = Farm::new();
     let call = queued(&farm, "--json");
@@ -46,6 +47,7 @@ fn a_call_without_a_key_survives_a_restart_of_the_hub() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_call_does_not_name_the_key_of_a_job_that_the_hub_has_lost() {
     let mut farm = Farm::new();
     let mut call = queued(&farm, "");
@@ -68,6 +70,7 @@ fn a_call_does_not_name_the_key_of_a_job_that_the_hub_has_lost() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs POSIX tools")]
 fn a_call_without_a_key_survives_a_restart_of_a_hub_behind_a_gateway() {
     let (gateway, folder) = (Served::gateway("gateway"), TempDir::new().unwrap());
     let start = || {
@@ -95,6 +98,7 @@ fn a_call_without_a_key_survives_a_restart_of_a_hub_behind_a_gateway() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_aborts_a_job_with_a_generated_key() {
     let farm = Farm::new();
     let call = queued(&farm, "");
@@ -104,6 +108,7 @@ fn ctrl_c_aborts_a_job_with_a_generated_key() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs POSIX tools")]
 fn a_call_that_times_out_or_fails_names_its_key_even_if_quiet() {
     let farm = Farm::new();
     let late = farm.run("call train 1 --timeout 2s --quiet --json");
@@ -114,6 +119,7 @@ fn a_call_that_times_out_or_fails_names_its_key_even_if_quiet() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_call_that_is_terminated_while_the_hub_is_down_names_its_key() {
     let mut farm = Farm::new();
     let call = queued(&farm, "");
@@ -126,7 +132,7 @@ fn a_call_that_is_terminated_while_the_hub_is_down_names_its_key() {
 #[test]
 fn a_detached_call_that_cannot_print_its_key_names_it_on_standard_error() {
     let farm = Farm::new();
-    let full = File::options().write(true).open("/dev/full").unwrap();
+    let full = unwritable();
     let call = farm.command("call train 1 --detach").stdout(full).spawn();
     assert_names_key(&finish(call.unwrap()), 8, &farm.job()["key"]);
 }
@@ -158,6 +164,7 @@ impl Rights for NoKeys {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs POSIX tools")]
 fn a_hub_that_forbids_keys_still_runs_a_call_without_one() {
     let folder = TempDir::new().unwrap();
     let store = JobStore::open(folder.path().join("jobs")).unwrap();
@@ -174,6 +181,7 @@ fn a_hub_that_forbids_keys_still_runs_a_call_without_one() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_submission_says_whether_it_has_created_the_job() {
     let (farm, served) = (Farm::new(), Served::start());
     let _worker = farm.spawn("work train -- cat");

@@ -13,6 +13,7 @@ use crate::support::{
 };
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn watch_prints_a_line_for_each_change_and_ends_with_6_at_the_good_bye() {
     let mut served = Served::start();
     let mut child = command()
@@ -161,6 +162,7 @@ fn ping_takes_a_size_and_shows_a_histogram() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_ends_a_ping_with_its_summary_and_130() {
     let served = Served::start();
     let mut child = command()

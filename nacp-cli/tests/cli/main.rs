@@ -11,9 +11,12 @@ mod control;
 mod decode;
 mod demo;
 mod dependencies;
+#[cfg(unix)]
+mod descriptors;
 mod durable;
 mod events;
 mod every;
+#[cfg(unix)]
 mod examples;
 mod explain;
 mod foreign;
@@ -22,8 +25,10 @@ mod help;
 mod history;
 mod hosts;
 mod http_proxy;
+#[cfg(unix)]
 mod hub_guide;
 mod input;
+#[cfg(unix)]
 mod interrupts;
 mod job_keys;
 mod legacy;
@@ -36,6 +41,7 @@ mod proxy;
 mod scheduling;
 mod screens;
 mod serve;
+#[cfg(unix)]
 mod service_output;
 mod support;
 mod talk;
@@ -43,4 +49,7 @@ mod tls;
 mod top;
 mod usage;
 mod waiting;
+#[cfg(windows)]
+mod windows;
+#[cfg(unix)]
 mod work;

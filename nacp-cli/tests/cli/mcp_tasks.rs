@@ -54,6 +54,7 @@ fn acknowledgement() -> Value {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_cancellation_before_the_first_connection_is_delivered_and_confirmed() {
     let farm = Farm::new();
     let task = Assistant::start(&farm, "").begin();
@@ -87,14 +88,10 @@ fn an_unconfirmed_cancellation_is_an_error_and_takes_effect_when_the_app_returns
 #[test]
 fn a_forbidden_cancellation_is_an_error_and_the_task_continues() {
     let farm = Farm::new();
-    let socket = farm.path("second");
-    let config = format!(
-        "listen = ['unix:{}']
-        hub = {{ store = 'second.redb', jobs.train = {{}} }}
-        apps.owner = {{ secret-file = 'secret', run = ['train'] }}
-        apps.viewer = {{ secret-file = 'secret', watch = ['train'] }}",
-        socket.display()
-    );
+    let config = "listen = ['127.0.0.1:0']
+        hub = { store = 'second.redb', jobs.train = {} }
+        apps.owner = { secret-file = 'secret', run = ['train'] }
+        apps.viewer = { secret-file = 'secret', watch = ['train'] }";
     fs::write(farm.path("secret"), "sesame").unwrap();
     fs::write(farm.path("hub.toml"), config).unwrap();
     let hub = farm.spawn("hub hub.toml");
@@ -112,6 +109,7 @@ fn a_forbidden_cancellation_is_an_error_and_the_task_continues() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn cancelling_a_failed_task_does_not_change_its_status() {
     let farm = Farm::standalone("exit 3");
     let task = Assistant::start(&farm, "").begin();

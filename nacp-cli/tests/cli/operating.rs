@@ -1,9 +1,8 @@
 //! Secret files, certificate errors and the log of a running server.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, ChildStdout};
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
@@ -11,6 +10,7 @@ use serde_json::Value;
 
 use crate::every::folder;
 use crate::input::{assert_fails, encodings};
+use crate::support::system::set_mode;
 use crate::support::{Run, command, finish, signal, stay_silent};
 
 const TCP: &str = "listen = ['127.0.0.1:0']\n";
@@ -27,7 +27,7 @@ impl Site {
         let path = format!("{}/{name}", self.0);
         let _ = fs::remove_file(&path);
         fs::write(&path, contents).unwrap();
-        fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+        set_mode(path, mode);
     }
 
     fn spawn(&self, line: &str) -> Child {
@@ -102,7 +102,9 @@ fn secret_files_are_judged_by_content_and_mode() {
     let site = Site(folder());
     for (secret, mode, code, message) in [
         ("s", 0o440, 0, ""),
+        #[cfg(unix)]
         ("s", 0o644, 0, "warning: every user can read"),
+        #[cfg(unix)]
         ("s", 0o666, 8, "every user can change"),
         ("", 0o600, 8, "the secret is empty"),
         ("\u{feff} \r\n", 0o600, 8, "the secret is empty"),
@@ -148,6 +150,7 @@ fn an_expired_client_certificate_is_named_as_the_cause() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn the_default_log_has_faults_up_to_a_limit_and_no_ordinary_connections() {
     let site = Site(folder());
     let (gateway, at) = site.start(format!("{TCP}everybody = true"));

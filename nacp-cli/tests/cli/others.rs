@@ -1,7 +1,6 @@
 //! Verdicts for monitors, jobs, `emit`, and contexts.
 
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,6 +9,7 @@ use nacp::proto::{Body, Outcome, Payload};
 use serde_json::json;
 
 use crate::support::fake_peer::FakePeer;
+use crate::support::system::set_mode;
 use crate::support::{
     NEVER_SLOW, Run, Served, closed_port, command, counting, finish, run, server, wait,
 };
@@ -27,7 +27,7 @@ impl Folder {
     fn write(&self, name: &str, text: &str, mode: u32) -> PathBuf {
         let path = self.0.join(name);
         std::fs::write(&path, text).unwrap();
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
+        set_mode(&path, mode);
         path
     }
 }
@@ -325,6 +325,7 @@ fn a_flag_comes_before_the_environment_that_before_the_context_and_that_before_t
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs file modes")]
 fn a_credential_is_sent_unless_its_file_is_world_writable() {
     let (sender, credentials) = std::sync::mpsc::channel();
     let address = server(move |stream| {
@@ -390,7 +391,11 @@ fn a_context_refers_to_its_credential_and_never_holds_it() {
     assert_eq!(with("file", &[("NACP_AUTH", "of-environment")]).code, 6);
     let sent = credentials.recv().unwrap();
     assert_eq!(sent.as_deref(), Some("of-environment"));
-    for (context, said) in [("open", "chmod 600"), ("env", "TOKEN_OF_LIVE is not set")] {
+    for (context, said) in [
+        #[cfg(unix)]
+        ("open", "chmod 600"),
+        ("env", "TOKEN_OF_LIVE is not set"),
+    ] {
         let refused = with(context, &[]);
         assert_eq!(refused.code, 8, "{refused:?}");
         assert!(refused.stderr.contains(said), "{refused:?}");

@@ -49,6 +49,7 @@ fn run_with(args: &str, variable: Option<(&str, &str)>, settings: &str, store: &
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_command_that_needs_a_file_refuses_a_connection_string() {
     for store in CONNECTION_STRINGS.into_iter().chain(["u:hunter2@HOST/db"]) {
         for args in [

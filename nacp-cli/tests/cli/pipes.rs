@@ -1,6 +1,5 @@
 //! What happens to a run whose output goes nowhere, or that is interrupted.
 
-use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -10,16 +9,17 @@ use nacp::link::Cause;
 
 use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
+use crate::support::system::unwritable;
 use crate::support::{
     Served, closed_port, command, finish, run, server, signal, stay_silent, wait,
 };
 
-/// Runs a shell line in which `$cli` is the binary, and `$closed` a closed port.
+/// Runs a shell line in which `$cli` is the binary, and `$closed` a closed port. Spaces in them split no word.
 fn shell(line: &str, target: &str) -> crate::support::Run {
     let binary = command().get_program().to_owned();
     let mut shell = Command::new("bash");
     shell
-        .args(["-o", "pipefail", "-c", line])
+        .args(["-o", "pipefail", "-c", &format!("IFS=; {line}")])
         .env("cli", binary)
         .env("closed", closed_port().to_string())
         .env("NACP_TARGET", target)
@@ -32,6 +32,7 @@ fn shell(line: &str, target: &str) -> crate::support::Run {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_closed_pipe_is_success() {
     let served = Served::start();
     for line in [
@@ -47,6 +48,7 @@ fn a_closed_pipe_is_success() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn closed_streams_are_no_panic() {
     let served = Served::start();
     for line in [
@@ -73,7 +75,7 @@ fn a_full_disk_is_an_error() {
         &["explain"],
         &[],
     ] {
-        let full = File::options().write(true).open("/dev/full").unwrap();
+        let full = unwritable();
         let run = finish(command().args(args).stdout(full).spawn().unwrap());
         assert_eq!(run.code, 8, "{args:?} {run:?}");
         assert!(
@@ -84,6 +86,7 @@ fn a_full_disk_is_an_error() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn the_code_is_the_same_in_a_pipe_and_in_a_file() {
     let served = Served::start();
     for (tail, code) in [("probe", 0), ("probe $closed", 3), ("probe x", 2)] {
@@ -97,6 +100,7 @@ fn the_code_is_the_same_in_a_pipe_and_in_a_file() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_while_waiting_ends_with_130_within_a_second_also_in_json() {
     for form in [&[][..], &["--json"]] {
         let (came, connected) = std::sync::mpsc::channel();
@@ -124,6 +128,7 @@ fn ctrl_c_while_waiting_ends_with_130_within_a_second_also_in_json() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_unregisters_at_the_peer() {
     let (ended, end) = std::sync::mpsc::channel();
     let address = server(move |stream| {
@@ -164,6 +169,7 @@ fn ctrl_c_unregisters_at_the_peer() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_second_ctrl_c_does_not_wait_for_a_peer_that_is_silent() {
     let (came, called) = std::sync::mpsc::channel();
     let address = server(move |stream| {
@@ -191,6 +197,7 @@ fn a_second_ctrl_c_does_not_wait_for_a_peer_that_is_silent() {
 const AT_ONCE: Duration = Duration::from_secs(1);
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn the_system_s_request_ends_what_goes_on_within_a_second() {
     let served = Served::start();
     let (target, address) = (served.target.as_str(), served.address());
@@ -223,6 +230,7 @@ fn the_system_s_request_ends_what_goes_on_within_a_second() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn the_system_s_request_ends_a_job_within_a_second_whose_peer_answers_nothing() {
     let (came, called) = std::sync::mpsc::channel();
     let address = server(move |stream| {
@@ -278,6 +286,7 @@ fn input_that_goes_on_is_left_after_the_timeout() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn sigpipe_is_left_as_an_error_of_the_write() {
     let run = shell("trap '' PIPE; $cli probe | true", &Served::start().target);
     assert_eq!(run.code, 0, "{run:?}");
@@ -306,6 +315,7 @@ fn busy_peer() -> NativePeer {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
     let peer = busy_peer();
     let mut changes = peer.node.watch_links();
@@ -325,6 +335,7 @@ fn line_1_a_reader_that_has_enough_ends_it_and_it_unregisters() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[derive(serde::Serialize)]
 struct Numbered {
     number: u64,
@@ -332,6 +343,7 @@ struct Numbered {
 }
 
 /// Emits as many events as that, no faster than the app at the other end takes them.
+#[cfg(target_os = "linux")]
 fn emit(peer: &NativePeer, numbers: std::ops::Range<u64>) {
     peer.runtime.block_on(async {
         for number in numbers {

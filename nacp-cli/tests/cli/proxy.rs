@@ -118,6 +118,7 @@ fn call_over_a_cut(
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_job_goes_on_over_a_cut() {
     let served = Stepped::start();
     let first_item = |call: &mut Child| {
@@ -130,6 +131,7 @@ fn a_job_goes_on_over_a_cut() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn a_request_goes_on_over_a_cut() {
     let (began, begins) = std::sync::mpsc::channel();
     let (release, released) = tokio::sync::watch::channel(());
@@ -186,6 +188,7 @@ fn a_target_that_is_not_there_closes_the_connection() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn the_key_c_cuts_and_a_subscription_comes_back() {
     let served = Served::start();
     let port = closed_port();
@@ -218,6 +221,7 @@ fn the_key_c_cuts_and_a_subscription_comes_back() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn ctrl_c_ends_a_proxy_with_130() {
     let served = Served::start();
     let mut proxy = Proxy::start(served.address(), &[]);

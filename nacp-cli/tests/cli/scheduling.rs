@@ -55,6 +55,7 @@ fn a_caller_that_joins_a_delayed_job_is_told_so() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn the_timeout_of_a_call_counts_from_the_end_of_its_delay() {
     let farm = Farm::new();
     let _worker = farm.worker("", "echo 7");

@@ -168,6 +168,7 @@ fn worker(gateway: &str) -> NativePeer {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn every_screen_is_as_recorded_and_no_line_is_wider_than_it() {
     let served = Served::start();
     let hub = Served::gateway("hub");
@@ -208,6 +209,7 @@ fn every_screen_is_as_recorded_and_no_line_is_wider_than_it() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn the_screen_of_a_job_that_is_steered_by_keys_is_as_recorded() {
     let served = Stepped::start();
     let address = served.peer.address();
@@ -229,6 +231,7 @@ fn the_screen_of_a_job_that_is_steered_by_keys_is_as_recorded() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn the_screens_of_what_goes_on_until_ctrl_c_are_as_recorded() {
     let served = Served::start();
     let listen = closed_port().to_string();
@@ -260,6 +263,7 @@ fn the_screens_of_what_goes_on_until_ctrl_c_are_as_recorded() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn the_screens_of_a_job_and_of_events_over_a_cut_are_as_recorded() {
     let served = Stepped::start();
     let listen = closed_port().to_string();
@@ -294,6 +298,7 @@ fn the_screens_of_a_job_and_of_events_over_a_cut_are_as_recorded() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn the_screens_of_what_is_done_to_a_job_and_of_certificates_are_as_recorded() {
     let served = Served::start();
     let log = server(|stream| {

@@ -21,6 +21,7 @@ fn serve_tells_where_it_listens_in_a_form_that_can_be_dialled() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn serve_reports_links_as_json_lines() {
     let mut serve = command();
     serve.args(["serve", "127.0.0.1:0", "--json"]);
@@ -76,6 +77,7 @@ fn a_port_in_use_is_a_local_problem() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn two_runs_under_one_app_id_are_told_so() {
     let served = Served::start();
     let mut first = command()
@@ -118,6 +120,7 @@ fn serve_is_slow_or_fails_if_it_is_asked_to() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs Unix sockets")]
 fn a_unix_socket_is_a_target_like_others() {
     let address = format!("unix:{}/socket", crate::every::folder());
     let served = Served::start_with(&[&address]);

@@ -1,6 +1,5 @@
 //! A service keeps serving whatever happens to its standard output and standard error.
 
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
@@ -9,6 +8,7 @@ use std::process::{Child, Stdio};
 use tempfile::TempDir;
 
 use crate::support::farm::eventually;
+use crate::support::system::unwritable;
 use crate::support::{Run, command, finish, run, signal};
 
 /// Each service, a request that it must serve, and its exit code after SIGTERM.
@@ -114,9 +114,10 @@ fn blocked_or_closed_output_leaves_the_exit_code_of_a_failed_service() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn a_full_disk_does_not_end_a_service_and_is_reported_once_and_by_its_exit_code() {
     for (args, request, code) in SERVICES {
-        let full = File::options().write(true).open("/dev/full").unwrap();
+        let full = unwritable();
         let service = Service::start(args, full, Stdio::piped());
         service.assert_serves(request);
         let ended = service.terminate();

@@ -342,6 +342,7 @@ fn a_report_for_a_bug_tracker_has_the_stages() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn a_watching_probe_goes_on_over_failures_and_ends_with_130() {
     let address = crate::support::closed_port().to_string();
     let mut probe = command();

@@ -1,6 +1,7 @@
 //! Creating certificates with `keys`, using them with `--keys`, and certificate errors.
 
 use std::fs;
+#[cfg(unix)]
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
@@ -59,12 +60,13 @@ fn a_second_authority_is_not_made_in_the_place_of_the_first() {
     let keys = Keys::new("second", &["worker"]);
     let again = run(&["keys", "--dir", keys.dir()]);
     assert_eq!(again.code, 8, "{again:?}");
-    let told = format!("error: a CA already exists: {}/ca.key\n", keys.dir());
+    let told = format!("error: a CA already exists: {}\n", keys.file("ca.key"));
     assert!(again.stderr.starts_with(&told), "{again:?}");
     assert!(again.stderr.contains("`nacp-cli keys NAME`"), "{again:?}");
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn the_first_encrypted_call_takes_two_commands_for_its_keys() {
     let keys = Keys::new("first", &["other"]);
     let made = keys.make(&["worker", "render/*", "a/b"]);
@@ -72,6 +74,7 @@ fn the_first_encrypted_call_takes_two_commands_for_its_keys() {
         ["worker", "render@", "a+b"].map(|app| [".pem", ".key"].map(|end| [app, end].concat()));
     let files: Vec<_> = files.iter().flatten().map(|file| keys.file(file)).collect();
     assert!(made.stdout.lines().eq(&files), "{made:?}");
+    #[cfg(unix)]
     for file in files {
         let mode = fs::metadata(&file).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{file}");
@@ -89,6 +92,7 @@ fn the_first_encrypted_call_takes_two_commands_for_its_keys() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn whose_authority_is_not_trusted_and_what_helps_is_told() {
     let (ours, theirs) = (
         Keys::new("ours", &["worker"]),
@@ -116,6 +120,7 @@ fn whose_authority_is_not_trusted_and_what_helps_is_told() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn who_has_no_certificate_is_told_who_has_one() {
     let keys = Keys::new("who", &["worker", "client", "render/*"]);
     let served = keys.worker();
@@ -135,6 +140,7 @@ fn who_has_no_certificate_is_told_who_has_one() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_target_that_is_dialled_without_its_tls_is_told_with_it() {
     let keys = Keys::new("plain", &["worker", "client"]);
     let served = keys.worker();

@@ -12,6 +12,7 @@ use crate::support::terminal::Terminal;
 use crate::support::{Served, closed_port, command, finish, run, server, signal};
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn top_shows_its_links_on_a_terminal_until_q() {
     let mut served = Served::start();
     let mut terminal = Terminal::start(&["top", &served.target, "-i", "100ms", "--as", "watcher"]);
@@ -32,6 +33,7 @@ fn top_shows_its_links_on_a_terminal_until_q() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn ctrl_c_on_the_terminal_ends_top_with_130_and_gives_the_screen_back() {
     let served = Served::start();
     let mut terminal = Terminal::start(&["top", &served.target, "-i", "100ms"]);
@@ -63,6 +65,7 @@ fn top_once_prints_one_frame() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs signals")]
 fn top_in_a_pipe_prints_a_frame_a_line_and_wants_json_for_it() {
     let served = Served::start();
     assert_eq!(run(&["top", &served.target]).code, 2);

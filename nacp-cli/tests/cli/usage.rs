@@ -110,6 +110,7 @@ fn each_v_tells_more_links_then_messages() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs a Unix terminal")]
 fn colour_is_for_terminals_and_for_who_asks() {
     let served = Served::start();
     let mut plain = crate::support::command();

@@ -7,6 +7,7 @@ use serde_json::json;
 use crate::support::farm::{Farm, eventually};
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn start_ends_a_delay_and_a_backoff() {
     let farm = Farm::with_config("[hub.jobs.train]\nretries = 1\nretry-delay = '1h'");
     let _worker = farm.worker("", "[ $NACP_ATTEMPT = 2 ] && echo 7");
@@ -78,6 +79,7 @@ fn a_schedule_can_be_paused_across_a_crash_and_run_once() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_rate_is_shown_and_holds_across_a_crash() {
     let mut farm = Farm::with_config("[hub.jobs.train]\nrate = '1/h'\nrate-per-key = '2/1day'");
     let _worker = farm.worker("", "echo 7");
@@ -92,6 +94,7 @@ fn a_rate_is_shown_and_holds_across_a_crash() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs sh")]
 fn a_killed_worker_is_shown_as_unreachable_during_its_lease() {
     let farm = Farm::new();
     let mut worker = farm.worker("", "echo >begun; gate never");

@@ -35,6 +35,13 @@ fn state(pid: &str) -> Option<char> {
 
 /// Returns a field that follows the name of a process: 0 is its state, and 1 its parent.
 fn stat(pid: &str, field: usize) -> Option<String> {
+    if !cfg!(target_os = "linux") {
+        let mut ps = Command::new("ps");
+        let listed = ps.args(["-o", "state=", "-o", "ppid=", "-p", pid]).output();
+        // A long sleep is shown as idle.
+        let fields = String::from_utf8_lossy(&listed.unwrap().stdout).replace('I', "S");
+        return fields.split_whitespace().nth(field).map(str::to_owned);
+    }
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     let (_, fields) = stat.rsplit_once(") ")?;
     fields.split(' ').nth(field).map(str::to_owned)
@@ -47,7 +54,7 @@ fn wrapped(farm: &Farm, wrapper: &[&str], script: &str) -> Daemon {
 }
 
 /// Starts `inner` in the farm's directory, as the arguments of `wrapper`.
-fn start_through(farm: &Farm, wrapper: &[&str], inner: &Command) -> Daemon {
+pub(crate) fn start_through(farm: &Farm, wrapper: &[&str], inner: &Command) -> Daemon {
     let mut command = Command::new(wrapper[0]);
     command.args(&wrapper[1..]).arg(inner.get_program());
     command.args(inner.get_args());

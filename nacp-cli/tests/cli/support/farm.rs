@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{Run, command, finish, signal, wait};
+use super::system::stable_address;
+use super::{Run, command, finish, signal};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -60,8 +61,9 @@ impl Daemon {
         signal(self.child.id(), name);
     }
 
+    #[cfg(unix)]
     pub(crate) fn exit_code(&mut self) -> i32 {
-        wait(&mut self.child, TIMEOUT)
+        super::wait(&mut self.child, TIMEOUT)
     }
 
     pub(crate) fn kill(&mut self) {
@@ -76,7 +78,7 @@ impl Drop for Daemon {
     }
 }
 
-/// A server of the job `train`. It listens on a Unix socket, whose address stays reserved across restarts.
+/// A server of the job `train`. It keeps its address across restarts.
 pub(crate) struct Farm {
     pub(crate) server: Daemon,
     pub(crate) target: String,
@@ -117,7 +119,12 @@ impl Farm {
 
     /// Returns a server at which `run-7` has succeeded, and `run-8` and `run-9` have failed.
     pub(crate) fn with_history() -> Self {
-        let farm = Self::standalone("echo training >&2; echo 42; [ $NACP_JOB_KEY = run-7 ]");
+        let farm = if cfg!(windows) {
+            let script = "echo training>&2& echo 42& if not %NACP_JOB_KEY%==run-7 exit 1";
+            Self::start("work", &["train", "--", "cmd", "/c", script])
+        } else {
+            Self::standalone("echo training >&2; echo 42; [ $NACP_JOB_KEY = run-7 ]")
+        };
         for (key, code) in [("run-7", 0), ("run-8", 1), ("run-9", 1)] {
             assert_eq!(
                 farm.run(&format!("call train {{}} --job-key {key}")).code,
@@ -132,7 +139,7 @@ impl Farm {
     }
 
     fn start_in(folder: TempDir, name: &str, args: &[&str]) -> Self {
-        let address = format!("unix:{}/socket", folder.path().display());
+        let address = stable_address(folder.path());
         let mut restart = command();
         restart
             .current_dir(&folder)

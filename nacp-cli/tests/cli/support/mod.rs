@@ -6,6 +6,7 @@ pub(crate) mod native;
 pub(crate) mod picture;
 pub(crate) mod relay;
 pub(crate) mod stepped;
+pub(crate) mod system;
 pub(crate) mod terminal;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -17,10 +18,11 @@ use std::time::Duration;
 
 use assert_cmd::cargo::cargo_bin_cmd;
 use nacp_test_support::stopwatch::Stopwatch;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use serde_json::Value;
 
 pub(crate) use nacp_test_support::port::closed_port;
+pub(crate) use system::signal;
+use system::{UNMEASURED, starved};
 
 /// Replaces the limit at which `probe` warns of slow heartbeats on loopback, which a busy machine exceeds.
 pub(crate) const NEVER_SLOW: &str = "--warn=1h";
@@ -46,7 +48,7 @@ pub(crate) struct Run {
 impl Run {
     /// Returns whether it ended in time, not counting delays that a busy machine caused.
     pub(crate) fn ended_within(&self, limit: Duration) -> bool {
-        self.took < limit + self.starved
+        self.took < limit + self.starved + UNMEASURED
     }
 
     /// The one JSON document on standard output.
@@ -124,16 +126,6 @@ pub(crate) fn finish(mut child: Child) -> Run {
     }
 }
 
-/// Returns how long a child's main thread and the calling thread have waited for a processor. Only Linux tells.
-fn starved(child: &Child) -> Duration {
-    let waited = |task: String| {
-        let times = std::fs::read_to_string(format!("/proc/{task}/schedstat")).ok()?;
-        Some(Duration::from_nanos(times.split(' ').nth(1)?.parse().ok()?))
-    };
-    let tasks = [child.id().to_string(), "thread-self".to_owned()];
-    tasks.into_iter().filter_map(waited).sum()
-}
-
 fn drain(mut from: impl Read + Send + 'static) -> thread::JoinHandle<Vec<u8>> {
     thread::spawn(move || {
         let mut bytes = Vec::new();
@@ -148,7 +140,7 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
     let (code, starved_at_end) = wait_and_measure(child);
     let took = began.elapsed();
     assert!(
-        took < limit + starved_at_end.saturating_sub(starved_before),
+        took < limit + UNMEASURED + starved_at_end.saturating_sub(starved_before),
         "it took {took:?}"
     );
     code
@@ -156,50 +148,23 @@ pub(crate) fn wait(child: &mut Child, limit: Duration) -> i32 {
 
 /// Returns the exit code of a child, and the last value of [`starved`].
 fn wait_and_measure(child: &mut Child) -> (i32, Duration) {
-    use std::os::unix::process::ExitStatusExt;
     let pid = child.id();
     let (done, watched) = std::sync::mpsc::channel::<()>();
     let watchdog = thread::spawn(move || {
         let began = Stopwatch::start();
         while let Some(left) = TIMEOUT.checked_sub(began.elapsed()) {
             if watched.recv_timeout(left) != Err(RecvTimeoutError::Timeout) {
-                return;
+                return false;
             }
         }
         signal(pid, "KILL");
+        true
     });
-    // The statistics vanish when the child is reaped. This fails if it has been already.
-    let unreaped = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
-    let _ = waitid(WaitId::Pid(Pid::from_child(child)), unreaped);
-    let starved = starved(child);
-    let status = child.wait().unwrap();
+    let ended = system::wait(child);
     let _ = done.send(());
-    watchdog.join().unwrap();
-    assert_ne!(
-        status.signal(),
-        Some(9),
-        "it had to be killed after {TIMEOUT:?}"
-    );
-    let code = status.code();
-    (
-        code.unwrap_or_else(|| 128 + status.signal().unwrap()),
-        starved,
-    )
-}
-
-/// Sends a signal to a process of ours.
-pub(crate) fn signal(pid: u32, name: &str) {
-    let signal = match name {
-        "CONT" => Signal::CONT,
-        "HUP" => Signal::HUP,
-        "INT" => Signal::INT,
-        "KILL" => Signal::KILL,
-        "STOP" => Signal::STOP,
-        "TERM" => Signal::TERM,
-        "USR1" => Signal::USR1,
-        _ => panic!("unknown signal {name}"),
-    };
-    kill_process(Pid::from_raw(pid.cast_signed()).unwrap(), signal).unwrap();
+    let was_killed = watchdog.join().unwrap();
+    assert!(!was_killed, "it had to be killed after {TIMEOUT:?}");
+    ended
 }
 
 /// A job of the peer that `serve` runs, called by a process of its own, which waits for its answer.
@@ -247,16 +212,12 @@ impl Served {
 
     /// A gateway of this name that lets in everybody.
     pub(crate) fn gateway(name: &str) -> Self {
-        let mut command = command();
-        command
-            .args(["gateway", "/dev/stdin"])
-            .stdin(Stdio::piped());
-        let mut child = command.stderr(Stdio::null()).spawn().unwrap();
         let config = format!("name = \"{name}\"\nlisten = [\"127.0.0.1:0\"]\neverybody = true\n");
-        let mut stdin = child.stdin.take().unwrap();
-        stdin.write_all(config.as_bytes()).unwrap();
-        drop(stdin);
-        Self::listening(child)
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, config).unwrap();
+        let mut command = command();
+        command.arg("gateway").arg(file.path());
+        Self::listening(command.stderr(Stdio::null()).spawn().unwrap())
     }
 
     fn listening(mut child: Child) -> Self {

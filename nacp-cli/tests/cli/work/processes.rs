@@ -1,10 +1,11 @@
-//! Which processes belong to a run.
+//! Which processes belong to a run. Only on Linux can a worker find those outside a group that it knows.
 
 use super::{stat, state, wrapped};
 use crate::support::farm::{Farm, eventually};
 use crate::support::signal;
 
 /// Starts steps that ignore SIGTERM: one in its own group, and one in its own session.
+#[cfg(target_os = "linux")]
 const STEPS: &str = r#"
     step='trap "" TERM; echo $$ >$0; exec sleep 600'
     echo $PPID >supervisor
@@ -12,12 +13,14 @@ const STEPS: &str = r#"
     setsid sh -c "$step" session &
     wait"#;
 
+#[cfg(target_os = "linux")]
 fn steps_reach(farm: &Farm, expected: Option<char>) {
     for pid in [farm.read("group"), farm.read("session")] {
         eventually(|| state(&pid) == expected);
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn pause_resume_and_abort_reach_steps_in_other_groups_and_sessions() {
     let farm = Farm::new();
@@ -30,6 +33,7 @@ fn pause_resume_and_abort_reach_steps_in_other_groups_and_sessions() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn steps_in_other_groups_and_sessions_end_with_a_killed_worker_or_supervisor() {
     for kills_worker in [true, false] {
@@ -47,6 +51,7 @@ fn steps_in_other_groups_and_sessions_end_with_a_killed_worker_or_supervisor() {
 }
 
 /// Each command races with the supervisor's report of its start. Simultaneous starts let some of them win.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_command_whose_supervisor_is_killed_at_its_start_is_stopped_and_fails() {
     let farm = Farm::new();
@@ -63,6 +68,7 @@ fn a_command_whose_supervisor_is_killed_at_its_start_is_stopped_and_fails() {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn a_daemon_outlives_its_job_but_a_background_step_does_not() {
     let farm = Farm::new();

@@ -8,6 +8,13 @@ use super::{RESUMES, stat, state, wrapped};
 use crate::support::farm::{Daemon, Farm, eventually};
 use crate::support::{finish, signal};
 
+/// Undoes a `nohup` around the tests, which only GNU's `env` can.
+const WITH_HANGUPS: &[&str] = if cfg!(all(target_os = "linux", target_env = "gnu")) {
+    &["env", "--default-signal=HUP"]
+} else {
+    &["env"]
+};
+
 #[test]
 fn a_command_that_a_shutdown_reaches_first_is_handed_back_whatever_its_exit_code() {
     for (action, name) in [
@@ -18,7 +25,7 @@ fn a_command_that_a_shutdown_reaches_first_is_handed_back_whatever_its_exit_code
     ] {
         let farm = Farm::new();
         let script = format!("trap '{action}' {name}; echo $$ >program; {RESUMES}");
-        let worker = wrapped(&farm, &["env", "--default-signal=HUP"], &script);
+        let worker = wrapped(&farm, WITH_HANGUPS, &script);
         farm.submit("k");
         farm.read("pid");
         let (program, supervisor) = (farm.read("program"), farm.read("supervisor"));
@@ -68,7 +75,7 @@ fn a_hangup_drains_and_is_never_the_second_signal() {
         r#"save() {{ echo >got; until [ -e go ]; do sleep 0.02; done; echo '{{"checkpoint":8}}' >$NACP_FIFO; exit; }}
         trap save TERM; {RESUMES}"#
     );
-    let worker = wrapped(&farm, &["env", "--default-signal=HUP"], &script);
+    let worker = wrapped(&farm, WITH_HANGUPS, &script);
     farm.submit("k");
     farm.read("pid");
     worker.signal("HUP");

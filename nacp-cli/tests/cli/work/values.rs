@@ -65,6 +65,7 @@ fn printed_results_and_progress_keep_the_order_of_keys_and_wrap_long_integers() 
 
 /// A tree of these rows takes more than 40 times their size.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_structured_argument_and_result_pass_through_a_worker_in_little_memory() {
     let farm = Farm::new();
     let _worker = farm.worker("", "echo $PPID >supervisor; cat; gate go");
