@@ -1,6 +1,7 @@
 """`python -m nacp work MODULE:APP` runs a worker until it is signalled."""
 
 import argparse
+import contextlib
 import logging
 import os
 import re
@@ -113,11 +114,27 @@ def _options(arguments: argparse.Namespace) -> WorkOptions:
     )
 
 
+def _allow_connections() -> None:
+    """Raises the soft limit on open files, which starts at 256 on macOS."""
+    if sys.platform != "win32":
+        import resource
+
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        # macOS has no hard limit, but may refuse more than the first.
+        for wanted in (10_240, 65_536):
+            limit = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+            if 0 <= soft < limit:
+                with contextlib.suppress(OSError, ValueError):
+                    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+
+
 def _load(arguments: argparse.Namespace) -> Service:
     """The module may configure logging itself, so it is imported first."""
     options, level = _options(arguments), arguments.log_level.upper()
     logging.root.setLevel(level)
     _logs.own_output(logging.root.level)
+    if arguments.listen:
+        _allow_connections()
     default = None if arguments.listen else os.environ.get("NACP_TARGET", "127.0.0.1:7420")
     service = Service(arguments.app, arguments.target or default, options)
     logging.basicConfig(format=_logs.FORMAT)

@@ -108,7 +108,8 @@ def _reset_in_child() -> None:
     _writing, _flushing = threading.Lock(), threading.Lock()
 
 
-os.register_at_fork(after_in_child=_reset_in_child)
+if sys.platform != "win32":
+    os.register_at_fork(after_in_child=_reset_in_child)
 
 
 class _JobHandler(logging.Handler):

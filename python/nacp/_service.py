@@ -7,6 +7,7 @@ import contextlib
 import functools
 import logging
 import os
+import sys
 import threading
 
 from . import _logs, _native, _options
@@ -47,6 +48,8 @@ class Service:
         self._limits = _limits(options)
         if self._threads < 1 or count < 0:
             raise ValueError("threads must be at least 1, and processes must not be negative")
+        if count and sys.platform == "win32":
+            raise ValueError("processes are not supported on Windows: use threads, or start several workers")
         if count and not isinstance(app, str):
             raise TypeError('with processes, pass the app as "module:attribute", so that they can import it')
         if not target and not options.get("listen"):

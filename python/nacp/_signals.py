@@ -2,6 +2,7 @@
 
 import os
 import signal
+import sys
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -20,6 +21,8 @@ _watched: list[int] = []
 def catch(numbers: Sequence[int], handle: Callable[[], object]) -> None:
     """Handles these signals in this process only, so that what a handler forks stays terminable."""
     usual = {number: signal.signal(number, lambda *_: handle()) for number in numbers}
+    if sys.platform == "win32":
+        return
     masks = threading.local()
 
     # Python discards a signal that reaches a child before its hooks have run.
@@ -41,7 +44,7 @@ def catch(numbers: Sequence[int], handle: Callable[[], object]) -> None:
 def watch() -> None:
     _watched.extend([signal.SIGTERM, signal.SIGINT])
     # `nohup` must keep its effect.
-    if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+    if sys.platform != "win32" and signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
         _watched.append(signal.SIGHUP)
     catch(_watched, lambda: received.append(time.monotonic()))
 

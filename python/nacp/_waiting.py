@@ -5,6 +5,7 @@ import contextlib
 import itertools
 import math
 import os
+import select
 import threading
 import time
 import weakref
@@ -25,6 +26,8 @@ _OTHER_SLICE = 3600.0
 # A wait that ends this late was suspended, so the runtime gets a moment to read the input that has arrived meanwhile.
 _LATE = 0.05
 _READING = 0.05
+# How long the thread that relays a bell outlives its event loop, in seconds.
+_RELAY_SLICE = 0.25
 
 
 def _timed_out() -> Timeout:
@@ -184,7 +187,11 @@ class _Bell:
         self._loop = loop
         self._native = _native.Bell()
         self._waiters: dict[int, asyncio.Future[None]] = {}
-        loop.add_reader(self._native.fileno(), self._ring)
+        try:
+            loop.add_reader(self._native.fileno(), self._ring)
+        except NotImplementedError:
+            # The default loop of Windows cannot watch a socket.
+            threading.Thread(name="nacp-bell", target=self._relay, daemon=True).start()
 
     @classmethod
     def of(cls, loop: asyncio.AbstractEventLoop) -> "_Bell":
@@ -218,3 +225,11 @@ class _Bell:
         with contextlib.suppress(Closed):
             for token in self._native.take():
                 self._wake(token)
+
+    def _relay(self) -> None:
+        while not self._loop.is_closed():
+            select.select([self._native], [], [], _RELAY_SLICE)
+            for token in self._native.take():
+                # The loop may have just been closed.
+                with contextlib.suppress(RuntimeError):
+                    self._loop.call_soon_threadsafe(self._wake, token)

@@ -1,8 +1,6 @@
 //! Wakes an event loop through a socket pair when operations end.
 
 use std::io::{Read as _, Write as _};
-use std::os::fd::{AsRawFd as _, RawFd};
-use std::os::unix::net::UnixStream;
 use std::sync::{Arc, Mutex};
 
 use pyo3::prelude::*;
@@ -12,8 +10,8 @@ use crate::host::Local;
 use crate::lock;
 
 pub(crate) struct Ringer {
-    reader: UnixStream,
-    writer: UnixStream,
+    reader: sys::Socket,
+    writer: sys::Socket,
     /// The socket holds one byte exactly while there are any.
     tokens: Mutex<Vec<u64>>,
 }
@@ -42,8 +40,7 @@ impl Bell {
 impl Bell {
     #[new]
     fn new() -> std::io::Result<Self> {
-        let (reader, writer) = UnixStream::pair()?;
-        reader.set_nonblocking(true)?;
+        let (reader, writer) = sys::pair()?;
         Ok(Self(Local::new(Arc::new(Ringer {
             reader,
             writer,
@@ -51,8 +48,8 @@ impl Bell {
         }))))
     }
 
-    fn fileno(&self) -> PyResult<RawFd> {
-        Ok(self.0.get()?.reader.as_raw_fd())
+    fn fileno(&self) -> PyResult<sys::Raw> {
+        Ok(sys::raw(&self.0.get()?.reader))
     }
 
     /// Returns the tokens of the operations that have ended.
@@ -63,5 +60,46 @@ impl Bell {
             (&ringer.reader).read_exact(&mut [0])?;
         }
         Ok(std::mem::take(&mut tokens))
+    }
+}
+
+#[cfg(unix)]
+mod sys {
+    pub(super) use std::os::fd::RawFd as Raw;
+    pub(super) use std::os::unix::net::UnixStream as Socket;
+
+    pub(super) fn pair() -> std::io::Result<(Socket, Socket)> {
+        let (reader, writer) = Socket::pair()?;
+        reader.set_nonblocking(true)?;
+        Ok((reader, writer))
+    }
+
+    pub(super) fn raw(socket: &Socket) -> Raw {
+        std::os::fd::AsRawFd::as_raw_fd(socket)
+    }
+}
+
+#[cfg(windows)]
+mod sys {
+    pub(super) use std::net::TcpStream as Socket;
+    use std::net::{Ipv4Addr, TcpListener};
+    pub(super) use std::os::windows::io::RawSocket as Raw;
+
+    /// Windows has no `socketpair`. The reader blocks, because a byte that has been written may still be in transit.
+    pub(super) fn pair() -> std::io::Result<(Socket, Socket)> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let writer = Socket::connect(listener.local_addr()?)?;
+        writer.set_nodelay(true)?;
+        loop {
+            // Another process may have connected first.
+            let (reader, peer) = listener.accept()?;
+            if peer == writer.local_addr()? {
+                return Ok((reader, writer));
+            }
+        }
+    }
+
+    pub(super) fn raw(socket: &Socket) -> Raw {
+        std::os::windows::io::AsRawSocket::as_raw_socket(socket)
     }
 }

@@ -19,25 +19,25 @@ mod settings;
 mod stream;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use pyo3::prelude::*;
-use rustix::process::{Pid, Signal, getppid, kill_current_process_group};
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Kills this process group once `parent` has gone, even if a handler holds the GIL.
+#[cfg(unix)]
 #[pyfunction]
 #[expect(
     clippy::disallowed_methods,
     reason = "no portable event reports the end of a parent"
 )]
 fn end_with_parent(parent: i32) -> std::io::Result<()> {
+    use rustix::process::{Pid, Signal, getppid, kill_current_process_group};
     let watch = move || {
         while getppid() == Pid::from_raw(parent) {
-            std::thread::sleep(Duration::from_millis(200));
+            std::thread::sleep(std::time::Duration::from_millis(200));
         }
         let _ = kill_current_process_group(Signal::KILL);
     };
@@ -50,7 +50,6 @@ mod _native {
     use super::{
         bell::Bell,
         codec::{Tagged, decode, encode},
-        end_with_parent,
         failure::set_error_classes,
         handlers::{Call, Inbox},
         hub::{Hub, Selection, Submitter},
@@ -60,6 +59,10 @@ mod _native {
         pending::Pending,
         stream::Stream,
     };
+
+    #[cfg(unix)]
+    #[pymodule_export]
+    use super::end_with_parent;
 
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
