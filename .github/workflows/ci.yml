@@ -39,23 +39,18 @@ jobs:
       - run: .ci/release interop
         if: ${{ !cancelled() }}
 
-  # Tests the lower crates and compiles the rest.
+  # The README's two commands, with each system's default settings of Git.
   systems:
     strategy:
       fail-fast: false
       matrix:
-        system: [macos-15, windows-2025]
+        system: [ubuntu-24.04, macos-15, windows-2025]
     runs-on: ${{ matrix.system }}
     timeout-minutes: 60
-    env:
-      # The Windows runner has no NASM, so aws-lc uses its prebuilt objects.
-      AWS_LC_SYS_PREBUILT_NASM: 1
     steps:
-      # Tests compare files byte by byte.
-      - run: git config --global core.autocrlf false
       - uses: actions/checkout@v7
       - run: rustup toolchain install 1.95 --profile minimal
       - run: rustup default 1.95
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test -p nacp-proto -p nacp-queue -p nacp-link -p nacp-bus -p nacp-transport-tcp
-      - run: cargo check --all-features
+      - run: cargo run -p nacp-cli -- demo
+      - run: cargo test --workspace

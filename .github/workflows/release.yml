@@ -44,6 +44,11 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 20
+      - run: rustup component add clippy
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.step == 'wine_python'
+        with:
+          init-shell: none
       - run: .ci/release ${{ matrix.step }}
 
   # systemd-nspawn needs privileges that a job's container lacks, so this runs on the virtual machine.

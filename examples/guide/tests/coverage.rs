@@ -21,6 +21,8 @@ const RUNNERS: &[(&str, &str, &str)] = &[
     ("cargo run -p nacp-cli -- serve ws://", "js/test/readme.test.js", "\"serve\""),
     ("cargo run -p nacp-link --example tcp_driver", "nacp-link/Cargo.toml", "test = true"),
     ("cargo test ", ".ci/run", "cargo test --workspace"),
+    ("fuzz/inputs pack ", ".ci/release", "inputs\" pack"),
+    ("fuzz/inputs unpack ", ".ci/release", "inputs unpack"),
     ("nacp-cli demo", ".ci/release", "nacp-cli demo"),
     ("nacp-cli hub --store jobs.redb --job report", "js/test/example.test.js", "\"--job\", \"report\""),
     ("nacp-cli hub --store jobs.redb --job summarize", "python/tests/test_docs.py", "^nacp-cli (hub .*)"),
