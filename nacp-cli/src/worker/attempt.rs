@@ -15,7 +15,7 @@ use super::StdoutMode;
 use super::checkpoint::Checkpoint;
 use super::error::AttemptError;
 use super::limits::SHUTDOWN_LAG;
-use super::pipe::Pipe;
+use super::pipe::{PIPE_TIMEOUT, Pipe};
 use super::program::Program;
 use super::result::{self, Decoded};
 use super::scratch::Scratch;
@@ -27,9 +27,6 @@ use crate::value::Json;
 
 /// How long background processes, such as a `tee`, may outlive the program.
 const LINGER: Duration = Duration::from_secs(1);
-
-/// How long pipes are read after the program's processes have ended.
-const PIPE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Runs the program, and returns once its processes have ended and its last checkpoint is committed.
 pub(super) async fn run(
@@ -44,6 +41,9 @@ pub(super) async fn run(
         .map_err(AttemptError::at_start)?;
     let (stdout, stderr) = process.take_pipes().map_err(AttemptError::Unavailable)?;
     let (deadline, overflow) = (watch::Sender::new(None), Notify::new());
+    // The file that stands in for a FIFO on Windows ends by itself, and can hold much more than a pipe.
+    let never = watch::Sender::new(None);
+    let fifo = Pipe::new(fifo, if cfg!(windows) { &never } else { &deadline });
     let (status, stdout, last_line, updates) = tokio::join!(
         async {
             let status = control(&mut process, ctx, &overflow).await;
@@ -61,7 +61,7 @@ pub(super) async fn run(
             })
         },
         streams::log(Pipe::new(stderr, &deadline), ctx),
-        streams::updates(Pipe::new(fifo, &deadline), &scratch, ctx),
+        streams::updates(fifo, &scratch, ctx),
     );
     let (stdout, last_line, ()) = (Bytes::from(stdout?), last_line?, updates?);
     let result = match status {

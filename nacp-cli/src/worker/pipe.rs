@@ -1,12 +1,21 @@
 //! Reads a program's output in bounded memory.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, BufReader, Take};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::client::dial::wait_until;
+use crate::ui::running_time;
+
+/// How long pipes are read after the program's processes have ended.
+pub(super) const PIPE_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How many reads may end after the deadline. On Windows a thread does each read, so a pending one does not show that the pipe is
+/// empty. Two empty a full pipe.
+const LATE_READS: u8 = if cfg!(windows) { 4 } else { 0 };
 
 /// More than a pipe can hold when its writers have exited.
 const MAX_PIPE_BYTES: u64 = 2 << 20;
@@ -16,6 +25,7 @@ const MAX_PIPE_BYTES: u64 = 2 << 20;
 pub(super) struct Pipe<R> {
     reader: BufReader<Take<R>>,
     deadline: watch::Receiver<Option<Instant>>,
+    late_reads: u8,
     is_after_return: bool,
 }
 
@@ -30,6 +40,7 @@ impl<R: AsyncRead + Unpin> Pipe<R> {
         Self {
             reader: BufReader::with_capacity(64 << 10, reader.take(u64::MAX)),
             deadline: deadline.subscribe(),
+            late_reads: LATE_READS,
             is_after_return: false,
         }
     }
@@ -52,10 +63,20 @@ impl<R: AsyncRead + Unpin> Pipe<R> {
             tokio::select! {
                 biased;
                 filled = self.reader.fill_buf() => filled.map(drop)?,
-                () = expired => {}
+                () = expired => self.fill_late().await?,
             }
         }
         Ok(self.reader.buffer())
+    }
+
+    async fn fill_late(&mut self) -> io::Result<()> {
+        if self.late_reads > 0 {
+            self.late_reads -= 1;
+            running_time::timeout(PIPE_TIMEOUT, self.reader.fill_buf())
+                .await
+                .transpose()?;
+        }
+        Ok(())
     }
 
     /// Returns the next bytes, or `None` at the end.
@@ -144,6 +165,19 @@ mod tests {
             Pipe::new(reader, &deadline).read_to_end(3).await.unwrap(),
             b"abc"
         );
+    }
+
+    #[cfg(windows)]
+    #[tokio::test(start_paused = true)]
+    async fn a_read_that_is_in_progress_at_the_deadline_is_not_lost() {
+        let (reader, mut writer) = tokio::io::duplex(8);
+        let deadline = watch::Sender::new(Some(Instant::now()));
+        tokio::spawn(async move {
+            tokio::time::sleep(PIPE_TIMEOUT / 2).await;
+            writer.write_all(b"abc").await.unwrap();
+        });
+        let read = Pipe::new(reader, &deadline).read_to_end(3).await;
+        assert_eq!(read.unwrap(), b"abc");
     }
 
     #[tokio::test]

@@ -30,9 +30,12 @@ fn a_batch_file_reads_its_argument_and_reports_progress_a_log_and_a_result() {
 #[test]
 fn a_failed_job_is_retried_from_its_checkpoint_after_a_crash_of_the_hub() {
     let mut farm = Farm::new();
+    // The worker is far behind when the command exits.
+    fs::write(farm.path("blanks"), (" ".repeat(1023) + "\n").repeat(4096)).unwrap();
     let script = [
         r#"type "%NACP_CHECKPOINT%""#,
         "if %NACP_ATTEMPT%==2 exit 0",
+        r#"type blanks>>"%NACP_FIFO%""#,
         r#"echo {"checkpoint":7}>>"%NACP_FIFO%""#,
         "exit 3",
     ];

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use tokio::io::DuplexStream;
+use tokio::io::{AsyncReadExt, DuplexStream};
 use tokio::process::{Child, ChildStderr, ChildStdout};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -47,12 +47,14 @@ impl Process {
         let mut limits = ExtendedLimitInfo::new();
         let job_object =
             Job::create_with_limit_info(limits.limit_kill_on_job_close().limit_breakaway_ok())?;
-        let child = tokio::process::Command::from(command)
+        let mut child = tokio::process::Command::from(command)
             .kill_on_drop(true)
             .spawn()?;
-        if let Some(handle) = child.raw_handle() {
-            // It may have exited already.
-            let _ = job_object.assign_process(handle as isize);
+        if let Some(handle) = child.raw_handle()
+            && let Err(error) = job_object.assign_process(handle as isize)
+            && child.try_wait()?.is_none()
+        {
+            tracing::warn!(%error, "the command's descendants will outlive an abort");
         }
         Ok(Self {
             child,
@@ -106,7 +108,10 @@ pub(in crate::worker) fn fifo(path: &Path) -> io::Result<(DuplexStream, oneshot:
     tokio::spawn(async move {
         loop {
             let is_last = timeout(POLL_INTERVAL, &mut closed).await.is_ok();
-            if tokio::io::copy(&mut file, &mut writer).await.is_err() || is_last {
+            // A daemon may append forever.
+            let length = file.metadata().await.map_or(u64::MAX, |file| file.len());
+            let mut appended = (&mut file).take(length);
+            if tokio::io::copy(&mut appended, &mut writer).await.is_err() || is_last {
                 return;
             }
         }
