@@ -104,6 +104,7 @@ pub struct JobQuery {
     pub max_age_ms: Option<u64>,
     /// The page size, from 1 to 1000. Default 100.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "saturating_size")]
     pub limit: Option<usize>,
     /// The [`next`](JobPage::next) of the previous page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -325,4 +326,23 @@ pub struct WorkerInfo {
     /// Whether it is unreachable. It keeps its attempts until its lease ends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unreachable: bool,
+}
+
+/// Lets a 32-bit hub read any size that a 64-bit peer can send.
+fn saturating_size<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<usize>, D::Error> {
+    let size = Option::<u64>::deserialize(from)?;
+    Ok(size.map(|size| size.try_into().unwrap_or(usize::MAX)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::JobQuery;
+
+    #[test]
+    fn the_page_size_of_a_64_bit_peer_is_read_on_any_platform() {
+        let query = nacp_proto::Payload::new(&BTreeMap::from([("limit", u64::MAX)])).unwrap();
+        assert_eq!(query.decode::<JobQuery>().unwrap().limit, Some(usize::MAX));
+    }
 }

@@ -194,12 +194,9 @@ impl Config {
         // The kernel may keep half of the address space, and the application needs half of the rest.
         const ADDRESSABLE: u64 = 1 << (usize::BITS - 2);
         self.memory_max.unwrap_or_else(|| {
-            let wanted = self
-                .queue_max_bytes
-                .saturating_mul(6)
-                .max(BASE)
-                .min(ADDRESSABLE);
-            wanted.min(self.system_memory.map_or(BASE, |bytes| bytes / 2))
+            let wanted = self.queue_max_bytes.saturating_mul(6).max(BASE);
+            let available = self.system_memory.map_or(BASE, |bytes| bytes / 2);
+            wanted.min(available).min(ADDRESSABLE)
         })
     }
 

@@ -100,7 +100,8 @@ fn a_node_reports_its_memory_limit_and_its_policy() {
     let guarded = quiet("b").memory_max(1 << 20).admittance(Admittance::Ask);
     let mut world = World::with([quiet("a"), guarded]);
     let seen = [0, 1].map(|site| (world.node(site).memory_max(), world.node(site).has_policy()));
-    assert_eq!(seen, [(4 << 30, false), (1 << 20, true)]);
+    let default = if usize::BITS == 32 { 1 << 30 } else { 4 << 30 };
+    assert_eq!(seen, [(default, false), (1 << 20, true)]);
 }
 
 #[test]
