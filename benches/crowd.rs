@@ -31,6 +31,9 @@ struct Size {
 
 #[tokio::main]
 async fn main() -> Outcome<()> {
+    if !cfg!(target_os = "linux") {
+        return Err("this benchmark needs Linux, because it reads /proc".into());
+    }
     if std::env::var_os("NACP_GATEWAY").is_some() {
         return gateway().await;
     }

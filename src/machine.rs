@@ -5,7 +5,8 @@ use std::path::Path;
 
 /// Returns the least of the machine's memory and the limits of the process's cgroups, in bytes. Known on Linux only.
 pub(crate) fn memory() -> Option<u64> {
-    memory_from(|path| fs::read_to_string(path).ok())
+    cfg!(any(target_os = "linux", target_os = "android"))
+        .then(|| memory_from(|path| fs::read_to_string(path).ok()))?
 }
 
 fn memory_from(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {

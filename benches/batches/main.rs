@@ -14,6 +14,9 @@ type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 #[tokio::main]
 async fn main() -> Outcome {
+    if !cfg!(target_os = "linux") {
+        return Err("this benchmark needs Linux, because it reads /proc".into());
+    }
     let arguments: Vec<_> = std::env::args().collect();
     let (jobs, rounds) = match arguments.iter().any(|it| it == "--test") {
         true => (2000, 1),

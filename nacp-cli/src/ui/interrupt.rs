@@ -241,9 +241,11 @@ pub(crate) fn hangups() -> std::io::Result<Option<tokio::signal::unix::Signal>> 
 /// `sigaction` reports this, but has no safe interface.
 #[cfg(unix)]
 fn is_hangup_ignored() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    if let Some(Ok(mask)) = mask.map(|mask| u128::from_str_radix(mask.trim(), 16)) {
+    if cfg!(any(target_os = "linux", target_os = "android"))
+        && let Ok(status) = std::fs::read_to_string("/proc/self/status")
+        && let Some(mask) = status.lines().find_map(|line| line.strip_prefix("SigIgn:"))
+        && let Ok(mask) = u128::from_str_radix(mask.trim(), 16)
+    {
         return mask & 1 != 0;
     }
     // A child inherits an ignored signal, and so survives it.

@@ -116,7 +116,9 @@ impl Tree {
 /// Lists all processes, or none if `/proc` is missing or belongs to another PID namespace.
 fn scan() -> Vec<Stat> {
     let own = std::process::id().to_string();
-    if !fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own.as_str()) {
+    if !cfg!(any(target_os = "linux", target_os = "android"))
+        || !fs::read_link("/proc/self").is_ok_and(|link| link.as_os_str() == own.as_str())
+    {
         return Vec::new();
     }
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();

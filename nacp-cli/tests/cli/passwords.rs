@@ -49,11 +49,11 @@ fn run_with(args: &str, variable: Option<(&str, &str)>, settings: &str, store: &
 }
 
 #[test]
-#[cfg_attr(windows, ignore = "needs sh")]
 fn a_command_that_needs_a_file_refuses_a_connection_string() {
     for store in CONNECTION_STRINGS.into_iter().chain(["u:hunter2@HOST/db"]) {
         for args in [
             "serve 127.0.0.1:0 --store STORE",
+            #[cfg(unix)]
             "work j --json --listen unix:own --store STORE -- cat",
         ] {
             let run = run_with(args, None, "", store);

@@ -66,7 +66,6 @@ fn a_second_authority_is_not_made_in_the_place_of_the_first() {
 }
 
 #[test]
-#[cfg_attr(windows, ignore = "needs sh")]
 fn the_first_encrypted_call_takes_two_commands_for_its_keys() {
     let keys = Keys::new("first", &["other"]);
     let made = keys.make(&["worker", "render/*", "a/b"]);
@@ -92,7 +91,6 @@ fn the_first_encrypted_call_takes_two_commands_for_its_keys() {
 }
 
 #[test]
-#[cfg_attr(windows, ignore = "needs sh")]
 fn whose_authority_is_not_trusted_and_what_helps_is_told() {
     let (ours, theirs) = (
         Keys::new("ours", &["worker"]),
@@ -120,7 +118,6 @@ fn whose_authority_is_not_trusted_and_what_helps_is_told() {
 }
 
 #[test]
-#[cfg_attr(windows, ignore = "needs sh")]
 fn who_has_no_certificate_is_told_who_has_one() {
     let keys = Keys::new("who", &["worker", "client", "render/*"]);
     let served = keys.worker();
@@ -140,7 +137,6 @@ fn who_has_no_certificate_is_told_who_has_one() {
 }
 
 #[test]
-#[cfg_attr(windows, ignore = "needs sh")]
 fn a_target_that_is_dialled_without_its_tls_is_told_with_it() {
     let keys = Keys::new("plain", &["worker", "client"]);
     let served = keys.worker();

@@ -53,11 +53,12 @@ impl Process {
     pub(in crate::worker) fn command(program: &Path, scratch: &Scratch) -> io::Result<Command> {
         // This link stays valid when an upgrade replaces the binary.
         let running = Path::new("/proc/self/exe");
-        let mut command = if running.exists() {
-            Command::new(running)
-        } else {
-            Command::new(std::env::current_exe()?)
-        };
+        let mut command =
+            if cfg!(any(target_os = "linux", target_os = "android")) && running.exists() {
+                Command::new(running)
+            } else {
+                Command::new(std::env::current_exe()?)
+            };
         command
             .arg0("nacp-supervisor")
             .arg(FLAG)

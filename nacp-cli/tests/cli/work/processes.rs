@@ -1,6 +1,8 @@
 //! Which processes belong to a run. Only on Linux can a worker find those outside a group that it knows.
 
-use super::{stat, state, wrapped};
+#[cfg(target_os = "linux")]
+use super::state;
+use super::{stat, wrapped};
 use crate::support::farm::{Farm, eventually};
 use crate::support::signal;
 
