@@ -13,6 +13,7 @@ use nacp::{
     AbilityContext, Applicant, Channel, Decision, HandlerError, Listener, NApp, RequestError,
     Stages, Target, Transport, TransportError,
 };
+use nacp_test_support::process::{allow_many_descriptors, this_program};
 use tokio::net::TcpListener;
 
 /// Its `memory_max`, in bytes. With one allocator arena, that also bounds the whole process.
@@ -136,7 +137,8 @@ impl Victim {
         static MACHINE: Mutex<()> = Mutex::new(());
         let exclusive =
             (door == Door::Open).then(|| MACHINE.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut child = nacp_test_support::process::this_program()
+        allow_many_descriptors();
+        let mut child = this_program()
             .args(["--ignored", "--exact", "--nocapture", ITSELF])
             .env("NACP_DOOR", format!("{door:?}"))
             // Otherwise glibc keeps freed buffers for each thread, and the peak depends on the cores and their scheduling.

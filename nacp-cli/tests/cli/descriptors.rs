@@ -2,8 +2,6 @@
 
 use std::net::TcpStream;
 
-use nacp_test_support::process::allow_many_descriptors;
-
 use crate::support::farm::{Daemon, Farm};
 use crate::work::start_through;
 
@@ -14,7 +12,6 @@ fn limited(farm: &Farm, args: &str) -> Daemon {
 
 #[test]
 fn more_idle_connections_than_the_soft_limit_leave_a_server_reachable() {
-    allow_many_descriptors();
     let farm = Farm::new();
     let config = "listen = ['127.0.0.1:0']\neverybody = true";
     std::fs::write(farm.path("open.toml"), config).unwrap();

@@ -391,11 +391,12 @@ fn a_context_refers_to_its_credential_and_never_holds_it() {
     assert_eq!(with("file", &[("NACP_AUTH", "of-environment")]).code, 6);
     let sent = credentials.recv().unwrap();
     assert_eq!(sent.as_deref(), Some("of-environment"));
-    for (context, said) in [
+    let refusals = [
         #[cfg(unix)]
         ("open", "chmod 600"),
         ("env", "TOKEN_OF_LIVE is not set"),
-    ] {
+    ];
+    for (context, said) in refusals {
         let refused = with(context, &[]);
         assert_eq!(refused.code, 8, "{refused:?}");
         assert!(refused.stderr.contains(said), "{refused:?}");

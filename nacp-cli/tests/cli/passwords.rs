@@ -51,11 +51,12 @@ fn run_with(args: &str, variable: Option<(&str, &str)>, settings: &str, store: &
 #[test]
 fn a_command_that_needs_a_file_refuses_a_connection_string() {
     for store in CONNECTION_STRINGS.into_iter().chain(["u:hunter2@HOST/db"]) {
-        for args in [
+        let lines = [
             "serve 127.0.0.1:0 --store STORE",
             #[cfg(unix)]
             "work j --json --listen unix:own --store STORE -- cat",
-        ] {
+        ];
+        for args in lines {
             let run = run_with(args, None, "", store);
             assert_eq!(
                 (run.code, run.stderr.lines().next()),

@@ -321,7 +321,9 @@ fn the_screens_of_what_is_done_to_a_job_and_of_certificates_are_as_recorded() {
     let mut lines = BufReader::new(call.stdout.take().unwrap());
     lines.read_line(&mut line).unwrap();
     for size in SIZES {
-        let folder = folder();
+        // The usual temporary folder of macOS would not fit on a line.
+        let temporary = tempfile::tempdir_in("/tmp").unwrap();
+        let folder = temporary.path().display().to_string();
         let (option, file) = (format!(" --dir {folder}"), format!("{folder}/"));
         let places = [
             (option.as_str(), ""),

@@ -74,6 +74,8 @@ impl Run {
 
 /// The binary, without anything in its environment that would change what it does.
 pub(crate) fn command() -> Command {
+    // Concurrent tests hold the pipes of many children.
+    nacp_test_support::process::allow_many_descriptors();
     let binary = cargo_bin_cmd!("nacp-cli").get_program().to_owned();
     let mut command = Command::new(binary);
     for (name, _) in std::env::vars_os() {
