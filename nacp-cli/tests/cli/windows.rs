@@ -72,9 +72,11 @@ fn descendants_end_with_an_abort_and_with_a_killed_worker() {
         let farm = Farm::new();
         let serve = format!(
             r#""{}" serve 127.0.0.1:0 >target"#,
-            command().get_program().display()
+            std::path::absolute(command().get_program())
+                .unwrap()
+                .display()
         );
-        let mut worker = worker(&farm, "", &[&serve.replace('/', "\\")]);
+        let mut worker = worker(&farm, "", &[&serve]);
         farm.submit("k");
         let list = format!("ls -t {}", farm.read("target"));
         farm.ok(&list);
