@@ -18,23 +18,23 @@ use tokio::time::{Instant, Sleep, sleep};
 const SHORT_PAUSE: Duration = Duration::from_millis(1);
 const LONG_PAUSE: Duration = Duration::from_millis(100);
 
-/// The reading end. It does not wait for the last writer to close, which kqueue on macOS does not report.
+/// The reading end. It finds the end by reading, because kqueue on macOS does not report that the last writer has closed.
 #[derive(Debug)]
 pub(in crate::worker) struct Fifo {
     reader: pipe::Receiver,
     /// Lets the program close and reopen the FIFO any number of times.
-    _writer: pipe::Sender,
+    writer: Option<pipe::Sender>,
     closed: oneshot::Receiver<()>,
     next_read: Option<Pin<Box<Sleep>>>,
 }
 
-/// Creates a FIFO that ends when it is empty and the second value has been dropped.
+/// Creates a FIFO that ends when the second value has been dropped and no process has it open for writing.
 pub(in crate::worker) fn fifo(path: &Path) -> io::Result<(Fifo, oneshot::Sender<()>)> {
     nix::unistd::mkfifo(path, Mode::S_IRUSR | Mode::S_IWUSR)?;
     let (options, (open, closed)) = (pipe::OpenOptions::new(), oneshot::channel());
     let fifo = Fifo {
         reader: options.open_receiver(path)?,
-        _writer: options.open_sender(path)?,
+        writer: Some(options.open_sender(path)?),
         closed,
         next_read: (!cfg!(target_os = "linux")).then(|| Box::pin(sleep(LONG_PAUSE))),
     };
@@ -47,8 +47,11 @@ impl AsyncRead for Fifo {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.closed.is_terminated() || Pin::new(&mut self.closed).poll(cx).is_ready() {
-            return Poll::Ready(read_now(&self.reader, buf).map(drop));
+        if self.writer.is_some() && Pin::new(&mut self.closed).poll(cx).is_ready() {
+            self.writer = None;
+        }
+        if self.writer.is_none() && read_now(&self.reader, buf)? {
+            return Poll::Ready(Ok(()));
         }
         let Self {
             reader, next_read, ..
@@ -67,7 +70,7 @@ impl AsyncRead for Fifo {
     }
 }
 
-/// Reads whether or not tokio has seen an event. Returns `false` if the FIFO is empty.
+/// Reads whether or not tokio has seen an event. Returns `false` if the FIFO is empty but has not ended.
 fn read_now(reader: &pipe::Receiver, buf: &mut ReadBuf<'_>) -> io::Result<bool> {
     match rustix::io::read(reader, buf.initialize_unfilled()) {
         Err(Errno::AGAIN) => Ok(false),
@@ -126,5 +129,22 @@ mod tests {
             .unwrap()
             .unwrap();
         assert_eq!(bytes, b"first last");
+    }
+
+    #[tokio::test]
+    async fn a_process_that_outlives_the_program_can_finish_its_write() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("fifo");
+        let (mut fifo, open) = fifo(&path).unwrap();
+        let mut daemon = fs::File::create(&path).unwrap();
+        let mut bytes = Vec::new();
+        drop(open);
+        assert!(fifo.read_to_end(&mut bytes).now_or_never().is_none());
+        io::Write::write_all(&mut daemon, b"late").unwrap();
+        drop(daemon);
+        within("the end", fifo.read_to_end(&mut bytes))
+            .await
+            .unwrap();
+        assert_eq!(bytes, b"late");
     }
 }
