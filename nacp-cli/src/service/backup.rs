@@ -54,12 +54,17 @@ impl Backups {
             return Err(Failure::local("store", message)
                 .hint("copy the backup to the store, or move it away to start without its jobs"));
         }
-        if let Err(error) = tempfile::tempfile_in(self.path.with_file_name(".")) {
+        if let Err(error) = check_creatable(&self.path) {
             let message = format!("cannot create the backup {path}: {}", error.kind());
             // Its volume may return with a backup, which a new store would then replace.
             if !has_data(&self.store) {
-                return Err(Failure::local("store", message)
-                    .hint("create or mount its folder; a new store needs it at its first start"));
+                let hint = match error.kind() {
+                    io::ErrorKind::InvalidFilename => {
+                        "choose another name; in TOML, a path with `\\` needs single quotes"
+                    }
+                    _ => "create or mount its folder; a new store needs it at its first start",
+                };
+                return Err(Failure::local("store", message).hint(hint));
             }
             notes.warning(message);
         }
@@ -144,8 +149,17 @@ impl Age {
     }
 }
 
+/// Checks the name and the folder without touching the file.
+fn check_creatable(path: &Path) -> io::Result<()> {
+    match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::InvalidFilename => Err(error),
+        _ => tempfile::tempfile_in(path.with_file_name(".")).map(drop),
+    }
+}
+
 /// Gives the backup a second, dated name if the store's file was created after it, and may therefore lack its jobs.
 fn keep_if_older(backup: &Path, store: &Path) -> io::Result<()> {
+    // This may write a marker, which must be older than the first backup.
     let created = creation_time(store)?;
     if !has_data(backup) {
         return Ok(());
@@ -183,4 +197,21 @@ fn is_same_file(first: &Path, second: &Path) -> bool {
         })
     };
     resolve(first).is_some_and(|first| Some(first) == resolve(second))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_that_the_system_refuses_is_found_before_the_first_backup() {
+        let folder = tempfile::tempdir().unwrap();
+        let name = if cfg!(windows) {
+            "backup\nacp.redb"
+        } else {
+            &"x".repeat(300)
+        };
+        let error = check_creatable(&folder.path().join(name)).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::InvalidFilename);
+    }
 }

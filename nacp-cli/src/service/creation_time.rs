@@ -22,14 +22,15 @@ fn recorded(path: &Path) -> Option<SystemTime> {
     SystemTime::UNIX_EPOCH.checked_add(since_epoch)
 }
 
-#[cfg(not(target_os = "linux"))]
+#[cfg(all(unix, not(target_os = "linux")))]
 fn recorded(path: &Path) -> Option<SystemTime> {
-    // NTFS gives a new file the time of the one whose name it has just taken.
-    fs::metadata(path)
-        .ok()?
-        .created()
-        .ok()
-        .filter(|_| !cfg!(windows))
+    fs::metadata(path).ok()?.created().ok()
+}
+
+/// NTFS gives a new file the time of the one whose name it has just taken.
+#[cfg(windows)]
+const fn recorded(_: &Path) -> Option<SystemTime> {
+    None
 }
 
 /// Keeps the file's inode number in a marker beside it, and returns when that last changed.
@@ -44,9 +45,9 @@ fn first_seen(path: &Path) -> io::Result<SystemTime> {
     if !fs::read(&marker).is_ok_and(|known| known == inode.as_bytes())
         && let Err(error) = fs::write(&marker, inode)
     {
-        // The folder may be read-only. Taking the file for new costs only the space of a kept backup.
         tracing::warn!(path = %marker.display(), %error, "cannot record when the store was created");
-        return Ok(SystemTime::now());
+        // Creating the file changed its folder, so it is no newer than that.
+        return fs::metadata(fs::canonicalize(path)?.parent().unwrap_or(path))?.modified();
     }
     fs::metadata(marker)?.modified()
 }
@@ -82,5 +83,16 @@ mod tests {
         File::create(&other).unwrap();
         fs::rename(other, &store).unwrap();
         assert!(first_seen(&store).unwrap() > long_ago);
+    }
+
+    #[test]
+    fn without_a_marker_a_file_is_as_old_as_the_last_change_of_its_folder() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = folder.path().join("jobs");
+        File::create(&store).unwrap();
+        // Unlike permissions, this also stops root.
+        fs::create_dir(folder.path().join("jobs.created")).unwrap();
+        let changed = fs::metadata(&folder).unwrap().modified().unwrap();
+        assert_eq!(first_seen(&store).unwrap(), changed);
     }
 }
