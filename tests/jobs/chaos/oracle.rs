@@ -99,10 +99,15 @@ impl Oracle {
                 let running = self.running.entry(run.pid).or_default();
                 require(running.insert(id), "2: two runs in one process")?;
                 require(running.len() <= SLOTS, "4: started without a free slot")?;
-                require(
-                    !job.predecessors
+                // Jobs of different callers that get their slots together can log their starts in either order.
+                let overtaken = || {
+                    job.predecessors
                         .iter()
-                        .any(|other| self.waiting.contains(other)),
+                        .filter(|it| self.waiting.contains(it))
+                };
+                require(
+                    overtaken().all(|it| it.caller() != id.caller())
+                        && running.len() + overtaken().count() <= SLOTS,
                     "4: started out of order",
                 )?;
                 job.start(id.kind(), run, *checkpoint)
