@@ -168,7 +168,7 @@ async fn signalled(
 ) {
     let Some(limit) = finish_within else {
         interrupt.times(1).await;
-        return notes.note("draining; a second signal kills running commands");
+        return notes.note(sys::DRAINING_NOTE);
     };
     interrupt.notice().await;
     // The first poll stops new jobs, which must not start after the note.
@@ -179,7 +179,7 @@ async fn signalled(
     ));
     tokio::select! {
         () = node.finish_jobs(limit) => {}
-        () = interrupt.times(1) => notes.note("stopping running commands; a third signal kills them"),
+        () = interrupt.times(1) => notes.note(sys::STOPPING_NOTE),
     }
 }
 

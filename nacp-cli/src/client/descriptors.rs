@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Tells a job's supervisor the soft limit with which its worker was started.
+/// The variable that passes the worker's original soft limit to a job's supervisor.
 const VARIABLE: &str = "NACP_DESCRIPTOR_LIMIT";
 
 /// Linux's default ceiling, and far more than `max_peers` needs.

@@ -2,7 +2,7 @@
 
 use std::env;
 use std::ffi::{OsStr, OsString};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -33,10 +33,7 @@ impl Program {
         let name = words.first().and_then(Template::literal);
         let name = name
             .ok_or_else(|| Failure::usage("the program's name must not contain a placeholder"))?;
-        let path = which::which(name).map_err(|_| {
-            Failure::usage(format!("cannot find an executable `{}`", name.display()))
-                .hint("no shell is involved: give the program and each argument as separate words")
-        })?;
+        let path = which::which(name).map_err(|_| not_found(name))?;
         let private = env::vars_os().filter(|(name, value)| is_private(name, value, secret));
         Ok(Self {
             job: options.name.clone(),
@@ -68,6 +65,18 @@ impl Program {
         }
         Ok(())
     }
+}
+
+fn not_found(name: &OsStr) -> Failure {
+    let failure = Failure::usage(format!("cannot find an executable `{}`", name.display()));
+    let here = Path::new(".").join(name);
+    if which::which(&here).is_ok() {
+        return failure.hint(format!(
+            "name a program in the current folder as `{}`",
+            here.display()
+        ));
+    }
+    failure.hint("no shell is involved: give the program and each argument as separate words")
 }
 
 /// Comparing values finds the credential under any name, such as a context's `auth-env`.

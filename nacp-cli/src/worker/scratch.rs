@@ -3,16 +3,22 @@
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::fs;
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use super::checkpoint::Checkpoint;
 use crate::value::Json;
 
 /// The program's standard input. Unlike a pipe, a file needs no reader.
 pub(super) const ARGUMENT: &str = "argument.json";
+
+/// Together, how long a reader may keep the checkpoint from being replaced.
+const RENAME_RETRIES: u32 = 50;
+const RENAME_PAUSE: Duration = Duration::from_millis(20);
 
 /// A temporary directory, removed on drop.
 #[derive(Debug)]
@@ -53,23 +59,31 @@ impl Scratch {
     pub(super) async fn write_checkpoint(&self, checkpoint: &Checkpoint) -> io::Result<()> {
         let next = self.path().join("checkpoint.next");
         fs::write(&next, [checkpoint.json(), b"\n"].concat()).await?;
-        // Windows cannot replace a file while a program reads it.
-        #[cfg(windows)]
-        for _ in 0..50 {
-            if fs::rename(&next, self.checkpoint()).await.is_ok() {
-                return Ok(());
+        for _ in 0..RENAME_RETRIES {
+            match fs::rename(&next, self.checkpoint()).await {
+                Err(error) if is_in_use(&error) => sleep(RENAME_PAUSE).await,
+                result => return result,
             }
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
         fs::rename(next, self.checkpoint()).await
     }
+}
+
+/// Windows cannot replace a file while a program or a virus scanner reads it.
+fn is_in_use(error: &io::Error) -> bool {
+    const ACCESS_DENIED: i32 = 5;
+    const SHARING_VIOLATION: i32 = 32;
+    cfg!(windows)
+        && matches!(
+            error.raw_os_error(),
+            Some(ACCESS_DENIED | SHARING_VIOLATION)
+        )
 }
 
 #[cfg(test)]
 #[cfg(windows)]
 mod tests {
     use std::os::windows::fs::OpenOptionsExt;
-    use std::time::Duration;
 
     use super::*;
 
@@ -85,7 +99,7 @@ mod tests {
             .share_mode(SHARE_MODE)
             .open(scratch.checkpoint());
         tokio::spawn(async {
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            sleep(Duration::from_millis(100)).await;
             drop(reader.unwrap());
         });
         scratch

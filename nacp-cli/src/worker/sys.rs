@@ -10,6 +10,6 @@ mod windows;
 #[cfg(unix)]
 pub(super) use fifo::fifo;
 #[cfg(unix)]
-pub(super) use unix::{Process, reap_children};
+pub(super) use unix::{DRAINING_NOTE, Process, STOPPING_NOTE, reap_children};
 #[cfg(windows)]
-pub(super) use windows::{Process, fifo, reap_children};
+pub(super) use windows::{DRAINING_NOTE, Process, STOPPING_NOTE, fifo, reap_children};

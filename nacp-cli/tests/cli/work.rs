@@ -97,6 +97,22 @@ fn a_value_stays_one_argument_and_cannot_become_an_option() {
 }
 
 #[test]
+fn a_program_in_the_current_folder_gets_a_hint_with_its_path() {
+    let folder = tempfile::tempdir().unwrap();
+    let script = folder.path().join("job.sh");
+    std::fs::write(&script, "").unwrap();
+    crate::support::system::set_mode(script, 0o700);
+    let mut work = crate::support::command();
+    work.current_dir(&folder)
+        .args(["work", "unix:absent", "train", "--", "job.sh"]);
+    assert_fails(
+        &crate::support::finish(work.spawn().unwrap()),
+        2,
+        "as `./job.sh`",
+    );
+}
+
+#[test]
 fn a_misconfigured_worker_exits_without_taking_a_job() {
     let farm = Farm::new();
     farm.submit("k");

@@ -19,6 +19,12 @@ use crate::worker::scratch::Scratch;
 use crate::worker::supervisor::{FLAG, Report};
 use crate::worker::tree::Tree;
 
+/// What the user is told when commands are terminated: at the first signal, or at the second with `--finish-within`.
+pub(in crate::worker) const DRAINING_NOTE: &str =
+    "draining; a second signal kills running commands";
+pub(in crate::worker) const STOPPING_NOTE: &str =
+    "stopping running commands; a third signal kills them";
+
 /// Keeps [`reap_children`] from taking a child for which a failing `spawn` waits. It also keeps a supervisor from inheriting
 /// the socket of another, since macOS cannot create one with `CLOEXEC` already set.
 static SPAWNING: Mutex<()> = Mutex::new(());

@@ -16,6 +16,10 @@ use win32job::{ExtendedLimitInfo, Job};
 use crate::worker::error::AttemptError;
 use crate::worker::scratch::{ARGUMENT, Scratch};
 
+/// What the user is told when commands are terminated: at the first signal, or at the second with `--finish-within`.
+pub(in crate::worker) const DRAINING_NOTE: &str = "draining; killing running commands";
+pub(in crate::worker) const STOPPING_NOTE: &str = "killing running commands";
+
 /// Keeps the console's Ctrl-C from reaching the program.
 const CREATE_NEW_PROCESS_GROUP: u32 = 0x200;
 

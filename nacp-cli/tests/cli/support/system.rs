@@ -77,6 +77,7 @@ pub(super) fn wait(child: &mut Child) -> (i32, Duration) {
     let unreaped = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
     let _ = waitid(WaitId::Pid(Pid::from_child(child)), unreaped);
     let (starved, status) = (starved(child), child.wait().unwrap());
+    assert_ne!(status.signal(), Some(9), "it was killed");
     let code = status.code();
     (
         code.unwrap_or_else(|| 128 + status.signal().unwrap()),
@@ -89,7 +90,7 @@ pub(super) fn wait(child: &mut Child) -> (i32, Duration) {
     (child.wait().unwrap().code().unwrap(), Duration::ZERO)
 }
 
-/// Returns how long a child's main thread and the calling thread have waited for a processor. Only Linux tells.
+/// Returns how long a child's main thread and the calling thread have waited for a processor. Only Linux reports that.
 pub(super) fn starved(child: &Child) -> Duration {
     if !cfg!(target_os = "linux") {
         return Duration::ZERO;
