@@ -5,22 +5,20 @@
 //! a member that blocks cannot hold up the others for longer. With a single thread a cohort only saves the tasks, and is
 //! never dissolved.
 
-mod wakers;
-
 use std::future::poll_fn;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use futures_util::task::AtomicWaker;
 
 use crate::clock::now;
 use crate::scheduler::Scheduler;
-use wakers::Wakers;
 
-/// Each member has one bit in [`wakers::Woken`].
+/// Each member has one bit in [`Woken`].
 pub(crate) const MAX_MEMBERS: usize = u64::BITS as usize;
 
 /// Tokio counts a round as one poll, and runs dozens between two polls of I/O.
@@ -57,7 +55,8 @@ pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
 
 struct Cohort<K, T, F> {
     state: Mutex<State<K, T>>,
-    wakers: Wakers,
+    woken: Arc<Woken>,
+    wakers: Vec<Waker>,
     /// After polling such a member, the cohort delivers its outputs and yields.
     is_slow: fn(&K) -> bool,
     deliver: F,
@@ -73,8 +72,14 @@ struct State<K, T> {
 
 impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
     fn new(members: Vec<Member<K, T>>, is_slow: fn(&K) -> bool, deliver: F) -> Self {
+        let woken = Arc::new(Woken {
+            members: AtomicU64::new(u64::MAX),
+            task: AtomicWaker::new(),
+        });
+        let waker = |index| Arc::new(MemberWaker(Arc::clone(&woken), index)).into();
         Self {
-            wakers: Wakers::new(members.len()),
+            wakers: (0..members.len()).map(waker).collect(),
+            woken,
             state: Mutex::new(State {
                 outputs: Vec::with_capacity(members.len()),
                 slots: members.into_iter().map(Some).collect(),
@@ -98,8 +103,8 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
 
     /// Completes when no member is left, with the unfinished one that was being polled at the dissolution, if any.
     fn poll_woken(&self, cx: &Context<'_>) -> Poll<Option<Member<K, T>>> {
-        self.wakers.woken.task.register(cx.waker());
-        let mut woken = self.wakers.woken.members.swap(0, Ordering::AcqRel);
+        self.woken.task.register(cx.waker());
+        let mut woken = self.woken.members.swap(0, Ordering::AcqRel);
         let mut state = self.lock();
         let first = std::mem::take(&mut state.first);
         let (began, mut polls, mut was_slow) = (now(), 0, false);
@@ -110,7 +115,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
             // Members share tokio's budget, so one that spends it must not always precede the others.
             if was_slow || !tokio::task::coop::has_budget_remaining() {
                 state.first = index;
-                self.wakers.woken.members.fetch_or(woken, Ordering::AcqRel);
+                self.woken.members.fetch_or(woken, Ordering::AcqRel);
                 cx.waker().wake_by_ref();
                 break;
             }
@@ -121,7 +126,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
             drop(state);
             let poll = future
                 .as_mut()
-                .poll(&mut Context::from_waker(&self.wakers.of_members[index]));
+                .poll(&mut Context::from_waker(&self.wakers[index]));
             polls += 1;
             was_slow =
                 (self.is_slow)(&key) || (polls % POLLS_PER_CHECK == 0 && now() > began + MAX_ROUND);
@@ -145,7 +150,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
         let mut state = self.lock();
         let slots = std::mem::take(&mut state.slots);
         self.deliver_outputs(state);
-        self.wakers.woken.task.wake();
+        self.woken.task.wake();
         slots.into_iter().flatten()
     }
 
@@ -158,10 +163,24 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
     }
 }
 
+/// Separate from the members, which may store their wakers and would otherwise form a reference cycle.
+struct Woken {
+    members: AtomicU64,
+    task: AtomicWaker,
+}
+
+struct MemberWaker(Arc<Woken>, usize);
+
+impl Wake for MemberWaker {
+    fn wake(self: Arc<Self>) {
+        self.0.members.fetch_or(1 << self.1, Ordering::AcqRel);
+        self.0.task.wake();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::mpsc;
-    use std::task::Waker;
 
     use tokio::runtime::Handle;
     use tokio::sync::oneshot;

@@ -202,8 +202,6 @@ struct State {
     flush_due: Option<Instant>,
     /// Sends to this app are only queued: a task has yielded so that more can gather, and will then drain the endpoint.
     gathering: Option<AppId>,
-    /// The connection whose last write may have been left for the next holder of the lock to report.
-    unreported: Option<PeerId>,
     bus_version: Option<u64>,
 }
 
@@ -255,7 +253,6 @@ impl Driver {
                 unsent: 0,
                 flush_due: None,
                 gathering: None,
-                unreported: None,
                 bus_version: None,
             }),
             held: Mutex::new(Held::take_from(&mut options)),
@@ -304,11 +301,7 @@ impl Driver {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(peer) = state.unreported.take() {
-            state.report_deferred(peer);
-        }
-        state
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Locks, and informs the node if the reports that listeners want have changed.

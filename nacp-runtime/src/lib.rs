@@ -26,7 +26,6 @@ mod report;
 mod reservations;
 mod run;
 mod scheduler;
-mod unreported;
 mod wait_queue;
 mod waiters;
 mod watchdog;

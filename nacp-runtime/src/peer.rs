@@ -1,7 +1,6 @@
 //! The driver's record of one connection.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
@@ -11,7 +10,6 @@ use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
 
 use crate::attempt::Attempt;
-use crate::unreported::Unreported;
 
 /// What is known of one peer under the lock.
 pub(crate) struct Peer {
@@ -35,9 +33,6 @@ pub(crate) struct Peer {
 pub(crate) struct PeerIo {
     pub(crate) sender: Sender,
     orders: Mutex<Orders>,
-    pub(crate) unreported: Unreported,
-    /// Set while the reader task is about to flush, so that other tasks need not.
-    pub(crate) is_gathering: AtomicBool,
 }
 
 /// The reader checks this before every read, which would cost several times as much with a channel.
@@ -92,8 +87,6 @@ impl PeerIo {
                 queue: VecDeque::new(),
                 reader: Waker::noop().clone(),
             }),
-            unreported: Unreported::default(),
-            is_gathering: AtomicBool::new(false),
         }
     }
 
@@ -116,15 +109,12 @@ impl PeerIo {
         orders.queue.pop_front().map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Writes what is queued, and returns what has been accepted; `None` if another task writes or reports it.
+    /// Writes what is queued, and returns what has been accepted; `None` if another task writes it.
     pub(crate) fn flush(&self, leaves: bool) -> Option<Accepted> {
-        if self.is_gathering.load(Ordering::SeqCst) {
-            // Whoever reads `true` here has queued before the reader writes.
-            None
-        } else if leaves {
+        if leaves {
             self.sender.flush_soon()
         } else {
-            self.unreported.leave(self.sender.flush())
+            Some(self.sender.flush())
         }
     }
 }

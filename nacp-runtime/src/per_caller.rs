@@ -13,23 +13,11 @@ const MIN_KEPT: usize = 8;
 pub(crate) struct PerCaller<T> {
     values: HashMap<AppId, Arc<T>>,
     in_use: usize,
-    /// The last lookup, since requests come in batches from one caller.
-    last: Option<(AppId, Arc<T>)>,
 }
 
 impl<T: Default> PerCaller<T> {
     /// Returns the caller's value. It stays the same as long as a clone of it exists.
     pub(crate) fn get(&mut self, caller: &AppId) -> Arc<T> {
-        if let Some((_, value)) = self.last.as_ref().filter(|(last, _)| last == caller) {
-            return Arc::clone(value);
-        }
-        self.last = None;
-        let value = self.find_or_insert(caller);
-        self.last = Some((caller.clone(), Arc::clone(&value)));
-        value
-    }
-
-    fn find_or_insert(&mut self, caller: &AppId) -> Arc<T> {
         if let Some(value) = self.values.get(caller) {
             return Arc::clone(value);
         }

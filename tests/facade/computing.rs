@@ -218,7 +218,7 @@ async fn a_backlog_of_slow_calls_lets_a_heartbeat_through_on_a_single_thread() -
         calls.next().await.unwrap()?;
     }
     within("a heartbeat", caller.heartbeat("worker")).await?;
-    // I/O runs after every second handler. Tokio alone would poll it after 61.
+    // I/O runs before each handler. Tokio alone would poll it after 61.
     let started = started.load(SeqCst);
     assert!(started <= 30, "{started} calls came first");
     Ok(())

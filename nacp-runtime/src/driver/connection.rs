@@ -1,7 +1,6 @@
 //! The reader and writer tasks of a connection.
 
 use std::future::poll_fn;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::vec::Drain;
@@ -169,7 +168,6 @@ impl Reader {
     async fn handle(&mut self, batch: &mut Batch) {
         self.stages.observe(&batch.messages);
         let is_progress = batch.progress > 0;
-        let is_lone = batch.messages.len() == 1 && !is_progress;
         let mut messages = batch.messages.drain(..);
         loop {
             let mut deferred = Deferred::reuse(false);
@@ -179,11 +177,9 @@ impl Reader {
                 give_way().await;
                 self.driver
                     .feed(&mut deferred, |state, _| state.gathering = None);
-                self.io.is_gathering.store(false, Ordering::SeqCst);
-                deferred.flush(self.peer, &self.io);
             }
             if !deferred.queues.is_empty() {
-                self.driver.serve(self.peer, is_lone, &mut deferred).await;
+                self.driver.serve(self.peer, &mut deferred).await;
             }
             let tight = std::mem::take(&mut deferred.congested);
             self.driver.finish(&mut deferred);
@@ -221,7 +217,6 @@ impl Reader {
         });
         let is_gathering = deferred.wakes.len() > 1;
         if is_gathering {
-            self.io.is_gathering.store(true, Ordering::SeqCst);
             self.driver.lock().gathering = sender;
         }
         is_gathering
@@ -313,23 +308,6 @@ impl State {
             self.endpoint
                 .node_mut()
                 .handle_accepted(now, peer, accepted);
-        }
-    }
-
-    /// Lets the next holder of the lock report a lone write, if nothing in the node waits for it.
-    pub(super) fn defer_accepted(&mut self, deferred: &Deferred) {
-        if let [(peer, io)] = deferred.flushes.as_slice()
-            && self.endpoint.node().may_defer_accepted(*peer)
-        {
-            io.unreported.open();
-            self.unreported = Some(*peer);
-        }
-    }
-
-    pub(super) fn report_deferred(&mut self, peer: PeerId) {
-        let known = self.peers.get(peer);
-        if let Some((written, accepted)) = known.and_then(|known| known.io.unreported.close()) {
-            self.accepted(written, peer, accepted);
         }
     }
 

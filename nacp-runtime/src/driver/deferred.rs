@@ -152,7 +152,7 @@ impl Driver {
         for _ in 0..MAX_ROUNDS {
             deferred.wake_all(self);
             if !deferred.queues.is_empty() {
-                self.spawn_visitor(std::mem::take(&mut deferred.queues), None);
+                self.spawn_visitor(std::mem::take(&mut deferred.queues));
             }
             self.write(deferred);
             if deferred.is_empty() {

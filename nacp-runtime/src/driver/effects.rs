@@ -42,7 +42,6 @@ impl State {
         }
         let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().is_busy(*peer);
         deferred.may_batch = deferred.may_batch && deferred.flushes.iter().any(is_busy);
-        self.defer_accepted(deferred);
         let next = self.next_deadline();
         if next.is_some_and(|next| self.armed.is_none_or(|armed| next < armed)) {
             self.armed = next;

@@ -3,11 +3,10 @@
 //! Requests join their caller's [`Queue`] under the driver's lock, and whoever adds one then visits the queue. A visitor
 //! polls the short handlers at its front once each, and holds the queue meanwhile. It leaves any other handler to a
 //! *starter* task, which lets I/O run first. Before a slow handler, the starter spawns its own successor and does not hold
-//! the queue, so such handlers run in parallel. Successors let I/O run only once in [`IO_INTERVAL`].
+//! the queue, so such handlers run in parallel.
 
 use std::ops::BitOr;
 use std::sync::{Arc, MutexGuard};
-use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use nacp_link::{Answer, PeerId};
@@ -16,16 +15,10 @@ use tokio::sync::oneshot;
 use super::Driver;
 use super::deferred::Deferred;
 use super::start_queue::{Queue, State};
-use crate::clock::now;
 use crate::cohort::{MAX_MEMBERS, Member};
 use crate::pace::Pace;
 use crate::run::Run;
-use crate::scheduler::give_way;
 use crate::watchdog::Watchdog;
-
-/// How long a backlog of slow handlers may keep I/O waiting, beyond the handler that is running. Each poll tends to read one
-/// request and write its ACK alone, which also wakes the caller.
-const IO_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The queues that a visitor has been to.
 struct Visited {
@@ -36,19 +29,11 @@ struct Visited {
 
 impl Driver {
     /// Visits the queues in `deferred` for a connection's reader, which then writes once for all their handlers. With several
-    /// workers, this returns soon even if a handler blocks, and at once if the response to a lone message is all there is to write.
-    pub(super) async fn serve(
-        self: &Arc<Self>,
-        peer: PeerId,
-        is_lone: bool,
-        deferred: &mut Deferred,
-    ) {
+    /// workers, this returns soon even if a handler blocks.
+    pub(super) async fn serve(self: &Arc<Self>, peer: PeerId, deferred: &mut Deferred) {
         let queues = std::mem::take(&mut deferred.queues);
         let visited = match self.scheduler.watchdog() {
             None => self.visit_all(queues),
-            Some(_) if is_lone && deferred.flushes.is_empty() => {
-                return self.spawn_visitor(queues, Some(peer));
-            }
             Some(watchdog) => self.await_visitor(queues, watchdog).await,
         };
         self.collect(visited, Some(peer), deferred);
@@ -64,7 +49,7 @@ impl Driver {
         // Tokio runs a newly spawned task next on the same worker, so this wakes no other thread.
         self.scheduler.spawn(async move {
             if let Err(visited) = reader.send(driver.visit_all(queues)) {
-                driver.collect_and_finish(visited, None);
+                driver.collect_and_finish(visited);
             }
         });
         let mut visited = None;
@@ -80,11 +65,11 @@ impl Driver {
             .unwrap_or(blocked)
     }
 
-    /// Spawns a visitor that responds itself. `peer` is the connection that brought the requests.
-    pub(super) fn spawn_visitor(self: &Arc<Self>, queues: Vec<Arc<Queue>>, peer: Option<PeerId>) {
+    /// Spawns a visitor that responds itself.
+    pub(super) fn spawn_visitor(self: &Arc<Self>, queues: Vec<Arc<Queue>>) {
         let driver = Arc::clone(self);
         self.scheduler
-            .spawn(async move { driver.collect_and_finish(driver.visit_all(queues), peer) });
+            .spawn(async move { driver.collect_and_finish(driver.visit_all(queues)) });
     }
 
     fn visit_all(self: &Arc<Self>, queues: Vec<Arc<Queue>>) -> Visited {
@@ -111,7 +96,7 @@ impl Driver {
         }
         let has_more = state.front().is_some();
         if has_more && state.starters == 0 {
-            self.spawn_starter(queue, state, None);
+            self.spawn_starter(queue, state);
         }
         has_more
     }
@@ -131,9 +116,9 @@ impl Driver {
         }
     }
 
-    fn collect_and_finish(self: &Arc<Self>, visited: Visited, peer: Option<PeerId>) {
+    fn collect_and_finish(self: &Arc<Self>, visited: Visited) {
         let mut deferred = Deferred::reuse(false);
-        self.collect(visited, peer, &mut deferred);
+        self.collect(visited, None, &mut deferred);
         self.finish(&mut deferred);
         deferred.recycle();
     }
@@ -161,27 +146,13 @@ impl Driver {
         state
     }
 
-    /// `polled` is when a predecessor last let I/O run.
-    fn spawn_starter(
-        self: &Arc<Self>,
-        queue: &Arc<Queue>,
-        mut state: MutexGuard<'_, State>,
-        polled: Option<Instant>,
-    ) {
+    fn spawn_starter(self: &Arc<Self>, queue: &Arc<Queue>, mut state: MutexGuard<'_, State>) {
         state.starters += 1;
         drop(state);
         let (driver, queue) = (Arc::clone(self), Arc::clone(queue));
         self.scheduler.spawn(async move {
-            // A response that waits for others is written only after a poll of I/O.
-            let polled = polled.filter(|polled| {
-                now() < *polled + IO_INTERVAL && driver.lock().gathering.is_none()
-            });
-            match polled {
-                Some(_) => give_way().await,
-                None => driver.scheduler.yield_to_io().await,
-            }
-            let polled = polled.unwrap_or_else(now);
-            if let Some((run, handling)) = driver.start_front(&queue, polled) {
+            driver.scheduler.yield_to_io().await;
+            if let Some((run, handling)) = driver.start_front(&queue) {
                 drop(queue);
                 driver.complete(run, handling).await;
             }
@@ -189,18 +160,11 @@ impl Driver {
     }
 
     /// Does a starter's work. Returns a slow handler, which the caller must poll at once.
-    fn start_front(
-        self: &Arc<Self>,
-        queue: &Arc<Queue>,
-        polled: Instant,
-    ) -> Option<Member<Arc<Run>, Answer>> {
+    fn start_front(self: &Arc<Self>, queue: &Arc<Queue>) -> Option<Member<Arc<Run>, Answer>> {
         let mut state = queue.lock();
         // Waking a thread can cost this one its core, so it precedes the choice of the request.
         while state.front() == Some(Pace::Slow) && state.starters == 1 && !state.is_front_last() {
-            // A job leaves its progress and its result to other tasks.
-            let polled = (!state.is_front_job()).then_some(polled);
-            self.scheduler
-                .hand_off(|| self.spawn_starter(queue, state, polled));
+            self.scheduler.hand_off(|| self.spawn_starter(queue, state));
             state = queue.lock();
         }
         state.starters -= 1;
@@ -209,7 +173,7 @@ impl Driver {
         }
         let may_block = self.visit(queue, self.poll_front(queue, state));
         let queues = vec![Arc::clone(queue)];
-        self.collect_and_finish(Visited { queues, may_block }, None);
+        self.collect_and_finish(Visited { queues, may_block });
         None
     }
 }

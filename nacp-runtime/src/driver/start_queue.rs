@@ -113,10 +113,6 @@ impl State {
         Some(((run, handling), is_light))
     }
 
-    pub(super) fn is_front_job(&self) -> bool {
-        matches!(self.waiting.front(), Some(Some(launch)) if launch.run.job().is_some())
-    }
-
     pub(super) fn is_front_last(&self) -> bool {
         self.waiting.len() == 1
     }
