@@ -8,14 +8,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use nacp_proto::AppId;
 use tokio::task::coop::{consume_budget, has_budget_remaining};
 
-use crate::scheduler::give_way;
+use crate::executor::scheduler::requeue;
 
 /// Spends a unit of the task's budget, or yields if none is left. Cancel safe.
 pub async fn cooperate() {
     if has_budget_remaining() {
         consume_budget().await;
     } else {
-        give_way().await;
+        requeue().await;
     }
 }
 

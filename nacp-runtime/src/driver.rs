@@ -28,8 +28,6 @@ mod revoke;
 mod send;
 mod serve;
 mod shutdown;
-mod start;
-mod start_queue;
 mod store;
 mod subscribe;
 mod timer;
@@ -59,19 +57,18 @@ use crate::attempt::Attempt;
 use crate::budget::Evicting;
 use crate::clock::now;
 use crate::events::Value;
+use crate::executor::scheduler::Scheduler;
+use crate::executor::start_order::StartOrder;
 use crate::inbox::Inbox;
 use crate::lingering::Lingering;
 use crate::links::WatchQueue;
 use crate::notices::Notices;
 use crate::peer::Peer;
-use crate::per_caller::PerCaller;
 use crate::policy::RegisterPolicy;
 use crate::reconnect::Reconnect;
 use crate::refusals::Refusals;
 use crate::remotes::Remotes;
-use crate::reservations::Reservations;
 use crate::run::Run;
-use crate::scheduler::Scheduler;
 use crate::wait_queue::WaitQueues;
 use crate::waiters::Waiters;
 pub use call::Call;
@@ -85,7 +82,6 @@ pub use hub::Hub;
 pub use invocation::Invocation;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
-use start_queue::Queue;
 pub use subscribe::EventStream;
 use subscribe::Subscribed;
 
@@ -189,8 +185,7 @@ struct State {
     jobs: HashMap<RunId, Arc<Run>>,
     /// The responses to local control commands, until their futures read them.
     controlled: HashMap<Token, Arc<std::sync::OnceLock<Answer>>>,
-    queues: PerCaller<Queue>,
-    reservations: Reservations<Queue>,
+    start_order: StartOrder<Driver>,
     /// Set once the app drains, to the calls whose handlers wait for that.
     draining: Option<Vec<Arc<Run>>>,
     remotes: Remotes,
@@ -243,8 +238,7 @@ impl Driver {
                 abilities: HashMap::new(),
                 jobs: HashMap::new(),
                 controlled: HashMap::new(),
-                queues: PerCaller::default(),
-                reservations: Reservations::default(),
+                start_order: StartOrder::new(),
                 draining: None,
                 remotes: Remotes::new(&remotes),
                 watches: Vec::new(),

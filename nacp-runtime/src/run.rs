@@ -9,7 +9,6 @@ use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
 use nacp_link::{Requested, RunningId};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
-use crate::pace::TimeSlice;
 use crate::watched::Watched;
 
 #[derive(Debug)]
@@ -176,4 +175,36 @@ impl Run {
 
 fn boxed(headers: Headers) -> Option<Box<Headers>> {
     (!headers.is_empty()).then(|| Box::new(headers))
+}
+
+/// How long a job may compute before a pause point lets I/O and timers run. Doing so takes a few microseconds.
+const TIME_SLICE: Duration = Duration::from_millis(1);
+
+/// The pause points that count as a slice while the clock is paused, as in tests. It is tokio's budget for one poll.
+const PAUSED_SLICE: u32 = 128;
+
+/// The time since a job started, or last yielded at a pause point.
+#[derive(Debug)]
+pub(crate) struct TimeSlice {
+    began: Instant,
+    timeless_checks: u32,
+}
+
+impl TimeSlice {
+    pub(crate) const fn new(began: Instant) -> Self {
+        Self {
+            began,
+            timeless_checks: 0,
+        }
+    }
+
+    /// Returns whether the job should yield, and if so begins the next slice.
+    pub(crate) fn is_used_up(&mut self, now: Instant) -> bool {
+        self.timeless_checks += u32::from(now == self.began);
+        let is_used_up = now >= self.began + TIME_SLICE || self.timeless_checks >= PAUSED_SLICE;
+        if is_used_up {
+            *self = Self::new(now);
+        }
+        is_used_up
+    }
 }

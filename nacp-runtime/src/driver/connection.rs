@@ -14,9 +14,10 @@ use super::deferred::Deferred;
 use super::{Driver, State};
 use crate::attempt::Attempt;
 use crate::clock::now;
+use crate::executor::dispatch;
+use crate::executor::scheduler::requeue;
 use crate::peer::{Order, Peer, PeerIo};
 use crate::queue::{PATIENCE, Pace};
-use crate::scheduler::give_way;
 
 /// How many messages are handled before their answers are written: the other side is to have the first while we make the
 /// next.
@@ -174,12 +175,19 @@ impl Reader {
             let is_gathering = self.feed(&mut messages, is_progress, &mut deferred);
             deferred.wake_all(&self.driver);
             if is_gathering {
-                give_way().await;
+                requeue().await;
                 self.driver
                     .feed(&mut deferred, |state, _| state.gathering = None);
             }
             if !deferred.queues.is_empty() {
-                self.driver.serve(self.peer, &mut deferred).await;
+                let (answers, may_block) = dispatch::run(&self.driver, &mut deferred.queues).await;
+                if !answers.is_empty() {
+                    self.driver.respond_all(answers, &mut deferred);
+                }
+                if may_block {
+                    self.driver
+                        .feed(&mut deferred, |state, _| state.node().flush_acks(self.peer));
+                }
             }
             let tight = std::mem::take(&mut deferred.congested);
             self.driver.finish(&mut deferred);

@@ -10,8 +10,9 @@ use nacp_proto::{Accepted, Close, Encoded, Instance};
 use tokio::sync::oneshot;
 
 use super::Driver;
-use super::start_queue::Queue;
 use crate::attempt::Attempt;
+use crate::executor::dispatch;
+use crate::executor::queue::Queues;
 use crate::inbox::Inbox;
 use crate::peer::PeerIo;
 use crate::queue::{Pace, Pushed};
@@ -27,8 +28,7 @@ pub(super) struct Deferred {
     pub(super) closes: Vec<(Arc<PeerIo>, Close)>,
     /// Messages for other gateways.
     pub(super) carried: Vec<(Option<Instance>, Encoded)>,
-    /// Callers' queues that need a visitor.
-    pub(super) queues: Vec<Arc<Queue>>,
+    pub(super) queues: Queues<Driver>,
     pub(super) wakes: Vec<Wake>,
     /// Streams that are filled faster than they are read.
     pub(super) congested: Vec<Arc<Pace>>,
@@ -92,17 +92,6 @@ impl Deferred {
         }
     }
 
-    /// Checks only the last entry, as [`flush`](Self::flush) does.
-    pub(super) fn visit(&mut self, queue: Arc<Queue>) {
-        if self
-            .queues
-            .last()
-            .is_none_or(|last| !Arc::ptr_eq(last, &queue))
-        {
-            self.queues.push(queue);
-        }
-    }
-
     pub(super) fn wake(&mut self, reader: Option<Waker>) {
         self.wakes.extend(reader.map(Wake::Reader));
     }
@@ -152,7 +141,7 @@ impl Driver {
         for _ in 0..MAX_ROUNDS {
             deferred.wake_all(self);
             if !deferred.queues.is_empty() {
-                self.spawn_visitor(std::mem::take(&mut deferred.queues));
+                dispatch::spawn(self, std::mem::take(&mut deferred.queues));
             }
             self.write(deferred);
             if deferred.is_empty() {

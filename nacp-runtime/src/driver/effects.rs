@@ -53,7 +53,7 @@ impl State {
         self.endpoint
             .poll_timeout()
             .into_iter()
-            .chain(self.reservations.next_deadline())
+            .chain(self.start_order.poll_timeout())
             .chain(self.flush_due)
             .min()
     }
@@ -146,7 +146,7 @@ impl State {
             Effect::HubWrite(changes) => driver.spawn_hub_write(changes),
             Effect::HubRead(keys) => driver.spawn_hub_read(keys),
             Effect::HubRewound => driver.spawn_fence(),
-            Effect::Starting(caller) => self.reserve_start(now, &caller),
+            Effect::Starting(caller) => self.start_order.reserve(now, &caller),
             Effect::Start(start) => self.launch_job(*start, deferred),
             Effect::Signal {
                 request,
@@ -303,8 +303,9 @@ impl State {
 
     fn handle_terminated(&mut self, driver: &Driver, deferred: &mut Deferred) {
         self.reconnectors.clear();
-        while let Some(deadline) = self.reservations.next_deadline() {
-            self.expire_reservations(deadline, deferred);
+        while let Some(deadline) = self.start_order.poll_timeout() {
+            self.start_order
+                .handle_timeout(deadline, &mut deferred.queues);
         }
         self.notices.end();
         for watch in self.watches.drain(..).filter_map(|watch| watch.upgrade()) {

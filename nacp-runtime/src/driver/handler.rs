@@ -15,11 +15,13 @@ use nacp_link::Answer;
 use nacp_proto::Payload;
 use tokio::task::coop::unconstrained;
 
+use super::Driver;
 use super::invocation::Invocation;
 use crate::clock::now;
-use crate::pace::{Pace, Polls, SLOW_POLL, TimeSlice};
+use crate::executor::pace::{Pace, Polls, SLOW_POLL};
+use crate::executor::{DynHandler, SharedHandler};
 use crate::per_caller::PerCaller;
-use crate::run::Run;
+use crate::run::{Run, TimeSlice};
 
 /// Serves an ability or runs a job.
 pub trait Handler: Send + Sync + 'static {
@@ -29,24 +31,6 @@ pub trait Handler: Send + Sync + 'static {
         invocation: Invocation,
         argument: Payload,
     ) -> impl Future<Output = Answer> + Send;
-}
-
-pub(super) type SharedHandler = Arc<dyn DynHandler>;
-
-pub(super) trait DynHandler: Send + Sync {
-    /// Runs no user code until the future is polled.
-    fn start(
-        self: Arc<Self>,
-        invocation: Invocation,
-        argument: Payload,
-    ) -> BoxFuture<'static, Answer>;
-
-    fn pace(&self) -> Pace;
-
-    /// Returns whether its requests may share a task after their first poll.
-    fn is_light(&self) -> bool {
-        false
-    }
 }
 
 /// Measures a handler's polls, and catches its panics.
@@ -93,12 +77,14 @@ fn guarded<T>(run: &Run, code: impl FnOnce() -> T) -> std::thread::Result<T> {
     run.enter(|| catch_unwind(AssertUnwindSafe(code)))
 }
 
-impl<H: Handler> DynHandler for Timed<H> {
+impl<H: Handler> DynHandler<Driver> for Timed<H> {
     fn start(
         self: Arc<Self>,
-        invocation: Invocation,
+        driver: &Arc<Driver>,
+        run: &Arc<Run>,
         argument: Payload,
     ) -> BoxFuture<'static, Answer> {
+        let invocation = Invocation::new(driver, run);
         Box::pin(async move {
             #[cfg(feature = "metrics")]
             let driver = Arc::clone(invocation.driver());
@@ -133,24 +119,26 @@ impl<H: Handler> DynHandler for Timed<H> {
 
 /// Runs each caller's requests one after another.
 pub(super) struct Sequential {
-    handler: SharedHandler,
+    handler: SharedHandler<Driver>,
     /// Tokio's mutex is fair.
     turns: Mutex<PerCaller<tokio::sync::Mutex<()>>>,
 }
 
 impl Sequential {
-    pub(super) fn new(handler: SharedHandler) -> Self {
+    pub(super) fn new(handler: SharedHandler<Driver>) -> Self {
         let turns = Mutex::default();
         Self { handler, turns }
     }
 }
 
-impl DynHandler for Sequential {
+impl DynHandler<Driver> for Sequential {
     fn start(
         self: Arc<Self>,
-        invocation: Invocation,
+        driver: &Arc<Driver>,
+        run: &Arc<Run>,
         argument: Payload,
     ) -> BoxFuture<'static, Answer> {
+        let invocation = Invocation::new(driver, run);
         let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
         let locking = turns.get(invocation.caller()).lock_owned();
         drop(turns);
@@ -164,7 +152,8 @@ impl DynHandler for Sequential {
                 () = &mut turn => {}
             }
             // `turn` holds the guard until this future ends.
-            Arc::clone(&self.handler).start(invocation, argument).await
+            let (driver, run) = (invocation.driver(), &invocation.run);
+            Arc::clone(&self.handler).start(driver, run, argument).await
         })
     }
 
@@ -176,8 +165,13 @@ impl DynHandler for Sequential {
 /// Stands in for a handler that does not exist.
 pub(super) struct Missing(pub(super) Answer);
 
-impl DynHandler for Missing {
-    fn start(self: Arc<Self>, _: Invocation, _: Payload) -> BoxFuture<'static, Answer> {
+impl DynHandler<Driver> for Missing {
+    fn start(
+        self: Arc<Self>,
+        _: &Arc<Driver>,
+        _: &Arc<Run>,
+        _: Payload,
+    ) -> BoxFuture<'static, Answer> {
         Box::pin(std::future::ready(self.0.clone()))
     }
 

@@ -10,7 +10,8 @@ use nacp_link::Answer;
 use nacp_proto::{Decl, Entry, Payload, RequestKind, Text};
 
 use super::Driver;
-use super::handler::{Handler, Missing, Sequential, SharedHandler, Timed};
+use super::handler::{Handler, Missing, Sequential, Timed};
+use crate::executor::SharedHandler;
 
 /// A handler with its entry in the declaration.
 #[non_exhaustive]
@@ -23,7 +24,7 @@ pub struct Registration {
     pub is_sequential: bool,
     /// A label and a number of slots, which the jobs that are added together with that label share. Default `None`.
     pub shared_slots: Option<(Text, usize)>,
-    handler: SharedHandler,
+    handler: SharedHandler<Driver>,
 }
 
 impl Registration {
@@ -54,9 +55,9 @@ impl fmt::Debug for Registration {
 
 #[derive(Default)]
 pub(super) struct Handlers {
-    abilities: HashMap<Text, SharedHandler>,
+    abilities: HashMap<Text, SharedHandler<Driver>>,
     /// Includes removed handlers that still have jobs.
-    jobs: HashMap<HandlerId, SharedHandler>,
+    jobs: HashMap<HandlerId, SharedHandler<Driver>>,
     pub(super) decl: Decl,
     /// The declared jobs that are a hub's, and have no handler here.
     pub(super) reserved: HashSet<Text>,
@@ -111,15 +112,15 @@ impl Handlers {
         }
     }
 
-    pub(super) fn ability(&self, name: &str) -> Option<SharedHandler> {
+    pub(super) fn ability(&self, name: &str) -> Option<SharedHandler<Driver>> {
         self.abilities.get(name).cloned()
     }
 
-    pub(super) fn job(&self, id: HandlerId) -> Option<SharedHandler> {
+    pub(super) fn job(&self, id: HandlerId) -> Option<SharedHandler<Driver>> {
         self.jobs.get(&id).cloned()
     }
 
-    pub(super) fn release(&mut self, id: HandlerId) -> Option<SharedHandler> {
+    pub(super) fn release(&mut self, id: HandlerId) -> Option<SharedHandler<Driver>> {
         self.jobs.remove(&id)
     }
 
@@ -131,7 +132,7 @@ impl Handlers {
     }
 
     /// Returns a handler that responds that there is none.
-    pub(super) fn not_found(&self, kind: RequestKind, name: &str) -> SharedHandler {
+    pub(super) fn not_found(&self, kind: RequestKind, name: &str) -> SharedHandler<Driver> {
         Arc::new(Missing(self.refusal(kind, name)))
     }
 

@@ -12,9 +12,8 @@ use tokio::time::timeout_at;
 use super::Driver;
 use crate::budget::{cooperate, cooperate_at_end, cooperate_on_error};
 use crate::clock::now;
-use crate::pace::TimeSlice;
-use crate::run::{Owner, Run};
-use crate::scheduler::give_way;
+use crate::executor::scheduler::requeue;
+use crate::run::{Owner, Run, TimeSlice};
 use crate::waiters::delivered;
 
 /// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
@@ -308,7 +307,7 @@ impl Invocation {
         if self.run.is_current() {
             // Tokio's own yield would never end under an executor that the handler has nested in its poll.
             self.run.request_yield();
-            give_way().await;
+            requeue().await;
         } else {
             self.driver.scheduler.yield_to_io().await;
         }

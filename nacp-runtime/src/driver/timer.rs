@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::Driver;
 use super::deferred::Deferred;
 use crate::clock::now;
-use crate::watchdog::Watchdog;
+use crate::executor::watchdog::Watchdog;
 
 /// The node's own task: calls it when its next deadline is due.
 pub(super) async fn run(driver: Arc<Driver>) {
@@ -55,9 +55,9 @@ pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watc
             // One that has spent its budget would be resumed only by the blocked thread.
             peer.io.wake_reader();
         }
-        let queues = state.queues.values();
-        let stuck = queues.filter(|queue| queue.overtake(watchdog.ticks()));
-        deferred.queues.extend(stuck.cloned());
+        state
+            .start_order
+            .handle_blocked(watchdog.ticks(), &mut deferred.queues);
         drop(state);
         handle_timeout(&driver, &mut deferred);
     }
@@ -66,7 +66,7 @@ pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watc
 fn handle_timeout(driver: &Arc<Driver>, deferred: &mut Deferred) {
     let (mut state, now) = (driver.lock_for_input(), now());
     state.flush_due.take_if(|due| *due <= now);
-    state.expire_reservations(now, deferred);
+    state.start_order.handle_timeout(now, &mut deferred.queues);
     state.endpoint.handle_timeout(now);
     state.drain(now, driver, deferred);
     drop(state);

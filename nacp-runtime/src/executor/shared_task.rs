@@ -1,9 +1,10 @@
 //! Polls futures that started together from one task, for their first few milliseconds.
 //!
 //! With a task each, short handlers are spread over the worker threads, contend for the node's lock, and respond in many
-//! small writes. A cohort keeps them on one thread. The watchdog dissolves it after a fixed time, even during a poll, so
-//! a member that blocks cannot hold up the others for longer. With a single thread a cohort only saves the tasks, and is
-//! never dissolved.
+//! small writes. A shared task keeps them on one thread. The watchdog splits it up after 10 ms, even during a poll, so a member
+//! that blocks cannot hold up the others for longer. With a single thread it only saves the tasks, and is never split.
+//!
+//! It relies only on tokio's documented budget. If tokio kept related tasks on one thread, it would merely be redundant.
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,62 +16,62 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::task::AtomicWaker;
 
+use super::scheduler::Scheduler;
 use crate::clock::now;
-use crate::scheduler::Scheduler;
 
 /// Each member has one bit in [`Woken`].
-pub(crate) const MAX_MEMBERS: usize = u64::BITS as usize;
+pub(super) const MAX_MEMBERS: usize = u64::BITS as usize;
 
 /// Tokio counts a round as one poll, and runs dozens between two polls of I/O.
 const MAX_ROUND: Duration = Duration::from_millis(1);
 const POLLS_PER_CHECK: usize = 8;
 
 /// A future, and the key that identifies its output.
-pub(crate) type Member<K, T> = (K, BoxFuture<'static, T>);
+pub(super) type Member<K, T> = (K, BoxFuture<'static, T>);
 
-/// Polls `members` until they finish or the cohort is dissolved, and passes their outputs to `deliver` in batches.
-/// Returns the members that the caller must continue. One that is being polled at that moment keeps the cohort's task.
+/// Polls `members` until they finish or the task is split, and passes their outputs to `deliver` in batches.
+/// Returns the members that the caller must continue. One that is being polled at that moment keeps the shared task.
 ///
 /// The futures must catch their own panics. Not cancel safe.
-pub(crate) async fn run<K: Send + 'static, T: Send + 'static>(
+pub(super) async fn run<K: Send + 'static, T: Send + 'static>(
     scheduler: &Scheduler,
     members: Vec<Member<K, T>>,
     is_slow: fn(&K) -> bool,
     deliver: impl Fn(Vec<(K, T)>) + Send + Sync + 'static,
 ) -> Vec<Member<K, T>> {
     assert!(members.len() <= MAX_MEMBERS);
-    let cohort = Arc::new(Cohort::new(members, is_slow, deliver));
+    let shared = Arc::new(SharedTask::new(members, is_slow, deliver));
     if let Some(watchdog) = scheduler.watchdog() {
         let (watching, mut polling) = (
             Arc::clone(watchdog),
-            Arc::clone(&cohort).poll_members().boxed(),
+            Arc::clone(&shared).poll_members().boxed(),
         );
         let watched = poll_fn(move |cx| watching.watch(|| polling.as_mut().poll(cx)));
         watchdog.briefly(scheduler.spawn(watched)).await;
     } else {
-        Arc::clone(&cohort).poll_members().await;
+        Arc::clone(&shared).poll_members().await;
     }
-    cohort.dissolve().collect()
+    shared.split().collect()
 }
 
-struct Cohort<K, T, F> {
+struct SharedTask<K, T, F> {
     state: Mutex<State<K, T>>,
     woken: Arc<Woken>,
     wakers: Vec<Waker>,
-    /// After polling such a member, the cohort delivers its outputs and yields.
+    /// After polling such a member, the task delivers its outputs and yields.
     is_slow: fn(&K) -> bool,
     deliver: F,
 }
 
 struct State<K, T> {
-    /// Empty once dissolved. A slot is vacant while its member is polled, and after it has finished.
+    /// Empty once split. A slot is vacant while its member is polled, and after it has finished.
     slots: Vec<Option<Member<K, T>>>,
     outputs: Vec<(K, T)>,
     /// Where the next round begins.
     first: usize,
 }
 
-impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
+impl<K, T, F: Fn(Vec<(K, T)>)> SharedTask<K, T, F> {
     fn new(members: Vec<Member<K, T>>, is_slow: fn(&K) -> bool, deliver: F) -> Self {
         let woken = Arc::new(Woken {
             members: AtomicU64::new(u64::MAX),
@@ -101,7 +102,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
         }
     }
 
-    /// Completes when no member is left, with the unfinished one that was being polled at the dissolution, if any.
+    /// Completes when no member is left, with the unfinished one that was being polled at the split, if any.
     fn poll_woken(&self, cx: &Context<'_>) -> Poll<Option<Member<K, T>>> {
         self.woken.task.register(cx.waker());
         let mut woken = self.woken.members.swap(0, Ordering::AcqRel);
@@ -146,7 +147,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> Cohort<K, T, F> {
         }
     }
 
-    fn dissolve(&self) -> impl Iterator<Item = Member<K, T>> {
+    fn split(&self) -> impl Iterator<Item = Member<K, T>> {
         let mut state = self.lock();
         let slots = std::mem::take(&mut state.slots);
         self.deliver_outputs(state);
@@ -197,13 +198,13 @@ mod tests {
         let members = receivers
             .into_iter()
             .map(|receiver| receiver.map(drop).boxed());
-        let cohort = Cohort::new(
+        let shared = SharedTask::new(
             members.enumerate().collect(),
             |_| false,
             |batch| sent.send(batch).unwrap(),
         );
         let is_done = || {
-            cohort
+            shared
                 .poll_woken(&Context::from_waker(Waker::noop()))
                 .is_ready()
         };
@@ -227,8 +228,8 @@ mod tests {
             }
         };
         let members = vec![('a', spend(1000).boxed()), ('b', spend(1).boxed())];
-        let cohort = Cohort::new(members, |_| false, |batch| sent.send(batch).unwrap());
-        Arc::new(cohort).poll_members().await;
+        let shared = SharedTask::new(members, |_| false, |batch| sent.send(batch).unwrap());
+        Arc::new(shared).poll_members().await;
         assert_eq!(
             Vec::from_iter(batches.try_iter()),
             [[('b', ())], [('a', ())]]
@@ -240,8 +241,8 @@ mod tests {
         let (sent, batches) = mpsc::channel();
         let compute = async || tokio::time::advance(Duration::from_micros(150)).now_or_never();
         let members = (0..20).map(|key| (key, compute().boxed())).collect();
-        let cohort = Cohort::new(members, |_| false, |batch| sent.send(batch.len()).unwrap());
-        Arc::new(cohort).poll_members().await;
+        let shared = SharedTask::new(members, |_| false, |batch| sent.send(batch.len()).unwrap());
+        Arc::new(shared).poll_members().await;
         assert_eq!(Vec::from_iter(batches.try_iter()), [8, 8, 4]);
     }
 
@@ -296,14 +297,14 @@ mod tests {
                 ('b', blocks.boxed()),
                 ('c', async { 3 }.boxed()),
             ];
-            let cohort = Arc::new(Cohort::new(
+            let shared = Arc::new(SharedTask::new(
                 members,
                 |_| false,
                 move |batch| sent.send(batch).unwrap(),
             ));
-            let task = tokio::spawn(Arc::clone(&cohort).poll_members());
+            let task = tokio::spawn(Arc::clone(&shared).poll_members());
             entered.recv_timeout(TIMEOUT).unwrap();
-            assert!(cohort.dissolve().map(|member| member.0).eq(['c']));
+            assert!(shared.split().map(|member| member.0).eq(['c']));
             assert_eq!(batches.try_recv(), Ok(vec![('a', 1)]));
             release.send(2).unwrap();
             task.await.unwrap();

@@ -1,7 +1,7 @@
 //! How long handlers run without yielding, and what that says about their next poll.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A longer poll delays the work behind it by more than moving that to another thread would.
 pub(crate) const SLOW_POLL: Duration = Duration::from_micros(200);
@@ -78,38 +78,6 @@ impl Polls {
                 .heavy_requests
                 .fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         }
-    }
-}
-
-/// How long a job may compute before a pause point lets I/O and timers run. Doing so takes a few microseconds.
-const TIME_SLICE: Duration = Duration::from_millis(1);
-
-/// The pause points that count as a slice while the clock is paused, as in tests. It is tokio's budget for one poll.
-const PAUSED_SLICE: u32 = 128;
-
-/// The time since a job started, or last yielded at a pause point.
-#[derive(Debug)]
-pub(crate) struct TimeSlice {
-    began: Instant,
-    timeless_checks: u32,
-}
-
-impl TimeSlice {
-    pub(crate) const fn new(began: Instant) -> Self {
-        Self {
-            began,
-            timeless_checks: 0,
-        }
-    }
-
-    /// Returns whether the job should yield, and if so begins the next slice.
-    pub(crate) fn is_used_up(&mut self, now: Instant) -> bool {
-        self.timeless_checks += u32::from(now == self.began);
-        let is_used_up = now >= self.began + TIME_SLICE || self.timeless_checks >= PAUSED_SLICE;
-        if is_used_up {
-            *self = Self::new(now);
-        }
-        is_used_up
     }
 }
 

@@ -2,6 +2,10 @@
 //!
 //! Tokio puts the task that a worker thread woke or spawned last into that thread's LIFO slot, from which no other thread
 //! can steal it. It polls I/O and timers only when a thread is idle, or once in dozens of polls. Both assume short polls.
+//!
+//! Neither is a documented guarantee. If other threads could steal from the slot, [`Scheduler::hand_off`] would only waste an empty
+//! task. If a spawn no longer displaced the slot's task, or `yield_now` no longer polled I/O, messages would wait for a computation
+//! to end, and slow handlers would share a thread. The tests of computing handlers would then fail.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -12,7 +16,7 @@ use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
-use crate::watchdog::Watchdog;
+use super::watchdog::Watchdog;
 
 thread_local! {
     /// Whether this thread has woken or spawned a driver task.
@@ -55,14 +59,15 @@ impl Scheduler {
 
     /// Spawns a task that user code may wake, so that [`hand_off`](Self::hand_off) notices when it does.
     pub(crate) fn spawn_wakeable(&self, mut task: BoxFuture<'static, ()>) {
-        let mut noting = None;
+        let mut tracking = None;
         let is_parallel = self.watchdog.is_some();
         self.spawn(poll_fn(move |cx| {
             if !is_parallel {
                 return task.as_mut().poll(cx);
             }
             // A task's waker never changes.
-            let waker = noting.get_or_insert_with(|| Arc::new(Noting(cx.waker().clone())).into());
+            let waker =
+                tracking.get_or_insert_with(|| Arc::new(TrackingWaker(cx.waker().clone())).into());
             task.as_mut().poll(&mut Context::from_waker(waker))
         }));
     }
@@ -105,13 +110,13 @@ impl Scheduler {
     /// Lets I/O, timers and the tasks that they wake run first, and leaves an idle worker, if any, in charge of them.
     pub(crate) async fn yield_to_io(&self) {
         self.yield_now().await;
-        give_way().await;
+        requeue().await;
     }
 }
 
-struct Noting(Waker);
+struct TrackingWaker(Waker);
 
-impl Wake for Noting {
+impl Wake for TrackingWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
@@ -123,7 +128,7 @@ impl Wake for Noting {
 }
 
 /// Moves to the back of this thread's queue, from which another thread can steal the task, and unparks an idle worker.
-pub(crate) async fn give_way() {
+pub(crate) async fn requeue() {
     let mut has_waited = false;
     poll_fn(|cx| {
         if std::mem::replace(&mut has_waited, true) {
