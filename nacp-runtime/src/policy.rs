@@ -5,6 +5,8 @@ use nacp_link::{Authorize, Verdict as Decision};
 use nacp_net::{HttpHeaders, Proof};
 use nacp_proto::{AppId, Decl, Payload};
 
+use crate::connections::peer::Identity;
+
 /// Authenticates registering apps. A peer admitted under an id receives everything queued for that
 /// id.
 ///
@@ -46,23 +48,17 @@ pub struct Applicant {
 
 impl Applicant {
     #[expect(deprecated, reason = "fills the field of 0.1")]
-    pub(crate) fn new(
-        authorize: Authorize,
-        remote: Option<String>,
-        proof: Proof,
-        headers: HttpHeaders,
-        is_proven: bool,
-    ) -> Self {
+    pub(crate) fn new(authorize: Authorize, identity: Identity) -> Self {
         let is_behind_gateway = authorize.gateway.is_some();
         let (proof, headers) = if is_behind_gateway {
             Default::default()
         } else {
-            (proof, headers)
+            (identity.proof, identity.headers)
         };
         Self {
             proof,
             headers,
-            trust: if is_proven && !is_behind_gateway {
+            trust: if identity.is_proven && !is_behind_gateway {
                 nacp_proto::Trust::Proven
             } else {
                 nacp_proto::Trust::Unproven
@@ -71,7 +67,7 @@ impl Applicant {
             decl: authorize.info.decl,
             is_gateway: authorize.info.is_gateway,
             auth: authorize.auth,
-            remote,
+            remote: identity.remote,
             gateway: authorize.gateway,
         }
     }

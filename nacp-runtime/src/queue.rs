@@ -16,12 +16,12 @@ use tokio::time::{Instant, timeout_at};
 pub(crate) struct ItemQueue<T, E = ()> {
     capacity: usize,
     state: Mutex<State<T, E>>,
-    pace: Arc<Pace>,
+    pressure: Arc<Backpressure>,
 }
 
 /// Time-limited backpressure for a producer that outpaces the reader.
 #[derive(Debug, Default)]
-pub(crate) struct Pace {
+pub(crate) struct Backpressure {
     /// Whether the queue is more than half full.
     is_tight: AtomicBool,
     read: Notify,
@@ -52,12 +52,12 @@ pub(crate) struct Pushed {
     /// The total number of dropped items, reported when it reaches a power of two.
     pub(crate) overflowed: Option<u64>,
     /// Set when the queue has become more than half full.
-    pub(crate) tight: Option<Arc<Pace>>,
+    pub(crate) tight: Option<Arc<Backpressure>>,
     /// Whether the queue still has a reader.
     pub(crate) is_kept: bool,
 }
 
-impl Pace {
+impl Backpressure {
     /// Waits until half of the queue is free again, and no longer than until then; `false` if it is not. A reader that takes
     /// too long is not waited for a second time before it has got there.
     pub(crate) async fn caught_up(&self, until: Instant) -> bool {
@@ -77,7 +77,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
     pub(crate) fn new(capacity: usize) -> Self {
         Self {
             capacity: capacity.max(1),
-            pace: Arc::default(),
+            pressure: Arc::default(),
             state: Mutex::new(State {
                 items: VecDeque::new(),
                 reader: None,
@@ -98,10 +98,10 @@ impl<T, E: Clone> ItemQueue<T, E> {
         let is_over = state.items.len() > self.capacity;
         let is_tight = state.items.len() == self.capacity / 2 + 1;
         if is_tight {
-            self.pace.set_tight(true);
+            self.pressure.set_tight(true);
         }
         Pushed {
-            tight: is_tight.then(|| Arc::clone(&self.pace)),
+            tight: is_tight.then(|| Arc::clone(&self.pressure)),
             overflowed: is_over.then(|| state.drop_oldest()).flatten(),
             reader: state.reader.take(),
             is_kept: true,
@@ -122,7 +122,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
 
     /// Takes all that is there.
     pub(crate) fn take_all(&self) -> VecDeque<Counted<T>> {
-        self.pace.set_tight(false);
+        self.pressure.set_tight(false);
         std::mem::take(&mut self.lock().items)
     }
 
@@ -147,7 +147,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
         if let Some(item) = state.items.pop_front() {
             budget.made_progress();
             if state.items.len() == self.capacity / 2 {
-                self.pace.set_tight(false);
+                self.pressure.set_tight(false);
             }
             return Poll::Ready(Some(item));
         }
@@ -218,15 +218,15 @@ mod tests {
         let queue = ItemQueue::<u32>::new(4);
         let push = || queue.push(0, None).tight;
         assert!(push().is_none() && push().is_none());
-        let pace = push().unwrap();
+        let pressure = push().unwrap();
         let start = Instant::now();
-        assert!(!pace.caught_up(start + PATIENCE).await);
+        assert!(!pressure.caught_up(start + PATIENCE).await);
         assert_eq!(start.elapsed(), PATIENCE);
         assert!(push().is_none(), "it has not caught up since");
         for _ in 0..2 {
             queue.recv().await;
         }
-        assert!(pace.caught_up(start).await);
+        assert!(pressure.caught_up(start).await);
         assert!(push().is_some());
     }
 }

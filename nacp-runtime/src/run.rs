@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
+use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
@@ -163,6 +164,11 @@ impl Run {
         input.mailbox.push(signal, charge);
     }
 
+    pub(crate) fn interrupt(self: &Arc<Self>, reason: Interrupted) -> Waker {
+        self.input.lock().interrupted = Some(reason);
+        Arc::clone(self).into()
+    }
+
     pub(crate) fn interrupted(&self) -> Option<Interrupted> {
         self.input.lock().interrupted
     }
@@ -170,6 +176,13 @@ impl Run {
     /// Returns `true` the first time that it is called.
     pub(crate) fn claim_response(&self) -> bool {
         !self.has_responded.swap(true, Ordering::AcqRel)
+    }
+}
+
+/// Wakes the futures that wait for its input.
+impl Wake for Run {
+    fn wake(self: Arc<Self>) {
+        self.input.wake();
     }
 }
 

@@ -4,6 +4,7 @@
 mod checkout;
 mod commands;
 mod cycles;
+mod driver;
 mod hub;
 mod scheduling;
 mod source;
@@ -135,6 +136,11 @@ fn only_the_dispatcher_of_the_cli_imports_a_command() {
 #[test]
 fn no_part_of_the_hub_reaches_the_whole() {
     assert_none(&["nacp-jobs"], hub::find);
+}
+
+#[test]
+fn no_part_of_the_runtime_names_the_driver() {
+    assert_none(&["nacp-runtime"], driver::find);
 }
 
 #[test]

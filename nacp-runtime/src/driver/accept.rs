@@ -12,7 +12,7 @@ use nacp_proto::{Decl, Payload};
 use nacp_transport_tcp::deadline::timeout;
 
 use super::Driver;
-use crate::peer::Peer;
+use crate::connections::peer::Identity;
 use crate::policy::Applicant;
 
 /// The timeout of a policy decision (specification, section 10).
@@ -28,10 +28,10 @@ impl Driver {
     /// Accepts connections until the node ends.
     pub fn accept_from(self: &Arc<Self>, mut listener: Box<dyn Listener>) {
         let driver = Arc::clone(self);
-        let told = Arc::downgrade(self);
+        let weak = Arc::downgrade(self);
         listener.on_refused(OnRefused::new(move |from, why| {
-            if let Some(driver) = told.upgrade() {
-                driver.refused_by_listener(from, why);
+            if let Some(driver) = weak.upgrade() {
+                refused_by_listener(&driver, from, why);
             }
         }));
         self.spawn(async move {
@@ -45,81 +45,6 @@ impl Driver {
     pub fn accept(self: &Arc<Self>, channel: Channel) {
         let source = source_of(channel.peer_address(), channel.peer_proof());
         self.attach(channel, Origin::Accepted(source), Weak::new());
-    }
-
-    /// Records a connection that was refused before it could register.
-    fn refused_by_listener(&self, from: SocketAddr, why: &TransportError) {
-        #[cfg(feature = "metrics")]
-        self.count_failed_handshake();
-        let door = self.refusals.door(Source::address(from.ip()));
-        if door.is_some_and(|door| door.is_news(&why.to_string())) {
-            tracing::warn!(target: REFUSED, %from, %why, "refused");
-        }
-    }
-
-    /// Asks the policy about an app, in a task of its own.
-    pub(super) fn ask_policy(self: &Arc<Self>, authorize: Authorize, mut known: Option<&mut Peer>) {
-        let mut validity = Validity::default();
-        if let Some(known) = &mut known
-            && authorize.gateway.is_none()
-        {
-            known.register = Some(Box::new(retained(&authorize)));
-            validity = known.validity.clone();
-        }
-        let known = known.as_deref();
-        let remote = known.and_then(|known| known.remote.clone());
-        let proof = known.map(|known| known.proof.clone()).unwrap_or_default();
-        let headers = known.map(|known| known.headers.clone()).unwrap_or_default();
-        let is_proven = known.is_some_and(|known| known.is_proven);
-        let driver = Arc::clone(self);
-        self.spawn(async move {
-            let id = authorize.id;
-            let applicant = Applicant::new(authorize, remote, proof, headers, is_proven);
-            // The CA may have been replaced since the TLS handshake.
-            let verdict = if validity.holds() {
-                driver.judge(&applicant).await
-            } else {
-                Verdict::Refuse
-            };
-            driver.drive(|state, now| state.node().handle_authorized(now, id, verdict));
-        });
-    }
-
-    /// Asks the policy, and takes its time where guessing would be worth it.
-    async fn judge(&self, applicant: &Applicant) -> Verdict {
-        let source = source_of(applicant.remote.as_deref(), &applicant.proof);
-        // Apps behind a gateway show no credential that could be guessed, and share its address.
-        if source == Source::Unknown || applicant.gateway.is_some() {
-            return self.decide(applicant).await;
-        }
-        let Some(door) = self.refusals.door(source) else {
-            return Verdict::Later;
-        };
-        door.enter().await;
-        let verdict = self.decide(applicant).await;
-        if verdict == Verdict::Refuse {
-            if door.is_news(applicant.app.as_str()) {
-                let from = applicant.remote.as_deref().map(tracing::field::display);
-                let (app, user) = (&applicant.app, applicant.proof.user);
-                tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
-            }
-            door.refuse().await;
-        }
-        verdict
-    }
-
-    pub(super) async fn decide(&self, applicant: &Applicant) -> Verdict {
-        let Some(policy) = &self.options.policy else {
-            return Verdict::Admit;
-        };
-        let deciding = AssertUnwindSafe(policy.decide(applicant)).catch_unwind();
-        let failure = match timeout(POLICY_LIMIT, deciding).await {
-            Ok(Ok(decision)) => return decision,
-            Ok(Err(_)) => "the register policy panicked",
-            Err(_) => "the register policy timed out",
-        };
-        tracing::error!(app = %applicant.app, "{failure}");
-        Verdict::Later
     }
 }
 
@@ -138,4 +63,73 @@ fn retained(authorize: &Authorize) -> Authorize {
     let auth = copy.auth.filter(|auth| auth.len() <= MAX_RETAINED_AUTH);
     copy.auth = auth.and_then(|auth| Payload::from_received(auth.as_cbor().to_vec()).ok());
     copy
+}
+
+/// Records a connection that was refused before it could register.
+fn refused_by_listener(driver: &Driver, from: SocketAddr, why: &TransportError) {
+    #[cfg(feature = "metrics")]
+    driver.count_failed_handshake();
+    let door = driver.refusals.door(Source::address(from.ip()));
+    if door.is_some_and(|door| door.is_news(&why.to_string())) {
+        tracing::warn!(target: REFUSED, %from, %why, "refused");
+    }
+}
+
+/// Asks the policy about an app, in a task of its own.
+pub(super) fn ask_policy(owner: &Arc<Driver>, authorize: Authorize, known: Option<&mut Identity>) {
+    let identity = known.as_deref().cloned().unwrap_or_default();
+    let mut validity = Validity::default();
+    if let Some(known) = known.filter(|_| authorize.gateway.is_none()) {
+        known.register = Some(Box::new(retained(&authorize)));
+        validity = known.validity.clone();
+    }
+    let driver = Arc::clone(owner);
+    owner.spawn(async move {
+        let id = authorize.id;
+        let applicant = Applicant::new(authorize, identity);
+        // The CA may have been replaced since the TLS handshake.
+        let verdict = if validity.holds() {
+            judge(&driver, &applicant).await
+        } else {
+            Verdict::Refuse
+        };
+        driver.drive(|state, now| state.node().handle_authorized(now, id, verdict));
+    });
+}
+
+/// Asks the policy, and delays a refusal where a credential could be guessed.
+async fn judge(driver: &Driver, applicant: &Applicant) -> Verdict {
+    let source = source_of(applicant.remote.as_deref(), &applicant.proof);
+    // Apps behind a gateway show no credential that could be guessed, and share its address.
+    if source == Source::Unknown || applicant.gateway.is_some() {
+        return decide(driver, applicant).await;
+    }
+    let Some(door) = driver.refusals.door(source) else {
+        return Verdict::Later;
+    };
+    door.enter().await;
+    let verdict = decide(driver, applicant).await;
+    if verdict == Verdict::Refuse {
+        if door.is_news(applicant.app.as_str()) {
+            let from = applicant.remote.as_deref().map(tracing::field::display);
+            let (app, user) = (&applicant.app, applicant.proof.user);
+            tracing::warn!(target: REFUSED, from, user, %app, why = %"unauthorized", "refused");
+        }
+        door.refuse().await;
+    }
+    verdict
+}
+
+pub(super) async fn decide(driver: &Driver, applicant: &Applicant) -> Verdict {
+    let Some(policy) = &driver.options.policy else {
+        return Verdict::Admit;
+    };
+    let deciding = AssertUnwindSafe(policy.decide(applicant)).catch_unwind();
+    let failure = match timeout(POLICY_LIMIT, deciding).await {
+        Ok(Ok(decision)) => return decision,
+        Ok(Err(_)) => "the register policy panicked",
+        Err(_) => "the register policy timed out",
+    };
+    tracing::error!(app = %applicant.app, "{failure}");
+    Verdict::Later
 }

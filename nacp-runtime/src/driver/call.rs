@@ -13,8 +13,8 @@ use nacp_proto::{AppId, MessageId, Signal, Text};
 
 use super::{Driver, State};
 use crate::budget::{cooperate, cooperate_on_error};
-use crate::inbox::{CallStatus, Inbox, Item};
-use crate::waiters::{Pending, delivered};
+use crate::pending::inbox::{CallStatus, Inbox, Item};
+use crate::pending::waiters::{Completion, delivered};
 
 /// A submitted job, or a dispatched ability call. Dropping it lets the job run.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl Driver {
             if state.evictions() > before {
                 self.evicting.insert(&to);
             }
-            state.calls.insert(id, Arc::clone(&inbox));
+            state.pending.calls.insert(id, &inbox);
             Ok(id)
         });
         let id = sending.await?;
@@ -70,7 +70,7 @@ impl Driver {
         let (inbox, key) = (self.inbox(&submission), submission.request.key.clone());
         let id = self.drive(|state, now| {
             let id = state.endpoint.dispatch(now, submission, placement);
-            state.calls.insert(id, Arc::clone(&inbox));
+            state.pending.calls.insert(id, &inbox);
             id
         });
         Call {
@@ -145,7 +145,7 @@ impl Call {
     /// Buffers parts like progress until the next [`poll_item`](Self::poll_item), so that the handler does not wait.
     pub fn buffer_items(&self) {
         self.driver.drive(|state, now| {
-            let receipts = self.inbox.buffer(&mut state.notices);
+            let receipts = self.inbox.buffer(&mut state.observers.notices);
             state.consume_parts(now, receipts);
         });
     }
@@ -168,17 +168,9 @@ impl Call {
         // A hub accepts a job without a key, and only the endpoint learns when it has stored the abort.
         let is_stored_abort = signal == Signal::Abort && self.inbox.status.lock().is_accepted;
         if !self.is_single_request || is_stored_abort {
-            let pending = self.driver.drive(|state, now| {
-                let pending = state.waiters.insert(None);
-                if state
-                    .endpoint
-                    .signal(now, self.id, signal.clone(), pending.token)
-                {
-                    return Some(pending);
-                }
-                state.waiters.remove(pending.token);
-                None
-            });
+            let pending = self
+                .driver
+                .drive(|state, now| state.signal_call(now, self.id, &signal));
             if let Some(pending) = pending {
                 let settling = self
                     .driver
@@ -197,7 +189,7 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         self.driver.drive(|state, now| {
-            state.calls.remove(&self.id);
+            state.pending.calls.remove(self.id);
             state.consume_parts(now, self.inbox.close());
             if self.inbox.status.lock().is_outcome_taken() {
                 state.endpoint.handle_outcome_read(self.id);
@@ -230,13 +222,21 @@ impl State {
         to: &AppId,
         request: &MessageId,
         signal: &Signal,
-    ) -> Result<(MessageId, Pending), Refused> {
-        let pending = self.waiters.insert(None);
-        let id = self
-            .endpoint
-            .signal_request(now, to, request, signal, pending.token)
-            .inspect_err(|_| drop(self.waiters.remove(pending.token)))?;
-        Ok((id, pending))
+    ) -> Result<(MessageId, Completion), Refused> {
+        let send = |token| {
+            self.endpoint
+                .signal_request(now, to, request, signal, token)
+        };
+        self.pending.tokens.track(send)
+    }
+
+    /// Leaves a signal to the endpoint, which carries it from request to request. Returns `None` if the call has finished.
+    fn signal_call(&mut self, now: Instant, call: CallId, signal: &Signal) -> Option<Completion> {
+        let tracked = self.pending.tokens.track(|token| {
+            let is_taken = self.endpoint.signal(now, call, signal.clone(), token);
+            is_taken.then_some(()).ok_or(())
+        });
+        Some(tracked.ok()?.1)
     }
 
     pub(super) fn consume_parts(

@@ -5,37 +5,37 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::vec::Drain;
 
-use nacp_link::{Origin, PeerId, Transmit};
+use nacp_link::{Origin, PeerId};
 use nacp_net::{Channel, ConnectStage, Stages};
-use nacp_proto::{Accepted, ChunkSize, Close, Encoded, Inbound, Lane};
+use nacp_proto::{Close, Inbound};
 use nacp_transport_tcp::{Batch, Fault, Receiver, WriterTask};
 
 use super::deferred::Deferred;
-use super::{Driver, State};
-use crate::attempt::Attempt;
+use super::serve::respond_all;
+use super::{Driver, Flush};
 use crate::clock::now;
+use crate::connections::peer::{Command, Identity, Peer, PeerIo};
+use crate::dialler::attempt::Attempt;
 use crate::executor::dispatch;
 use crate::executor::scheduler::requeue;
-use crate::peer::{Order, Peer, PeerIo};
-use crate::queue::{PATIENCE, Pace};
+use crate::queue::{Backpressure, PATIENCE};
 
-/// How many messages are handled before their answers are written: the other side is to have the first while we make the
-/// next.
-const TURN: usize = 24;
+/// The messages that are handled before their responses are written, so that both ends of the connection work at the same time.
+const MAX_BATCH: usize = 24;
 
 /// The events delivered per batch, plus those of one message, so that one batch cannot fill a
 /// reader's queue.
-const EVENTS: usize = 128;
+const MAX_EVENTS: usize = 128;
 
-/// For so long after a reader has taken too long, others are waited for only [`BRIEFLY`]: there may be many that do not read,
-/// and acknowledgements and answers come by the same connection.
-const HURRY: Duration = Duration::from_secs(1);
+/// After a stream's reader has missed its deadline, others get only [`SHORT_WAIT`] for this long. Many may be stalled, and ACKs and
+/// responses arrive on the same connection.
+const PENALTY: Duration = Duration::from_secs(1);
 
-/// Enough for a reader that is at work.
-const BRIEFLY: Duration = Duration::from_millis(1);
+/// Enough for a reader that is running.
+const SHORT_WAIT: Duration = Duration::from_millis(1);
 
 impl Driver {
-    /// Takes a connection over: the node hears of it, and its tasks begin.
+    /// Reports a new connection to the node, and starts its tasks.
     pub(super) fn attach(
         self: &Arc<Self>,
         channel: Channel,
@@ -57,21 +57,18 @@ impl Driver {
             sender: sender.clone(),
         });
         let io = Arc::new(PeerIo::new(sender));
+        let identity = Identity {
+            remote,
+            proof,
+            headers,
+            is_proven,
+            validity,
+            register: None,
+        };
+        let known = Peer::new(&io, identity, attempt);
         let (peer, account) = self.drive(|state, now| {
             let peer = state.node().handle_connected(now, origin);
-            let known = Peer {
-                io: Arc::clone(&io),
-                remote,
-                proof,
-                headers,
-                is_proven,
-                validity,
-                register: None,
-                attempt,
-                sent: 0,
-                refused: 0,
-            };
-            state.peers.insert(peer, known);
+            state.connections.insert(peer, known);
             (peer, state.node().account(peer).cloned())
         });
         if let Some(account) = account {
@@ -83,9 +80,9 @@ impl Driver {
             peer,
             io: Arc::clone(&io),
             stages,
-            hurries_until: now(),
+            penalty_ends: now(),
         };
-        // Lent, for each async function keeps a copy of what it is given.
+        // Borrowed, because an async function stores its arguments twice.
         let reading = async move { reader.run(&mut receiver).await };
         self.spawn_tracked(reading);
         let writing = write(Arc::clone(self), peer, io, writer);
@@ -93,17 +90,27 @@ impl Driver {
     }
 }
 
-/// Finishes what others leave to be written.
+pub(super) fn disconnected(driver: &Arc<Driver>, peer: PeerId, fault: Option<Fault>) {
+    driver.drive(|state, now| {
+        let node = state.endpoint.node_mut();
+        state.connections.remove(now, node, peer, fault);
+    });
+}
+
+/// Writes what senders could not, or have left for batching.
 async fn write(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>, writer: WriterTask) {
-    let telling = Arc::clone(&driver);
-    let ended = writer
-        .run(move |accepted| telling.drive(|state, now| state.accepted(now, peer, accepted)))
-        .await;
-    match ended {
+    let owner = Arc::clone(&driver);
+    let report = move |accepted| {
+        owner.drive(|state, now| {
+            let node = state.endpoint.node_mut();
+            state.connections.accepted(now, node, peer, accepted);
+        })
+    };
+    match writer.run(report).await {
         Ok(()) => {}
-        Err(Fault::Io(_)) => io.order(Order::ReadOut),
+        Err(Fault::Io(_)) => io.command(Command::Drain),
         Err(fault) => {
-            driver.drive(|state, now| state.disconnected(now, peer, Some(fault)));
+            disconnected(&driver, peer, Some(fault));
             io.sender.close(Close::Abort);
         }
     }
@@ -115,8 +122,7 @@ struct Reader {
     peer: PeerId,
     io: Arc<PeerIo>,
     stages: Stages,
-    /// Until when it has little patience with slow readers.
-    hurries_until: Instant,
+    penalty_ends: Instant,
 }
 
 impl Reader {
@@ -126,21 +132,19 @@ impl Reader {
             None => Close::Flush,
             Some(_) => Close::Abort,
         };
-        let peer = self.peer;
-        self.driver
-            .drive(|state, now| state.disconnected(now, peer, fault));
+        disconnected(&self.driver, self.peer, fault);
         self.io.sender.close(close);
     }
 
     /// Reads until the peer or the node ends the connection.
     async fn read(&mut self, receiver: &mut Receiver) -> Result<(), Fault> {
-        let (mut is_paused, mut reads_out) = (false, false);
+        let (mut is_paused, mut is_draining) = (false, false);
         loop {
             let batch = tokio::select! {
                 biased;
-                order = poll_fn(|cx| self.io.poll_order(cx)) => {
-                    match order {
-                        Order::Registered { native, account } => {
+                command = poll_fn(|cx| self.io.poll_command(cx)) => {
+                    match command {
+                        Command::Registered { native, account } => {
                             receiver.registered();
                             if let Some(account) = account {
                                 receiver.charge_to(&account);
@@ -149,14 +153,14 @@ impl Reader {
                                 receiver.enable_quickack();
                             }
                         }
-                        Order::Pause => is_paused = true,
-                        Order::Resume => is_paused = false,
-                        Order::ReadOut => reads_out = true,
-                        Order::Close => return Ok(()),
+                        Command::Pause => is_paused = true,
+                        Command::Resume => is_paused = false,
+                        Command::Drain => is_draining = true,
+                        Command::Close => return Ok(()),
                     }
                     continue;
                 }
-                batch = receiver.recv(), if !is_paused || reads_out => batch?,
+                batch = receiver.recv(), if !is_paused || is_draining => batch?,
             };
             match batch {
                 Some(batch) => self.handle(batch).await,
@@ -165,35 +169,37 @@ impl Reader {
         }
     }
 
-    /// Feeds what has come, lets whom it wakes queue what they have to say, and writes all of that at once.
+    /// Feeds a batch, lets the tasks that it wakes queue their messages, and writes once for all of them.
     async fn handle(&mut self, batch: &mut Batch) {
         self.stages.observe(&batch.messages);
         let is_progress = batch.progress > 0;
         let mut messages = batch.messages.drain(..);
         loop {
-            let mut deferred = Deferred::reuse(false);
+            let (driver, mut deferred) = (&self.driver, Deferred::new(false));
             let is_gathering = self.feed(&mut messages, is_progress, &mut deferred);
-            deferred.wake_all(&self.driver);
+            deferred.wakes.run();
             if is_gathering {
                 requeue().await;
-                self.driver
-                    .feed(&mut deferred, |state, _| state.gathering = None);
+                driver.feed(Flush::Into(&mut deferred), |state, _| {
+                    state.flusher.gather(None)
+                });
             }
             if !deferred.queues.is_empty() {
-                let (answers, may_block) = dispatch::run(&self.driver, &mut deferred.queues).await;
+                let (answers, may_block) = dispatch::run(driver, &mut deferred.queues).await;
                 if !answers.is_empty() {
-                    self.driver.respond_all(answers, &mut deferred);
+                    respond_all(driver, Flush::Into(&mut deferred), answers);
                 }
                 if may_block {
-                    self.driver
-                        .feed(&mut deferred, |state, _| state.node().flush_acks(self.peer));
+                    // The handler could also block the timer that would send the ACKs.
+                    driver.feed(Flush::Into(&mut deferred), |state, _| {
+                        state.node().flush_acks(self.peer)
+                    });
                 }
             }
-            let tight = std::mem::take(&mut deferred.congested);
-            self.driver.finish(&mut deferred);
-            deferred.recycle();
-            if !tight.is_empty() {
-                self.wait_for_readers(&tight).await;
+            let congested = std::mem::take(&mut deferred.wakes.congested);
+            deferred.finish(driver);
+            if !congested.is_empty() {
+                self.wait_for_readers(&congested).await;
             }
             if messages.len() == 0 {
                 return;
@@ -212,127 +218,36 @@ impl Reader {
             .as_slice()
             .first()
             .map(|first| first.decoded.envelope().from.clone());
-        self.driver.feed(deferred, |state, now| {
+        self.driver.feed(Flush::Into(deferred), |state, now| {
             if is_progress {
                 state.node().handle_progress(now, self.peer);
             }
-            for message in messages.take(TURN) {
+            for message in messages.take(MAX_BATCH) {
                 state.node().handle_message(now, self.peer, message);
-                if state.node().events() >= EVENTS {
+                if state.node().events() >= MAX_EVENTS {
                     break;
                 }
             }
         });
-        let is_gathering = deferred.wakes.len() > 1;
+        let is_gathering = deferred.wakes.list.len() > 1;
         if is_gathering {
-            self.driver.lock().gathering = sender;
+            self.driver.lock().flusher.gather(sender);
         }
         is_gathering
     }
 
-    /// Lets those catch up whose queues are filled faster than they are read.
-    async fn wait_for_readers(&mut self, readers: &[Arc<Pace>]) {
+    /// Waits briefly for the streams that are filled faster than they are read.
+    async fn wait_for_readers(&mut self, readers: &[Arc<Backpressure>]) {
         let now = now();
-        let patience = if now < self.hurries_until {
-            BRIEFLY
+        let patience = if now < self.penalty_ends {
+            SHORT_WAIT
         } else {
             PATIENCE
         };
         for reader in readers {
             if !reader.caught_up((now + patience).into()).await {
-                self.hurries_until = now + HURRY;
+                self.penalty_ends = now + PENALTY;
             }
-        }
-    }
-}
-
-impl State {
-    pub(super) fn transmit(&mut self, now: Instant, transmit: Transmit, deferred: &mut Deferred) {
-        match transmit {
-            Transmit::Send {
-                peer,
-                lane,
-                encoded,
-            } => self.send(now, peer, lane, encoded, deferred),
-            Transmit::Registered { peer, native } => {
-                if let Some(known) = self.peers.get(peer) {
-                    known.io.sender.suggest_chunk_size(if native {
-                        ChunkSize::NATIVE
-                    } else {
-                        ChunkSize::FOREIGN
-                    });
-                }
-                let account = self.endpoint.node_mut().account(peer).cloned();
-                self.order(peer, Order::Registered { native, account });
-            }
-            Transmit::Pause { peer } => self.order(peer, Order::Pause),
-            Transmit::Resume { peer } => self.order(peer, Order::Resume),
-            Transmit::Carry { to, encoded } => deferred.carried.push((to, encoded)),
-            Transmit::Close { peer, how } => {
-                if let Some(known) = self.peers.get(peer) {
-                    deferred.closes.push((Arc::clone(&known.io), how));
-                    let max = self.endpoint.node_mut().max_lingering_peers();
-                    if how == Close::Refuse
-                        && let Some(oldest) = self.lingering.push(&known.io, max)
-                    {
-                        deferred.closes.push((oldest, Close::Abort));
-                    }
-                }
-                self.order(peer, Order::Close);
-            }
-            _ => {}
-        }
-    }
-
-    fn order(&self, peer: PeerId, order: Order) {
-        if let Some(known) = self.peers.get(peer) {
-            known.io.order(order);
-        }
-    }
-
-    fn send(
-        &mut self,
-        now: Instant,
-        peer: PeerId,
-        lane: Lane,
-        encoded: Encoded,
-        deferred: &mut Deferred,
-    ) {
-        let Some(known) = self.peers.get_mut(peer) else {
-            return;
-        };
-        if let Err(index) = known.queue(lane, encoded) {
-            self.endpoint
-                .node_mut()
-                .handle_send_failed(now, peer, index);
-        }
-        deferred.flush(peer, &known.io);
-    }
-
-    /// A transport has taken so much since the connection was made.
-    pub(super) fn accepted(&mut self, now: Instant, peer: PeerId, accepted: Accepted) {
-        if let Some(known) = self.peers.get(peer) {
-            let accepted = known.with_refused(accepted);
-            self.endpoint
-                .node_mut()
-                .handle_accepted(now, peer, accepted);
-        }
-    }
-
-    /// A connection has ended. Only the first to say so counts.
-    pub(super) fn disconnected(&mut self, now: Instant, peer: PeerId, fault: Option<Fault>) {
-        let reason = fault.as_ref().map(Fault::reason);
-        if let Some(known) = self.peers.remove(peer) {
-            let accepted = known.with_refused(known.io.sender.accepted());
-            self.endpoint
-                .node_mut()
-                .handle_accepted(now, peer, accepted);
-            if let (Some(fault), Some(attempt)) = (fault, known.attempt.upgrade()) {
-                attempt.failed(fault.into());
-            }
-            self.endpoint
-                .node_mut()
-                .handle_disconnected(now, peer, reason);
         }
     }
 }

@@ -1,9 +1,10 @@
 //! Outgoing connections, and reconnecting (specification, section 4.1).
 
-use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
 
-use nacp_link::{DialError, DialId, Origin, Refused, Settlement, Undelivered};
+use nacp_link::{DialError, DialId, Origin, Settlement};
 use nacp_net::{ConnectStage, Target, TransportError};
 use nacp_proto::AppId;
 use nacp_transport_tcp::deadline::timeout;
@@ -11,11 +12,13 @@ use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Driver, State};
-use crate::attempt::{Attempt, Dial};
-use crate::backoff::{Backoff, random};
 use crate::clock::now;
 use crate::connect_error::ConnectError;
+use crate::dialler::Reconnector;
+use crate::dialler::attempt::{Attempt, Dial};
+use crate::dialler::backoff::{Backoff, random};
 use crate::reconnect::Reconnect;
+use crate::wakes::Wakes;
 
 /// The most distinct errors that one `connect` logs while it keeps trying.
 const MAX_LOGGED: usize = 16;
@@ -48,7 +51,7 @@ impl Driver {
         let _connecting = Connecting::new(self);
         let (mut backoff, mut logged) = (Backoff::new(Reconnect::default()), Vec::new());
         loop {
-            let error = match self.try_addresses(&mut target, &dial).await {
+            let error = match try_addresses(self, &mut target, &dial).await {
                 Err(error)
                     if dial.keeps_trying && !error.is_wrong() && backoff.may_heal(&error) =>
                 {
@@ -69,126 +72,10 @@ impl Driver {
         }
     }
 
-    /// Tries each address in turn. Afterwards the one tried last is the target's first.
-    async fn try_addresses(
-        self: &Arc<Self>,
-        target: &mut Target,
-        dial: &Dial,
-    ) -> Result<AppId, ConnectError> {
-        for _ in 1..target.addresses().len() {
-            match self
-                .try_address(Attempt::new(target, dial), Some(ADDRESS_TIMEOUT))
-                .await
-            {
-                Err(error) if !error.is_wrong() => target.rotate(1),
-                ended => return ended,
-            }
-        }
-        self.try_address(Attempt::new(target, dial), None).await
-    }
-
-    async fn try_address(
-        self: &Arc<Self>,
-        attempt: Attempt,
-        limit: Option<Duration>,
-    ) -> Result<AppId, ConnectError> {
-        let attempt = Arc::new(attempt);
-        loop {
-            let (mut outcome, dial) = self.drive(|state, now| {
-                let outcome = state.waiters.insert(Some(Arc::clone(&attempt)));
-                let (app, auth) = (attempt.target.app().cloned(), attempt.auth.clone());
-                let dial = state.node().connect(now, app, auth, Some(outcome.token));
-                if let Some(dial) = dial {
-                    state.dials.insert(dial, Arc::downgrade(&attempt));
-                }
-                (outcome, dial)
-            });
-            let is_elsewhere = dial.is_none() && !self.is_tried(&attempt);
-            let own = limit.zip(dial);
-            let settled = match own {
-                Some((limit, _)) => timeout(limit, outcome.settled()).await.ok(),
-                None => None,
-            };
-            if let (None, Some((_, dial))) = (&settled, own) {
-                self.drive(|state, now| state.node().handle_dial_failed(now, dial));
-            }
-            let settlement = match settled {
-                Some(settlement) => settlement,
-                None => outcome.settled().await,
-            };
-            return match settlement {
-                Settlement::Connected(app) => Ok(app),
-                // It says nothing of this address.
-                Settlement::DialFailed(error) if is_elsewhere && error != DialError::Terminated => {
-                    continue;
-                }
-                Settlement::DialFailed(error) => Err(attempt.error(error)),
-                Settlement::Delivered | Settlement::Answered(_) | _ => {
-                    Err(ConnectError::Register(DialError::Terminated))
-                }
-            };
-        }
-    }
-
-    /// Ends the wait of the sends that are older than an attempt. An app that leaves at once must not hold them for ever.
-    fn release_held(&self, app: &AppId, began: Instant) {
-        match self.lock().reconnectors.get_mut(app) {
-            Some(reconnector) if reconnector.holds_requests => {
-                reconnector.last_attempt = Some(began);
-            }
-            Some(_) | None => return,
-        }
-        self.wake_senders();
-    }
-
     /// Has the sends that wait for a redial try again.
     pub(super) fn wake_senders(&self) {
-        let queues: Vec<_> = self.lock().wait_queues.all().collect();
-        for queue in queues {
-            queue.changed.notify_one();
-        }
-    }
-
-    /// Whether an attempt is under way that is like this one.
-    fn is_tried(&self, attempt: &Attempt) -> bool {
-        // Not dropped under the lock: a listener to stages may own what needs it.
-        let others: Vec<_> = (self.lock().dials.values())
-            .filter_map(Weak::upgrade)
-            .collect();
-        others.iter().any(|other| other.is_like(attempt))
-    }
-
-    /// Opens a connection for an attempt, unless the attempt ends first.
-    pub(super) fn spawn_dial(self: &Arc<Self>, dial: DialId, attempt: &Arc<Attempt>) {
-        let (driver, settled) = (Arc::clone(self), attempt.settled.clone());
-        let (target, stages) = (attempt.target.clone(), attempt.stages.clone());
-        let established = attempt.take_channel();
-        let attempt = Arc::downgrade(attempt);
-        self.spawn(async move {
-            stages.tell(|| ConnectStage::Dialling);
-            let dialling = match established {
-                Some(channel) => Box::pin(std::future::ready(Ok(channel))),
-                None => driver.options.transport.dial(&target, &stages),
-            };
-            let Some(dialled) = settled.run_until_cancelled(dialling).await else {
-                return;
-            };
-            let has_auth = attempt
-                .upgrade()
-                .is_some_and(|attempt| attempt.auth.is_some());
-            let fault = match dialled {
-                Ok(channel) if !has_auth || channel.is_private() || driver.options.exposes_auth => {
-                    return driver.attach(channel, Origin::Dialled(dial), attempt);
-                }
-                Ok(_) | Err(TransportError::Exposed) => ConnectError::Exposed,
-                Err(fault) => ConnectError::Transport(fault),
-            };
-            tracing::debug!(%target, %fault, "dial failed");
-            if let Some(attempt) = attempt.upgrade() {
-                attempt.failed(fault);
-            }
-            driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
-        });
+        let senders: Vec<_> = self.lock().pending.senders.wakers().collect();
+        senders.into_iter().for_each(Waker::wake);
     }
 }
 
@@ -209,66 +96,47 @@ impl Drop for Connecting<'_> {
     }
 }
 
-/// The task that keeps one dialled app online. Dropping this stops it.
-pub(super) struct Reconnector {
-    pub(super) link_changed: Arc<Notify>,
-    pub(super) is_gateway: bool,
-    pub(super) holds_requests: bool,
-    /// When the last attempt that has ended began.
-    last_attempt: Option<Instant>,
-    _task: AbortOnDropHandle<()>,
+#[cold]
+pub(super) fn handle_settled(
+    driver: &Arc<Driver>,
+    state: &mut State,
+    attempt: Arc<Attempt>,
+    settlement: &Settlement,
+    wakes: &mut Wakes,
+) {
+    if let Settlement::Connected(app) = settlement
+        && attempt.reconnect.is_enabled
+    {
+        keep_online(driver, state, app, &attempt);
+    }
+    // After `appId-in-use`, this server is the one that has our session.
+    let is_failure = |error: &DialError| !matches!(error.as_str(), "appId-in-use" | "terminated");
+    let has_failed = matches!(settlement, Settlement::DialFailed(error) if is_failure(error));
+    // Dropping the attempt can run user code too.
+    wakes.call(move || {
+        if has_failed {
+            attempt.stages.failed();
+        }
+    });
 }
 
-impl State {
-    /// Makes a send that began at `since` wait if it has no route only because an app has yet to be redialled. The app may have
-    /// returned during the backoff, so only a later attempt shows that it is unreachable (specification, 4.1.7).
-    pub(super) fn unless_redialling(
-        &self,
-        refused: Refused,
-        to: &AppId,
-        since: Instant,
-    ) -> Refused {
-        let may_lead = |(app, reconnector): (&AppId, &Reconnector)| {
-            reconnector.holds_requests
-                && (app == to || reconnector.is_gateway)
-                && reconnector.last_attempt.is_none_or(|began| began <= since)
-                && self.endpoint.node().link_state(app).is_none()
-        };
-        if refused == Undelivered::NoRoute.into() && self.reconnectors.iter().any(may_lead) {
-            Refused::Full
-        } else {
-            refused
-        }
-    }
-
-    pub(super) fn keep_online(&mut self, driver: &Arc<Driver>, app: &AppId, attempt: &Attempt) {
-        if !attempt.reconnect.is_enabled {
-            return;
-        }
-        let (link_changed, target) = (
-            Arc::new(Notify::new()),
-            attempt.target.clone().expect(app.clone()),
-        );
-        let redial = Box::new(Redial {
-            app: app.clone(),
-            target,
-            dial: attempt.redial(),
-            backoff: Backoff::new(attempt.reconnect),
-        });
-        let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
-        let _task = AbortOnDropHandle::new(driver.scheduler.spawn(driver.tasks.track_future(task)));
-        let is_gateway = self.node().here(app).is_some_and(|info| info.is_gateway);
-        self.reconnectors.insert(
-            app.clone(),
-            Reconnector {
-                link_changed,
-                is_gateway,
-                holds_requests: attempt.reconnect.holds_requests,
-                last_attempt: None,
-                _task,
-            },
-        );
-    }
+fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &Attempt) {
+    let redial = Box::new(Redial {
+        app: app.clone(),
+        target: attempt.target.clone().expect(app.clone()),
+        dial: attempt.redial(),
+        backoff: Backoff::new(attempt.reconnect),
+    });
+    let link_changed = Arc::new(Notify::new());
+    let task = redial.run(Arc::clone(driver), Arc::clone(&link_changed));
+    let reconnector = Reconnector {
+        link_changed,
+        is_gateway: state.node().here(app).is_some_and(|info| info.is_gateway),
+        holds_requests: attempt.reconnect.holds_requests,
+        last_attempt: None,
+        _task: AbortOnDropHandle::new(driver.scheduler.spawn(driver.tasks.track_future(task))),
+    };
+    state.dialler.keep_online(app.clone(), reconnector);
 }
 
 struct Redial {
@@ -292,8 +160,10 @@ impl Redial {
             self.target.rotate(1 + (random() * others as f64) as usize);
             let began = now();
             // Boxed, because there is one such task for each link and it is usually idle.
-            let result = Box::pin(driver.try_addresses(&mut self.target, &self.dial)).await;
-            driver.release_held(&self.app, began);
+            let result = Box::pin(try_addresses(&driver, &mut self.target, &self.dial)).await;
+            if driver.lock().dialler.handle_redialled(&self.app, began) {
+                driver.wake_senders();
+            }
             let Err(error) = result else {
                 self.backoff.is_in_use = false;
                 continue;
@@ -302,9 +172,103 @@ impl Redial {
             if !self.backoff.may_heal(&error) {
                 tracing::warn!(app = %self.app, %error, "giving up reconnecting");
                 driver.drive(|state, now| state.endpoint.handle_refused(now, &self.app));
-                driver.lock().reconnectors.remove(&self.app);
+                driver.lock().dialler.stop(&self.app);
                 return driver.wake_senders();
             }
         }
     }
+}
+
+/// Tries each address in turn. Afterwards the one tried last is the target's first.
+async fn try_addresses(
+    driver: &Arc<Driver>,
+    target: &mut Target,
+    dial: &Dial,
+) -> Result<AppId, ConnectError> {
+    for _ in 1..target.addresses().len() {
+        match try_address(driver, Attempt::new(target, dial), Some(ADDRESS_TIMEOUT)).await {
+            Err(error) if !error.is_wrong() => target.rotate(1),
+            ended => return ended,
+        }
+    }
+    try_address(driver, Attempt::new(target, dial), None).await
+}
+
+async fn try_address(
+    driver: &Arc<Driver>,
+    attempt: Attempt,
+    limit: Option<Duration>,
+) -> Result<AppId, ConnectError> {
+    let attempt = Arc::new(attempt);
+    loop {
+        let (mut outcome, dial) = driver.drive(|state, now| {
+            let (outcome, node) = (state.pending.tokens.insert(), state.endpoint.node_mut());
+            let dial = state.dialler.connect(now, node, &attempt, outcome.token);
+            (outcome, dial)
+        });
+        let is_elsewhere = dial.is_none() && !is_tried(driver, &attempt);
+        let own = limit.zip(dial);
+        let settled = match own {
+            Some((limit, _)) => timeout(limit, outcome.settled()).await.ok(),
+            None => None,
+        };
+        if let (None, Some((_, dial))) = (&settled, own) {
+            driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
+        }
+        let settlement = match settled {
+            Some(settlement) => settlement,
+            None => outcome.settled().await,
+        };
+        return match settlement {
+            Settlement::Connected(app) => Ok(app),
+            // It says nothing of this address.
+            Settlement::DialFailed(error) if is_elsewhere && error != DialError::Terminated => {
+                continue;
+            }
+            Settlement::DialFailed(error) => Err(attempt.error(error)),
+            Settlement::Delivered | Settlement::Answered(_) | _ => {
+                Err(ConnectError::Register(DialError::Terminated))
+            }
+        };
+    }
+}
+
+/// Whether an attempt is under way that is like this one.
+fn is_tried(driver: &Driver, attempt: &Attempt) -> bool {
+    // Not dropped under the lock: a listener to stages may own what needs it.
+    let others = driver.lock().dialler.dialling();
+    others.iter().any(|other| other.is_like(attempt))
+}
+
+/// Opens a connection for an attempt, unless the attempt ends first.
+pub(super) fn spawn_dial(owner: &Arc<Driver>, dial: DialId, attempt: &Arc<Attempt>) {
+    let (driver, settled) = (Arc::clone(owner), attempt.settled.clone());
+    let (target, stages) = (attempt.target.clone(), attempt.stages.clone());
+    let established = attempt.take_channel();
+    let attempt = Arc::downgrade(attempt);
+    owner.spawn(async move {
+        stages.tell(|| ConnectStage::Dialling);
+        let dialling = match established {
+            Some(channel) => Box::pin(std::future::ready(Ok(channel))),
+            None => driver.options.transport.dial(&target, &stages),
+        };
+        let Some(dialled) = settled.run_until_cancelled(dialling).await else {
+            return;
+        };
+        let has_auth = attempt
+            .upgrade()
+            .is_some_and(|attempt| attempt.auth.is_some());
+        let fault = match dialled {
+            Ok(channel) if !has_auth || channel.is_private() || driver.options.exposes_auth => {
+                return driver.attach(channel, Origin::Dialled(dial), attempt);
+            }
+            Ok(_) | Err(TransportError::Exposed) => ConnectError::Exposed,
+            Err(fault) => ConnectError::Transport(fault),
+        };
+        tracing::debug!(%target, %fault, "dial failed");
+        if let Some(attempt) = attempt.upgrade() {
+            attempt.failed(fault);
+        }
+        driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
+    });
 }

@@ -8,10 +8,10 @@ use nacp_link::{Answer, LinkState, Refused, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, RequestKind, Text};
 use tokio::sync::mpsc;
 
-use super::Driver;
+use super::{Driver, Flush};
 use crate::events::{Events, Value};
-use crate::notices::{Notice, Overflow, response_payload, signal_payload};
-use crate::waiters::delivered;
+use crate::observers::notices::{Notice, Overflow, response_payload, signal_payload};
+use crate::pending::waiters::delivered;
 
 impl Driver {
     /// Returns the bus of local listeners.
@@ -50,9 +50,9 @@ impl Driver {
             return 0;
         }
         let (name, payload) = (Text::new(name), payload());
-        self.drive_later(|state, now| {
+        self.feed(Flush::Later, |state, now| {
             let node = state.endpoint.node_mut();
-            state.remotes.each_hit(&name, |subscription, _| {
+            state.observers.remotes.each_hit(&name, |subscription, _| {
                 if node.notify(now, subscription, &name, &payload, None) == Err(Refused::Full) {
                     node.miss(subscription);
                 }
@@ -77,26 +77,29 @@ impl Driver {
         tokio::task::coop::consume_budget().await;
         let name = Text::new(name);
         let (mut hits, mut waiting, mut result) = (0, Vec::new(), Ok(()));
-        self.drive_later(|state, now| {
+        self.feed(Flush::Later, |state, now| {
             let node = state.endpoint.node_mut();
-            let must_wait =
-                node.link_state(app) != Some(LinkState::Online) || state.wait_queues.len(app) > 0;
-            state.remotes.each_hit(&name, |subscription, subscriber| {
-                if subscriber != app {
-                    return;
-                }
-                hits += 1;
-                let sent = if must_wait {
-                    Err(Refused::Full)
-                } else {
-                    node.notify(now, subscription, &name, payload, None)
-                };
-                match sent {
-                    Ok(()) => {}
-                    Err(Refused::Full) => waiting.push(subscription.clone()),
-                    Err(Refused::Undelivered(reason)) => result = Err(reason),
-                }
-            });
+            let must_wait = node.link_state(app) != Some(LinkState::Online)
+                || state.pending.senders.len(app) > 0;
+            state
+                .observers
+                .remotes
+                .each_hit(&name, |subscription, subscriber| {
+                    if subscriber != app {
+                        return;
+                    }
+                    hits += 1;
+                    let sent = if must_wait {
+                        Err(Refused::Full)
+                    } else {
+                        node.notify(now, subscription, &name, payload, None)
+                    };
+                    match sent {
+                        Ok(()) => {}
+                        Err(Refused::Full) => waiting.push(subscription.clone()),
+                        Err(Refused::Undelivered(reason)) => result = Err(reason),
+                    }
+                });
         });
         for subscription in waiting {
             let sending = self.send(app, |state, now| {

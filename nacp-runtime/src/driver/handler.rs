@@ -162,24 +162,6 @@ impl DynHandler<Driver> for Sequential {
     }
 }
 
-/// Stands in for a handler that does not exist.
-pub(super) struct Missing(pub(super) Answer);
-
-impl DynHandler<Driver> for Missing {
-    fn start(
-        self: Arc<Self>,
-        _: &Arc<Driver>,
-        _: &Arc<Run>,
-        _: Payload,
-    ) -> BoxFuture<'static, Answer> {
-        Box::pin(std::future::ready(self.0.clone()))
-    }
-
-    fn pace(&self) -> Pace {
-        Pace::Short
-    }
-}
-
 fn panicked(panic: &(dyn Any + Send)) -> Answer {
     let owned = || panic.downcast_ref::<String>().map(String::as_str);
     let text = panic

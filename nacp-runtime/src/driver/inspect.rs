@@ -11,7 +11,7 @@ use nacp_proto::{AppId, MessageId, Signal};
 
 use super::{Driver, State};
 use crate::budget::cooperate;
-use crate::links::{CAPACITY, LinkWatch, WatchQueue};
+use crate::observers::links::LinkWatch;
 
 impl Driver {
     /// Returns the form in which the app encodes its values.
@@ -74,15 +74,11 @@ impl Driver {
 
     /// Returns the changes of all links from now on.
     pub fn watch_links(&self) -> LinkWatch {
-        let (queue, mut state) = (Arc::new(WatchQueue::new(CAPACITY)), self.lock());
+        let watch = self.lock().observers.watches.add();
         if self.ended.is_cancelled() {
-            queue.end(());
+            watch.queue.end(());
         }
-        if state.watches.len() == state.watches.capacity() {
-            state.watches.retain(|watch| watch.strong_count() > 0);
-        }
-        state.watches.push(Arc::downgrade(&queue));
-        LinkWatch { queue }
+        watch
     }
 
     /// Waits until an app is online. Cancel safe.
@@ -172,7 +168,7 @@ impl Driver {
     ) -> Result<Answer, Undelivered> {
         let answer = Arc::new(OnceLock::new());
         let controlling = self.command(|state, now, token| {
-            state.controlled.insert(token, Arc::clone(&answer));
+            state.pending.tokens.expect_answer(token, &answer);
             command(&mut state.endpoint, now, token);
         });
         controlling.await?;
@@ -183,7 +179,7 @@ impl Driver {
 impl State {
     #[expect(deprecated, reason = "fills the field of 0.1")]
     fn with_blocked(&self, mut link: LinkInfo) -> LinkInfo {
-        link.blocked = self.wait_queues.len(&link.app);
+        link.blocked = self.pending.senders.len(&link.app);
         link
     }
 }

@@ -9,12 +9,13 @@ use nacp_link::{Answer, Token, Undelivered};
 use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 use tokio::time::timeout_at;
 
-use super::Driver;
+use super::serve::claim_response;
+use super::{Driver, Flush};
 use crate::budget::{cooperate, cooperate_at_end, cooperate_on_error};
 use crate::clock::now;
 use crate::executor::scheduler::requeue;
+use crate::pending::waiters::delivered;
 use crate::run::{Owner, Run, TimeSlice};
-use crate::waiters::delivered;
 
 /// One execution of a [`Handler`](crate::Handler). Clones refer to the same one.
 ///
@@ -84,8 +85,9 @@ impl Invocation {
     /// Appends to the job's log at its hub without waiting. Without a hub the text goes to `tracing`.
     pub fn log(&self, text: &str) {
         let is_kept = self.job().is_ok_and(|run| {
-            self.driver
-                .drive_later(|state, now| state.endpoint.log(now, run, text))
+            self.driver.feed(Flush::Later, |state, now| {
+                state.endpoint.log(now, run, text)
+            })
         });
         if !is_kept {
             tracing::info!(job = %self.run.name, key = self.key(), text, "job log");
@@ -95,8 +97,9 @@ impl Invocation {
     /// Replaces the unfinished line after the end of the job's log at its hub, without waiting.
     pub fn redraw_log(&self, line: &str) {
         if let Ok(run) = self.job() {
-            self.driver
-                .drive_later(|state, now| state.endpoint.redraw_log(now, run, line));
+            self.driver.feed(Flush::Later, |state, now| {
+                state.endpoint.redraw_log(now, run, line)
+            });
         }
     }
 
@@ -132,7 +135,7 @@ impl Invocation {
     /// Fails if there has been a response already, or this one is not delivered.
     pub async fn respond(&self, result: Payload) -> Result<(), Undelivered> {
         let answer = Answer::ok(result);
-        if !self.driver.claim_response(&self.run, &answer) {
+        if !claim_response(&self.driver, &self.run, &answer) {
             cooperate().await;
             return Err(Undelivered::Discarded);
         }
@@ -140,7 +143,7 @@ impl Invocation {
             .driver
             .command(|state, now, token| match &self.run.owner {
                 Owner::Node(request) => {
-                    state.abilities.remove(request);
+                    state.serving.remove_request(request);
                     state.node().respond(now, request, answer, Some(token));
                 }
                 Owner::Worker(job) => {
@@ -172,8 +175,9 @@ impl Invocation {
     pub fn progress(&self, update: &Payload) {
         if let Ok(run) = self.job() {
             self.emit_progress(update);
-            self.driver
-                .drive_later(|state, now| state.endpoint.progress(now, run, update));
+            self.driver.feed(Flush::Later, |state, now| {
+                state.endpoint.progress(now, run, update)
+            });
         }
     }
 

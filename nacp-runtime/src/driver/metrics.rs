@@ -80,9 +80,8 @@ impl Driver {
         }
         let decl = {
             let handlers = &self.lock().handlers;
-            let mut decl = handlers.decl.clone();
-            decl.events
-                .retain(|job| !handlers.reserved.contains(&job.name));
+            let mut decl = handlers.decl();
+            decl.events.retain(|job| !handlers.is_reserved(&job.name));
             decl
         };
         for (kind, entries) in [

@@ -6,8 +6,8 @@ use std::task::{Context, Poll};
 use nacp_link::{Refused, Request, Settlement};
 use nacp_proto::{AppId, MessageId};
 
-use super::Driver;
-use crate::waiters::Pending;
+use super::{Driver, Flush, State};
+use crate::pending::waiters::Completion;
 
 /// A queued ability call. Dropping it withdraws the request unless it has been transmitted.
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct QueuedRequest {
     driver: Arc<Driver>,
     to: AppId,
     id: MessageId,
-    pending: Pending,
+    pending: Completion,
 }
 
 impl Driver {
@@ -25,8 +25,8 @@ impl Driver {
     ///
     /// Returns [`Refused::Full`] where [`request`](Self::request) would wait, and otherwise why the call failed.
     pub fn try_request(self: &Arc<Self>, request: &Request) -> Result<QueuedRequest, Refused> {
-        let (id, pending) = self.drive_send(&request.to, |state, now| {
-            if state.wait_queues.len(&request.to) > 0 {
+        let send = |state: &mut State, now| {
+            if state.pending.senders.len(&request.to) > 0 {
                 return Err(Refused::Full);
             }
             let sent = state.send_awaited(|node, token| node.request(now, request, token));
@@ -35,7 +35,9 @@ impl Driver {
                     .failure(state.unless_redialling(refused, &request.to, now))
                     .map_or(Refused::Full, Refused::Undelivered)
             })
-        })?;
+        };
+        let flush = Flush::AfterGathering(&request.to);
+        let (id, pending) = self.scheduler.hand_off(|| self.feed(flush, send))?;
         Ok(QueuedRequest {
             driver: Arc::clone(self),
             to: request.to.clone(),

@@ -1,4 +1,4 @@
-//! Applies a changed policy or CA to existing connections.
+//! Applies changed permissions, or a changed policy or CA, to existing requests and connections.
 
 use std::sync::Arc;
 
@@ -6,20 +6,36 @@ use futures_util::{StreamExt as _, stream};
 use nacp_link::{PeerId, Verdict};
 use nacp_proto::{AppId, Close};
 
-use super::Driver;
+use super::accept::decide;
+use super::connection::disconnected;
+use super::{Driver, Flush};
 use crate::budget::cooperate;
-use crate::peer::Order;
+use crate::connections::peer::{Command, PeerIo};
 use crate::policy::Applicant;
+use crate::wakes::Wakes;
 
 /// Policy decisions that run concurrently.
 const CONCURRENCY: usize = 16;
 
 impl Driver {
+    /// Responds `forbidden` to the running requests that the permissions no longer allow.
+    pub fn revise_rights(self: &Arc<Self>) {
+        let mut wakes = Wakes::default();
+        self.scheduler.hand_off(|| {
+            self.feed(Flush::Now, |state, now| {
+                state.endpoint.revise_rights(now);
+                let node = state.endpoint.node_mut();
+                state.serving.revise_rights(now, node, &mut wakes);
+            })
+        });
+        wakes.run();
+    }
+
     /// Authenticates each accepted connection again, closes those that fail, and returns their apps in order.
     pub async fn revise_policy(self: &Arc<Self>) -> Vec<AppId> {
-        let peers: Vec<_> = self.lock().peers.keys().collect();
+        let peers = self.lock().connections.all();
         let revised = stream::iter(peers)
-            .map(|peer| self.revise_peer(peer))
+            .map(|(peer, io)| revise_peer(self, peer, io))
             .buffer_unordered(CONCURRENCY);
         let mut apps: Vec<_> = revised.filter_map(std::future::ready).collect().await;
         cooperate().await;
@@ -27,35 +43,26 @@ impl Driver {
         apps.dedup();
         apps
     }
+}
 
-    async fn revise_peer(self: &Arc<Self>, peer: PeerId) -> Option<AppId> {
-        let (applicant, validity, io) = {
-            let mut state = self.lock();
-            let mut authorize = *state.peers.get(peer)?.register.clone()?;
-            if let Some(info) = state.node().here(&authorize.app) {
-                authorize.info.decl = info.decl.clone();
-            }
-            let known = state.peers.get(peer)?;
-            let (remote, proof, headers) = (
-                known.remote.clone(),
-                known.proof.clone(),
-                known.headers.clone(),
-            );
-            let applicant = Applicant::new(authorize, remote, proof, headers, known.is_proven);
-            (applicant, known.validity.clone(), Arc::clone(&known.io))
-        };
-        if validity.holds()
-            && !matches!(
-                self.decide(&applicant).await,
-                Verdict::Refuse | Verdict::Later
-            )
-        {
-            return None;
-        }
-        tracing::warn!(app = %applicant.app, from = applicant.remote, "disconnected an app that is no longer admitted");
-        io.sender.close(Close::Abort);
-        self.drive(|state, now| state.disconnected(now, peer, None));
-        io.order(Order::Close);
-        Some(applicant.app)
+async fn revise_peer(driver: &Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Option<AppId> {
+    let mut identity = driver.lock().connections.identity(peer)?.clone();
+    let (mut authorize, validity) = (*identity.register.take()?, identity.validity.clone());
+    if let Some(info) = driver.lock().node().here(&authorize.app) {
+        authorize.info.decl = info.decl.clone();
     }
+    let applicant = Applicant::new(authorize, identity);
+    if validity.holds()
+        && !matches!(
+            decide(driver, &applicant).await,
+            Verdict::Refuse | Verdict::Later
+        )
+    {
+        return None;
+    }
+    tracing::warn!(app = %applicant.app, from = applicant.remote, "disconnected an app that is no longer admitted");
+    io.sender.close(Close::Abort);
+    disconnected(driver, peer, None);
+    io.command(Command::Close);
+    Some(applicant.app)
 }

@@ -9,10 +9,10 @@ use nacp_proto::{AppId, MessageId, Signal};
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout_at;
 
-use super::{Driver, State};
+use super::{Driver, Flush, State};
 use crate::budget::cooperate_on_error;
 use crate::clock::now;
-use crate::waiters::{Pending, delivered};
+use crate::pending::waiters::{Completion, delivered};
 
 impl Driver {
     /// Calls an ability, waiting for capacity first. The request's limit covers both.
@@ -58,14 +58,17 @@ impl Driver {
             Ok(sent) => Some(Ok(sent)),
             Err(refused) => state.failure(refused).map(Err),
         };
-        let first = self.drive_send(to, |state, now| {
-            let result = if state.wait_queues.len(to) == 0 {
+        let first = |state: &mut State, now| {
+            let result = if state.pending.senders.len(to) == 0 {
                 attempt(state, now)
             } else {
                 None
             };
-            result.ok_or_else(|| state.wait_queues.enter(to))
-        });
+            result.ok_or_else(|| state.pending.senders.enter(to))
+        };
+        let first = self
+            .scheduler
+            .hand_off(|| self.feed(Flush::AfterGathering(to), first));
         let queue = match first {
             Ok(result) => return cooperate_on_error(result).await,
             Err(queue) => queue,
@@ -115,9 +118,9 @@ impl Driver {
     pub(super) fn begin(
         self: &Arc<Self>,
         command: impl FnOnce(&mut State, Instant, Token),
-    ) -> Pending {
+    ) -> Completion {
         self.drive(|state, now| {
-            let pending = state.waiters.insert(None);
+            let pending = state.pending.tokens.insert();
             command(state, now, pending.token);
             pending
         })
@@ -133,7 +136,7 @@ impl Driver {
     fn settle_or_abandon(
         self: &Arc<Self>,
         to: &AppId,
-        (id, pending): (MessageId, Pending),
+        (id, pending): (MessageId, Completion),
     ) -> impl Future<Output = Settlement> {
         self.settle_or_cancel(pending, move |endpoint, now, _| {
             endpoint.node_mut().abandon_call(now, to, &id)
@@ -143,7 +146,7 @@ impl Driver {
     /// Waits for a token, and calls `cancel` if the future is dropped first.
     pub(super) async fn settle_or_cancel(
         self: &Arc<Self>,
-        pending: Pending,
+        pending: Completion,
         cancel: impl Fn(&mut Endpoint, Instant, Token),
     ) -> Settlement {
         let mut guard = CancelOnDrop {
@@ -156,12 +159,12 @@ impl Driver {
 
     pub(super) fn cancel_unsettled(
         self: &Arc<Self>,
-        pending: &Pending,
+        pending: &Completion,
         cancel: impl FnOnce(&mut Endpoint, Instant, Token),
     ) {
         if !pending.is_settled() {
             self.drive(|state, now| {
-                let waiter = state.waiters.remove(pending.token);
+                let waiter = state.pending.tokens.remove(pending.token);
                 waiter.inspect(|_| cancel(&mut state.endpoint, now, pending.token))
             });
         }
@@ -178,15 +181,25 @@ impl State {
         }
     }
 
+    /// Makes a send that began at `since` wait if it has no route only because an app has yet to be redialled.
+    pub(super) fn unless_redialling(
+        &self,
+        refused: Refused,
+        to: &AppId,
+        since: Instant,
+    ) -> Refused {
+        let node = self.endpoint.node();
+        let waits = refused == Undelivered::NoRoute.into() && self.dialler.holds(node, to, since);
+        if waits { Refused::Full } else { refused }
+    }
+
     /// Sends a message whose token settles only if the node accepts it.
     pub(super) fn send_awaited<T>(
         &mut self,
         send: impl FnOnce(&mut Node, Token) -> Result<T, Refused>,
-    ) -> Result<(T, Pending), Refused> {
-        let pending = self.waiters.insert(None);
-        let sent = send(self.node(), pending.token)
-            .inspect_err(|_| drop(self.waiters.remove(pending.token)))?;
-        Ok((sent, pending))
+    ) -> Result<(T, Completion), Refused> {
+        let node = self.endpoint.node_mut();
+        self.pending.tokens.track(|token| send(node, token))
     }
 }
 
@@ -197,13 +210,13 @@ struct Queued<'a> {
 
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
-        self.driver.lock().wait_queues.leave(self.to);
+        self.driver.lock().pending.senders.leave(self.to);
     }
 }
 
 struct CancelOnDrop<'a, F: Fn(&mut Endpoint, Instant, Token)> {
     driver: &'a Arc<Driver>,
-    pending: Pending,
+    pending: Completion,
     cancel: F,
 }
 

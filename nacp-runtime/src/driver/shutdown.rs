@@ -9,10 +9,10 @@ use nacp_proto::AppId;
 use nacp_store::JobStorage;
 use tokio::time::timeout;
 
-use super::{Driver, Options, State};
+use super::{Driver, Options};
 use crate::budget::cooperate;
 use crate::clock::wall_clock;
-use crate::waiters::delivered;
+use crate::pending::waiters::delivered;
 
 /// How long interrupted handlers have for a last checkpoint after the links have closed.
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ impl Driver {
     /// Fails if the node settles the command as undelivered.
     pub async fn disconnect(self: &Arc<Self>, app: &AppId) -> Result<(), Undelivered> {
         let mut leaving = self.begin(|state, now, token| {
-            state.reconnectors.remove(app);
+            state.dialler.stop(app);
             state.node().disconnect(now, app, Some(token));
         });
         self.wake_senders();
@@ -49,8 +49,7 @@ impl Driver {
     /// If an ability's handler calls this, it does not wait for that call.
     pub async fn drain_all(self: &Arc<Self>, limit: Duration) {
         self.drive(|state, now| {
-            let own = state.abilities.values().find(|run| run.is_current());
-            state.draining.get_or_insert_default().extend(own.cloned());
+            state.serving.drain();
             state.endpoint.drain(now);
         });
         let drained = async {
@@ -59,7 +58,7 @@ impl Driver {
             self.lock().node().refuse_calls();
             loop {
                 let changed = self.calls_changed.notified();
-                if !self.lock().has_calls_to_drain() {
+                if self.lock().serving.is_drained() {
                     return;
                 }
                 changed.await;
@@ -71,7 +70,7 @@ impl Driver {
     /// Shuts down gracefully, and waits until the tasks have ended.
     pub async fn terminate(self: &Arc<Self>) {
         let mut ending = self.begin(|state, now, token| {
-            state.reconnectors.clear();
+            state.dialler.stop_all();
             state.endpoint.set_wall_clock(now, wall_clock());
             state.endpoint.terminate(now, Some(token));
         });
@@ -119,14 +118,6 @@ impl Driver {
     /// Drops under the lock, so that a concurrent call also returns only when the files are closed.
     fn release(&self) {
         *self.held() = Held::default();
-    }
-}
-
-impl State {
-    fn has_calls_to_drain(&self) -> bool {
-        let waiting = self.draining.as_deref().unwrap_or_default();
-        let mut running = self.abilities.values();
-        running.any(|run| !waiting.iter().any(|own| Arc::ptr_eq(own, run)))
     }
 }
 

@@ -15,38 +15,6 @@ impl Driver {
     pub fn restore(self: &Arc<Self>, entries: Entries) {
         self.drive(|state, now| state.endpoint.restore(now, entries));
     }
-
-    /// The task outlives the node, because interrupted handlers may still write a checkpoint.
-    pub(super) fn spawn_write(self: &Arc<Self>, changes: Vec<Change>) {
-        let driver = Arc::clone(self);
-        self.scheduler.spawn_boxed(async move {
-            let mut written = guarded(driver.store(changes)).await;
-            while written.is_ok()
-                && let Some(changes) = driver.next_write()
-            {
-                // The first poll starts the write, which then overlaps the work that the last commit releases.
-                let report = async { driver.handle_written(Ok(())) };
-                (written, ()) = join(guarded(driver.store(changes)), report).await;
-            }
-            driver.handle_written(written);
-        });
-    }
-
-    fn next_write(&self) -> Option<Vec<Change>> {
-        self.lock().endpoint.next_write()
-    }
-
-    fn handle_written(self: &Arc<Self>, written: Result<(), StorageError>) {
-        let error = written.err().map(|error| error.to_string());
-        let result = error.as_deref().map_or(Ok(()), Err);
-        self.drive(|state, now| state.endpoint.handle_written(now, result));
-    }
-
-    async fn store(&self, changes: Vec<Change>) -> Result<(), StorageError> {
-        let storage = self.held().storage.clone();
-        let storage = storage.ok_or("no storage is configured, or the app has terminated")?;
-        storage.write(to_bytes(changes)).await
-    }
 }
 
 /// Turns a panic of a user's storage into an error.
@@ -64,4 +32,36 @@ pub(super) fn to_bytes(changes: Vec<Change>) -> Vec<nacp_store::Change> {
         .into_iter()
         .map(|(key, value)| (key, value.map(|value| value.as_cbor().to_vec())))
         .collect()
+}
+
+/// The task outlives the node, because interrupted handlers may still write a checkpoint.
+pub(super) fn spawn_write(owner: &Arc<Driver>, changes: Vec<Change>) {
+    let driver = Arc::clone(owner);
+    owner.scheduler.spawn_boxed(async move {
+        let mut written = guarded(store(&driver, changes)).await;
+        while written.is_ok()
+            && let Some(changes) = next_write(&driver)
+        {
+            // The first poll starts the write, which then overlaps the work that the last commit releases.
+            let report = async { handle_written(&driver, Ok(())) };
+            (written, ()) = join(guarded(store(&driver, changes)), report).await;
+        }
+        handle_written(&driver, written);
+    });
+}
+
+fn handle_written(driver: &Arc<Driver>, written: Result<(), StorageError>) {
+    let error = written.err().map(|error| error.to_string());
+    let result = error.as_deref().map_or(Ok(()), Err);
+    driver.drive(|state, now| state.endpoint.handle_written(now, result));
+}
+
+async fn store(driver: &Driver, changes: Vec<Change>) -> Result<(), StorageError> {
+    let storage = driver.held().storage.clone();
+    let storage = storage.ok_or("no storage is configured, or the app has terminated")?;
+    storage.write(to_bytes(changes)).await
+}
+
+fn next_write(driver: &Driver) -> Option<Vec<Change>> {
+    driver.lock().endpoint.next_write()
 }

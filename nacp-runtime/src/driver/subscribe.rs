@@ -4,41 +4,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use nacp_link::{Settlement, StreamEnd, StreamId, Undelivered};
-use nacp_proto::{AppId, Payload, Text};
+use nacp_proto::{AppId, Text};
 
 use super::Driver;
-use crate::notices::{Notices, Overflow};
-use crate::queue::{ItemQueue, Pushed};
-
-/// The publisher, the name and the value of an event.
-type Published = (AppId, Text, Payload);
-
-#[derive(Debug)]
-pub(super) struct Subscribed {
-    app: AppId,
-    pattern: Text,
-    pub(super) events: ItemQueue<Published, StreamEnd>,
-}
-
-impl Subscribed {
-    pub(super) fn push(
-        &self,
-        event: Published,
-        missed: Option<u64>,
-        notices: &mut Notices,
-    ) -> Pushed {
-        let pushed = self.events.push(event, missed);
-        if let Some(dropped) = pushed.overflowed {
-            notices.overflow(Overflow {
-                app: self.app.clone(),
-                sub_id: Text::default(),
-                name: self.pattern.clone(),
-                dropped,
-            });
-        }
-        pushed
-    }
-}
+use crate::pending::subscriptions::{Published, Subscribed};
+use crate::queue::ItemQueue;
 
 /// The events of one subscription. Dropping it unsubscribes.
 #[derive(Debug)]
@@ -68,7 +38,7 @@ impl Driver {
             let (id, pending) = state.send_awaited(|node, token| {
                 node.subscribe(now, &shared.app, &shared.pattern, token)
             })?;
-            state.streams.insert(id, Arc::clone(&shared));
+            state.pending.subscriptions.insert(id, Arc::clone(&shared));
             Ok((id, pending))
         });
         let (id, mut pending) = sending.await?;
@@ -101,7 +71,7 @@ impl EventStream {
     /// Unsubscribes, and returns the publisher's response. Cancelling still unsubscribes.
     pub async fn unsubscribe(self) -> Settlement {
         let mut pending = self.driver.begin(|state, now, token| {
-            state.streams.remove(&self.id);
+            state.pending.subscriptions.remove(&self.id);
             state.node().unsubscribe(now, self.id, Some(token));
         });
         pending.settled().await
@@ -111,7 +81,7 @@ impl EventStream {
 impl Drop for EventStream {
     fn drop(&mut self) {
         self.driver.drive(|state, now| {
-            if state.streams.remove(&self.id).is_some() {
+            if state.pending.subscriptions.remove(&self.id).is_some() {
                 state.node().unsubscribe(now, self.id, None);
             }
         });

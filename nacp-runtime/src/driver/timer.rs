@@ -1,38 +1,49 @@
 //! The tasks that drive the endpoint when no connection or caller does.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
+use std::time::Instant;
 
 use nacp_transport_tcp::deadline::sleep_until;
-use tokio::time::Instant;
 
-use super::Driver;
 use super::deferred::Deferred;
-use crate::clock::now;
+use super::{Driver, Flush, State};
 use crate::executor::watchdog::Watchdog;
+use crate::flush::Unsent;
 
-/// The node's own task: calls it when its next deadline is due.
+/// Fires the deadlines of the endpoint and the parts.
 pub(super) async fn run(driver: Arc<Driver>) {
     loop {
         let due = {
-            let mut state = driver.lock();
-            state.armed = state.next_deadline();
-            state.armed.map(Instant::from_std)
+            let state = &mut *driver.lock();
+            state.flusher.arm(state.poll_timeout())
         };
         let sleeping = async {
             match due {
-                Some(due) => sleep_until(due).await,
+                Some(due) => sleep_until(due.into()).await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             biased;
             () = driver.timer.notified() => {}
-            () = sleeping => {
-                let mut deferred = Deferred::reuse(false);
-                handle_timeout(&driver, &mut deferred);
-                deferred.recycle();
-            }
+            () = sleeping => handle_timeout(&driver, Deferred::new(false)),
         }
+    }
+}
+
+/// Leaves the effects of an input to the flush task, which batches them with later ones.
+pub(super) fn postpone(driver: &Arc<Driver>, mut state: MutexGuard<'_, State>, now: Instant) {
+    let (scheduler, unsent) = (&driver.scheduler, state.flusher.postpone());
+    let needs_timer = scheduler.watchdog().is_some() && state.flusher.limit_delay(now);
+    drop(state);
+    if needs_timer {
+        scheduler.hand_off(|| driver.timer.notify_one());
+    }
+    match unsent {
+        // It runs when the caller yields. On another thread it would send smaller batches and contend for the lock.
+        Unsent::First => driver.flush.notify_one(),
+        Unsent::More => {}
+        Unsent::TooMany => scheduler.hand_off(|| driver.feed(Flush::Now, |_, _| {})),
     }
 }
 
@@ -40,7 +51,7 @@ pub(super) async fn run(driver: Arc<Driver>) {
 pub(super) async fn flush(driver: Arc<Driver>) {
     loop {
         driver.flush.notified().await;
-        driver.drive_with(false, |_, _| {});
+        driver.feed(Flush::Now, |_, _| {});
     }
 }
 
@@ -48,27 +59,27 @@ pub(super) async fn flush(driver: Arc<Driver>) {
 pub(super) async fn cover_blocked_worker(driver: Arc<Driver>, watchdog: Arc<Watchdog>) {
     loop {
         watchdog.blocked().await;
-        let mut deferred = Deferred::default();
-        let state = driver.lock();
-        for (id, peer) in &state.peers {
-            deferred.flush(id, &peer.io);
+        let (mut deferred, state) = (Deferred::new(false), driver.lock());
+        deferred.writes.flushes = state.connections.all();
+        for (_, io) in &deferred.writes.flushes {
             // One that has spent its budget would be resumed only by the blocked thread.
-            peer.io.wake_reader();
+            io.wake_reader();
         }
         state
             .start_order
             .handle_blocked(watchdog.ticks(), &mut deferred.queues);
         drop(state);
-        handle_timeout(&driver, &mut deferred);
+        handle_timeout(&driver, deferred);
     }
 }
 
-fn handle_timeout(driver: &Arc<Driver>, deferred: &mut Deferred) {
-    let (mut state, now) = (driver.lock_for_input(), now());
-    state.flush_due.take_if(|due| *due <= now);
-    state.start_order.handle_timeout(now, &mut deferred.queues);
-    state.endpoint.handle_timeout(now);
-    state.drain(now, driver, deferred);
-    drop(state);
-    driver.finish(deferred);
+fn handle_timeout(driver: &Arc<Driver>, mut deferred: Box<Deferred>) {
+    let mut expired = Vec::new();
+    driver.feed(Flush::Into(&mut deferred), |state, now| {
+        state.flusher.handle_timeout(now);
+        state.start_order.handle_timeout(now, &mut expired);
+        state.endpoint.handle_timeout(now);
+    });
+    deferred.queues.extend(expired);
+    deferred.finish(driver);
 }

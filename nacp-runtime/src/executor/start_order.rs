@@ -4,12 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use nacp_proto::AppId;
+use nacp_proto::{AppId, Payload};
 
-use super::Host;
 use super::queue::{Queue, Queues, Request};
 use super::watchdog::{SECOND_REPORT_TICKS, TICK};
+use super::{Host, SharedHandler};
 use crate::per_caller::PerCaller;
+use crate::run::Run;
 
 /// As long as a blocked handler delays its caller's next request.
 const RESERVATION: Duration = TICK.saturating_mul(SECOND_REPORT_TICKS as u32);
@@ -29,7 +30,17 @@ impl<H: Host> StartOrder<H> {
         }
     }
 
-    pub(crate) fn push(&mut self, request: Request<H>, ready: &mut Queues<H>) {
+    pub(crate) fn push(
+        &mut self,
+        handler: SharedHandler<H>,
+        (run, argument): (Arc<Run>, Payload),
+        ready: &mut Queues<H>,
+    ) {
+        let request = Request {
+            run,
+            argument,
+            handler,
+        };
         let queue = self.queues.get(&request.run.from);
         let is_own = |(_, of): &(_, _)| Arc::ptr_eq(of, &queue);
         if request.run.job().is_some_and(|job| job.key.is_some())

@@ -10,7 +10,7 @@ use nacp_proto::{AppId, MessageId, Payload, Signal};
 
 use super::Call;
 use crate::budget::{cooperate, cooperate_on_error};
-use crate::waiters::{Pending, delivered};
+use crate::pending::waiters::{Completion, delivered};
 
 /// The most signals that are queued under one lock.
 const BATCH: usize = 128;
@@ -64,7 +64,7 @@ struct Window<'a> {
 }
 
 struct Sent {
-    pending: Pending,
+    pending: Completion,
     /// `None` if the endpoint carries the signal from request to request.
     message: Option<(AppId, MessageId)>,
     bytes: usize,
@@ -122,14 +122,9 @@ impl Window<'_> {
     fn send_to_endpoint(&mut self) {
         self.call.driver.drive(|state, now| {
             while let Some(&(ref signal, bytes)) = self.unsent.front() {
-                let pending = state.waiters.insert(None);
-                if !state
-                    .endpoint
-                    .signal(now, self.call.id, signal.clone(), pending.token)
-                {
-                    state.waiters.remove(pending.token);
+                let Some(pending) = state.signal_call(now, self.call.id, signal) else {
                     return;
-                }
+                };
                 self.sent.push_back(Sent {
                     pending,
                     message: None,
@@ -152,7 +147,7 @@ impl Drop for Window<'_> {
                 pending, message, ..
             } in self.sent.drain(..).rev()
             {
-                match (state.waiters.remove(pending.token), message) {
+                match (state.pending.tokens.remove(pending.token), message) {
                     (Some(_), Some((worker, id))) => state.node().abandon(now, &worker, &id),
                     (Some(_), None) => {
                         state

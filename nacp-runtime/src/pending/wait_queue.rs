@@ -1,6 +1,7 @@
 //! The senders that wait for capacity on each link.
 
 use std::sync::Arc;
+use std::task::{Wake, Waker};
 
 use hashbrown::HashMap;
 use nacp_proto::AppId;
@@ -13,6 +14,12 @@ pub(crate) struct WaitQueue {
     pub(crate) changed: Notify,
 }
 
+impl Wake for WaitQueue {
+    fn wake(self: Arc<Self>) {
+        self.changed.notify_one();
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct WaitQueues(HashMap<AppId, (Arc<WaitQueue>, usize)>);
 
@@ -21,12 +28,12 @@ impl WaitQueues {
         self.0.get(app).map_or(0, |(_, len)| *len)
     }
 
-    pub(crate) fn get(&self, app: &AppId) -> Option<Arc<WaitQueue>> {
-        self.0.get(app).map(|(queue, _)| Arc::clone(queue))
+    pub(crate) fn waker(&self, app: &AppId) -> Option<Waker> {
+        self.0.get(app).map(|(queue, _)| Arc::clone(queue).into())
     }
 
-    pub(crate) fn all(&self) -> impl Iterator<Item = Arc<WaitQueue>> {
-        self.0.values().map(|(queue, _)| Arc::clone(queue))
+    pub(crate) fn wakers(&self) -> impl Iterator<Item = Waker> {
+        self.0.values().map(|(queue, _)| Arc::clone(queue).into())
     }
 
     pub(crate) fn enter(&mut self, app: &AppId) -> Arc<WaitQueue> {

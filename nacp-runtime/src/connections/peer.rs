@@ -1,7 +1,7 @@
 //! The driver's record of one connection.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
 use nacp_link::Authorize;
@@ -9,12 +9,21 @@ use nacp_net::{HttpHeaders, Proof, Validity};
 use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
 
-use crate::attempt::Attempt;
+use crate::dialler::attempt::Attempt;
 
-/// What is known of one peer under the lock.
 pub(crate) struct Peer {
-    pub(crate) io: Arc<PeerIo>,
-    /// Where it is, for policies.
+    pub(super) io: Arc<PeerIo>,
+    pub(super) identity: Box<Identity>,
+    /// The attempt that it was dialled for.
+    pub(super) attempt: Weak<Attempt>,
+    /// Bulk messages given to it so far, and how many of them its transport has refused.
+    sent: u64,
+    refused: u64,
+}
+
+/// What the register policy learns about a connection.
+#[derive(Clone, Default)]
+pub(crate) struct Identity {
     pub(crate) remote: Option<String>,
     pub(crate) proof: Proof,
     pub(crate) headers: HttpHeaders,
@@ -22,42 +31,46 @@ pub(crate) struct Peer {
     pub(crate) validity: Validity,
     /// What the policy was asked, so that it can be asked again.
     pub(crate) register: Option<Box<Authorize>>,
-    /// The attempt that it was dialled for.
-    pub(crate) attempt: Weak<Attempt>,
-    /// Bulk messages given to it so far, and how many of them its transport has refused.
-    pub(crate) sent: u64,
-    pub(crate) refused: u64,
 }
 
 /// What the driver and the tasks of one peer share.
 pub(crate) struct PeerIo {
     pub(crate) sender: Sender,
-    orders: Mutex<Orders>,
+    commands: Mutex<Commands>,
 }
 
 /// The reader checks this before every read, which would cost several times as much with a channel.
-struct Orders {
-    queue: VecDeque<Order>,
+struct Commands {
+    queue: VecDeque<Command>,
     reader: Waker,
 }
 
 /// A command for a connection's reader task.
 #[derive(Debug, Clone)]
-pub(crate) enum Order {
-    /// Its app is known: it may send larger messages and pays for them, and a foreign one needs its TCP acknowledgements at
-    /// once.
+pub(crate) enum Command {
+    /// The peer may now send larger messages, which are charged to its account. A foreign one needs immediate TCP ACKs.
     Registered {
         native: bool,
         account: Option<Account>,
     },
     Pause,
     Resume,
-    /// Nothing can be written any more. What has come before may say why.
-    ReadOut,
+    /// Writing has failed. The remaining input is read even while paused, because it may give the reason.
+    Drain,
     Close,
 }
 
 impl Peer {
+    pub(crate) fn new(io: &Arc<PeerIo>, identity: Identity, attempt: Weak<Attempt>) -> Self {
+        Self {
+            io: Arc::clone(io),
+            identity: Box::new(identity),
+            attempt,
+            sent: 0,
+            refused: 0,
+        }
+    }
+
     /// Fails with the message's place in its lane if it can never be sent.
     pub(crate) fn queue(&mut self, lane: Lane, encoded: Encoded) -> Result<(), u64> {
         let index = self.sent;
@@ -83,35 +96,42 @@ impl PeerIo {
     pub(crate) fn new(sender: Sender) -> Self {
         Self {
             sender,
-            orders: Mutex::new(Orders {
+            commands: Mutex::new(Commands {
                 queue: VecDeque::new(),
                 reader: Waker::noop().clone(),
             }),
         }
     }
 
-    pub(crate) fn order(&self, order: Order) {
-        let mut orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
-        orders.queue.push_back(order);
-        let reader = std::mem::replace(&mut orders.reader, Waker::noop().clone());
-        drop(orders);
+    fn lock(&self) -> MutexGuard<'_, Commands> {
+        self.commands.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn command(&self, command: Command) {
+        let mut commands = self.lock();
+        commands.queue.push_back(command);
+        let reader = std::mem::replace(&mut commands.reader, Waker::noop().clone());
+        drop(commands);
         reader.wake();
     }
 
     pub(crate) fn wake_reader(&self) {
-        let orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
-        orders.reader.wake_by_ref();
+        let commands = self.lock();
+        commands.reader.wake_by_ref();
     }
 
-    pub(crate) fn poll_order(&self, cx: &Context<'_>) -> Poll<Order> {
-        let mut orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
-        orders.reader.clone_from(cx.waker());
-        orders.queue.pop_front().map_or(Poll::Pending, Poll::Ready)
+    pub(crate) fn poll_command(&self, cx: &Context<'_>) -> Poll<Command> {
+        let mut commands = self.lock();
+        commands.reader.clone_from(cx.waker());
+        commands
+            .queue
+            .pop_front()
+            .map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Writes what is queued, and returns what has been accepted; `None` if another task writes it.
-    pub(crate) fn flush(&self, leaves: bool) -> Option<Accepted> {
-        if leaves {
+    pub(crate) fn flush(&self, may_batch: bool) -> Option<Accepted> {
+        if may_batch {
             self.sender.flush_soon()
         } else {
             Some(self.sender.flush())

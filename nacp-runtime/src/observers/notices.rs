@@ -1,6 +1,7 @@
 //! Events that arise under the lock, and are emitted on the bus by a task.
 
-use nacp_link::{Answer, Report};
+use nacp_bus::EventBus;
+use nacp_link::{Answer, Interest, Report};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 use serde::Serialize;
 use tokio::sync::mpsc;
@@ -10,6 +11,7 @@ use tokio::sync::mpsc;
 pub(crate) struct Notices {
     queue: Option<mpsc::Sender<Notice>>,
     is_full: bool,
+    bus_version: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -37,12 +39,19 @@ const MAX_NOTICES: usize = 1 << 16;
 
 impl Notices {
     pub(crate) fn new() -> (Self, mpsc::Receiver<Notice>) {
-        let (queue, told) = mpsc::channel(MAX_NOTICES);
+        let (queue, receiver) = mpsc::channel(MAX_NOTICES);
         let notices = Self {
             queue: Some(queue),
             is_full: false,
+            bus_version: None,
         };
-        (notices, told)
+        (notices, receiver)
+    }
+
+    /// Returns the reports that listeners want, if the listeners have changed.
+    pub(crate) fn poll_interest<T: 'static>(&mut self, bus: &EventBus<T>) -> Option<Interest> {
+        let version = bus.version();
+        (self.bus_version.replace(version) != Some(version)).then(|| crate::report::interest(bus))
     }
 
     pub(crate) fn report(&mut self, report: Report) {
@@ -81,21 +90,21 @@ impl Overflow {
     pub(crate) fn to_payload(&self) -> Payload {
         #[derive(Serialize)]
         #[serde(rename_all = "camelCase")]
-        struct Told<'a> {
+        struct Warning<'a> {
             app_id: &'a str,
             sub_id: &'a str,
             target_sub_name: &'a str,
             dropped: u64,
             reason: &'a str,
         }
-        let told = Told {
+        let warning = Warning {
             app_id: self.app.as_str(),
             sub_id: &self.sub_id,
             target_sub_name: &self.name,
             dropped: self.dropped,
             reason: "stream-overflow",
         };
-        Payload::new(&told).unwrap_or_default()
+        Payload::new(&warning).unwrap_or_default()
     }
 }
 

@@ -7,7 +7,7 @@ use nacp_jobs::{JobState, Outcome, Part};
 use nacp_link::RunningId;
 use nacp_proto::{AppId, MessageId, Payload, Text};
 
-use crate::notices::{Notices, Overflow};
+use crate::observers::notices::{Notices, Overflow};
 use crate::queue::{ItemQueue, Pushed};
 use crate::watched::Watched;
 

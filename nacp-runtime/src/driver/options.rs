@@ -1,0 +1,71 @@
+//! What a driver is started with.
+
+use std::any::Any;
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use nacp_net::{Listener, Transport};
+use nacp_proto::Payload;
+use nacp_store::JobStorage;
+
+use crate::{Fabric, Hub, Reconnect, RegisterPolicy};
+
+/// The dependencies and settings of a [`Driver`](crate::Driver).
+#[non_exhaustive]
+pub struct Options {
+    /// Makes outgoing connections.
+    pub transport: Arc<dyn Transport>,
+    /// Decides on registrations, if the node is configured to ask.
+    pub policy: Option<Arc<dyn RegisterPolicy>>,
+    /// Connects a gateway to other gateways.
+    pub fabric: Option<Arc<dyn Fabric>>,
+    /// Stores keyed jobs, once its contents have been passed to [`Driver::restore`](crate::Driver::restore).
+    pub storage: Option<Arc<dyn JobStorage>>,
+    /// Makes the app a hub, once [`Driver::start_hub`](crate::Driver::start_hub) has been called.
+    pub hub: Option<Hub>,
+    /// The default reconnect policy.
+    pub reconnect: Reconnect,
+    /// The default credential.
+    pub auth: Option<Payload>,
+    /// Whether credentials may be sent over connections that others can read.
+    pub exposes_auth: bool,
+    /// The form in which the app encodes its values.
+    pub form: nacp_proto::Form,
+    /// The items that a stream buffers for its reader. Default 1024.
+    pub stream_capacity: usize,
+    /// A value that is dropped once the driver has terminated, such as a file lock.
+    pub guard: Option<Box<dyn Any + Send + Sync>>,
+    pub(super) listening: Vec<(String, Option<SocketAddr>)>,
+}
+
+impl Options {
+    /// Creates the default options. `listeners` are those that will be passed to [`Driver::accept_from`](crate::Driver::accept_from).
+    pub fn new(transport: Arc<dyn Transport>, listeners: &[Box<dyn Listener>]) -> Self {
+        Self {
+            transport,
+            policy: None,
+            fabric: None,
+            storage: None,
+            hub: None,
+            reconnect: Reconnect::default(),
+            auth: None,
+            exposes_auth: false,
+            form: nacp_proto::Form::Binary,
+            stream_capacity: 1024,
+            guard: None,
+            listening: listeners
+                .iter()
+                .map(|listener| (listener.local_address(), listener.local_addr()))
+                .collect(),
+        }
+    }
+}
+
+impl fmt::Debug for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Options")
+            .field("listening", &self.listening)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,16 @@
+//! What this app's own futures wait for: responses, capacity, jobs and subscribed events.
+
+pub(crate) mod calls;
+pub(crate) mod inbox;
+pub(crate) mod subscriptions;
+pub(crate) mod wait_queue;
+pub(crate) mod waiters;
+
+/// Independent tables.
+#[derive(Default)]
+pub(crate) struct Pending {
+    pub(crate) tokens: waiters::Waiters,
+    pub(crate) senders: wait_queue::WaitQueues,
+    pub(crate) calls: calls::Calls,
+    pub(crate) subscriptions: subscriptions::Subscriptions,
+}

@@ -1,0 +1,42 @@
+//! The unread events of this app's subscriptions.
+
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use nacp_link::{StreamEnd, StreamId};
+use nacp_proto::{AppId, Payload, Text};
+
+use crate::observers::notices::{Notices, Overflow};
+use crate::queue::{ItemQueue, Pushed};
+
+pub(crate) type Subscriptions = HashMap<StreamId, Arc<Subscribed>>;
+
+/// The publisher, the name and the value of an event.
+pub(crate) type Published = (AppId, Text, Payload);
+
+#[derive(Debug)]
+pub(crate) struct Subscribed {
+    pub(crate) app: AppId,
+    pub(crate) pattern: Text,
+    pub(crate) events: ItemQueue<Published, StreamEnd>,
+}
+
+impl Subscribed {
+    pub(crate) fn push(
+        &self,
+        event: Published,
+        missed: Option<u64>,
+        notices: &mut Notices,
+    ) -> Pushed {
+        let pushed = self.events.push(event, missed);
+        if let Some(dropped) = pushed.overflowed {
+            notices.overflow(Overflow {
+                app: self.app.clone(),
+                sub_id: Text::default(),
+                name: self.pattern.clone(),
+                dropped,
+            });
+        }
+        pushed
+    }
+}

@@ -1,0 +1,129 @@
+//! The requests that this app serves, from their arrival to their response.
+
+pub(crate) mod handlers;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use hashbrown::HashMap;
+use nacp_jobs::{Endpoint, Interrupted, RunId, Start};
+use nacp_link::{Answer, Node, Requested, RunningId, Undelivered, Wish};
+use nacp_proto::{Charge, Payload, Signal};
+
+use crate::clock::wall_clock;
+use crate::run::{Owner, Run};
+use crate::wakes::Wakes;
+
+#[derive(Default)]
+pub(crate) struct Serving {
+    /// The calls that have not been answered.
+    abilities: HashMap<RunningId, Arc<Run>>,
+    jobs: HashMap<RunId, Arc<Run>>,
+    /// Set once the app drains, to the calls whose handlers wait for that.
+    draining: Option<Vec<Arc<Run>>>,
+}
+
+impl Serving {
+    /// Adds a request for an ability, or for a job that does not exist.
+    pub(crate) fn add_request(&mut self, now: Instant, request: Requested) -> (Arc<Run>, Payload) {
+        let (id, (run, argument)) = (request.running.clone(), Run::of_request(request, now));
+        self.abilities.insert(id, Arc::clone(&run));
+        (run, argument)
+    }
+
+    pub(crate) fn add_job(&mut self, start: Start) -> (Arc<Run>, Payload) {
+        let (id, (run, argument)) = (start.run, Run::of_job(start));
+        self.jobs.insert(id, Arc::clone(&run));
+        (run, argument)
+    }
+
+    /// Passes on what a handler has returned.
+    pub(crate) fn finish(
+        &mut self,
+        now: Instant,
+        endpoint: &mut Endpoint,
+        run: &Run,
+        answer: Answer,
+    ) {
+        match &run.owner {
+            Owner::Node(request) => {
+                if self.remove_request(request) {
+                    endpoint.node_mut().respond(now, request, answer, None);
+                }
+            }
+            Owner::Worker(job) => {
+                self.jobs.remove(&job.run);
+                if job.key.is_some() {
+                    endpoint.set_wall_clock(now, wall_clock());
+                }
+                endpoint.handle_returned(now, job.run, answer);
+            }
+        }
+    }
+
+    /// Returns `false` if it has already been answered or cancelled.
+    pub(crate) fn remove_request(&mut self, request: &RunningId) -> bool {
+        self.abilities.remove(request).is_some()
+    }
+
+    pub(crate) fn abandon(&self, request: &RunningId, wakes: &mut Wakes) {
+        if let Some(run) = self.abilities.get(request) {
+            run.input.lock().is_abandoned = true;
+            wakes.wake([Arc::clone(run).into()]);
+        }
+    }
+
+    pub(crate) fn cancel(&mut self, request: &RunningId, reason: Undelivered, wakes: &mut Wakes) {
+        let run = self.abilities.remove(request);
+        wakes.wake(run.map(|run| run.interrupt(Interrupted::Cancelled(reason))));
+    }
+
+    pub(crate) fn interrupt(&self, job: RunId, reason: Interrupted, wakes: &mut Wakes) {
+        wakes.wake(self.jobs.get(&job).map(|run| run.interrupt(reason)));
+    }
+
+    pub(crate) fn signal(
+        &self,
+        job: Option<RunId>,
+        signal: Signal,
+        charge: Option<Charge>,
+        wakes: &mut Wakes,
+    ) {
+        if let Some(run) = job.and_then(|job| self.jobs.get(&job)) {
+            run.deliver(signal, charge);
+            wakes.wake([Arc::clone(run).into()]);
+        }
+    }
+
+    /// Responds `forbidden` to the calls that the permissions no longer allow.
+    pub(crate) fn revise_rights(&mut self, now: Instant, node: &mut Node, wakes: &mut Wakes) {
+        let denied = self.abilities.extract_if(|_, run| {
+            Wish::of(run.kind, &run.name).is_some_and(|wish| !node.may(&run.from, wish))
+        });
+        for (request, run) in Vec::from_iter(denied) {
+            let forbidden = Answer::not_ok("forbidden", Payload::empty());
+            node.respond(now, &request, forbidden, None);
+            wakes.wake([run.interrupt(Interrupted::Cancelled(Undelivered::Discarded))]);
+        }
+    }
+
+    pub(crate) fn has_calls(&self) -> bool {
+        !self.abilities.is_empty()
+    }
+
+    /// Starts to drain. If this thread is polling an ability's handler, that call is not waited for.
+    pub(crate) fn drain(&mut self) {
+        let own = self.abilities.values().find(|run| run.is_current());
+        self.draining.get_or_insert_default().extend(own.cloned());
+    }
+
+    pub(crate) const fn is_draining(&self) -> bool {
+        self.draining.is_some()
+    }
+
+    pub(crate) fn is_drained(&self) -> bool {
+        let waiting = self.draining.as_deref().unwrap_or_default();
+        let mut running = self.abilities.values();
+        running.all(|run| waiting.iter().any(|own| Arc::ptr_eq(own, run)))
+    }
+}
