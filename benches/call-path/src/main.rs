@@ -1,4 +1,4 @@
-//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|running|threads]`.
+//! Makes calls with 64 bytes each way over loopback TCP: `nacp-call-path lone|pipelined|[pipelined-]awaiting|many CALLS [split|running|threads]`.
 //!
 //! Both apps share one thread and the clock stands still, so that callgrind's slowness fires no timers and its count
 //! is repeatable. With `threads`, each app has two worker threads and the real clock, for timing the process instead.
@@ -21,7 +21,7 @@ fn main() -> Result<(), Error> {
     let args: Vec<_> = std::env::args().skip(1).collect();
     let [workload, calls, rest @ ..] = args.as_slice() else {
         return Err(
-            "usage: nacp-call-path lone|pipelined|[pipelined-]awaiting CALLS [split|running|threads]"
+            "usage: nacp-call-path lone|pipelined|[pipelined-]awaiting|many CALLS [split|running|threads]"
                 .into(),
         );
     };
@@ -71,6 +71,7 @@ async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), 
         "pipelined" => (64, false),
         "awaiting" => (1, true),
         "pipelined-awaiting" => (64, true),
+        "many" => (256, true),
         "secret-first" | "secret-last" => {
             return secrets::guess(workload == "secret-first", calls).await;
         }
@@ -84,12 +85,16 @@ async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), 
             Ok::<_, HandlerError>(text)
         });
     let server = server_runtime.spawn(server.start()).await??;
-    let client = NApp::builder("client").start().await?;
-    let to = client
-        .connect(format!("server@{}", server.listen_addresses().concat()))
-        .await?;
-    let spawn = |_| tokio::spawn(call(client.clone(), to.clone(), calls / in_flight, awaits));
-    for task in (0..in_flight).map(spawn).collect::<Vec<_>>() {
+    // With an app for each call in flight, their state does not fit into the caches.
+    let mut clients = Vec::new();
+    for index in 0..if workload == "many" { in_flight } else { 1 } {
+        let client = NApp::builder(format!("client{index}")).start().await?;
+        let to = client.connect(server.listen_addrs()[0]).await?;
+        clients.push((client, to));
+    }
+    let spawn = |(client, to)| tokio::spawn(call(client, to, calls / in_flight, awaits));
+    let callers = clients.iter().cloned().cycle().take(in_flight as usize);
+    for task in Vec::from_iter(callers.map(spawn)) {
         task.await??;
     }
     Ok(())
