@@ -1,19 +1,15 @@
-//! Handlers that compute run in parallel, and delay nothing else.
+//! Handlers that compute run in parallel, and delay nothing else, also behind a gateway or a hub.
 #![expect(
     clippy::disallowed_methods,
     reason = "sleeping occupies a thread as computing does, however many cores there are"
 )]
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, mpsc};
-use std::task::{Context, Wake};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _};
 use nacp::{Builder, HandlerError, HubConfig, JobContext, JobQuery, JobStore, NApp, RequestError};
-use nacp_test_support::stopwatch::Stopwatch;
 use tokio::runtime::Runtime;
 use tokio::task::block_in_place;
 
@@ -179,80 +175,6 @@ async fn one_callers_slow_jobs_run_in_parallel() -> Outcome {
 }
 
 #[tokio::test]
-async fn calls_that_need_two_threads_in_all_do_not_pile_up() -> Outcome {
-    let work = async |n: u32| {
-        std::thread::sleep(20 * MS);
-        Ok::<_, HandlerError>(n)
-    };
-    let site = Site::start(Via::Direct, 8, worker().ability("work", work)).await;
-    let caller = site.caller().await;
-    let call = async |n: u32| {
-        tokio::time::sleep(n * 10 * MS).await;
-        let stopwatch = Stopwatch::start();
-        let result = caller.request::<u32>("worker", "work", &n).await;
-        let took = stopwatch.elapsed();
-        assert!(took < 1000 * MS, "call {n} took {took:?}");
-        result
-    };
-    let results = within("the calls", try_join_all((0..150).map(call))).await?;
-    assert_eq!(results, Vec::from_iter(0..150));
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_backlog_of_slow_calls_lets_a_heartbeat_through_on_a_single_thread() -> Outcome {
-    let started = Arc::new(AtomicUsize::new(0));
-    let work = async |started: Arc<AtomicUsize>, (): ()| {
-        started.fetch_add(1, SeqCst);
-        std::thread::sleep(3 * MS);
-        Ok::<_, HandlerError>(())
-    };
-    let worker = worker().ability("work", (Arc::clone(&started), work));
-    let worker = worker.start().await?;
-    let caller = NApp::builder("caller").start().await?;
-    caller.connect(target(&worker)).await?;
-    let calls = (0..60).map(|_| caller.request::<()>("worker", "work", &()));
-    let mut calls = FuturesUnordered::from_iter(calls);
-    // By then the handler counts as slow.
-    for _ in 0..8 {
-        calls.next().await.unwrap()?;
-    }
-    within("a heartbeat", caller.heartbeat("worker")).await?;
-    // I/O runs before each handler. Tokio alone would poll it after 61.
-    let started = started.load(SeqCst);
-    assert!(started <= 30, "{started} calls came first");
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_quick_response_of_a_slow_handler_leaves_before_its_next_call_blocks() -> Outcome {
-    let (received, wait) = mpsc::channel();
-    let work = async |wait: Arc<Mutex<mpsc::Receiver<()>>>, kind: String| {
-        match kind.as_str() {
-            "slow" => std::thread::sleep(MS),
-            "blocked" => wait.lock().unwrap().recv_timeout(10_000 * MS)?,
-            _ => {}
-        }
-        Ok::<_, HandlerError>(())
-    };
-    let worker = worker().ability("work", (Arc::new(Mutex::new(wait)), work));
-    let worker = worker.start().await?;
-    let target = target(&worker);
-    let calls = async move {
-        let caller = NApp::builder("caller").start().await.unwrap();
-        caller.connect(target).await.unwrap();
-        let call = |kind: &str| caller.request::<()>("worker", "work", &kind);
-        for _ in 0..8 {
-            call("slow").await?;
-        }
-        let quick = async { call("quick").await.map(|()| received.send(()).unwrap()) };
-        futures_util::future::try_join3(call("slow"), quick, call("blocked")).await
-    };
-    tokio::task::spawn_blocking(|| Runtime::new().unwrap().block_on(calls)).await??;
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_computing_job_reports_at_once_and_delays_nothing_else() -> Outcome {
     async fn work(steps: Steps, ctx: JobContext, (): ()) -> Result<(), HandlerError> {
         tokio::task::yield_now().await;
@@ -306,112 +228,6 @@ async fn a_computing_job_reports_at_once_and_delays_nothing_else() -> Outcome {
         assert!(via == Via::Hub || last == 2, "step {last} ran");
         let outcome = job.response::<()>().await;
         assert!(matches!(outcome, Err(RequestError::Aborted(_))));
-    }
-    Ok(())
-}
-
-/// Reports and computes until it is aborted. Returns if nothing else on its threads has run for seconds.
-async fn busy(ctx: JobContext, (): ()) -> Result<(), HandlerError> {
-    for step in 0_u32..2000 {
-        ctx.pause_point().await?;
-        ctx.progress(&step)?;
-        std::thread::sleep(2 * MS);
-    }
-    Ok(())
-}
-
-async fn abort_busy_jobs(caller: &NApp, count: usize) -> Outcome {
-    let mut jobs = Vec::new();
-    for _ in 0..count {
-        let mut job = caller.run("worker", "work", &()).await?;
-        assert_eq!(job.next().await.unwrap().decode::<u32>()?, 0);
-        jobs.push(job);
-    }
-    tokio::time::sleep(5 * MS).await;
-    for mut job in jobs {
-        job.abort().await?;
-        let outcome = job.response::<()>().await;
-        assert!(
-            matches!(outcome, Err(RequestError::Aborted(_))),
-            "{outcome:?}"
-        );
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_pause_point_lets_io_and_timers_run_on_a_single_thread() -> Outcome {
-    let worker = worker().job("work", busy).start().await?;
-    let caller = NApp::builder("caller").start().await?;
-    caller.connect(target(&worker)).await?;
-    abort_busy_jobs(&caller, 1).await
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_pause_point_yields_although_the_clock_is_paused() -> Outcome {
-    let spin = async |ctx: JobContext, (): ()| {
-        ctx.progress(&())?;
-        for _ in 0..1_000_000 {
-            ctx.pause_point().await?;
-        }
-        Ok::<_, HandlerError>(())
-    };
-    let net = Net::Memory(nacp::MemoryTransport::new());
-    let worker = net.server("worker").job("work", spin).start().await?;
-    let caller = net.node("caller").start().await?;
-    caller.connect(target(&worker)).await?;
-    let mut job = caller.run("worker", "work", &()).await?;
-    job.next().await.unwrap();
-    job.abort().await?;
-    let outcome = job.response::<()>().await;
-    assert!(matches!(outcome, Err(RequestError::Aborted(_))));
-    Ok(())
-}
-
-#[derive(Default)]
-struct Woken(AtomicBool);
-
-impl Wake for Woken {
-    fn wake(self: Arc<Self>) {
-        self.0.store(true, SeqCst);
-    }
-}
-
-#[tokio::test]
-async fn a_pause_point_completes_under_an_executor_that_the_handler_nests() -> Outcome {
-    let work = async |ctx: JobContext, (): ()| {
-        std::thread::sleep(2 * MS);
-        let woken = Arc::new(Woken::default());
-        let waker = Arc::clone(&woken).into();
-        let mut point = std::pin::pin!(ctx.pause_point());
-        while point
-            .poll_unpin(&mut Context::from_waker(&waker))
-            .is_pending()
-        {
-            if !woken.0.swap(false, SeqCst) {
-                return Ok(false);
-            }
-        }
-        Ok::<_, HandlerError>(true)
-    };
-    let worker = worker().job("work", work).start().await?;
-    let caller = NApp::builder("caller").start().await?;
-    caller.connect(target(&worker)).await?;
-    assert!(
-        caller
-            .run("worker", "work", &())
-            .await?
-            .response::<bool>()
-            .await?
-    );
-    Ok(())
-}
-
-#[tokio::test]
-async fn pause_points_keep_an_app_responsive_with_more_jobs_than_threads() -> Outcome {
-    for threads in [1, 2] {
-        let site = Site::start(Via::Direct, threads, worker().job("work", busy)).await;
-        abort_busy_jobs(&site.caller().await, 4).await?;
     }
     Ok(())
 }

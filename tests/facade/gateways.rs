@@ -9,8 +9,8 @@ use nacp::{
 };
 use nacp_test_support::wire::Wire;
 
-use crate::proxy::Proxy;
 use crate::support::{Clock, Net, Outcome, app, sees, target, within};
+use nacp_test_support::proxy::Proxy;
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
     for n in 1..=up_to {

@@ -17,8 +17,8 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::proxy::Proxy;
 use crate::support::{Heard, Outcome, app, quick, sees, skip, target, until, within};
+use nacp_test_support::proxy::Proxy;
 
 mod dropped;
 mod keyed;

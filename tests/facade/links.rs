@@ -9,10 +9,10 @@ use nacp::{
 use nacp_test_support::faults::Flow;
 use nacp_test_support::wire::{VOID, Wire};
 
-use crate::proxy::Proxy;
 use crate::support::{
     Clock, Net, Outcome, app, quick, reported, sees, target, under_way, until, within,
 };
+use nacp_test_support::proxy::Proxy;
 
 async fn count(ctx: JobContext, up_to: u64) -> Result<u64, HandlerError> {
     for n in 1..=up_to {

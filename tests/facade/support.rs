@@ -17,7 +17,7 @@ use nacp_test_support::port::closed_port;
 use nacp_test_support::wire::Wire;
 use tokio::time::Instant;
 
-use crate::proxy::Proxy;
+use nacp_test_support::proxy::Proxy;
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
 

@@ -38,6 +38,8 @@ pub mod port;
 pub mod postgres;
 #[cfg(feature = "servers")]
 pub mod process;
+#[cfg(feature = "apps")]
+pub mod proxy;
 pub mod stopwatch;
 #[cfg(feature = "apps")]
 pub mod wire;

@@ -4,18 +4,18 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use nacp_test_support::faults::Faults;
+use crate::faults::Faults;
 use tokio::net::{TcpListener, TcpStream};
 
 /// Stands between a dialling node and a listening one.
-pub(crate) struct Proxy {
+pub struct Proxy {
     addr: SocketAddr,
     faults: Arc<Faults>,
     task: tokio::task::JoinHandle<()>,
 }
 
 impl Proxy {
-    pub(crate) async fn to(target: SocketAddr) -> Self {
+    pub async fn to(target: SocketAddr) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let faults = Arc::new(Faults::default());
@@ -23,7 +23,7 @@ impl Proxy {
         Self { addr, faults, task }
     }
 
-    pub(crate) fn addr(&self) -> SocketAddr {
+    pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 }

@@ -9,13 +9,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use nacp::{HandlerError, NApp};
 use nacp_net::{Channel, Listener, Stages, Target, Transport, TransportError};
 use nacp_test_support::wire::Wire;
 use nacp_transport_tcp::Options;
 use tokio::io::{AsyncWrite, DuplexStream, WriteHalf, join, split};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::sleep;
+
+use crate::support::{Net, ability};
 
 const SERVER: &str = "server";
 
@@ -88,29 +89,20 @@ impl AsyncWrite for Counted<WriteHalf<DuplexStream>> {
 /// Returns the writes of both sides for sequential calls on each connection, until a second after the last.
 async fn writes(connections: usize, calls: u32, pause: Duration) -> usize {
     let net = Counted::<Wire>::default();
-    let echo = async |n: u32| {
+    let echo = ability("echo", async |_, n| {
         tokio::task::yield_now().await;
-        Ok::<_, HandlerError>(n)
-    };
-    let server = NApp::builder(SERVER).transport(net.clone()).listen(SERVER);
-    let _server = server
-        .admit_everybody()
-        .ability("echo", echo)
-        .start()
-        .await
-        .unwrap();
+        n
+    });
+    let server = Net(Arc::new(net.clone()), SERVER).server(vec![echo]).await;
     let mut callers = Vec::new();
     for index in 0..connections {
-        let caller = NApp::builder(format!("caller-{index}")).transport(net.clone());
-        let caller = caller.start().await.unwrap();
-        caller.connect(format!("{SERVER}@{SERVER}")).await.unwrap();
-        callers.push(caller);
+        callers.push(server.client(&format!("caller-{index}")).await);
     }
     let run = async |calls| {
         let each = callers.iter().cloned().map(|caller| {
             tokio::spawn(async move {
                 for n in 0..calls {
-                    assert_eq!(caller.request::<u32>(SERVER, "echo", &n).await.unwrap(), n);
+                    assert_eq!(caller.call("echo", n).await.unwrap(), n);
                     sleep(pause).await;
                 }
             })
