@@ -84,6 +84,11 @@ impl Channel {
         self.is_private
     }
 
+    /// Returns whether the transport has authenticated the peer, as by a certificate or a Unix user. Encryption alone does not.
+    pub const fn is_proven(&self) -> bool {
+        self.is_trusted || !self.proof.certificate.is_empty() || self.proof.user.is_some()
+    }
+
     /// Marks the connection as safe from eavesdropping. Credentials are sent only on such connections, unless
     /// `nacp::Builder::expose_auth` is set.
     #[must_use]

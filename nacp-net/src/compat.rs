@@ -16,12 +16,6 @@ impl Channel {
         self.is_private |= self.is_trusted;
         self
     }
-
-    /// Returns whether the peer is `Trust::Proven`, for the driver. Encryption alone proves nothing about a client.
-    #[doc(hidden)]
-    pub const fn is_proven(&self) -> bool {
-        self.is_trusted || !self.proof.certificate.is_empty() || self.proof.user.is_some()
-    }
 }
 
 impl MemoryTransport {

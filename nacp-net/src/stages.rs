@@ -89,7 +89,7 @@ impl Stages {
     }
 
     /// Returns a copy for one attempt, whose owner reports its failure with [`failed`](Self::failed).
-    #[doc(hidden)]
+    /// A driver passes it to the transport. Its clones share one [failure callback](Self::on_failure).
     #[must_use]
     pub fn for_attempt(&self) -> Self {
         Self {
@@ -98,7 +98,7 @@ impl Stages {
         }
     }
 
-    #[doc(hidden)]
+    /// Runs the failure callback of this [attempt](Self::for_attempt), at most once. A panic in it is caught.
     pub fn failed(&self) {
         if let Some(callback) = self.replace_on_failure(None) {
             let _ = catch_unwind(AssertUnwindSafe(callback));

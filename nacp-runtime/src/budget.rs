@@ -1,7 +1,4 @@
-//! Tokio's cooperative budget, for operations that complete without waiting. Without it, a loop over one would never yield.
-//!
-//! Tokio's own functions stay pending until its scheduler has run, which never happens under an executor that a handler has
-//! nested in its poll. These yield once and then continue.
+//! Tokio's cooperative budget, for operations that complete without waiting.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -11,6 +8,9 @@ use tokio::task::coop::{consume_budget, has_budget_remaining};
 use crate::executor::scheduler::requeue;
 
 /// Spends a unit of the task's budget, or yields if none is left. Cancel safe.
+///
+/// Call it in an operation that completes without waiting, so that a loop over that operation can be cancelled. Unlike tokio's
+/// `consume_budget`, it also completes under an executor that a handler has nested in its poll.
 pub async fn cooperate() {
     if has_budget_remaining() {
         consume_budget().await;
@@ -20,6 +20,7 @@ pub async fn cooperate() {
 }
 
 /// Returns `result`, after [`cooperate`] if it is an error. It is for a step whose success is followed by a wait.
+/// Cancelling it loses only an error.
 ///
 /// # Errors
 ///

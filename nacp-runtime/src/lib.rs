@@ -24,7 +24,6 @@ mod serving;
 mod wakes;
 mod watched;
 
-#[doc(hidden)]
 pub use budget::{cooperate, cooperate_on_error};
 pub use clock::{now, wall_clock};
 #[doc(hidden)]

@@ -1,8 +1,8 @@
-//! Timers for deadlines that judge a peer (specification, section 4.3). They are shared with the other NACP crates, and are
-//! not a stable API.
+//! Timers for deadlines that judge a peer (specification, section 4.3).
 //!
 //! A process that has been suspended wakes with its timers overdue and its sockets unread, and tokio fires the timers first.
-//! These timers leave the process time to read, and are exact if it has not been suspended.
+//! These timers leave the process time to read, and are exact if it has not been suspended. Like tokio's timers, they panic
+//! outside a runtime with timers enabled.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -16,7 +16,7 @@ pub(crate) const READING: Duration = Duration::from_millis(20);
 /// A timer this late means that the process has not run.
 pub(crate) const LATE: Duration = Duration::from_millis(50);
 
-/// Waits for a deadline, and briefly beyond it if the process was not running just before.
+/// Waits for a deadline, and 20 ms more if the process was not running just before. Cancel safe.
 ///
 /// A deadline that has already passed gets no more time, or a loop that starts this again for each input would never reach it.
 pub async fn sleep_until(mut due: Instant) {
@@ -42,7 +42,7 @@ impl From<Elapsed> for std::io::Error {
     }
 }
 
-/// Runs `work` until [`sleep_until`] completes.
+/// Runs `work` until [`sleep_until`] completes. It is cancel safe if `work` is.
 ///
 /// # Errors
 ///

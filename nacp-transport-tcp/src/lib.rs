@@ -20,7 +20,6 @@ mod budget;
 mod compat;
 mod connect;
 mod connection;
-#[doc(hidden)]
 pub mod deadline;
 mod fault;
 mod gauge;

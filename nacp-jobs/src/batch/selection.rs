@@ -96,13 +96,17 @@ impl JobSelection {
     }
 
     /// Returns the argument of the next [`SELECT`](crate::wire::SELECT) request, or `None` after the last step.
-    #[doc(hidden)]
+    ///
+    /// This is for a client without `nacp`, whose `NApp::apply_selection` makes these requests.
     pub fn next_request(&self) -> Option<Payload> {
         (!self.is_complete).then(|| encode(&self.request))
     }
 
     /// Counts the successful response to that request.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    ///
+    /// Fails, and changes nothing, if the response cannot be decoded.
     pub fn handle_response(&mut self, response: &Payload) -> Result<(), PayloadReadError> {
         let (step, totals): (Selected, _) = (response.decode()?, &mut self.totals);
         totals.applied = totals.applied.saturating_add(step.applied);
