@@ -7,6 +7,14 @@ pub fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+/// Unlike tokio's timer, this needs a runtime only once it is polled. Without a deadline it never completes.
+pub(crate) async fn sleep_until(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => tokio::time::sleep_until(deadline.into()).await,
+        None => std::future::pending().await,
+    }
+}
+
 /// Returns the time since 1970, or zero if the system clock is set earlier.
 #[expect(
     clippy::disallowed_methods,

@@ -106,7 +106,7 @@ impl JobStore {
         let (store, backup) = (self.path.clone(), path.as_ref().to_owned());
         let (engine, permit) = (self.engine.clone(), self.backup.clone().lock_owned().await);
         let (caller, _waiting) = oneshot::channel::<()>();
-        let task = spawn_blocking(move || {
+        let task = unblock(move || {
             let result = backup::write(&backup, || {
                 if caller.is_closed() {
                     return Err(Fault::Io(io::ErrorKind::Interrupted.into()));
@@ -141,9 +141,21 @@ impl JobStore {
         let (path, engine) = (self.path.clone(), self.engine.clone());
         // Locking before spawning keeps a cancelled write from running after a later one.
         let mut engine = engine.lock_owned().await;
-        let task = spawn_blocking(move || operation(&mut engine));
+        let task = unblock(move || operation(&mut engine));
         Ok(task.await?.map_err(|fault| AccessError { path, fault })?)
     }
+}
+
+/// Runs `work` in tokio's blocking pool or, for a caller outside tokio, on a new thread.
+async fn unblock<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StorageError> {
+    if tokio::runtime::Handle::try_current().is_ok() {
+        return Ok(spawn_blocking(work).await?);
+    }
+    let (sender, result) = oneshot::channel();
+    std::thread::Builder::new().spawn(move || drop(sender.send(work())))?;
+    Ok(result.await.map_err(|_| "the store's thread panicked")?)
 }
 
 #[async_trait]

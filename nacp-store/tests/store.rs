@@ -410,3 +410,16 @@ async fn a_dangling_symlink_is_followed_to_a_private_file() {
     let entries = JobStore::open(&path).unwrap().load().await.unwrap();
     assert_eq!(entries, [(b"key".to_vec(), b"pay 100".to_vec())]);
 }
+
+#[test]
+fn a_store_and_its_backup_work_outside_tokio() {
+    let ((_folder, path), (_other, copy)) = (scratch(), scratch());
+    nacp_test_support::deadline::block_on(async {
+        fill(&path).await;
+        JobStore::open(&path).unwrap().backup(&copy).await.unwrap();
+        assert_eq!(
+            JobStore::open(&copy).unwrap().load().await.unwrap(),
+            filled()
+        );
+    });
+}

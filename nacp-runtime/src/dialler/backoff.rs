@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use nacp_link::DialError;
-use tokio::time::sleep;
 
 use crate::connect_error::ConnectError;
 use crate::reconnect::Reconnect;
@@ -35,10 +34,10 @@ impl Backoff {
         }
     }
 
-    pub(crate) async fn wait(&mut self) {
+    pub(crate) fn next_delay(&mut self) -> Duration {
         let drawn = self.policy.jittered(self.next, random());
-        sleep(if self.is_in_use { IN_USE } else { drawn }).await;
         self.next = self.policy.next_delay(self.next);
+        if self.is_in_use { IN_USE } else { drawn }
     }
 
     /// An attempt has failed. Whether another one may succeed.

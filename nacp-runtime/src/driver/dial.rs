@@ -7,8 +7,9 @@ use std::time::Duration;
 use nacp_link::{DialError, DialId, Origin, Settlement};
 use nacp_net::{ConnectStage, Target, TransportError};
 use nacp_proto::AppId;
-use nacp_transport_tcp::deadline::timeout;
+use nacp_transport_tcp::deadline::sleep_until;
 use tokio::sync::Notify;
+use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{Driver, State};
@@ -67,7 +68,13 @@ impl Driver {
                 tracing::warn!(%target, %error, "cannot connect yet");
                 logged.push(text);
             }
-            backoff.wait().await;
+            let delay = backoff.next_delay();
+            let slept = self
+                .scheduler
+                .enter(Box::pin(async move { sleep(delay).await }));
+            slept
+                .await
+                .ok_or(ConnectError::Register(DialError::Terminated))?;
             target.rotate(1);
         }
     }
@@ -155,7 +162,7 @@ impl Redial {
                 link_changed.notified().await;
             }
             self.backoff.lasted(now().saturating_duration_since(since));
-            self.backoff.wait().await;
+            sleep(self.backoff.next_delay()).await;
             // Apps that have lost one address must not all move to the same next one.
             self.target.rotate(1 + (random() * others as f64) as usize);
             let began = now();
@@ -207,13 +214,13 @@ async fn try_address(
             (outcome, dial)
         });
         let is_elsewhere = dial.is_none() && !is_tried(driver, &attempt);
-        let own = limit.zip(dial);
-        let settled = match own {
-            Some((limit, _)) => timeout(limit, outcome.settled()).await.ok(),
-            None => None,
-        };
-        if let (None, Some((_, dial))) = (&settled, own) {
-            driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
+        let mut settled = None;
+        if let Some((limit, dial)) = limit.zip(dial) {
+            let timer = sleep_until((now() + limit).into());
+            settled = driver.scheduler.until(timer, outcome.settled()).await;
+            if settled.is_none() {
+                driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
+            }
         }
         let settlement = match settled {
             Some(settlement) => settlement,

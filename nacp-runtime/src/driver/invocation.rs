@@ -7,12 +7,11 @@ use bytes::Bytes;
 use nacp_jobs::{Endpoint, Interrupted, RunId};
 use nacp_link::{Answer, Token, Undelivered};
 use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
-use tokio::time::timeout_at;
 
 use super::serve::claim_response;
 use super::{Driver, Flush};
 use crate::budget::{cooperate, cooperate_at_end, cooperate_on_error};
-use crate::clock::now;
+use crate::clock::{now, sleep_until};
 use crate::executor::scheduler::requeue;
 use crate::pending::waiters::delivered;
 use crate::run::{Owner, Run, TimeSlice};
@@ -121,10 +120,8 @@ impl Invocation {
             .run
             .input
             .wait_for(|input| (input.is_abandoned || input.interrupted.is_some()).then_some(()));
-        match self.deadline() {
-            Some(deadline) => drop(timeout_at(deadline.into(), unwanted).await),
-            None => unwanted.await,
-        }
+        let timer = sleep_until(self.deadline());
+        self.driver.scheduler.until(timer, unwanted).await;
         cooperate().await;
     }
 

@@ -35,9 +35,10 @@ impl Driver {
     pub async fn revise_policy(self: &Arc<Self>) -> Vec<AppId> {
         let peers = self.lock().connections.all();
         let revised = stream::iter(peers)
-            .map(|(peer, io)| revise_peer(self, peer, io))
+            .map(|(peer, io)| revise_peer(Arc::clone(self), peer, io))
+            .map(|revising| self.scheduler.enter(Box::pin(revising)))
             .buffer_unordered(CONCURRENCY);
-        let mut apps: Vec<_> = revised.filter_map(std::future::ready).collect().await;
+        let mut apps: Vec<_> = revised.filter_map(async |app| app?).collect().await;
         cooperate().await;
         apps.sort_unstable();
         apps.dedup();
@@ -45,7 +46,7 @@ impl Driver {
     }
 }
 
-async fn revise_peer(driver: &Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Option<AppId> {
+async fn revise_peer(driver: Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Option<AppId> {
     let mut identity = driver.lock().connections.identity(peer)?.clone();
     let (mut authorize, validity) = (*identity.register.take()?, identity.validity.clone());
     if let Some(info) = driver.lock().node().here(&authorize.app) {
@@ -54,7 +55,7 @@ async fn revise_peer(driver: &Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Opt
     let applicant = Applicant::new(authorize, identity);
     if validity.holds()
         && !matches!(
-            decide(driver, &applicant).await,
+            decide(&driver, &applicant).await,
             Verdict::Refuse | Verdict::Later
         )
     {
@@ -62,7 +63,7 @@ async fn revise_peer(driver: &Arc<Driver>, peer: PeerId, io: Arc<PeerIo>) -> Opt
     }
     tracing::warn!(app = %applicant.app, from = applicant.remote, "disconnected an app that is no longer admitted");
     io.sender.close(Close::Abort);
-    disconnected(driver, peer, None);
+    disconnected(&driver, peer, None);
     io.command(Command::Close);
     Some(applicant.app)
 }

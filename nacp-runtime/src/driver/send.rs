@@ -7,11 +7,10 @@ use nacp_jobs::Endpoint;
 use nacp_link::{LinkState, Node, Refused, Request, Settlement, Token, Undelivered};
 use nacp_proto::{AppId, MessageId, Signal};
 use tokio::task::coop::unconstrained;
-use tokio::time::timeout_at;
 
 use super::{Driver, Flush, State};
 use crate::budget::cooperate_on_error;
-use crate::clock::now;
+use crate::clock::{now, sleep_until};
 use crate::pending::waiters::{Completion, delivered};
 
 impl Driver {
@@ -106,12 +105,8 @@ impl Driver {
             let limit = deadline.map(|at| at.saturating_duration_since(now));
             send(state, now, limit).map_err(|refused| state.unless_redialling(refused, to, since))
         });
-        match deadline {
-            Some(deadline) => timeout_at(deadline.into(), sending)
-                .await
-                .unwrap_or(Err(Undelivered::Timeout)),
-            None => sending.await,
-        }
+        let sent = self.scheduler.until(sleep_until(deadline), sending).await;
+        sent.unwrap_or(Err(Undelivered::Timeout))
     }
 
     /// Issues a command whose token always settles.

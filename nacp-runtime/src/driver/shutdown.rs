@@ -7,11 +7,10 @@ use std::time::Duration;
 use nacp_link::Undelivered;
 use nacp_proto::AppId;
 use nacp_store::JobStorage;
-use tokio::time::timeout;
 
 use super::{Driver, Options};
 use crate::budget::cooperate;
-use crate::clock::wall_clock;
+use crate::clock::{now, sleep_until, wall_clock};
 use crate::pending::waiters::delivered;
 
 /// How long interrupted handlers have for a last checkpoint after the links have closed.
@@ -97,7 +96,8 @@ impl Driver {
     /// Waits for handlers. Returns `false` if they are still running after `limit`.
     async fn within(&self, limit: Duration, handlers: impl Future<Output = ()>) -> bool {
         let waiting = self.released.run_until_cancelled(handlers);
-        let has_ended = timeout(limit, waiting).await.is_ok();
+        let timer = sleep_until(now().checked_add(limit));
+        let has_ended = self.scheduler.until(timer, waiting).await.is_some();
         cooperate().await;
         if !has_ended {
             tracing::debug!(?limit, "shutting down with handlers still running");

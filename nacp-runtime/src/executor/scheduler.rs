@@ -15,6 +15,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
+use tokio::task::coop::unconstrained;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::watchdog::Watchdog;
 
@@ -70,6 +72,32 @@ impl Scheduler {
                 tracking.get_or_insert_with(|| Arc::new(TrackingWaker(cx.waker().clone())).into());
             task.as_mut().poll(&mut Context::from_waker(waker))
         }));
+    }
+
+    /// Awaits a future that needs tokio. For a caller outside tokio it runs as a task, and is `None` if the runtime has shut down.
+    pub(crate) async fn enter<T: Send + 'static>(
+        &self,
+        future: BoxFuture<'static, T>,
+    ) -> Option<T> {
+        if Handle::try_current().is_ok() {
+            return Some(future.await);
+        }
+        AbortOnDropHandle::new(self.spawn(future)).await.ok()
+    }
+
+    /// Runs `work` until `timer` completes, on any thread. If the runtime shuts down, the end of the node must complete the work.
+    pub(crate) async fn until<T>(
+        &self,
+        timer: impl Future<Output = ()> + Send + 'static,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        // Work that spends the task's whole budget must not keep the timer from firing.
+        let timer = unconstrained(async { self.enter(Box::pin(timer)).await });
+        tokio::select! {
+            biased;
+            output = work => Some(output),
+            Some(()) = timer => None,
+        }
     }
 
     /// Runs `work` ahead of user code that may keep this thread, and lets other threads take the driver tasks that it wakes.

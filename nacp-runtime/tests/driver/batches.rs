@@ -53,7 +53,7 @@ async fn site() -> Site {
 
 impl Site {
     /// Sends a request for each ability, with its place as the value, so that they come in one read.
-    async fn send(&self, abilities: &[&str]) -> Vec<Answer> {
+    fn send(&self, abilities: &[&str]) -> Vec<Answer> {
         self.line.up(Flow::Hold);
         let mut answers = Vec::new();
         for (ability, n) in abilities.iter().zip(0_u32..) {
@@ -84,21 +84,21 @@ impl Site {
 async fn requests_behind_one_that_blocks_are_served() -> Outcome {
     let site = site().await;
     let abilities = [&["block"][..], &["echo"; 50]].concat();
-    let answers = site.send(&abilities).await;
+    let answers = site.send(&abilities);
     site.answered_beside(0, answers).await
 }
 
 #[tokio::test]
 async fn answers_given_before_a_handler_blocks_leave_at_once() -> Outcome {
     let site = site().await;
-    let answers = site.send(&["work", "echo", "work", "echo", "block"]).await;
+    let answers = site.send(&["work", "echo", "work", "echo", "block"]);
     site.answered_beside(4, answers).await
 }
 
 #[tokio::test]
 async fn a_handler_that_gave_way_goes_on_while_the_next_one_blocks() -> Outcome {
     let site = site().await;
-    let answers = site.send(&["later", "later", "block", "later"]).await;
+    let answers = site.send(&["later", "later", "block", "later"]);
     site.answered_beside(2, answers).await
 }
 
@@ -106,7 +106,7 @@ async fn a_handler_that_gave_way_goes_on_while_the_next_one_blocks() -> Outcome 
 async fn requests_behind_one_that_blocks_are_served_although_their_connection_ends() -> Outcome {
     let site = site().await;
     let abilities = [&["block"][..], &["echo"; 50]].concat();
-    let answers = site.send(&abilities).await;
+    let answers = site.send(&abilities);
     site.line.cut();
     site.answered_beside(0, answers).await
 }
@@ -114,7 +114,7 @@ async fn requests_behind_one_that_blocks_are_served_although_their_connection_en
 #[tokio::test]
 async fn handlers_that_wait_for_each_other_on_their_threads_meet() -> Outcome {
     let site = site().await;
-    for (n, answer) in (0..).zip(site.send(&["meet", "meet", "echo"]).await) {
+    for (n, answer) in (0..).zip(site.send(&["meet", "meet", "echo"])) {
         assert_eq!(within("an answer", answer).await?, n);
     }
     Ok(())
@@ -123,7 +123,7 @@ async fn handlers_that_wait_for_each_other_on_their_threads_meet() -> Outcome {
 #[tokio::test]
 async fn a_row_of_handlers_that_take_long_is_answered_in_full() -> Outcome {
     let site = site().await;
-    for (n, answer) in (0..).zip(site.send(&["work"; 200]).await) {
+    for (n, answer) in (0..).zip(site.send(&["work"; 200])) {
         assert_eq!(within("an answer", answer).await?, n);
     }
     Ok(())

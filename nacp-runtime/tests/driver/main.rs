@@ -3,6 +3,7 @@
 
 mod batches;
 mod computing;
+mod outside;
 mod sequential;
 mod start_order;
 mod support;

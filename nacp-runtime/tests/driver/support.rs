@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use nacp_jobs::{Endpoint, Submission};
-use nacp_link::{Answer, Config, Node, Request, Settlement};
+use nacp_link::{Admittance, Answer, Config, Node, Request, Settlement};
 use nacp_net::{MemoryTransport, Sockets, Transport};
 use nacp_proto::{AppId, Entry, Headers, Payload, RequestKind};
 use nacp_runtime::{
@@ -104,7 +104,11 @@ impl Net {
     fn start(self, name: &str, options: Options) -> App {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed).unwrap();
-        let node = Node::new(Config::new(AppId::new(name).unwrap()), now(), 0.0, seed).unwrap();
+        let mut config = Config::new(AppId::new(name).unwrap());
+        if options.policy.is_some() {
+            config = config.admittance(Admittance::Ask);
+        }
+        let node = Node::new(config, now(), 0.0, seed).unwrap();
         let endpoint = Endpoint::new(node, nacp_jobs::Config::default(), now(), wall_clock());
         App(Driver::start(endpoint, Vec::new(), options), self)
     }
