@@ -1,11 +1,10 @@
 //! Tokio's cooperative budget, for operations that complete without waiting.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use nacp_proto::AppId;
 use tokio::task::coop::{consume_budget, has_budget_remaining};
 
 use crate::executor::scheduler::requeue;
+use crate::mutex::Mutex;
 
 /// Spends a unit of the task's budget, or yields if none is left. Cancel safe.
 ///
@@ -48,16 +47,12 @@ impl Evicting {
     const MAX_APPS: usize = 256;
 
     pub(crate) fn insert(&self, app: &AppId) {
-        let mut apps = self.lock();
+        let mut apps = self.0.lock();
         apps.truncate(Self::MAX_APPS - 1);
         apps.push(app.clone());
     }
 
     pub(crate) fn take(&self, app: &AppId) -> bool {
-        self.lock().extract_if(.., |each| each == app).count() > 0
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<AppId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().extract_if(.., |each| each == app).count() > 0
     }
 }

@@ -33,7 +33,7 @@ mod timer;
 
 use std::fmt;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
 use futures_util::FutureExt as _;
@@ -53,6 +53,7 @@ use crate::dialler::Dialler;
 use crate::events::Value;
 use crate::executor::{scheduler::Scheduler, start_order::StartOrder};
 use crate::flush::Flusher;
+use crate::mutex::Mutex;
 use crate::observers::{Observers, links::Watches, notices::Notices, remotes::Remotes};
 use crate::pending::Pending;
 use crate::serving::{Serving, handlers::Handlers};
@@ -207,7 +208,7 @@ impl Driver {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Gives the endpoint an input, and has its effects carried out.

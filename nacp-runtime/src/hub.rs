@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_jobs::{HubConfig, HubIndex, HubPage, HubStoreError, ScheduleError};
@@ -11,6 +11,8 @@ use nacp_store::{HubStorage, StorageError};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+
+use crate::mutex::Mutex;
 
 /// The records loaded with one scan.
 const PAGE: usize = 16_384;
@@ -40,15 +42,12 @@ impl Hub {
     }
 
     pub(crate) fn storage(&self) -> Result<Arc<dyn HubStorage>, StorageError> {
-        let storage = self.storage.lock().unwrap_or_else(PoisonError::into_inner);
+        let storage = self.storage.lock();
         Ok(storage.clone().ok_or("the hub has terminated")?)
     }
 
     pub(crate) fn release_storage(&self) {
-        self.storage
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        self.storage.lock().take();
     }
 
     /// Returns the hub's jobs as entries of a declaration.

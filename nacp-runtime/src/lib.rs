@@ -12,6 +12,7 @@ mod events;
 mod executor;
 mod flush;
 mod hub;
+mod mutex;
 mod observers;
 mod pending;
 mod per_caller;

@@ -1,13 +1,15 @@
 use std::collections::VecDeque;
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::task::coop::poll_proceed;
 use tokio::time::{Instant, timeout_at};
+
+use crate::mutex::Mutex;
 
 /// A bounded queue for one reader. When it is full, the oldest item makes room, and the next one that is read says so.
 ///
@@ -90,7 +92,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
 
     /// Adds an item before which `missed` others did not arrive.
     pub(crate) fn push(&self, item: T, missed: Option<u64>) -> Pushed {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.is_abandoned || state.end.is_some() {
             return Pushed::default();
         }
@@ -110,31 +112,31 @@ impl<T, E: Clone> ItemQueue<T, E> {
 
     /// Nothing more comes. The items that are there can still be read.
     pub(crate) fn end(&self, why: E) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.end.get_or_insert(why);
         state.reader.take()
     }
 
     /// Why it ended, if it has.
     pub(crate) fn ended(&self) -> Option<E> {
-        self.lock().end.clone()
+        self.state.lock().end.clone()
     }
 
     /// Takes all that is there.
     pub(crate) fn take_all(&self) -> VecDeque<Counted<T>> {
         self.pressure.set_tight(false);
-        std::mem::take(&mut self.lock().items)
+        std::mem::take(&mut self.state.lock().items)
     }
 
     /// Discards future items, and returns the buffered ones.
     pub(crate) fn abandon(&self) -> VecDeque<Counted<T>> {
-        self.lock().is_abandoned = true;
+        self.state.lock().is_abandoned = true;
         self.take_all()
     }
 
     /// Returns whether a poll would not wait. If it would, the task is woken when that changes.
     pub(crate) fn is_ready(&self, cx: &Context<'_>) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let is_ready = !state.items.is_empty() || state.end.is_some();
         let replaced = (!is_ready).then(|| state.reader.replace(cx.waker().clone()));
         drop((state, replaced));
@@ -143,7 +145,7 @@ impl<T, E: Clone> ItemQueue<T, E> {
 
     pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Counted<T>>> {
         let budget = ready!(poll_proceed(cx));
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(item) = state.items.pop_front() {
             budget.made_progress();
             if state.items.len() == self.capacity / 2 {
@@ -163,10 +165,6 @@ impl<T, E: Clone> ItemQueue<T, E> {
 
     pub(crate) async fn recv(&self) -> Option<Counted<T>> {
         poll_fn(|cx| self.poll(cx)).await
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State<T, E>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,8 +1,10 @@
 //! A value that is changed under the driver's lock, and whose waiters are woken after it.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use tokio::sync::Notify;
+
+use crate::mutex::Mutex;
 
 #[derive(Debug, Default)]
 pub(crate) struct Watched<T> {
@@ -19,7 +21,7 @@ impl<T> Watched<T> {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, T> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
+        self.value.lock()
     }
 
     pub(crate) fn wake(&self) {

@@ -1,7 +1,7 @@
 //! The driver's record of one connection.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use nacp_link::Authorize;
@@ -10,6 +10,7 @@ use nacp_proto::{Accepted, Account, Encoded, Lane};
 use nacp_transport_tcp::{Refusal, Sender};
 
 use crate::dialler::attempt::Attempt;
+use crate::mutex::Mutex;
 
 pub(crate) struct Peer {
     pub(super) io: Arc<PeerIo>,
@@ -103,12 +104,8 @@ impl PeerIo {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Commands> {
-        self.commands.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn command(&self, command: Command) {
-        let mut commands = self.lock();
+        let mut commands = self.commands.lock();
         commands.queue.push_back(command);
         let reader = std::mem::replace(&mut commands.reader, Waker::noop().clone());
         drop(commands);
@@ -116,12 +113,12 @@ impl PeerIo {
     }
 
     pub(crate) fn wake_reader(&self) {
-        let commands = self.lock();
+        let commands = self.commands.lock();
         commands.reader.wake_by_ref();
     }
 
     pub(crate) fn poll_command(&self, cx: &Context<'_>) -> Poll<Command> {
-        let mut commands = self.lock();
+        let mut commands = self.commands.lock();
         commands.reader.clone_from(cx.waker());
         commands
             .queue

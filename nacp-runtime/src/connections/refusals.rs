@@ -1,10 +1,12 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::HashMap;
 use nacp_link::Source;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
+
+use crate::mutex::Mutex;
 
 /// The delay before a source's first refusal. It doubles each time, up to [`LONGEST`].
 const SHORTEST: Duration = Duration::from_millis(100);
@@ -48,7 +50,7 @@ struct Refused {
 impl Refusals {
     /// Returns a source's rate limiter, or `None` if it has too many pending registrations.
     pub(crate) fn door(&self, source: Source) -> Option<Arc<Door>> {
-        let mut doors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut doors = self.0.lock();
         if doors.len() >= MAX_SOURCES && !doors.contains_key(&source) {
             doors.retain(|_, door| Arc::strong_count(door) > 1 || !door.is_forgotten());
             let oldest = doors.iter().min_by_key(|(_, door)| door.refused().last);
@@ -87,7 +89,7 @@ impl Door {
 
     fn delay(&self) -> Duration {
         let now = Instant::now();
-        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = self.refused.lock();
         if now >= refused.last + FORGOTTEN {
             refused.times = 0;
         }
@@ -100,7 +102,7 @@ impl Door {
     /// Returns whether to log a refusal: it is new in the last minute, and within the limit.
     pub(crate) fn is_news(&self, what: &str) -> bool {
         let now = Instant::now();
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.told.lock();
         told.retain(|(_, at)| now < *at + FORGOTTEN);
         let is_news = told.len() < TOLD && told.iter().all(|(known, _)| **known != *what);
         if is_news {
@@ -110,7 +112,7 @@ impl Door {
     }
 
     fn refused(&self) -> Refused {
-        *self.refused.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.refused.lock()
     }
 
     fn is_forgotten(&self) -> bool {
@@ -172,6 +174,6 @@ mod tests {
         for n in 0..MAX_SOURCES as u32 + 16 {
             refusals.door(Source::User(n)).unwrap().delay();
         }
-        assert!(refusals.0.lock().unwrap().len() <= MAX_SOURCES);
+        assert!(refusals.0.lock().len() <= MAX_SOURCES);
     }
 }

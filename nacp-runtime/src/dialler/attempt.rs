@@ -1,7 +1,6 @@
 //! One attempt to bring an app online.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
 use nacp_link::DialError;
 use nacp_net::{Channel, Stages, Target};
@@ -9,6 +8,7 @@ use nacp_proto::Payload;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::connect_error::ConnectError;
+use crate::mutex::Mutex;
 use crate::reconnect::Reconnect;
 
 /// The options of [`Driver::connect`](crate::Driver::connect).
@@ -63,7 +63,7 @@ impl Attempt {
             auth: dial.auth.clone().filter(|_| target.app().is_some()),
             reconnect: dial.reconnect,
             stages: dial.stages.for_attempt(),
-            channel: Mutex::new(take(&dial.channel)),
+            channel: Mutex::new(dial.channel.lock().take()),
             fault: Mutex::default(),
             _settle: settled.clone().drop_guard(),
             settled,
@@ -80,11 +80,11 @@ impl Attempt {
     }
 
     pub(crate) fn take_channel(&self) -> Option<Channel> {
-        take(&self.channel).map(|channel| *channel)
+        self.channel.lock().take().map(|channel| *channel)
     }
 
     pub(crate) fn failed(&self, fault: ConnectError) {
-        *self.fault.lock().unwrap_or_else(PoisonError::into_inner) = Some(fault);
+        *self.fault.lock() = Some(fault);
     }
 
     /// Returns whether the outcome of one attempt holds for the other.
@@ -93,13 +93,9 @@ impl Attempt {
     }
 
     pub(crate) fn error(&self, error: DialError) -> ConnectError {
-        match take(&self.fault) {
+        match self.fault.lock().take() {
             Some(fault) if error == DialError::TransportClosed => fault,
             Some(_) | None => ConnectError::Register(error),
         }
     }
-}
-
-fn take<T>(slot: &Mutex<Option<T>>) -> Option<T> {
-    slot.lock().unwrap_or_else(PoisonError::into_inner).take()
 }

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Instant;
 
@@ -20,6 +20,7 @@ use super::invocation::Invocation;
 use crate::clock::now;
 use crate::executor::pace::{Pace, Polls, SLOW_POLL};
 use crate::executor::{DynHandler, SharedHandler};
+use crate::mutex::Mutex;
 use crate::per_caller::PerCaller;
 use crate::run::{Run, TimeSlice};
 
@@ -139,7 +140,7 @@ impl DynHandler<Driver> for Sequential {
         argument: Payload,
     ) -> BoxFuture<'static, Answer> {
         let invocation = Invocation::new(driver, run);
-        let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut turns = self.turns.lock();
         let locking = turns.get(invocation.caller()).lock_owned();
         drop(turns);
         // The first poll takes the place in the mutex's queue.

@@ -1,6 +1,6 @@
 //! Reporting through the `metrics` crate.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use metrics::{
@@ -14,6 +14,7 @@ use tokio::time::interval;
 
 use super::Driver;
 use crate::clock::now;
+use crate::mutex::Mutex;
 use crate::run::Run;
 
 /// The interval of automatic publication.
@@ -54,7 +55,7 @@ impl Durations {
     ) -> Histogram {
         let recorder = metrics::with_recorder(|recorder| std::ptr::from_ref(recorder).addr());
         let key = (recorder, outcome);
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.lock();
         cached.take_if(|cached| cached.key != key || cached.expires <= now);
         let cached = cached.get_or_insert_with(|| Cached {
             key,
@@ -141,11 +142,7 @@ impl Driver {
             counter!("nacp_reports_total", "app" => app.clone(), "reason" => reason)
                 .absolute(times);
         }
-        let mut told = self
-            .published
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut told = self.published.0.lock();
         let acks = histogram!("nacp_ack_seconds", "app" => app);
         for ((took, times), (_, before)) in totals.ack_times().iter().zip(told.iter()) {
             let new = usize::try_from(times.saturating_sub(before)).unwrap_or(usize::MAX);

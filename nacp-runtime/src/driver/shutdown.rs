@@ -1,7 +1,7 @@
 //! Disconnecting, draining and terminating. Each of these takes effect once its future is polled.
 
 use std::any::Any;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nacp_link::Undelivered;
@@ -105,10 +105,6 @@ impl Driver {
         has_ended
     }
 
-    pub(super) fn held(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn release_hub(&self) {
         if let Some(hub) = &self.options.hub {
             hub.release_storage();
@@ -117,7 +113,7 @@ impl Driver {
 
     /// Drops under the lock, so that a concurrent call also returns only when the files are closed.
     fn release(&self) {
-        *self.held() = Held::default();
+        *self.held.lock() = Held::default();
     }
 }
 

@@ -57,7 +57,7 @@ fn handle_written(driver: &Arc<Driver>, written: Result<(), StorageError>) {
 }
 
 async fn store(driver: &Driver, changes: Vec<Change>) -> Result<(), StorageError> {
-    let storage = driver.held().storage.clone();
+    let storage = driver.held.lock().storage.clone();
     let storage = storage.ok_or("no storage is configured, or the app has terminated")?;
     storage.write(to_bytes(changes)).await
 }

@@ -1,7 +1,7 @@
 //! One caller's requests, from their arrival to their first poll.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use futures_util::FutureExt as _;
 use nacp_proto::Payload;
@@ -10,6 +10,7 @@ use super::pace::Pace;
 use super::shared_task::MAX_MEMBERS;
 use super::watchdog::SECOND_REPORT_TICKS;
 use super::{Answers, Host, Running, SharedHandler};
+use crate::mutex::Mutex;
 use crate::run::Run;
 
 /// One caller's requests that have not started. The node's limits on requests and jobs bound it.
@@ -59,7 +60,7 @@ impl<H> Default for Queue<H> {
 
 impl<H: Host> Queue<H> {
     pub(super) fn lock(&self) -> MutexGuard<'_, State<H>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Appends a request, or with `None` reserves a place.

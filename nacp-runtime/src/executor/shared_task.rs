@@ -8,7 +8,7 @@
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use futures_util::task::AtomicWaker;
 
 use super::scheduler::Scheduler;
 use crate::clock::now;
+use crate::mutex::Mutex;
 
 /// Each member has one bit in [`Woken`].
 pub(super) const MAX_MEMBERS: usize = u64::BITS as usize;
@@ -91,10 +92,6 @@ impl<K, T, F: Fn(Vec<(K, T)>)> SharedTask<K, T, F> {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<K, T>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn poll_members(self: Arc<Self>) {
         if let Some((key, future)) = poll_fn(|cx| self.poll_woken(cx)).await {
             let output = future.await;
@@ -106,7 +103,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> SharedTask<K, T, F> {
     fn poll_woken(&self, cx: &Context<'_>) -> Poll<Option<Member<K, T>>> {
         self.woken.task.register(cx.waker());
         let mut woken = self.woken.members.swap(0, Ordering::AcqRel);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let first = std::mem::take(&mut state.first);
         let (began, mut polls, mut was_slow) = (now(), 0, false);
         for index in (first..state.slots.len()).chain(0..first) {
@@ -131,7 +128,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> SharedTask<K, T, F> {
             polls += 1;
             was_slow =
                 (self.is_slow)(&key) || (polls % POLLS_PER_CHECK == 0 && now() > began + MAX_ROUND);
-            state = self.lock();
+            state = self.state.lock();
             match (poll, state.slots.get_mut(index)) {
                 (Poll::Ready(output), _) => state.outputs.push((key, output)),
                 (Poll::Pending, Some(slot)) => *slot = Some((key, future)),
@@ -148,7 +145,7 @@ impl<K, T, F: Fn(Vec<(K, T)>)> SharedTask<K, T, F> {
     }
 
     fn split(&self) -> impl Iterator<Item = Member<K, T>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let slots = std::mem::take(&mut state.slots);
         self.deliver_outputs(state);
         self.woken.task.wake();
