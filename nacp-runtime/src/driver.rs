@@ -1,7 +1,7 @@
 //! Runs an [`Endpoint`] on tokio.
 //!
-//! One mutex guards the endpoint and the parts of [`State`], which map its ids to futures and connections. Each operation is a
-//! [`Driver::feed`]: it locks, gives the endpoint an input, routes the [`effects`] to the parts, unlocks, and does the
+//! One mutex guards the endpoint and the parts of [`State`], which map its ids to futures and connections. An operation with
+//! effects is a [`Driver::feed`]: it locks, gives the endpoint an input, routes the [`effects`] to the parts, unlocks, and does the
 //! [`deferred`] work. Permission checks are the only user code that runs under the lock.
 //!
 //! The other modules here are the public operations and the tasks. The parts are outside, and cannot reach the driver.

@@ -1,5 +1,6 @@
 //! Outgoing connections, and reconnecting (specification, section 4.1).
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
@@ -69,9 +70,7 @@ impl Driver {
                 logged.push(text);
             }
             let delay = backoff.next_delay();
-            let slept = self
-                .scheduler
-                .enter(Box::pin(async move { sleep(delay).await }));
+            let slept = self.scheduler.enter(async move { sleep(delay).await });
             slept
                 .await
                 .ok_or(ConnectError::Register(DialError::Terminated))?;
@@ -217,7 +216,7 @@ async fn try_address(
         let mut settled = None;
         if let Some((limit, dial)) = limit.zip(dial) {
             let timer = sleep_until((now() + limit).into());
-            settled = driver.scheduler.until(timer, outcome.settled()).await;
+            settled = driver.scheduler.until(timer, pin!(outcome.settled())).await;
             if settled.is_none() {
                 driver.drive(|state, now| state.node().handle_dial_failed(now, dial));
             }

@@ -1,5 +1,6 @@
 //! A handler's view of its request.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -121,7 +122,7 @@ impl Invocation {
             .input
             .wait_for(|input| (input.is_abandoned || input.interrupted.is_some()).then_some(()));
         let timer = sleep_until(self.deadline());
-        self.driver.scheduler.until(timer, unwanted).await;
+        self.driver.scheduler.until(timer, pin!(unwanted)).await;
         cooperate().await;
     }
 

@@ -26,9 +26,9 @@ impl Driver {
                 state.endpoint.revise_rights(now);
                 let node = state.endpoint.node_mut();
                 state.serving.revise_rights(now, node, &mut wakes);
-            })
+            });
+            wakes.run();
         });
-        wakes.run();
     }
 
     /// Authenticates each accepted connection again, closes those that fail, and returns their apps in order.
@@ -36,7 +36,7 @@ impl Driver {
         let peers = self.lock().connections.all();
         let revised = stream::iter(peers)
             .map(|(peer, io)| revise_peer(Arc::clone(self), peer, io))
-            .map(|revising| self.scheduler.enter(Box::pin(revising)))
+            .map(|revising| self.scheduler.enter(revising))
             .buffer_unordered(CONCURRENCY);
         let mut apps: Vec<_> = revised.filter_map(async |app| app?).collect().await;
         cooperate().await;

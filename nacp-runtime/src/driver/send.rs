@@ -1,5 +1,6 @@
 //! Sends with backpressure, and the futures that wait for their outcome.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -105,7 +106,8 @@ impl Driver {
             let limit = deadline.map(|at| at.saturating_duration_since(now));
             send(state, now, limit).map_err(|refused| state.unless_redialling(refused, to, since))
         });
-        let sent = self.scheduler.until(sleep_until(deadline), sending).await;
+        let timer = sleep_until(deadline);
+        let sent = self.scheduler.until(timer, pin!(sending)).await;
         sent.unwrap_or(Err(Undelivered::Timeout))
     }
 

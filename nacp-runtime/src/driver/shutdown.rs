@@ -1,6 +1,7 @@
 //! Disconnecting, draining and terminating. Each of these takes effect once its future is polled.
 
 use std::any::Any;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -97,7 +98,7 @@ impl Driver {
     async fn within(&self, limit: Duration, handlers: impl Future<Output = ()>) -> bool {
         let waiting = self.released.run_until_cancelled(handlers);
         let timer = sleep_until(now().checked_add(limit));
-        let has_ended = self.scheduler.until(timer, waiting).await.is_some();
+        let has_ended = self.scheduler.until(timer, pin!(waiting)).await.is_some();
         cooperate().await;
         if !has_ended {
             tracing::debug!(?limit, "shutting down with handlers still running");

@@ -9,10 +9,11 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, Either, select};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::task::coop::unconstrained;
@@ -77,26 +78,26 @@ impl Scheduler {
     /// Awaits a future that needs tokio. For a caller outside tokio it runs as a task, and is `None` if the runtime has shut down.
     pub(crate) async fn enter<T: Send + 'static>(
         &self,
-        future: BoxFuture<'static, T>,
+        future: impl Future<Output = T> + Send + 'static,
     ) -> Option<T> {
         if Handle::try_current().is_ok() {
             return Some(future.await);
         }
-        AbortOnDropHandle::new(self.spawn(future)).await.ok()
+        let task = self.spawn(Box::pin(future) as BoxFuture<'static, T>);
+        AbortOnDropHandle::new(task).await.ok()
     }
 
     /// Runs `work` until `timer` completes, on any thread. If the runtime shuts down, the end of the node must complete the work.
     pub(crate) async fn until<T>(
         &self,
         timer: impl Future<Output = ()> + Send + 'static,
-        work: impl Future<Output = T>,
+        work: impl Future<Output = T> + Unpin,
     ) -> Option<T> {
-        // Work that spends the task's whole budget must not keep the timer from firing.
-        let timer = unconstrained(async { self.enter(Box::pin(timer)).await });
-        tokio::select! {
-            biased;
-            output = work => Some(output),
-            Some(()) = timer => None,
+        // Both are polled even if the task's budget is spent, unlike in `select!`. A send takes its place in its first poll.
+        match select(work, pin!(unconstrained(self.enter(timer)))).await {
+            Either::Left((output, _)) => Some(output),
+            Either::Right((Some(()), _)) => None,
+            Either::Right((None, work)) => Some(work.await),
         }
     }
 

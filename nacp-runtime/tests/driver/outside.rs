@@ -1,6 +1,6 @@
 //! Once a driver runs, its futures work on a thread that is not tokio's.
 
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, mpsc};
 
 use async_trait::async_trait;
@@ -73,7 +73,9 @@ fn a_connect_that_keeps_trying_ends_with_the_runtime() {
     dial.stages = nacp_net::Stages::new(move |_| _ = sender.send(()));
     let target = "other@absent".parse().unwrap();
     let thread = std::thread::spawn(move || block_on(client.connect(target, dial)));
-    assert_eq!(dials.iter().take(2).count(), 2);
+    for _ in 0..2 {
+        dials.recv_timeout(20_000 * MS).unwrap();
+    }
     drop(runtime);
     let error = thread.join().unwrap().unwrap_err();
     assert!(
@@ -102,5 +104,7 @@ fn an_app_drains_and_terminates_with_and_without_its_runtime() {
     assert_eq!(server.links().len(), 0);
     drop(runtime);
     block_on(client.drain_all(std::time::Duration::MAX));
-    block_on(client.terminate());
+    // Programs may rely on this bound.
+    let terminating: Pin<Box<dyn Future<Output = ()> + Sync>> = Box::pin(client.terminate());
+    block_on(terminating);
 }

@@ -177,9 +177,19 @@ fn stalled_storage_delays_only_stored_jobs() -> Outcome {
         assert_eq!(pair.started.all(), [0]);
         pair.storage_open.send(true)?;
         within("the jobs", try_join_all(jobs.iter().map(result))).await?;
-        assert!(pair.is_in_order(1) || pair.started.all().len() == 21);
+        // This panics at a breach of the order that no preemption explains.
+        pair.is_in_order(1);
         Ok(())
     })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_does_not_overtake_a_job_when_the_budget_is_spent() -> Outcome {
+    let pair = Pair::new(Net::memory()).await;
+    while tokio::task::coop::has_budget_remaining() {
+        tokio::task::coop::consume_budget().await;
+    }
+    pair.expect_order(&["plain", "set"], 2).await
 }
 
 #[tokio::test(start_paused = true)]

@@ -127,7 +127,11 @@ impl App {
     pub(crate) fn call(&self, name: &str, n: u32) -> BoxFuture<'static, Reply> {
         let (driver, request) = (self.0.clone(), request(RequestKind::Ability, name, n));
         Box::pin(async move {
-            let settlement = driver.request(request).await;
+            // As the facade does.
+            let settlement = match driver.try_request(&request) {
+                Ok(mut queued) => std::future::poll_fn(|cx| queued.poll_settled(cx)).await,
+                Err(_) => driver.request(request).await,
+            };
             let Settlement::Answered(answered) = settlement else {
                 return Err(format!("{settlement:?}"));
             };
@@ -186,13 +190,9 @@ pub(crate) async fn result(job: &Call) -> Reply {
 }
 
 fn reply(outcome: &nacp_proto::Outcome, payload: &Payload) -> Reply {
-    if outcome.is_ok() {
-        Ok(payload.decode().unwrap())
-    } else {
-        Err(format!(
-            "{outcome:?} {:?}",
-            payload.to_value::<ciborium::Value>()
-        ))
+    match outcome {
+        nacp_proto::Outcome::Ok => Ok(payload.decode().unwrap()),
+        nacp_proto::Outcome::NotOk { .. } => Err(format!("{outcome:?}")),
     }
 }
 
