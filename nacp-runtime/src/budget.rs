@@ -31,14 +31,6 @@ pub async fn cooperate_on_error<T, E>(result: Result<T, E>) -> Result<T, E> {
     result
 }
 
-/// Returns `item`, after [`cooperate`] if it is the end. Cancelling then loses nothing.
-pub(crate) async fn cooperate_at_end<T>(item: Option<T>) -> Option<T> {
-    if item.is_none() {
-        cooperate().await;
-    }
-    item
-}
-
 /// The apps for which the last submitted job has evicted a message.
 #[derive(Debug, Default)]
 pub(crate) struct Evicting(Mutex<Vec<AppId>>);

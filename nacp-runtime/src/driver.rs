@@ -187,11 +187,10 @@ impl Driver {
         #[cfg(feature = "metrics")]
         driver.spawn(metrics::publish(Arc::clone(&driver)));
         driver.spawn_tracked(emit::publish_notices(Arc::clone(&driver), pending_notices));
-        driver
-            .scheduler
-            .spawn_boxed(RuntimeGuard::new(&driver).release_at_end());
+        let guard = RuntimeGuard(Arc::clone(&driver));
+        driver.scheduler.spawn_boxed(guard.release_at_end());
         if let Some(fabric) = &driver.options.fabric {
-            fabric.join(driver.instance, Arrivals::new(&driver));
+            fabric.join(driver.instance, Arrivals(Arc::downgrade(&driver)));
         }
         driver
     }

@@ -5,18 +5,6 @@ use nacp_bus::EventBus;
 use nacp_link::{Interest, MessageReport, PeerId, Report, Subject};
 use nacp_proto::{MessageType, Payload};
 
-const TYPES: [MessageType; 9] = [
-    MessageType::Register,
-    MessageType::Unregister,
-    MessageType::Subscribe,
-    MessageType::Unsubscribe,
-    MessageType::Request,
-    MessageType::Response,
-    MessageType::Signal,
-    MessageType::Notify,
-    MessageType::Ack,
-];
-
 const MESSAGE_REPORTS: [MessageReport; 13] = [
     MessageReport::RouteError,
     MessageReport::AckWarning,
@@ -51,7 +39,7 @@ pub(crate) fn interest<T: 'static>(bus: &EventBus<T>) -> Interest {
     for kind in MESSAGE_REPORTS {
         want(kind.as_str(), Interest::message(kind));
     }
-    for kind in TYPES {
+    for kind in MessageType::ALL {
         let (inbound, outbound) = (Interest::inbound(Some(kind)), Interest::outbound(kind));
         want(&format!("nacp:inbound:{kind}"), inbound);
         want(&format!("nacp:outbound:{kind}"), outbound);

@@ -40,27 +40,11 @@ impl Backoff {
         if self.is_in_use { IN_USE } else { drawn }
     }
 
-    /// An attempt has failed. Whether another one may succeed.
+    /// Notes a failed attempt, and returns whether another may succeed.
     pub(crate) fn may_heal(&mut self, error: &ConnectError) -> bool {
-        let why = refusal(error);
-        self.is_in_use = why == Some("appId-in-use");
-        let is_final = matches!(
-            why,
-            Some("version-mismatch" | "unauthorized" | "dual-gateway")
-        );
-        !is_final
-    }
-}
-
-/// Why the other side said no, if it did.
-fn refusal(error: &ConnectError) -> Option<&str> {
-    match error {
-        ConnectError::Register(DialError::Refused { why }) => Some(why),
-        ConnectError::Target(_)
-        | ConnectError::Transport(_)
-        | ConnectError::Exposed
-        | ConnectError::Fault { .. }
-        | ConnectError::Register(_) => None,
+        let is = |reason: &str| matches!(error, ConnectError::Register(DialError::Refused { why }) if why == reason);
+        self.is_in_use = is("appId-in-use");
+        !(is("version-mismatch") || is("unauthorized") || is("dual-gateway"))
     }
 }
 

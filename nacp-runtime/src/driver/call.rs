@@ -191,7 +191,8 @@ impl Drop for Call {
         self.driver.drive(|state, now| {
             state.pending.calls.remove(self.id);
             state.consume_parts(now, self.inbox.close());
-            if self.inbox.status.lock().is_outcome_taken() {
+            let is_taken = |it: &CallStatus| it.state == JobState::Ended && it.outcome.is_none();
+            if is_taken(&self.inbox.status.lock()) {
                 state.endpoint.handle_outcome_read(self.id);
             }
             if self.cancels_on_drop {
@@ -200,12 +201,6 @@ impl Drop for Call {
                 state.endpoint.release(now, self.id);
             }
         });
-    }
-}
-
-impl CallStatus {
-    fn is_outcome_taken(&self) -> bool {
-        self.state == JobState::Ended && self.outcome.is_none()
     }
 }
 

@@ -9,6 +9,7 @@ use nacp_link::{Event, PeerId};
 use super::deferred::Deferred;
 use super::{Driver, State, accept, dial, hub, store};
 use crate::clock::wall_clock_at;
+use crate::observers::notices::Notice;
 
 impl State {
     pub(super) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
@@ -106,7 +107,7 @@ impl State {
                     wakes.wake(pending.senders.wakers());
                 }
             }
-            Event::Report(report) => observers.notices.report(report),
+            Event::Report(report) => observers.notices.push(Notice::Report(report)),
             Event::Terminated => {
                 self.dialler.stop_all();
                 while let Some(deadline) = self.start_order.poll_timeout() {
@@ -143,12 +144,12 @@ impl State {
                 charge,
             } => {
                 if driver.has_audience() {
-                    notices.signal(&request, &signal);
+                    notices.push(Notice::Signal(request, signal.clone()));
                 }
                 self.serving.signal(run, signal, charge, wakes);
             }
             Effect::Interrupt { run, reason } => self.serving.interrupt(run, reason, wakes),
-            Effect::Skipped { request, answer } => notices.response(request, answer),
+            Effect::Skipped { request, answer } => notices.push(Notice::Response(request, answer)),
             Effect::HandlerReleased(id) => {
                 let handler = self.handlers.release(id);
                 wakes.call(|| drop(handler));

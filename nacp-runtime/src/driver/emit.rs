@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use nacp_bus::{EventBus, escape_segment};
-use nacp_link::{Answer, LinkState, Refused, Undelivered};
+use nacp_link::{LinkState, Refused, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, RequestKind, Text};
 use tokio::sync::mpsc;
 
@@ -131,15 +131,6 @@ impl Driver {
             self.emit(&name, payload());
         }
     }
-
-    pub(super) fn emit_response(
-        self: &Arc<Self>,
-        id: &MessageId,
-        kind: RequestKind,
-        answer: &Answer,
-    ) {
-        self.emit_of_request(id, kind, "response", || response_payload(answer));
-    }
 }
 
 /// Emits notices in order until the node has ended, and then removes all listeners.
@@ -154,7 +145,11 @@ pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Rece
             Notice::Signal(id, signal) => {
                 driver.emit_of_request(&id, RequestKind::Event, "signal", || signal_payload(signal))
             }
-            Notice::Response(id, answer) => driver.emit_response(&id, RequestKind::Event, &answer),
+            Notice::Response(id, answer) => {
+                driver.emit_of_request(&id, RequestKind::Event, "response", || {
+                    response_payload(&answer)
+                })
+            }
             Notice::Overflow(overflow) => {
                 let Overflow {
                     app, name, dropped, ..

@@ -1,7 +1,6 @@
 //! The channel between gateways of one network.
 
-use std::fmt;
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 
 use bytes::Bytes;
 use nacp_proto::{Encoded, Inbound, Instance, Message};
@@ -25,14 +24,10 @@ pub trait Fabric: Send + Sync + 'static {
 
 /// The inbox into which a [`Fabric`] delivers a gateway's messages.
 #[doc(alias = "inbox")]
-#[derive(Clone)]
-pub struct Arrivals(Weak<Driver>);
+#[derive(Debug, Clone)]
+pub struct Arrivals(pub(super) Weak<Driver>);
 
 impl Arrivals {
-    pub(crate) fn new(driver: &Arc<Driver>) -> Self {
-        Self(Arc::downgrade(driver))
-    }
-
     /// Reports the fabric's first connection. The gateway then requests the other gateways'
     /// members.
     pub fn joined(&self) {
@@ -66,11 +61,5 @@ impl Arrivals {
             }
         });
         true
-    }
-}
-
-impl fmt::Debug for Arrivals {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Arrivals").finish_non_exhaustive()
     }
 }

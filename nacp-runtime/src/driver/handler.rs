@@ -140,9 +140,7 @@ impl DynHandler<Driver> for Sequential {
         argument: Payload,
     ) -> BoxFuture<'static, Answer> {
         let invocation = Invocation::new(driver, run);
-        let mut turns = self.turns.lock();
-        let locking = turns.get(invocation.caller()).lock_owned();
-        drop(turns);
+        let locking = self.turns.lock().get(&run.from).lock_owned();
         // The first poll takes the place in the mutex's queue.
         let mut turn = Box::pin(maybe_done(unconstrained(locking)));
         turn.as_mut().now_or_never();

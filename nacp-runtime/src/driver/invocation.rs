@@ -11,7 +11,7 @@ use nacp_proto::{Account, AppId, Headers, MessageId, Payload, Signal};
 
 use super::serve::claim_response;
 use super::{Driver, Flush};
-use crate::budget::{cooperate, cooperate_at_end, cooperate_on_error};
+use crate::budget::{cooperate, cooperate_on_error};
 use crate::clock::{now, sleep_until};
 use crate::executor::scheduler::requeue;
 use crate::pending::waiters::delivered;
@@ -268,7 +268,7 @@ impl Invocation {
             let signal = input.mailbox.pop();
             (signal.is_some() || input.interrupted.is_some()).then_some(signal)
         });
-        cooperate_at_end(next.await).await
+        cooperate_on_error(next.await.ok_or(())).await.ok()
     }
 
     /// Waits while the job is paused, and lets I/O and timers run about once a millisecond. Cancel safe.

@@ -8,6 +8,7 @@ use nacp_proto::Payload;
 use super::{Driver, Flush};
 use crate::executor::scheduler::Scheduler;
 use crate::executor::{Answers, Host};
+use crate::observers::notices::response_payload;
 use crate::run::Run;
 
 impl Host for Driver {
@@ -63,7 +64,7 @@ pub(super) fn respond_all(driver: &Arc<Driver>, flush: Flush<'_>, mut answers: A
 pub(super) fn claim_response(driver: &Arc<Driver>, run: &Run, answer: &Answer) -> bool {
     let is_first = run.claim_response();
     if is_first {
-        driver.emit_response(&run.id, run.kind, answer);
+        driver.emit_of_request(&run.id, run.kind, "response", || response_payload(answer));
     }
     is_first
 }

@@ -135,13 +135,9 @@ impl Held {
 }
 
 /// Owned by a task, so that it is dropped when the runtime shuts down. It then terminates the node, which nothing would drive.
-pub(super) struct RuntimeGuard(Arc<Driver>);
+pub(super) struct RuntimeGuard(pub(super) Arc<Driver>);
 
 impl RuntimeGuard {
-    pub(super) fn new(driver: &Arc<Driver>) -> Self {
-        Self(Arc::clone(driver))
-    }
-
     /// Waits until the node, its tasks and its writes have ended. The drop that follows releases the stores.
     pub(super) async fn release_at_end(self) {
         self.0.tasks.wait().await;

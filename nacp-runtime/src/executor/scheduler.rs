@@ -108,14 +108,9 @@ impl Scheduler {
         let output = work();
         if HAS_WOKEN.replace(outer) && self.watchdog.is_some() && tokio::task::try_id().is_some() {
             // This moves the slot's task to the queue, and unparks an idle worker.
-            self.spawn_nothing();
+            self.runtime.spawn(std::future::ready(()));
         }
         output
-    }
-
-    // An async block inside a generic function would be another task type for each caller.
-    fn spawn_nothing(&self) {
-        self.runtime.spawn(async {});
     }
 
     /// Runs one poll of user code, which must not panic.

@@ -54,28 +54,12 @@ impl Notices {
         (self.bus_version.replace(version) != Some(version)).then(|| crate::report::interest(bus))
     }
 
-    pub(crate) fn report(&mut self, report: Report) {
-        self.push(Notice::Report(report));
-    }
-
-    pub(crate) fn signal(&mut self, id: &MessageId, signal: &Signal) {
-        self.push(Notice::Signal(id.clone(), signal.clone()));
-    }
-
-    pub(crate) fn response(&mut self, id: MessageId, answer: Answer) {
-        self.push(Notice::Response(id, answer));
-    }
-
-    pub(crate) fn overflow(&mut self, overflow: Overflow) {
-        self.push(Notice::Overflow(overflow));
-    }
-
     /// Nothing more comes.
     pub(crate) fn end(&mut self) {
         self.queue = None;
     }
 
-    fn push(&mut self, notice: Notice) {
+    pub(crate) fn push(&mut self, notice: Notice) {
         let Some(queue) = &self.queue else {
             return;
         };

@@ -7,7 +7,7 @@ use nacp_jobs::{JobState, Outcome, Part};
 use nacp_link::RunningId;
 use nacp_proto::{AppId, MessageId, Payload, Text};
 
-use crate::observers::notices::{Notices, Overflow};
+use crate::observers::notices::{Notice, Notices, Overflow};
 use crate::queue::{ItemQueue, Pushed};
 use crate::watched::Watched;
 
@@ -73,12 +73,12 @@ impl Inbox {
         if let Some(dropped) = pushed.overflowed
             && let Some((app, id)) = self.status.lock().request.clone()
         {
-            notices.overflow(Overflow {
+            notices.push(Notice::Overflow(Overflow {
                 app,
                 sub_id: id.to_text(),
                 name: self.name.clone(),
                 dropped,
-            });
+            }));
         }
         pushed
     }

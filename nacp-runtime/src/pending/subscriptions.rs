@@ -6,7 +6,7 @@ use hashbrown::HashMap;
 use nacp_link::{StreamEnd, StreamId};
 use nacp_proto::{AppId, Payload, Text};
 
-use crate::observers::notices::{Notices, Overflow};
+use crate::observers::notices::{Notice, Notices, Overflow};
 use crate::queue::{ItemQueue, Pushed};
 
 pub(crate) type Subscriptions = HashMap<StreamId, Arc<Subscribed>>;
@@ -30,12 +30,12 @@ impl Subscribed {
     ) -> Pushed {
         let pushed = self.events.push(event, missed);
         if let Some(dropped) = pushed.overflowed {
-            notices.overflow(Overflow {
+            notices.push(Notice::Overflow(Overflow {
                 app: self.app.clone(),
                 sub_id: Text::default(),
                 name: self.pattern.clone(),
                 dropped,
-            });
+            }));
         }
         pushed
     }
