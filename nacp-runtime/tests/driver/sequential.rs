@@ -52,7 +52,7 @@ async fn a_job_that_is_aborted_before_its_turn_does_not_run() -> Outcome {
     let progress = || (began.elapsed().as_millis() / 100, started.all());
     sleep(500 * MS).await;
     second.signal(Signal::Abort).await.unwrap();
-    assert!(result(&second).await.unwrap_err().contains("aborted"));
+    assert_eq!(result(&second).await.unwrap_err(), "Aborted");
     assert_eq!(progress(), (5, vec![1]));
     assert_eq!(try_join(result(&first), result(&third)).await?, (1, 3));
     assert_eq!(progress(), (20, vec![1, 3]));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use nacp_jobs::{Endpoint, Submission};
+use nacp_jobs::{Endpoint, FailureClass, Submission};
 use nacp_link::{Admittance, Answer, Config, Node, Request, Settlement};
 use nacp_net::{MemoryTransport, Sockets, Transport};
 use nacp_proto::{AppId, Entry, Headers, Payload, RequestKind};
@@ -192,7 +192,9 @@ pub(crate) async fn result(job: &Call) -> Reply {
 fn reply(outcome: &nacp_proto::Outcome, payload: &Payload) -> Reply {
     match outcome {
         nacp_proto::Outcome::Ok => Ok(payload.decode().unwrap()),
-        nacp_proto::Outcome::NotOk { .. } => Err(format!("{outcome:?}")),
+        nacp_proto::Outcome::NotOk { why } => {
+            Err(format!("{:?}", FailureClass::of(why.as_deref(), payload)))
+        }
     }
 }
 
