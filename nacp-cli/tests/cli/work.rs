@@ -104,7 +104,7 @@ fn a_program_in_the_current_folder_gets_a_hint_with_its_path() {
     crate::support::system::set_mode(script, 0o700);
     let mut work = crate::support::command();
     work.current_dir(&folder)
-        .args(["work", "unix:absent", "train", "--", "job.sh"]);
+        .args(["work", "--target=unix:absent", "train", "--", "job.sh"]);
     assert_fails(
         &crate::support::finish(work.spawn().unwrap()),
         2,
