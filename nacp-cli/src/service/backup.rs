@@ -58,11 +58,10 @@ impl Backups {
             let message = format!("cannot create the backup {path}: {}", error.kind());
             // Its volume may return with a backup, which a new store would then replace.
             if !has_data(&self.store) {
-                let hint = match error.kind() {
-                    io::ErrorKind::InvalidFilename => {
-                        "choose another name; in TOML, a path with `\\` needs single quotes"
-                    }
-                    _ => "create or mount its folder; a new store needs it at its first start",
+                let hint = if error.kind() == io::ErrorKind::InvalidFilename {
+                    "choose another name; in TOML, a path with `\\` needs single quotes"
+                } else {
+                    "create or mount its folder; a new store needs it at its first start"
                 };
                 return Err(Failure::local("store", message).hint(hint));
             }

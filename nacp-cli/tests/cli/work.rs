@@ -100,16 +100,12 @@ fn a_value_stays_one_argument_and_cannot_become_an_option() {
 fn a_program_in_the_current_folder_gets_a_hint_with_its_path() {
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("job.sh");
-    std::fs::write(&script, "").unwrap();
+    fs::write(&script, "").unwrap();
     crate::support::system::set_mode(script, 0o700);
     let mut work = crate::support::command();
     work.current_dir(&folder)
         .args(["work", "--target=unix:absent", "train", "--", "job.sh"]);
-    assert_fails(
-        &crate::support::finish(work.spawn().unwrap()),
-        2,
-        "as `./job.sh`",
-    );
+    assert_fails(&finish(work.spawn().unwrap()), 2, "as `./job.sh`");
 }
 
 #[test]
