@@ -58,7 +58,11 @@ impl Dialler {
     }
 
     pub(crate) fn settle(&mut self, token: Token) -> Option<Arc<Attempt>> {
-        (!self.attempts.is_empty()).then(|| self.attempts.remove(&token))?
+        // Every response passes here, and `remove` hashes the key even if the map is empty.
+        if self.attempts.is_empty() {
+            return None;
+        }
+        self.attempts.remove(&token)
     }
 
     pub(crate) fn keep_online(&mut self, app: AppId, reconnector: Reconnector) {

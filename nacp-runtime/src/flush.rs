@@ -40,7 +40,11 @@ impl Flusher {
 
     /// Limits how long events wait. Returns whether the timer task must be woken.
     pub(crate) fn limit_delay(&mut self, now: Instant) -> bool {
-        self.due.is_none() && self.due.replace(now + MAX_DELAY).is_none()
+        let is_first = self.due.is_none();
+        if is_first {
+            self.due = Some(now + MAX_DELAY);
+        }
+        is_first
     }
 
     pub(crate) const fn gathering(&self) -> Option<&AppId> {
@@ -55,7 +59,10 @@ impl Flusher {
     pub(crate) fn handle_drained(&mut self, next: Option<Instant>) -> bool {
         self.unsent = 0;
         let is_sooner = next.is_some_and(|next| self.armed.is_none_or(|armed| next < armed));
-        is_sooner && self.arm(next).is_some()
+        if is_sooner {
+            self.arm(next);
+        }
+        is_sooner
     }
 
     /// Returns when the timer task must wake, given the `next` deadline of the other parts.

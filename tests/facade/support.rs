@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
@@ -13,6 +13,7 @@ use nacp::{
 pub(crate) use nacp_test_support::deadline::within;
 use nacp_test_support::faults::Faults;
 use nacp_test_support::hand::Hand;
+pub(crate) use nacp_test_support::heard::Heard;
 use nacp_test_support::port::closed_port;
 use nacp_test_support::wire::Wire;
 use tokio::time::Instant;
@@ -189,24 +190,6 @@ impl Deref for Line {
             Kind::Tcp(proxy) => proxy,
             Kind::Wire(faults) => faults,
         }
-    }
-}
-
-/// What handlers heard, in order.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct Heard(Arc<Mutex<Vec<u32>>>);
-
-impl Heard {
-    pub(crate) fn push(&self, n: u32) {
-        self.0.lock().unwrap().push(n);
-    }
-
-    pub(crate) fn all(&self) -> Vec<u32> {
-        self.0.lock().unwrap().clone()
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.0.lock().unwrap().len()
     }
 }
 

@@ -23,7 +23,7 @@ const DELAYED: usize = 8;
 const APPLICANTS: usize = 64;
 
 /// The refusals logged per source and minute, so that unauthenticated peers cannot flood the log.
-const TOLD: usize = 4;
+const MAX_LOGGED: usize = 4;
 
 /// Sources that are remembered.
 const MAX_SOURCES: usize = 4096;
@@ -38,7 +38,7 @@ pub(crate) struct Door {
     delayed: Semaphore,
     refused: Mutex<Refused>,
     /// The refusals logged in the last minute.
-    told: Mutex<Vec<(Box<str>, Instant)>>,
+    logged: Mutex<Vec<(Box<str>, Instant)>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,7 +71,7 @@ impl Door {
         Self {
             delayed: Semaphore::new(DELAYED),
             refused: Mutex::new(Refused { times: 0, last }),
-            told: Mutex::default(),
+            logged: Mutex::default(),
         }
     }
 
@@ -102,11 +102,11 @@ impl Door {
     /// Returns whether to log a refusal: it is new in the last minute, and within the limit.
     pub(crate) fn is_news(&self, what: &str) -> bool {
         let now = Instant::now();
-        let mut told = self.told.lock();
-        told.retain(|(_, at)| now < *at + FORGOTTEN);
-        let is_news = told.len() < TOLD && told.iter().all(|(known, _)| **known != *what);
+        let mut logged = self.logged.lock();
+        logged.retain(|(_, at)| now < *at + FORGOTTEN);
+        let is_news = logged.len() < MAX_LOGGED && logged.iter().all(|(known, _)| **known != *what);
         if is_news {
-            told.push((what.into(), now));
+            logged.push((what.into(), now));
         }
         is_news
     }
@@ -143,8 +143,8 @@ mod tests {
     async fn a_refusal_is_told_once_a_minute_and_not_with_many_others() {
         let refusals = Refusals::default();
         let is_news = |user, what| refusals.door(Source::User(user)).unwrap().is_news(what);
-        let told = ["bob", "bob", "eve", "tls", "ann", "joe"].map(|what| is_news(1, what));
-        assert_eq!(told, [true, false, true, true, true, false]);
+        let logged = ["bob", "bob", "eve", "tls", "ann", "joe"].map(|what| is_news(1, what));
+        assert_eq!(logged, [true, false, true, true, true, false]);
         assert!(is_news(2, "bob"));
         tokio::time::advance(FORGOTTEN).await;
         assert!(is_news(1, "joe"));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use nacp_bus::{EventBus, escape_segment};
-use nacp_link::{LinkState, Refused, Undelivered};
+use nacp_link::{Answer, LinkState, Refused, Undelivered};
 use nacp_proto::{AppId, MessageId, Payload, RequestKind, Text};
 use tokio::sync::mpsc;
 
@@ -133,6 +133,15 @@ impl Driver {
     }
 }
 
+pub(super) fn emit_response(
+    driver: &Arc<Driver>,
+    id: &MessageId,
+    kind: RequestKind,
+    answer: &Answer,
+) {
+    driver.emit_of_request(id, kind, "response", || response_payload(answer));
+}
+
 /// Emits notices in order until the node has ended, and then removes all listeners.
 pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Receiver<Notice>) {
     while let Some(notice) = notices.recv().await {
@@ -146,9 +155,7 @@ pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Rece
                 driver.emit_of_request(&id, RequestKind::Event, "signal", || signal_payload(signal))
             }
             Notice::Response(id, answer) => {
-                driver.emit_of_request(&id, RequestKind::Event, "response", || {
-                    response_payload(&answer)
-                })
+                emit_response(&driver, &id, RequestKind::Event, &answer)
             }
             Notice::Overflow(overflow) => {
                 let Overflow {

@@ -142,15 +142,15 @@ impl Driver {
             counter!("nacp_reports_total", "app" => app.clone(), "reason" => reason)
                 .absolute(times);
         }
-        let mut told = self.published.0.lock();
+        let mut published = self.published.0.lock();
         let acks = histogram!("nacp_ack_seconds", "app" => app);
-        for ((took, times), (_, before)) in totals.ack_times().iter().zip(told.iter()) {
+        for ((took, times), (_, before)) in totals.ack_times().iter().zip(published.iter()) {
             let new = usize::try_from(times.saturating_sub(before)).unwrap_or(usize::MAX);
             if new > 0 {
                 acks.record_many(took.as_secs_f64(), new);
             }
         }
-        *told = *totals.ack_times();
+        *published = *totals.ack_times();
     }
 
     /// Counts a connection that was refused before the NACP handshake.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use nacp_link::Answer;
 use nacp_proto::Payload;
 
+use super::emit::emit_response;
 use super::{Driver, Flush};
 use crate::executor::scheduler::Scheduler;
 use crate::executor::{Answers, Host};
-use crate::observers::notices::response_payload;
 use crate::run::Run;
 
 impl Host for Driver {
@@ -64,7 +64,7 @@ pub(super) fn respond_all(driver: &Arc<Driver>, flush: Flush<'_>, mut answers: A
 pub(super) fn claim_response(driver: &Arc<Driver>, run: &Run, answer: &Answer) -> bool {
     let is_first = run.claim_response();
     if is_first {
-        driver.emit_of_request(&run.id, run.kind, "response", || response_payload(answer));
+        emit_response(driver, &run.id, run.kind, answer);
     }
     is_first
 }

@@ -69,7 +69,7 @@ impl Calls {
             Effect::Finished { call, outcome } => {
                 let inbox = self.0.remove(&call)?;
                 wakes.wake(inbox.finish(outcome).into_iter().flatten());
-                wakes.call(move || inbox.status.wake());
+                wakes.wake([inbox.into()]);
             }
             _ => {}
         }
@@ -79,7 +79,7 @@ impl Calls {
     fn update(&self, call: CallId, wakes: &mut Wakes, update: impl FnOnce(&mut CallStatus)) {
         if let Some(inbox) = self.0.get(&call).cloned() {
             update(&mut inbox.status.lock());
-            wakes.call(move || inbox.status.wake());
+            wakes.wake([inbox.into()]);
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The buffer of a call's unread items and its outcome.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Wake, Waker, ready};
 
 use nacp_jobs::{JobState, Outcome, Part};
 use nacp_link::RunningId;
@@ -138,5 +139,12 @@ impl Inbox {
             .into_iter()
             .map(|((_, receipt), _)| receipt)
             .collect()
+    }
+}
+
+/// Wakes the futures that wait for its status.
+impl Wake for Inbox {
+    fn wake(self: Arc<Self>) {
+        self.status.wake();
     }
 }

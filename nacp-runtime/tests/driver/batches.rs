@@ -52,7 +52,7 @@ async fn site() -> Site {
 }
 
 impl Site {
-    /// Sends a request for each ability, with its place as the value, so that they come in one read.
+    /// Sends a request for each ability, with its index as the argument, so that they arrive in one read.
     fn send(&self, abilities: &[&str]) -> Vec<Answer> {
         self.line.up(Flow::Hold);
         let mut answers = Vec::new();

@@ -14,7 +14,7 @@ use nacp_test_support::stopwatch::Stopwatch;
 use tokio::runtime::Runtime;
 
 use crate::support::{
-    App, Log, MS, Net, Outcome, Remote, ability, compute, job, payload, result, within,
+    App, Heard, MS, Net, Outcome, Remote, ability, compute, job, payload, result, within,
 };
 
 #[tokio::test]
@@ -40,7 +40,7 @@ async fn calls_that_need_two_threads_in_all_do_not_pile_up() -> Outcome {
 
 #[tokio::test]
 async fn a_backlog_of_slow_calls_lets_a_heartbeat_through_on_a_single_thread() -> Outcome {
-    let started = Log::default();
+    let started = Heard::default();
     let log = started.clone();
     let work = ability("work", move |_, n| {
         log.push(n);

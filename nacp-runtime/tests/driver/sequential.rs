@@ -6,7 +6,7 @@ use nacp_proto::Signal;
 use nacp_runtime::{Invocation, Registration};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{Log, MS, Net, Outcome, ability, compute, job, result, within};
+use crate::support::{Heard, MS, Net, Outcome, ability, compute, job, result, within};
 
 fn sequential(mut handler: Registration) -> Registration {
     handler.is_sequential = true;
@@ -15,7 +15,7 @@ fn sequential(mut handler: Registration) -> Registration {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 8)]
 async fn sequential_requests_never_overlap_however_slow_they_are() {
-    let steps = Log::default();
+    let steps = Heard::default();
     let log = steps.clone();
     let write = ability("write", move |_, n| {
         let log = log.clone();
@@ -38,7 +38,7 @@ async fn sequential_requests_never_overlap_however_slow_they_are() {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_that_is_aborted_before_its_turn_does_not_run() -> Outcome {
-    let started = Log::default();
+    let started = Heard::default();
     let log = started.clone();
     let work = job("work", move |_, n| {
         log.push(n);
@@ -61,7 +61,7 @@ async fn a_job_that_is_aborted_before_its_turn_does_not_run() -> Outcome {
 
 #[tokio::test(start_paused = true)]
 async fn requests_that_wait_at_termination_do_not_run() {
-    let started = Log::default();
+    let started = Heard::default();
     let log = started.clone();
     let wait = move |ctx: Invocation, n| {
         log.push(n);

@@ -13,7 +13,7 @@ use tokio::runtime::{Builder, Handle, RuntimeFlavor};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::support::{App, Log, Net, Outcome, Remote, ability, job, payload, result, within};
+use crate::support::{App, Heard, Net, Outcome, Remote, ability, job, payload, result, within};
 
 const BLOCKED: Duration = Duration::from_millis(45);
 const SLOW: Duration = Duration::from_micros(200);
@@ -36,7 +36,7 @@ impl JobStorage for Gated {
 /// A client, and a server whose handlers record their argument when they start.
 struct Pair {
     client: App,
-    started: Log,
+    started: Heard,
     /// The time of the first send, and then of each start.
     times: Arc<Mutex<Vec<Instant>>>,
     storage_open: watch::Sender<bool>,
@@ -44,7 +44,7 @@ struct Pair {
 
 impl Pair {
     async fn new(net: Net) -> Self {
-        let started = Log::default();
+        let started = Heard::default();
         let (storage_open, gate) = watch::channel(true);
         let times = Arc::new(Mutex::new(vec![Instant::now()]));
         let (log, time_log) = (started.clone(), Arc::clone(&times));

@@ -1,7 +1,7 @@
 //! Drivers with handlers from closures, and calls with numbers.
 
 use std::ops::Deref;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
@@ -14,6 +14,7 @@ use nacp_runtime::{
     Call, Driver, Handler, Invocation, Options, Reconnect, Registration, now, wall_clock,
 };
 pub(crate) use nacp_test_support::deadline::within;
+pub(crate) use nacp_test_support::heard::Heard;
 use tokio::runtime::{Builder, Runtime};
 
 pub(crate) type Outcome = Result<(), Box<dyn std::error::Error>>;
@@ -223,18 +224,4 @@ impl Drop for Remote {
 #[expect(clippy::disallowed_methods, reason = "nothing is synchronised by it")]
 pub(crate) fn compute(time: Duration) {
     std::thread::sleep(time);
-}
-
-/// The arguments that handlers have recorded, in order.
-#[derive(Clone, Default)]
-pub(crate) struct Log(Arc<Mutex<Vec<u32>>>);
-
-impl Log {
-    pub(crate) fn push(&self, n: u32) {
-        self.0.lock().unwrap().push(n);
-    }
-
-    pub(crate) fn all(&self) -> Vec<u32> {
-        self.0.lock().unwrap().clone()
-    }
 }

@@ -20,6 +20,8 @@ pub mod dice;
 pub mod faults;
 #[cfg(feature = "apps")]
 pub mod hand;
+#[cfg(feature = "apps")]
+pub mod heard;
 #[cfg(feature = "jobs")]
 pub mod job_pair;
 #[cfg(feature = "link")]

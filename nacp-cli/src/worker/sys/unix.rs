@@ -19,7 +19,7 @@ use crate::worker::scratch::Scratch;
 use crate::worker::supervisor::{FLAG, Report};
 use crate::worker::tree::Tree;
 
-/// What the user is told when commands are terminated: at the first signal, or at the second with `--finish-within`.
+/// The notes printed when commands are terminated: at the first signal, or at the second with `--finish-within`.
 pub(in crate::worker) const DRAINING_NOTE: &str =
     "draining; a second signal kills running commands";
 pub(in crate::worker) const STOPPING_NOTE: &str =

@@ -16,7 +16,7 @@ use win32job::{ExtendedLimitInfo, Job};
 use crate::worker::error::AttemptError;
 use crate::worker::scratch::{ARGUMENT, Scratch};
 
-/// What the user is told when commands are terminated: at the first signal, or at the second with `--finish-within`.
+/// The notes printed when commands are terminated: at the first signal, or at the second with `--finish-within`.
 pub(in crate::worker) const DRAINING_NOTE: &str = "draining; killing running commands";
 pub(in crate::worker) const STOPPING_NOTE: &str = "killing running commands";
 
