@@ -274,3 +274,22 @@ fn the_oracle_rejects_bad_histories() {
         );
     }
 }
+
+#[test]
+fn a_job_may_overtake_only_the_jobs_of_other_callers_that_have_a_slot_too() {
+    let violations = |waiting: &[usize], starting| {
+        let run = Run {
+            worker: "b".to_owned(),
+            pid: 1,
+        };
+        let accepted = waiting.iter().map(|id| Event::Job(Id(*id), Step::Accepted));
+        let start = Event::Job(Id(starting), Step::Started { run, checkpoint: 0 });
+        Oracle::check(&Vec::from_iter(accepted.chain([start])))
+            .violations
+            .len()
+    };
+    // These have one worker, and the odd ones have one caller.
+    assert_eq!(violations(&[1, 43], 22), 0);
+    assert_eq!(violations(&[1, 43, 85], 22), 1);
+    assert_eq!(violations(&[1], 43), 1);
+}
