@@ -150,7 +150,7 @@ impl Events {
     ///
     /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<NodeEvent> {
-        self.queue.recv().await.map(NodeEvent::new)
+        futures_util::StreamExt::next(self).await
     }
 }
 

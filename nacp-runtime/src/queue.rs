@@ -1,5 +1,4 @@
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker, ready};
@@ -162,10 +161,6 @@ impl<T, E: Clone> ItemQueue<T, E> {
         drop(replaced);
         Poll::Pending
     }
-
-    pub(crate) async fn recv(&self) -> Option<Counted<T>> {
-        poll_fn(|cx| self.poll(cx)).await
-    }
 }
 
 impl<T, E> State<T, E> {
@@ -183,6 +178,8 @@ impl<T, E> State<T, E> {
 
 #[cfg(test)]
 mod tests {
+    use std::future::poll_fn;
+
     use futures_util::FutureExt as _;
 
     use super::*;
@@ -194,7 +191,7 @@ mod tests {
         let told: Vec<_> = overflowed.flatten().collect();
         assert_eq!(told, [1, 2, 4], "7 dropped in all");
         queue.end(());
-        let read = || queue.recv().now_or_never();
+        let read = || poll_fn(|cx| queue.poll(cx)).now_or_never();
         assert_eq!(
             read(),
             Some(Some((8, Some(8)))),
@@ -208,7 +205,10 @@ mod tests {
     fn what_is_missing_is_never_more_than_a_number_can_say() {
         let queue = ItemQueue::<u32>::new(1);
         (1..=3).for_each(|n| drop(queue.push(n, Some(u64::MAX))));
-        assert_eq!(queue.recv().now_or_never(), Some(Some((3, Some(u64::MAX)))));
+        assert_eq!(
+            poll_fn(|cx| queue.poll(cx)).now_or_never(),
+            Some(Some((3, Some(u64::MAX))))
+        );
     }
 
     #[tokio::test(start_paused = true)]
@@ -222,7 +222,7 @@ mod tests {
         assert_eq!(start.elapsed(), PATIENCE);
         assert!(push().is_none(), "it has not caught up since");
         for _ in 0..2 {
-            queue.recv().await;
+            poll_fn(|cx| queue.poll(cx)).await;
         }
         assert!(pressure.caught_up(start).await);
         assert!(push().is_some());

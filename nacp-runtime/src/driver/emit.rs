@@ -163,7 +163,7 @@ pub(super) async fn publish_notices(driver: Arc<Driver>, mut notices: mpsc::Rece
                 } = &overflow;
                 tracing::warn!(%app, %name, dropped, "stream-overflow");
                 driver.bus.emit_with("napp:internal:notify:warning", || {
-                    overflow.to_payload().into()
+                    Payload::new(&overflow).unwrap_or_default().into()
                 });
             }
         }

@@ -27,7 +27,7 @@ impl LinkWatch {
     ///
     /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<LinkChange> {
-        self.queue.recv().await.map(|(change, _)| change)
+        futures_util::StreamExt::next(self).await
     }
 }
 

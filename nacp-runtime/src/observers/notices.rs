@@ -1,5 +1,7 @@
 //! Events that arise under the lock, and are emitted on the bus by a task.
 
+use std::collections::BTreeMap;
+
 use nacp_bus::EventBus;
 use nacp_link::{Answer, Interest, Report};
 use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
@@ -23,12 +25,15 @@ pub(crate) enum Notice {
 }
 
 /// A stream whose reader is too slow has dropped items.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase", tag = "reason", rename = "stream-overflow")]
 pub(crate) struct Overflow {
     /// The app that they came from.
+    #[serde(rename = "appId")]
     pub(crate) app: AppId,
     /// What they are of: the request's id, or empty for a subscription.
     pub(crate) sub_id: Text,
+    #[serde(rename = "targetSubName")]
     pub(crate) name: Text,
     /// How many this stream has dropped in all.
     pub(crate) dropped: u64,
@@ -70,40 +75,11 @@ impl Notices {
     }
 }
 
-impl Overflow {
-    pub(crate) fn to_payload(&self) -> Payload {
-        #[derive(Serialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Warning<'a> {
-            app_id: &'a str,
-            sub_id: &'a str,
-            target_sub_name: &'a str,
-            dropped: u64,
-            reason: &'a str,
-        }
-        let warning = Warning {
-            app_id: self.app.as_str(),
-            sub_id: &self.sub_id,
-            target_sub_name: &self.name,
-            dropped: self.dropped,
-            reason: "stream-overflow",
-        };
-        Payload::new(&warning).unwrap_or_default()
-    }
-}
-
 pub(crate) fn signal_payload(signal: Signal) -> Payload {
-    #[derive(Serialize)]
-    struct Kind {
-        kind: &'static str,
+    if let Signal::Normal(payload) = signal {
+        return payload;
     }
-    match signal {
-        Signal::Normal(payload) => payload,
-        Signal::Pause | Signal::Resume | Signal::Abort => Payload::new(&Kind {
-            kind: signal.kind(),
-        })
-        .unwrap_or_default(),
-    }
+    Payload::new(&BTreeMap::from([("kind", signal.kind())])).unwrap_or_default()
 }
 
 pub(crate) fn response_payload(answer: &Answer) -> Payload {
