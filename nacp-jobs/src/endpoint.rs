@@ -38,10 +38,11 @@ use startup::Startup;
 #[derive(Debug)]
 pub struct Endpoint {
     io: Io,
-    worker: Worker,
+    // The large machines are boxed, so that the fields of an ability call share few cache lines.
+    worker: Box<Worker>,
     hub: Option<Box<Hub>>,
-    caller: Caller,
-    dispatcher: Dispatcher,
+    caller: Box<Caller>,
+    dispatcher: Box<Dispatcher>,
     directory: Directory,
     announcer: Announcer,
     /// Set at a gateway.
@@ -62,10 +63,10 @@ impl Endpoint {
         Self {
             feed: node.is_gateway().then(|| Feed::new(unix)),
             io: Io::new(node, now),
-            worker: Worker::new(config.clone(), now, unix),
+            worker: Box::new(Worker::new(config.clone(), now, unix)),
             hub: None,
-            caller: Caller::default(),
-            dispatcher: Dispatcher::new(config),
+            caller: Box::default(),
+            dispatcher: Box::new(Dispatcher::new(config)),
             directory: Directory::new(now),
             announcer: Announcer::default(),
             startup: Startup::default(),

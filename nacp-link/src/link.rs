@@ -129,37 +129,53 @@ impl Link {
 
     // ---- deadlines
 
+    /// Visits the deadlines in the order of [`Due`], before any postponement.
+    #[inline(always)]
+    fn each_deadline(&self, mut visit: impl FnMut(Option<Instant>, Due)) {
+        let Context { state, session, .. } = &self.cx;
+        match *state {
+            State::Connecting { grace } | State::Offline { grace } => visit(grace, Due::Grace),
+            State::Leaving { deadline, .. } => visit(deadline, Due::Leaving),
+            State::Online { .. } | State::Dropped => {}
+        }
+        if state.is_online() {
+            visit(self.outbound.ack_deadline(), Due::Ack);
+        }
+        visit(self.liveness.deadline(), Due::HeartbeatTimeout);
+        visit(self.liveness.next_heartbeat(), Due::Heartbeat);
+        visit(session.introduction().next(), Due::Introduction);
+        visit(session.sentinel_deadline(), Due::Sentinel);
+        visit(self.calls.next_deadline(), Due::Call);
+        visit(self.outbound.next_room_check(), Due::Room);
+    }
+
+    #[cold]
     fn next_deadline(&self) -> Option<(Instant, Due)> {
         let mut next = None;
-        let mut add = |at: Option<Instant>, due| {
+        self.each_deadline(|at, due| {
+            let at = match due {
+                Due::Ack | Due::HeartbeatTimeout | Due::Heartbeat | Due::Sentinel => {
+                    self.liveness.postponed(at)
+                }
+                Due::Grace | Due::Leaving | Due::Introduction | Due::Call | Due::Room => at,
+            };
             if let Some(at) = at
                 && next.is_none_or(|(first, _)| at < first)
             {
                 next = Some((at, due));
             }
-        };
-        let Context { state, session, .. } = &self.cx;
-        match *state {
-            State::Connecting { grace } | State::Offline { grace } => add(grace, Due::Grace),
-            State::Leaving { deadline, .. } => add(deadline, Due::Leaving),
-            State::Online { .. } | State::Dropped => {}
-        }
-        let postponed = |at| self.liveness.postponed(at);
-        if state.is_online() {
-            add(postponed(self.outbound.ack_deadline()), Due::Ack);
-        }
-        add(postponed(self.liveness.deadline()), Due::HeartbeatTimeout);
-        add(postponed(self.liveness.next_heartbeat()), Due::Heartbeat);
-        add(session.introduction().next(), Due::Introduction);
-        add(postponed(session.sentinel_deadline()), Due::Sentinel);
-        add(self.calls.next_deadline(), Due::Call);
-        add(self.outbound.next_room_check(), Due::Room);
+        });
         next
     }
 
     pub(crate) fn set_alarm(&mut self, out: &mut Out) {
-        let next = self.next_deadline().map(|(at, _)| at);
-        out.timers.set(&mut self.alarm, next);
+        // An alarm moves only to an earlier time, and most messages bring none.
+        let mut is_late = false;
+        self.each_deadline(|at, _| is_late |= at.is_some_and(|at| self.alarm.misses(at)));
+        if is_late {
+            let next = self.next_deadline().map(|(at, _)| at);
+            out.timers.set(&mut self.alarm, next);
+        }
     }
 
     /// Handles the alarm that was set for `at`. Returns the first deadline that had passed by then.
@@ -187,6 +203,7 @@ impl Link {
         self.set_alarm(out);
     }
 
+    #[cold]
     pub(crate) fn heartbeat_accepted(&mut self, out: &mut Out) {
         self.liveness.heartbeat_accepted(&self.cx, out);
     }

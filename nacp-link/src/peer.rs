@@ -426,6 +426,7 @@ impl Peer {
     }
 
     /// A relayed message is accepted: `control` if it is one of that lane.
+    #[inline(never)]
     fn relayed_accepted(&mut self, from: LinkKey, bytes: u64, control: u64) {
         self.relayed_control -= control;
         if let Some(relayed) = self.relayed.get_mut(&from) {
@@ -441,6 +442,7 @@ impl Peer {
     // ---- links take turns
 
     /// A link has something to send; `false` if it stands in line already.
+    #[inline(never)]
     pub(crate) fn line_up(&mut self, link: LinkKey) -> bool {
         let is_new = self.line.front().is_none_or(|first| {
             *first != link && {

@@ -33,6 +33,11 @@ impl Alarm {
     pub(crate) const fn of(owner: Timer) -> Self {
         Self { owner, at: None }
     }
+
+    /// Returns whether it would fire too late for a deadline.
+    pub(crate) fn misses(&self, deadline: Instant) -> bool {
+        self.at.is_none_or(|set| deadline < set)
+    }
 }
 
 /// The alarms of a node, the earliest first.
@@ -48,13 +53,13 @@ impl Timers {
     #[inline]
     pub(crate) fn set(&mut self, alarm: &mut Alarm, at: Option<Instant>) {
         if let Some(at) = at
-            && alarm.at.is_none_or(|set| at < set)
+            && alarm.misses(at)
         {
             self.advance(alarm, at);
         }
     }
 
-    #[inline(never)]
+    #[cold]
     fn advance(&mut self, alarm: &mut Alarm, at: Instant) {
         self.clear(alarm);
         alarm.at = Some(at);

@@ -323,6 +323,7 @@ impl Receiver {
     }
 
     /// Lets go of everything, and says how it ended.
+    #[cold]
     fn stop(&mut self, end: End) -> Result<bool, Fault> {
         self.shared.stop_reading();
         self.decoder = FrameDecoder::new(ReassemblyLimits::default());
@@ -353,6 +354,7 @@ fn poll_fill(
 }
 
 /// Returns a small compact request or response without its payload, which would keep a read buffer alive.
+#[inline(never)]
 fn hint_of(inbound: &Inbound) -> Option<Box<Decoded>> {
     if inbound.bytes.len() > MAX_HINT || !Compact::matches(&inbound.bytes) {
         return None;

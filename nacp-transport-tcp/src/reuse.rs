@@ -14,6 +14,7 @@ const KEPT: usize = 32;
 impl<T> Reuse for Vec<T> {
     fn relax(&mut self, needed: usize) {
         if is_loose(self.capacity(), needed) {
+            std::hint::cold_path();
             self.shrink_to(self.capacity() / 2);
         }
     }
@@ -22,6 +23,7 @@ impl<T> Reuse for Vec<T> {
 impl<T> Reuse for VecDeque<T> {
     fn relax(&mut self, needed: usize) {
         if is_loose(self.capacity(), needed) {
+            std::hint::cold_path();
             self.shrink_to(self.capacity() / 2);
         }
     }

@@ -56,6 +56,7 @@ impl WriteBatch {
         self.written
     }
 
+    #[inline(never)]
     pub(crate) fn push_control(&mut self, frames: &[u8], ends: &[usize]) {
         self.messages += ends.len();
         self.ends.extend(

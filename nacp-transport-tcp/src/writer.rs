@@ -117,6 +117,7 @@ impl Writer {
         }
     }
 
+    #[inline(never)]
     fn poll_write_in<const N: usize>(
         &mut self,
         cx: Option<&mut Context<'_>>,

@@ -58,6 +58,7 @@ impl Endpoint {
         }
     }
 
+    #[inline(never)]
     fn advance(&mut self, now: Instant) {
         self.touch(now);
         self.route_local(now);
@@ -128,6 +129,7 @@ impl Endpoint {
         clippy::wildcard_enum_match_arm,
         reason = "all other events are the driver's"
     )]
+    #[inline(never)]
     fn route(&mut self, now: Instant, event: Event) {
         self.touch(now);
         if self

@@ -207,6 +207,7 @@ impl Link {
     }
 
     /// Reports a message of a known type with invalid fields, and refuses it if its sender awaits a response.
+    #[cold]
     pub(crate) fn handle_malformed(&mut self, peer: PeerId, malformed: Malformed, out: &mut Out) {
         use MessageType::{Request, Subscribe, Unsubscribe};
         let (report, reason) = if malformed.bad_target_sub_name {

@@ -50,6 +50,7 @@ impl Link {
     }
 
     /// Sends `processor-rejected` instead of an undeliverable response.
+    #[cold]
     pub(super) fn replace_response(&mut self, mut response: Response, text: &str, out: &mut Out) {
         (response.outcome, response.payload) = Answer::lost(text).into_parts();
         self.reply(response, out);
@@ -124,6 +125,7 @@ impl Link {
         }
     }
 
+    #[inline(never)]
     fn enqueue_batches(&mut self, out: &mut Out) {
         for batch in self.inbound.take_batches() {
             let events = batch.len();
@@ -238,7 +240,7 @@ impl Link {
     }
 
     /// Queues the held updates while there is room.
-    #[inline]
+    #[inline(never)]
     pub(super) fn flush_progress(&mut self, out: &mut Out) {
         while let Some(request) = self.inbound.next_progress().cloned()
             && self.enqueue_progress(&request, out)
@@ -286,6 +288,7 @@ impl Link {
     }
 
     /// Queues the last update of a finished job ahead of its response. Like the response, it may exceed the caps.
+    #[inline(never)]
     fn send_last_progress(&mut self, request: &MessageId, progress: &Progress, out: &mut Out) {
         let may_be_lost =
             |id| !self.cx.state.is_online() && self.outbound.needs_repeat(&self.cx, id);

@@ -64,6 +64,7 @@ impl Node {
     }
 
     /// Who may speak on a peer depends on how far it has come.
+    #[inline(never)]
     fn sort(&mut self, peer: PeerId, inbound: Inbound) {
         let Some(known) = self.peers.get_mut(peer) else {
             return;
@@ -120,6 +121,7 @@ impl Node {
         }
     }
 
+    #[cold]
     pub(super) fn reject(&mut self, peer: PeerId, decoded: &Decoded, reason: Reason) {
         let kind = MessageReport::InboundError;
         self.out.report_message(kind, Some(peer), reason, decoded);
@@ -302,6 +304,7 @@ impl Node {
         true
     }
 
+    #[cold]
     fn answer_heartbeat(&mut self, peer: PeerId, message: &Message) {
         if let Some(peer) = self.peers.get_mut(peer) {
             let yes = Payload::new(&true).unwrap_or_default();
@@ -314,6 +317,7 @@ impl Node {
     }
 
     /// Responds to a plain query for our declarations.
+    #[cold]
     fn tell_decl(&mut self, key: LinkKey, message: &Message) {
         let payload = self.config.decl.to_payload();
         if let Some(link) = self.links.get_mut(key) {
@@ -322,6 +326,7 @@ impl Node {
     }
 
     /// The app leaves: it gets its answer, and nothing more of it is handled.
+    #[cold]
     fn handle_unregister(&mut self, peer: PeerId, key: LinkKey, message: &Message) {
         let Some(known) = self.peers.get_mut(peer) else {
             return;

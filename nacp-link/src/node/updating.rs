@@ -55,6 +55,7 @@ impl Node {
     }
 
     /// The links that wait at a peer hand it their records in turn, while it has room.
+    #[inline(never)]
     pub(super) fn write(&mut self, peer: PeerId) {
         let Some(peer) = self.peers.get_mut(peer) else {
             return;

@@ -82,6 +82,7 @@ pub(crate) const fn is_aside(id: &MessageId) -> bool {
 }
 
 /// Decodes one of our own messages.
+#[cold]
 pub(crate) fn read(encoded: &Encoded) -> Option<Message> {
     Message::decode(&encoded.to_bytes()).ok()?.into_message()
 }

@@ -16,6 +16,7 @@ impl Out {
         self.interest = interest;
     }
 
+    #[cold]
     fn report(&mut self, report: Report) {
         self.tell(Event::Report(report));
     }
@@ -137,6 +138,7 @@ impl Out {
         }
     }
 
+    #[cold]
     fn emit_message_report(
         &mut self,
         kind: MessageReport,

@@ -55,6 +55,7 @@ pub(crate) enum Rejection {
 
 impl Rejection {
     /// Counts the rejection, and returns its response if it has one.
+    #[cold]
     pub(crate) fn respond(self, to: &Requested, out: &mut Out) -> Option<Response> {
         let (id, kind) = (to.id.clone(), Some(to.kind));
         let response = match self {
@@ -198,6 +199,7 @@ impl Inbound {
 }
 
 /// Reports a request that found no handler. Its body is no longer available.
+#[cold]
 pub(crate) fn report_no_processor(cx: &Context, request: &MessageId, out: &mut Out) {
     let subject = Subject {
         envelope: Envelope {

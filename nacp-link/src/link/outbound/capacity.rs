@@ -163,6 +163,7 @@ impl Outbound {
         self.outbox.force_push(record).is_ok()
     }
 
+    #[cold]
     fn refuse(&mut self, cx: &Context, bytes: u64, out: &mut Out) -> Refused {
         out.touch(cx.key);
         let pressure = &mut self.backpressure;
