@@ -16,9 +16,7 @@ use serde::Serialize;
 use thiserror::Error;
 
 use crate::closures::Raw;
-use crate::grants::DenyOnPanic;
 use crate::handlers::{entry, handlers_of};
-use crate::name::Name;
 use crate::{
     AbilityContext, AbilityHandler, DuplicateHandler, Fabric, HandlerError, Handlers, IntoAbility,
     IntoAppId, IntoJob, JobContext, JobHandler, JobStorage, Listener, NApp, Reconnect,
@@ -336,7 +334,7 @@ impl Builder {
     /// default everything is allowed. A check that panics denies the action.
     #[doc(alias("authorization", "permissions"))]
     pub fn rights(self, rights: impl Rights + 'static) -> Self {
-        let rights: Arc<dyn Rights> = Arc::new(DenyOnPanic(rights));
+        let rights: Arc<dyn Rights> = Arc::new(nacp_runtime::deny_on_panic(rights));
         self.config(|config| config.rights(Some(rights)))
     }
 
@@ -437,7 +435,7 @@ impl Builder {
         let owner = config.app_id().clone();
         let (config, name) = match config.app_id() {
             kind if kind.is_kind() => {
-                let drawn = Name::draw(kind, self.names.as_deref());
+                let drawn = nacp_runtime::ReservedId::new(kind, self.names.as_deref());
                 let name = drawn.map_err(|why| StartError::Name {
                     kind: kind.clone(),
                     why,
@@ -538,7 +536,7 @@ fn beyond_loopback(listeners: &[Box<dyn Listener>]) -> Option<String> {
 }
 
 fn started_with(app: AppId) -> Config {
-    Config::new(app).system_memory(crate::machine::memory())
+    Config::new(app).system_memory(nacp_runtime::system_memory())
 }
 
 fn limited(options: Options, max_message_bytes: u64) -> Options {

@@ -86,7 +86,7 @@ pub struct Rejection {
 
 fn told_gone(reason: Undelivered) -> &'static str {
     if reason == Undelivered::SessionLost {
-        "the app restarted or lost its session (session-lost)"
+        "the app has dropped the link: it reached its memory_max, the grace period ended, or it restarted (session-lost)"
     } else {
         "the app has left, or was unreachable for too long (peer-gone)"
     }

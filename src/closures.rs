@@ -5,6 +5,7 @@ use std::marker::PhantomData;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use nacp_jobs::Streaming;
 use nacp_proto::{Entry, Form, Payload};
 use nacp_runtime::Invocation;
 use serde::Serialize;
@@ -46,12 +47,14 @@ pub trait IntoAbility<Shape>: Send + Sync + 'static {
 }
 
 /// An async closure that can handle a job: `async |ctx: JobContext, args: A| -> Result<R, E>`. See
-/// [`IntoAbility`] for the types.
+/// [`IntoAbility`] for the types. It may also take [streams](crate::stream) after its argument.
 pub trait IntoJob<Shape>: Send + Sync + 'static {
     /// The argument type.
     type Argument;
     /// The result type.
     type Output;
+    /// The streams that the closure takes. A wrapper must pass this on.
+    const STREAMING: Option<Streaming> = None;
 
     /// Adds metadata, such as schemas, to the declaration. Does nothing by default.
     fn declare(&self, _entry: &mut Entry) {}
@@ -212,13 +215,13 @@ where
 }
 
 /// A closure with the type of its argument.
-struct Typed<F, A> {
+pub(crate) struct Typed<F, A> {
     closure: F,
     argument: PhantomData<fn(A)>,
 }
 
 impl<F, A> Typed<F, A> {
-    const fn new(closure: F) -> Self {
+    pub(crate) const fn new(closure: F) -> Self {
         Self {
             closure,
             argument: PhantomData,

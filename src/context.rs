@@ -153,7 +153,7 @@ macro_rules! common {
             ///
             /// [`SendError::Encode`] if the value cannot be encoded, in which case nothing is sent.
             /// [`SendError::Undelivered`] if delivery fails, with `discarded` if the request
-            /// already has a response.
+            /// already has a response, and `refused` if the job has streams.
             ///
             /// # Cancel safety
             ///
@@ -240,6 +240,7 @@ impl JobContext {
 
     /// Sends a partial result, and waits until the caller has read it or is not reading the stream. Parts are acknowledged,
     /// replayed after a disconnect, and ordered with progress updates. A foreign peer receives a progress update instead.
+    /// Each part takes a round trip, so prefer a [stream](crate::stream) unless the job has a key.
     ///
     /// A keyed job sends one part at a time to all its callers, and waits for a caller if it has none. It does not wait for
     /// one that is offline while another reads: that caller may see a gap, which [`JobItem`](crate::JobItem) reports. A

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::call::{call, set_headers, set_key};
-use crate::{IntoAppId, Job, NApp, RequestError};
+use crate::{IntoAppId, Job, NApp, Rejection, RequestError};
 
 /// A load-balanced request, returned by [`NApp::run_any`] and [`NApp::request_any`]. Await it for the result, or call
 /// [`start`](Self::start) for a job handle.
@@ -136,16 +136,21 @@ impl<R, J> AnyRequest<R, J> {
     where
         J: From<Job>,
     {
-        self.dispatch().map(|call| Job::new(call).into())
+        self.dispatch(false).map(|call| Job::new(call).into())
     }
 
-    fn dispatch(self) -> Result<Call, RequestError> {
+    pub(crate) fn dispatch(self, has_streams: bool) -> Result<Call, RequestError> {
         let request = nacp_link::Request {
             limit: self.limit,
             ..self.request?
         };
         let mut submission = Submission::new(request);
         (submission.among, submission.options) = (self.among, self.options);
+        if has_streams {
+            submission
+                .open_streams(self.placement)
+                .map_err(Rejection::of)?;
+        }
         Ok(self.driver.dispatch(submission, self.placement))
     }
 }
@@ -156,7 +161,7 @@ impl<R: DeserializeOwned + 'static, J: 'static> IntoFuture for AnyRequest<R, J> 
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(async move {
-            let mut call = cooperate_on_error(self.dispatch()).await?;
+            let mut call = cooperate_on_error(self.dispatch(false)).await?;
             call.cancel_on_drop();
             let (items, mut response) = Job::new(call).split();
             drop(items);

@@ -83,8 +83,7 @@ macro_rules! handlers_of {
             pub fn job<Shape>(self, name: &str, closure: impl IntoJob<Shape>) -> Self {
                 let mut entry = entry(name);
                 closure.declare(&mut entry);
-                let handler = Box::new(closure.into_job());
-                self.with(|handlers| handlers.insert_job(entry, handler))
+                self.with(|handlers| handlers.insert_closure(entry, closure))
             }
 
             /// Registers the handler of a [`JobType`](crate::JobType); see [`IntoTypedJob`](crate::IntoTypedJob).
@@ -175,6 +174,13 @@ impl Handlers {
             entry,
             BoxedJob(handler),
         ));
+    }
+
+    pub(crate) fn insert_closure<Shape, H: IntoJob<Shape>>(&mut self, entry: Entry, closure: H) {
+        self.insert_job(entry, Box::new(closure.into_job()));
+        if let Some(job) = self.registrations.last_mut() {
+            job.streaming = H::STREAMING;
+        }
     }
 
     pub(crate) fn set_description(&mut self, name: &str, description: &str) {

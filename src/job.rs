@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_core::Stream;
 use futures_util::{StreamExt as _, TryFutureExt as _, future};
-use nacp_jobs::{JobOptions, Outcome, Submission};
+use nacp_jobs::{JobOptions, Outcome, Placement, Submission};
 use nacp_link::Undelivered;
 use nacp_proto::{
     AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::call::{call, result, set_headers, set_key};
-use crate::{JobState, RequestError, SendError};
+use crate::{JobState, Rejection, RequestError, SendError};
 
 /// A progress update or partial result from a job.
 #[derive(Debug, Clone, PartialEq)]
@@ -179,7 +179,7 @@ impl<J> JobRequest<J> {
         self
     }
 
-    async fn send(self) -> Result<Job, RequestError> {
+    pub(crate) async fn send(self, has_streams: bool) -> Result<Call, RequestError> {
         let mut submission = Submission::new(cooperate_on_error(self.request).await?);
         submission.retries = self.retries;
         submission.retry_delay = self.retry_delay;
@@ -187,10 +187,13 @@ impl<J> JobRequest<J> {
         submission.max_away = self.max_away;
         submission.skips_repeats = self.skips_repeats;
         submission.options = self.options;
+        if has_streams {
+            let opened = submission.open_streams(Placement::default());
+            cooperate_on_error(opened.map_err(Rejection::of)).await?;
+        }
         let worker = submission.request.to.clone();
         let sent = self.driver.submit(submission).await;
-        sent.map(Job::new)
-            .map_err(|reason| RequestError::unanswered(&worker, reason))
+        sent.map_err(|reason| RequestError::unanswered(&worker, reason))
     }
 }
 
@@ -199,7 +202,7 @@ impl<J: From<Job> + 'static> IntoFuture for JobRequest<J> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.send().map_ok(J::from))
+        Box::pin(self.send(false).map_ok(|call| Job::new(call).into()))
     }
 }
 
@@ -266,8 +269,8 @@ pub struct JobResponse {
 }
 
 impl Job {
-    pub(crate) fn new(call: Call) -> Self {
-        let call = Arc::new(call);
+    pub(crate) fn new(call: impl Into<Arc<Call>>) -> Self {
+        let call = call.into();
         Self {
             items: JobItems {
                 call: Arc::clone(&call),
@@ -378,7 +381,7 @@ impl Job {
         (self.items, self.response)
     }
 
-    /// Sends input to the job and waits for the acknowledgement.
+    /// Sends input to the job and waits for the acknowledgement. Unlike a [stream](crate::stream), this has no backpressure.
     ///
     /// # Errors
     ///
@@ -397,7 +400,7 @@ impl Job {
     ///
     /// Items that are ready together are sent in one write; none waits for a batch to fill. The stream is not read while 512
     /// signals or 1 MiB are unacknowledged. The worker receives ordinary signals, so it can be of any version. An ACK means
-    /// that the worker has queued the signal, not that the handler has read it.
+    /// that the worker has queued the signal, not that the handler has read it. For an upload, use a [stream](crate::stream).
     ///
     /// ```
     /// # async fn example(job: nacp::Job) -> Result<(), nacp::SendError> {

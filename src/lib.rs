@@ -8,6 +8,7 @@
 //! | --- | --- | --- |
 //! | Call a function (an *ability*) | [`Builder::ability`] | [`NApp::request`] |
 //! | Run a job with progress and signals | [`Builder::job`] | [`NApp::run`] |
+//! | [Stream](stream) items to or from a job | [`Builder::job`] | [`JobRequest::open`] |
 //! | Have the compiler check names and types | [`Builder::serve`], [`Builder::serve_job`] | [`Ability`], [`JobType`], [`EventType`] |
 //! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`JobRequest::key`] |
 //! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::run`], [`NApp::enqueue`] |
@@ -37,17 +38,14 @@ mod connect;
 mod context;
 mod contract;
 mod emit;
-mod grants;
 mod group;
 mod handler;
 mod handlers;
 mod hub;
 mod job;
-mod machine;
 mod members;
 #[cfg(feature = "metrics")]
 mod metrics;
-mod name;
 mod napp;
 mod operator;
 mod policy;
@@ -55,6 +53,7 @@ mod policy;
 mod schema;
 mod send;
 mod store;
+pub mod stream;
 mod subscription;
 mod typed;
 
@@ -74,9 +73,9 @@ pub use nacp_jobs::{
     ResultPage, ScheduleError, ScheduleInfo, SubmitReport, WorkerInfo,
 };
 pub use nacp_link::{
-    Cause, Config, ConfigError, DialError, JobAccess, JobAction, LinkChange, LinkInfo, LinkState,
-    NodeInfo, OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered, Verdict as Decision,
-    Wish,
+    Allowed, Cause, Config, ConfigError, DialError, Grants, JobAccess, JobAction, LinkChange,
+    LinkInfo, LinkState, NodeInfo, OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered,
+    Verdict as Decision, Wish,
 };
 pub use nacp_net::{
     Channel, ConnectStage, Listener, MemoryTransport, OnRefused, Proof, Sockets, Stages, Target,
@@ -115,7 +114,6 @@ pub use connect::Connect;
 pub use context::{AbilityContext, JobContext};
 pub use contract::{Ability, EventType, JobType};
 pub use emit::{EmitError, ListenError, NotifyError};
-pub use grants::{Allowed, Grants};
 pub use group::AnyRequest;
 pub use handler::{AbilityHandler, HandlerError, JobHandler};
 pub use handlers::{DuplicateHandler, Handlers};

@@ -65,6 +65,7 @@ where
 {
     type Argument = H::Argument;
     type Output = H::Output;
+    const STREAMING: Option<crate::stream::Streaming> = H::STREAMING;
 
     fn declare(&self, entry: &mut Entry) {
         describe::<H::Argument, H::Output>(entry);

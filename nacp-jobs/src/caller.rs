@@ -508,6 +508,19 @@ impl Caller {
         true
     }
 
+    pub(crate) fn pin(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.is_pinned = true;
+        }
+    }
+
+    pub(crate) fn abort_unawaited(&mut self, io: &mut Io, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id) {
+            call.abort.get_or_insert_default();
+            self.abort(io, id);
+        }
+    }
+
     fn abort(&mut self, io: &mut Io, id: CallId) {
         let Some(call) = self.calls.get_mut(&id) else {
             return;

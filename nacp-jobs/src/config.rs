@@ -20,6 +20,8 @@ pub struct Config {
     pub failover_delay: Duration,
     /// How often dispatched work may lose its worker before it fails. Default 5.
     pub max_attempts: u32,
+    /// The most unread bytes of one incoming stream, unless a single item is larger. At least 1 KiB; default 8 MiB.
+    pub stream_window: u64,
 }
 
 impl Default for Config {
@@ -32,6 +34,7 @@ impl Default for Config {
             max_result_bytes: 256 << 20,
             failover_delay: Duration::from_secs(3),
             max_attempts: 5,
+            stream_window: 8 << 20,
         }
     }
 }

@@ -5,9 +5,10 @@ use std::time::Instant;
 use nacp_link::{Answer, Event, RunningId, Token, Undelivered};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, Signal, Text};
 
-use crate::ids::{CallId, HandlerId, RunId};
+use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::mailbox::{Interrupted, Mailbox};
 use crate::status::JobState;
+use crate::wire::Opening;
 
 /// A store key with its new value, or `None` to delete it.
 pub type Change = (Vec<u8>, Option<Payload>);
@@ -125,6 +126,10 @@ pub enum Effect {
         /// `false` if the call has joined the job of another, or read its outcome.
         is_created: bool,
     },
+    /// The writer of a stream should poll again.
+    Writable(StreamOwner),
+    /// The reader of a stream should poll again.
+    Readable(StreamOwner),
 }
 
 /// What a job handler starts with.
@@ -155,6 +160,7 @@ pub struct Start {
     pub checkpoint: Option<Payload>,
     /// The signals that arrived before the start.
     pub mailbox: Mailbox,
+    pub(crate) opening: Option<Box<Opening>>,
 }
 
 /// A partial result, with its position in the stream.

@@ -5,6 +5,7 @@ mod reserved;
 mod routing;
 mod shutdown;
 mod startup;
+mod streams;
 
 use std::time::{Duration, Instant};
 
@@ -17,10 +18,11 @@ use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, Parts};
 use crate::effect::Outcome;
 use crate::hub::Hub;
-use crate::ids::{CallId, HandlerId, RunId};
+use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Io;
 use crate::owner::controls::Operator;
 use crate::status::{Health, JobInfo};
+use crate::stream::Streams;
 use crate::submission::{Placement, Submission};
 use crate::wire::Control;
 use crate::worker::{SharedSlots, Worker};
@@ -43,6 +45,7 @@ pub struct Endpoint {
     hub: Option<Box<Hub>>,
     caller: Box<Caller>,
     dispatcher: Box<Dispatcher>,
+    streams: Box<Streams>,
     directory: Directory,
     announcer: Announcer,
     /// Set at a gateway.
@@ -51,6 +54,8 @@ pub struct Endpoint {
     shutdown: Option<Shutdown>,
     /// Whether a machine has had an input since they were last advanced. Ability calls leave it unset.
     is_dirty: bool,
+    /// The same for the streams, whose segments leave the other machines alone.
+    has_stream_work: bool,
     has_terminated: bool,
     /// The token that is about to settle for a message that was never transmitted.
     unsent: Option<Token>,
@@ -65,6 +70,7 @@ impl Endpoint {
             io: Io::new(node, now),
             worker: Box::new(Worker::new(config.clone(), now, unix)),
             hub: None,
+            streams: Box::new(Streams::new(config.stream_window)),
             caller: Box::default(),
             dispatcher: Box::new(Dispatcher::new(config)),
             directory: Directory::new(now),
@@ -72,6 +78,7 @@ impl Endpoint {
             startup: Startup::default(),
             shutdown: None,
             is_dirty: false,
+            has_stream_work: false,
             has_terminated: false,
             unsent: None,
         }
@@ -282,15 +289,21 @@ impl Endpoint {
     }
 
     /// Completes a job before its handler returns. The token settles when the result is committed or, without a key,
-    /// acknowledged.
+    /// acknowledged. It fails for a job with streams, whose output would look complete.
     pub fn respond(&mut self, now: Instant, run: RunId, result: Payload, token: Token) {
         self.touch(now);
+        if self.streams.has(StreamOwner::Run(run)) {
+            return self.io.settle(token, Err(Undelivered::Refused));
+        }
         self.worker.respond(&mut self.io, run, result, token);
     }
 
     /// Reports that a handler has returned or panicked.
     pub fn handle_returned(&mut self, now: Instant, run: RunId, answer: Answer) {
         self.touch(now);
+        if self.streams.has(StreamOwner::Run(run)) {
+            return self.streams(now).handle_returned(run, answer);
+        }
         self.worker.handle_returned(&mut self.io, run, answer);
     }
 
@@ -355,6 +368,9 @@ impl Endpoint {
         if self.shutdown.is_some() {
             return Err(Undelivered::Terminated.into());
         }
+        if submission.has_streams {
+            return self.submit_streams(submission.clone());
+        }
         self.caller.submit(&mut self.io, submission)
     }
 
@@ -362,12 +378,18 @@ impl Endpoint {
     pub fn dispatch(
         &mut self,
         now: Instant,
-        submission: Submission,
+        mut submission: Submission,
         placement: Placement,
     ) -> CallId {
         self.track_members(now);
+        let opening = submission
+            .has_streams
+            .then(|| self.open_call(&mut submission, None));
         let (dispatcher, mut parts) = self.dispatching();
         let call = dispatcher.submit(&mut parts, submission, placement);
+        if let Some(opening) = opening {
+            self.streams.add_call(&self.io, call, &opening, None);
+        }
         if self.has_terminated {
             self.caller.handle_terminated(&mut self.io);
         } else if self.shutdown.is_some() {
@@ -429,14 +451,22 @@ impl Endpoint {
     /// Stops reporting on a call, and lets its job run. If the job is refused or may be lost, that is logged as a warning.
     ///
     /// A join ends at once, also at the worker. Of the other calls for one job, only the first stays until the job has ended.
+    /// A call with streams has both ends dropped, and is reported until it finishes. It is aborted if its input is unused.
     pub fn release(&mut self, now: Instant, call: CallId) {
         self.touch(now);
+        if self.streams.has(StreamOwner::Call(call)) {
+            self.has_stream_work = true;
+            return self.streams.release(&mut self.io, call);
+        }
         self.caller.release(&mut self.io, call);
     }
 
     /// Releases a call, and withdraws it if it has not been transmitted.
     pub fn cancel(&mut self, now: Instant, call: CallId) {
         self.touch(now);
+        if self.streams.has(StreamOwner::Call(call)) {
+            return self.release(now, call);
+        }
         self.caller.cancel(&mut self.io, call);
     }
 }

@@ -47,7 +47,7 @@ impl Failure {
     /// The job's last attempt exceeded the hub's timeout.
     pub const TIMED_OUT: &str = "timed-out";
 
-    /// The peer is not a hub, or is one that cannot schedule jobs or handle batches.
+    /// The peer is not a hub, or is one that cannot schedule jobs or handle batches. Or the request and its job disagree about streams.
     pub const UNSUPPORTED: &str = "unsupported";
 
     /// Returns the refusal to report if an error response to a job with options, or to one of the
@@ -169,6 +169,21 @@ pub(crate) fn understood(refusal: Answer) -> Answer {
 pub(crate) fn unsupported() -> Answer {
     let error = "scheduling options, batches and selections need a hub of release 0.2.2 or later, and controlling a schedule one of 0.2.3";
     Failure::new(error).of_kind(Failure::UNSUPPORTED).rejected()
+}
+
+/// Refuses a request that disagrees with its job about streams.
+pub(crate) fn mismatch(error: impl Into<String>) -> Answer {
+    Failure::new(error).of_kind(Failure::UNSUPPORTED).rejected()
+}
+
+pub(crate) fn unrepeatable() -> Answer {
+    mismatch(
+        "a job with streams runs at most once, so it cannot have a key, a retry, failover or a hub",
+    )
+}
+
+pub(crate) fn no_streams() -> Answer {
+    mismatch("the app does not support streams, which need release 0.2.4 or later")
 }
 
 pub(crate) fn forbidden() -> Answer {

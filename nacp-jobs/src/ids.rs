@@ -25,6 +25,16 @@ ids! {
     pub(crate) GroupId;
 }
 
+/// Names this app's ends of a job's two streams: one to write and one to read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[expect(clippy::exhaustive_enums, reason = "a job has these two sides")]
+pub enum StreamOwner {
+    /// The caller writes the input and reads the output.
+    Call(CallId),
+    /// The handler reads the input and writes the output.
+    Run(RunId),
+}
+
 /// The identity of a keyed job.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct JobKey {

@@ -12,7 +12,7 @@ use nacp_link::{
 use nacp_proto::{AppId, Headers, Instance, MessageId, Payload, RequestKind, Text};
 
 use crate::effect::Effect;
-use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId};
+use crate::ids::{CallId, GroupId, HandlerId, JobId, JobKey, ReaderId, RunId, StreamOwner};
 use crate::wire;
 use loopback::Loopback;
 
@@ -52,6 +52,9 @@ pub(crate) enum Purpose {
     /// A checkpoint or log text on its way to a hub.
     AttemptReport(JobId),
     Hub(HubPurpose),
+    Segment(AppId),
+    /// An item of output for a caller without streams.
+    StreamPart(RunId),
     /// A request whose response does not matter.
     Probe,
 }
@@ -79,6 +82,8 @@ pub(crate) enum Timer {
     AttemptReport(JobId),
     HubSilent(AppId),
     Hub(HubTimer),
+    StreamStop(StreamOwner),
+    StreamMemory(StreamOwner),
 }
 
 #[derive(Debug, Clone)]

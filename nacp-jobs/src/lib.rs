@@ -26,6 +26,7 @@ mod record;
 mod schedule;
 mod set;
 mod status;
+mod stream;
 mod submission;
 #[cfg(test)]
 mod table;
@@ -44,11 +45,12 @@ pub use history::{
     ScheduleInfo, WorkerInfo,
 };
 pub use hub::{HubConfig, HubConfigError, HubIndex, HubJob, HubPage, HubStoreError};
-pub use ids::{CallId, HandlerId, RunId, is_key};
+pub use ids::{CallId, HandlerId, RunId, StreamOwner, is_key};
 pub use mailbox::{Interrupted, Mailbox};
 pub use options::JobOptions;
 pub use rate::{Rate, RateError};
 pub use schedule::{HubSchedule, Recurrence, ScheduleError};
 pub use status::{Health, JobInfo, JobState};
+pub use stream::{Items, StreamFailure, Streaming, Written};
 pub use submission::{Placement, Submission};
 pub use worker::SharedSlots;

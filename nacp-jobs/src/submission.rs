@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use nacp_link::Request;
-use nacp_proto::AppId;
+use nacp_link::{Answer, Request};
+use nacp_proto::{AppId, RequestKind};
 
+use crate::failure;
 use crate::options::JobOptions;
 
 /// A request with its retry policy.
@@ -27,6 +28,7 @@ pub struct Submission {
     pub among: Option<AppId>,
     /// How a hub schedules the job. With any, a peer that is not a hub refuses it.
     pub options: Option<Box<JobOptions>>,
+    pub(crate) has_streams: bool,
 }
 
 impl Submission {
@@ -41,7 +43,24 @@ impl Submission {
             skips_repeats: false,
             among: None,
             options: None,
+            has_streams: false,
         }
+    }
+
+    /// Gives the job an input and an output stream. Call it last, with the placement if the job will be dispatched.
+    ///
+    /// # Errors
+    ///
+    /// Returns a refusal unless it is a job that runs at most once.
+    pub fn open_streams(&mut self, placement: Placement) -> Result<(), Answer> {
+        if self.request.kind != RequestKind::Event {
+            return Err(failure::mismatch("only a job can have streams"));
+        }
+        if !self.is_single_request() || self.options.is_some() || placement.is_idempotent {
+            return Err(failure::unrepeatable());
+        }
+        self.has_streams = true;
+        Ok(())
     }
 
     /// Returns whether it only joins a job, and can start none.

@@ -262,3 +262,20 @@ pub(crate) struct PageEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) decl: Option<Decl>,
 }
+
+/// The ids and offsets of streams are below this, so that JavaScript can hold them.
+pub(crate) const MAX_NUMBER: u64 = 1 << 53;
+
+/// The first element of the payload of `NApp.stream`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Opening {
+    pub(crate) name: Text,
+    pub(crate) id: u64,
+    pub(crate) credit: u64,
+}
+
+impl Opening {
+    pub(crate) const fn is_valid(&self) -> bool {
+        self.id < MAX_NUMBER && self.credit < MAX_NUMBER
+    }
+}

@@ -16,6 +16,7 @@ mod retention;
 mod runs;
 mod sharing;
 mod state;
+mod streams;
 mod transition;
 mod unsent_log;
 
@@ -38,6 +39,7 @@ use crate::owner::controls::Controls;
 use crate::owner::index::KeyIndex;
 use crate::owner::pool::Pool;
 use crate::owner::readers::Readers;
+use crate::stream::Streaming;
 use crate::uptime::{Ledger, Uptime};
 use attempts::Hubs;
 use job::Job;
@@ -69,6 +71,7 @@ pub(crate) struct Worker {
     /// The number of unfinished keyed jobs that each caller has started.
     by_caller: HashMap<AppId, usize>,
     handlers: HashMap<Text, HandlerId>,
+    stream_handlers: HashMap<HandlerId, Streaming>,
     pools: HashMap<HandlerId, Pool>,
     changed_pools: BTreeSet<HandlerId>,
     sharing: Sharing,
@@ -104,6 +107,7 @@ impl Worker {
             by_key: KeyIndex::default(),
             by_caller: HashMap::new(),
             handlers: HashMap::new(),
+            stream_handlers: HashMap::new(),
             pools: HashMap::new(),
             changed_pools: BTreeSet::new(),
             sharing: Sharing::default(),
@@ -158,6 +162,7 @@ impl Worker {
             pool.users -= 1;
             if pool.users == 0 {
                 self.pools.remove(&handler);
+                self.stream_handlers.remove(&handler);
                 self.changed_pools.extend(self.sharing.remove(handler));
                 io.emit(Effect::HandlerReleased(handler));
             }

@@ -126,6 +126,14 @@ pub enum Event {
     /// [`Settled`](Self::Settled). Emitted only after [`Node::report_unsent`](crate::Node::report_unsent), and not when a
     /// call's own timeout expires.
     Unsent(Token),
+    /// An app has sent a [segment](crate::Node::send_segment) of a stream.
+    #[non_exhaustive]
+    Segment {
+        /// The app.
+        from: AppId,
+        /// The segment.
+        payload: Payload,
+    },
 }
 
 /// How a send or call ended.

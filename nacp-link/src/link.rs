@@ -13,7 +13,7 @@
 //! | [`memory`] | what the link is charged for |
 //!
 //! A part changes only its own fields, reads the [`Context`], and returns what concerns the others. [`Link`] routes
-//! between the parts, in [`lifecycle`], [`send`], [`serve`], [`receive`] and [`delivery`].
+//! between the parts, in [`lifecycle`], [`send`], [`serve`], [`segments`], [`receive`] and [`delivery`].
 
 mod calls;
 mod context;
@@ -24,6 +24,7 @@ mod liveness;
 mod memory;
 mod outbound;
 mod receive;
+mod segments;
 mod send;
 mod serve;
 mod session;
@@ -31,6 +32,8 @@ mod state;
 
 pub(crate) use liveness::{HEARTBEAT, LastHeartbeat};
 pub(crate) use outbound::{Submission, Unread};
+pub(crate) use segments::SEGMENT;
+pub use segments::SegmentLimits;
 pub(crate) use send::{signal_body, subscribe_body};
 pub(crate) use session::Stamp;
 pub(crate) use state::Route;

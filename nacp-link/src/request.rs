@@ -49,3 +49,11 @@ impl Request {
         }
     }
 }
+
+/// The target of a request for a job with streams (specification, 17.1).
+pub const OPEN_STREAMS: &str = "NApp.stream";
+
+#[inline]
+pub(crate) fn opens_streams(kind: RequestKind, target: &str) -> bool {
+    kind == RequestKind::Event && target == OPEN_STREAMS
+}

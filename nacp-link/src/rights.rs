@@ -2,6 +2,8 @@ use std::fmt;
 
 use nacp_proto::{AppId, RequestKind, Text};
 
+use crate::request::OPEN_STREAMS;
+
 /// Authorization: the permissions of admitted apps. Implemented for closures.
 ///
 /// It is called for each action while the node is locked, so it must return quickly and must not call the app. A denied
@@ -165,7 +167,10 @@ impl<'a> Wish<'a> {
             RequestKind::Ability => Some(Self::Call(target)),
             // It is asked for the job that is joined.
             RequestKind::Event
-                if matches!(target, "NApp.join" | "NApp.resubmit" | "NApp.submit") =>
+                if matches!(
+                    target,
+                    "NApp.join" | "NApp.resubmit" | "NApp.submit" | OPEN_STREAMS
+                ) =>
             {
                 None
             }

@@ -1,5 +1,8 @@
 //! Tokio's cooperative budget, for operations that complete without waiting.
 
+use std::pin::pin;
+use std::task::{Context, Poll};
+
 use nacp_proto::AppId;
 use tokio::task::coop::{consume_budget, has_budget_remaining};
 
@@ -16,6 +19,16 @@ pub async fn cooperate() {
     } else {
         requeue().await;
     }
+}
+
+/// As [`cooperate`], for a poll. `has_yielded` lets the poll after a yield proceed, as it must under a nested executor.
+pub(crate) fn poll_cooperate(cx: &mut Context<'_>, has_yielded: &mut bool) -> Poll<()> {
+    if std::mem::take(has_yielded) {
+        return Poll::Ready(());
+    }
+    let polled = pin!(cooperate()).poll(cx);
+    *has_yielded = polled.is_pending();
+    polled
 }
 
 /// Returns `result`, after [`cooperate`] if it is an error. It is for a step whose success is followed by a wait.

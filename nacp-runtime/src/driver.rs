@@ -28,6 +28,7 @@ mod send;
 mod serve;
 mod shutdown;
 mod store;
+mod stream;
 mod subscribe;
 mod timer;
 
@@ -66,6 +67,7 @@ pub use invocation::Invocation;
 pub use options::Options;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
+pub use stream::{StreamReader, StreamWriter};
 pub use subscribe::EventStream;
 
 /// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate), or its runtime shuts down.

@@ -12,7 +12,9 @@ mod events;
 mod executor;
 mod flush;
 mod hub;
+mod machine;
 mod mutex;
+mod name;
 mod observers;
 mod pending;
 mod per_caller;
@@ -20,6 +22,7 @@ mod policy;
 mod queue;
 mod reconnect;
 mod report;
+mod rights;
 mod run;
 mod serving;
 mod wakes;
@@ -34,11 +37,14 @@ pub use connect_error::ConnectError;
 pub use dialler::attempt::Dial;
 pub use driver::{
     Arrivals, Call, Driver, EventStream, Fabric, Handler, Invocation, Options, QueuedRequest,
-    Registration,
+    Registration, StreamReader, StreamWriter,
 };
 pub use events::{Events, NodeEvent, Value};
 pub use hub::Hub;
+pub use machine::system_memory;
+pub use name::ReservedId;
 pub use observers::links::LinkWatch;
 pub use pending::inbox::{CallStatus, Item};
 pub use policy::{Applicant, RegisterPolicy};
 pub use reconnect::Reconnect;
+pub use rights::deny_on_panic;

@@ -1,7 +1,8 @@
-//! What this app's own futures wait for: responses, capacity, jobs and subscribed events.
+//! What this app's own futures wait for: responses, capacity, jobs, streams and subscribed events.
 
 pub(crate) mod calls;
 pub(crate) mod inbox;
+pub(crate) mod streams;
 pub(crate) mod subscriptions;
 pub(crate) mod wait_queue;
 pub(crate) mod waiters;
@@ -12,5 +13,6 @@ pub(crate) struct Pending {
     pub(crate) tokens: waiters::Waiters,
     pub(crate) senders: wait_queue::WaitQueues,
     pub(crate) calls: calls::Calls,
+    pub(crate) streams: streams::StreamWakers,
     pub(crate) subscriptions: subscriptions::Subscriptions,
 }

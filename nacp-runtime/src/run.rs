@@ -173,6 +173,12 @@ impl Run {
         self.input.lock().interrupted
     }
 
+    /// Returns whether the job has been paused or interrupted.
+    pub(crate) fn is_held(&self) -> bool {
+        let input = self.input.lock();
+        input.is_paused || input.interrupted.is_some()
+    }
+
     /// Returns `true` the first time that it is called.
     pub(crate) fn claim_response(&self) -> bool {
         !self.has_responded.swap(true, Ordering::AcqRel)

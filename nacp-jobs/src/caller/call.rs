@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use nacp_link::{Refused, Request, Token, Undelivered};
+use nacp_link::{OPEN_STREAMS, Refused, Request, Token, Undelivered};
 use nacp_proto::{AppId, Instance, MessageId, Payload, Signal};
 
 use super::parts::PartCursor;
@@ -34,6 +34,8 @@ pub(super) struct Call {
     pub(super) is_dispatched: bool,
     /// Whether it is dispatched work that is neither keyed nor idempotent.
     pub(super) is_at_most_once: bool,
+    /// Whether its streams have begun, so that no other worker can run it.
+    pub(super) is_pinned: bool,
     /// Whether the driver has stopped following the call.
     pub(super) is_released: bool,
     /// Whether the driver has also withdrawn it.
@@ -85,6 +87,7 @@ impl Call {
             submission,
             is_dispatched,
             is_at_most_once: false,
+            is_pinned: false,
             is_released: false,
             is_cancelled: false,
             is_reported: false,
@@ -151,7 +154,9 @@ impl Call {
         };
         let mode = self.mode(io);
         self.mark = mode.filter(|_| !self.is_mark_refused && io.wire(&request.to) >= wire::MARKED);
-        if let Some(options) = &self.submission.options {
+        if self.submission.has_streams {
+            request.target = OPEN_STREAMS.into();
+        } else if let Some(options) = &self.submission.options {
             // No other form may follow, since a peer would run the job without them.
             self.mark = mode;
             let submit = Submit {
@@ -175,7 +180,7 @@ impl Call {
                 wire::encode(&std::mem::replace(&mut request.target, wire::JOIN.into()));
         }
         let sent = io.send_routed(Purpose::Call(id), |io, token| io.request(&request, token))?;
-        if self.is_at_most_once {
+        if self.is_at_most_once || self.submission.has_streams {
             io.node.set_at_most_once(&request.to, &sent.0);
         }
         self.parts.begin(self.has_key(), self.first.is_some());

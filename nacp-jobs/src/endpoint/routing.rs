@@ -20,11 +20,15 @@ impl Endpoint {
     pub fn poll_effect(&mut self, now: Instant) -> Option<Effect> {
         loop {
             if let Some(effect) = self.io.poll_effect() {
-                return Some(effect);
+                if self.show_streams(&effect) {
+                    return Some(effect);
+                }
+                continue;
             }
             match self.io.node.poll_event() {
                 Some(event) if is_for_driver(&event) => return Some(Effect::Node(event)),
                 Some(event) => self.route(now, event),
+                None if self.has_stream_work => self.advance_streams(now),
                 None if self.is_dirty => self.advance(now),
                 None => return None,
             }
@@ -111,6 +115,8 @@ impl Endpoint {
             Timer::Members(gateway) => self.directory.handle_gateway_due(io, &gateway),
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),
+            Timer::StreamStop(owner) => self.streams(self.io.now).handle_stop_due(owner),
+            Timer::StreamMemory(owner) => self.streams(self.io.now).handle_memory_due(owner),
             Timer::Routes => self.startup.update(io),
             Timer::Shutdown => self.advance_shutdown(),
             Timer::Group(group) => self.dispatcher.handle_group_due(group),
@@ -131,6 +137,9 @@ impl Endpoint {
     )]
     #[inline(never)]
     fn route(&mut self, now: Instant, event: Event) {
+        if self.route_to_streams(now, &event) {
+            return;
+        }
         self.touch(now);
         if self
             .hub
@@ -195,7 +204,8 @@ impl Endpoint {
     fn observe(&mut self, event: &Event) -> bool {
         match event {
             Event::Request(request) if request.kind == RequestKind::Event => {
-                return self.refuse_options(request)
+                return self.serve_streams(request)
+                    || self.refuse_options(request)
                     || self.worker.handle_request(&mut self.io, request);
             }
             Event::Request(request) => return self.serve_reserved(request),
@@ -296,7 +306,10 @@ impl Endpoint {
                 let (dispatcher, mut parts) = self.dispatching();
                 dispatcher.handle_located(&mut parts, group, &app, &settlement);
             }
-            Some(Purpose::Report(_) | Purpose::Probe) | None => {}
+            Some(Purpose::StreamPart(run)) => self
+                .streams(self.io.now)
+                .handle_part_settled(run, settlement.undelivered()),
+            Some(Purpose::Report(_) | Purpose::Probe | Purpose::Segment(_)) | None => {}
         }
     }
 }

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use hashbrown::HashMap;
-use nacp_link::{Answer, Refused, Requested, RunningId, Settlement, Tell, Token, Undelivered};
+use nacp_link::{
+    Answer, OPEN_STREAMS, Refused, Requested, RunningId, Settlement, Tell, Token, Undelivered,
+};
 use nacp_proto::{AppId, Charge, MessageId, Payload};
 
 use crate::failure;
@@ -46,7 +48,8 @@ pub(crate) struct Reader {
     pub(crate) request: MessageId,
     /// `None` if the job has no key.
     is_joined: Option<bool>,
-    has_options: bool,
+    /// Whether earlier releases do not know its request, so that a refusal must be marked.
+    is_extended: bool,
     status: Status,
     is_status_due: bool,
     is_status_in_flight: bool,
@@ -159,7 +162,7 @@ impl Readers {
             from: request.from.clone(),
             request: request.id.clone(),
             is_joined,
-            has_options: request.target.as_deref() == Some(wire::SUBMIT),
+            is_extended: matches!(request.target.as_deref(), Some(wire::SUBMIT | OPEN_STREAMS)),
             status: Status {
                 is_created: is_joined.map(|is_joined| !is_joined),
                 ..Status::default()
@@ -199,7 +202,7 @@ impl Readers {
         token: Option<Token>,
     ) {
         if let Some(reader) = self.detach(id, Undelivered::Discarded) {
-            let answer = match reader.has_options {
+            let answer = match reader.is_extended {
                 true => failure::understood(answer),
                 false => answer,
             };

@@ -17,7 +17,7 @@ use crate::owner::admission::{self, Admission, Found};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Ending;
 use crate::record::{FORMAT, Header, Unfinished, Verdict};
-use crate::wire::{self, Holding, Locate, Located, Mode, detached};
+use crate::wire::{self, Holding, Locate, Located, Mode, Opening, detached};
 
 /// Callers that do not mark their resubmissions return within this time, and must not release a quarantined job.
 const RETURN_PERIOD: Duration = Duration::from_secs(10);
@@ -42,7 +42,7 @@ impl Worker {
             Some(key) if name == wire::ATTEMPT => self.admit_attempt(io, request, key),
             Some(key) => Keyed::parse(io, request, key)
                 .and_then(|keyed| self.admit_keyed(io, request, keyed)),
-            None => self.admit_unkeyed(io, request, name),
+            None => self.admit_plain(io, request, name),
         };
         if let Err(refusal) = admitted {
             io.respond(&request.running, refusal);
@@ -61,21 +61,18 @@ impl Worker {
         })
     }
 
-    fn admit_unkeyed(
+    pub(super) fn admit_unkeyed(
         &mut self,
         io: &mut Io,
         request: &Requested,
         name: Text,
+        argument: Payload,
+        opening: Option<Opening>,
     ) -> Result<(), Answer> {
         if self.phase != Phase::Serving {
             return Err(shutting_down().rejected());
         }
-        let mut job = Job::new(
-            name,
-            None,
-            None,
-            self.record(io, request, request.payload.clone()),
-        );
+        let mut job = Job::new(name, None, None, self.record(io, request, argument));
         let limit = request
             .options
             .as_ref()
@@ -83,6 +80,9 @@ impl Worker {
         job.deadline = limit.and_then(|ms| io.now.checked_add(Duration::from_millis(ms)));
         if !access::may_start_unkeyed(io, &request.from, &job.name) {
             return Err(failure::forbidden());
+        }
+        if let Some(opening) = opening {
+            job.detail().opening = Some(Box::new(opening));
         }
         let id = self.insert_requested(io, request, job);
         self.apply(io, id, Input::Enqueue);
@@ -215,6 +215,9 @@ impl Worker {
             return Err(failure::not_found(format!(
                 "no job handler registered for '{name}'"
             )));
+        }
+        if self.streaming_of(name).is_some() {
+            return Err(failure::unrepeatable());
         }
         if let Some(error) = self.store_error() {
             return Err(Failure::new(format!("the job store is failing: {error}"))

@@ -13,7 +13,7 @@ use crate::io::Io;
 use crate::mailbox::Mailbox;
 use crate::owner::access;
 use crate::record::{ABORTED, Finished, Header, Unfinished, Verdict};
-use crate::wire::Status;
+use crate::wire::{Opening, Status};
 
 /// Larger payloads have a receive buffer of their own.
 const SHARED_BUFFER: usize = 64 << 10;
@@ -51,6 +51,8 @@ pub(super) struct Detail {
     pub(super) run: Option<RunId>,
     /// Set if a hub owns the job.
     pub(super) attempt: Option<Box<Attempt>>,
+    /// Set until the start if its caller has opened streams.
+    pub(super) opening: Option<Box<Opening>>,
     pub(super) mailbox: Mailbox,
     pub(super) checkpoint: Option<Payload>,
     pub(super) progress: Option<Payload>,

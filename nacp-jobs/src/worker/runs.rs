@@ -94,6 +94,7 @@ impl Worker {
             },
             checkpoint: job.checkpoint().cloned(),
             mailbox: std::mem::take(&mut job.detail().mailbox),
+            opening: job.detail().opening.take(),
         })));
         Some(run)
     }

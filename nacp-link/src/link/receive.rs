@@ -1,12 +1,13 @@
 //! Routes the app's messages, once they have passed the source check (specification, section 8).
 
 use nacp_proto::{
-    Body, Malformed, Message, MessageId, MessageType, Payload, RequestKind, Response, Text,
+    Body, Malformed, Message, MessageId, MessageType, Payload, RequestKind, Response, Signal, Text,
 };
 
 use super::Link;
 use super::calls::{self, ABANDON, CallKind};
 use super::inbound::{self, Granted};
+use super::segments::SEGMENT;
 use crate::out::Out;
 use crate::report::{MessageReport, Reason, Subject};
 use crate::{Event, PeerId, Requested, Tell};
@@ -66,6 +67,15 @@ impl Link {
                         self.unsubscribe_orphan(parent_id, out);
                     }
                 }
+            }
+            Body::Signal {
+                parent_id,
+                signal: Signal::Normal(payload),
+            } if *parent_id == SEGMENT => {
+                out.tell(Event::Segment {
+                    from: cx.app.clone(),
+                    payload: payload.clone(),
+                });
             }
             Body::Signal { parent_id, signal } => {
                 if let Err(reason) = self.inbound.handle_signal(cx, parent_id, signal, out) {

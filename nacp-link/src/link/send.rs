@@ -6,7 +6,9 @@ use nacp_queue::Rank;
 use super::Link;
 use super::calls::{ABANDON, Call, CallKind, Items};
 use super::outbound::Outgoing;
+use super::segments;
 use crate::out::Out;
+use crate::request::opens_streams;
 use crate::wire_level::WireLevel;
 use crate::{Refused, Request, StreamEnd, Token, Undelivered};
 
@@ -39,6 +41,11 @@ impl Link {
             token: Some(token),
             deadline: request.limit.and_then(|timeout| out.after(timeout)),
         };
+        if opens_streams(request.kind, &request.target) && segments::is_exempt(&self.cx) {
+            let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
+            self.calls.insert(id.clone(), call);
+            return Ok(id);
+        }
         if !self.cx.session.is_foreign() {
             return self.call(request, Rank::Usual, call, out);
         }

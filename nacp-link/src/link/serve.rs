@@ -42,7 +42,11 @@ impl Link {
             is_joined,
         };
         let body = Body::Response(response(outcome, payload));
-        if let Err(Refused::Undelivered(reason)) = self.enqueue(body, Rank::Exempt, token, out) {
+        let sent = match running.has_streams() {
+            true => self.enqueue_sparing(body, Rank::Exempt, token, out),
+            false => self.enqueue(body, Rank::Exempt, token, out),
+        };
+        if let Err(Refused::Undelivered(reason)) = sent {
             out.undelivered(token, reason);
             let text = "the answer is larger than the asking side takes";
             self.replace_response(response(Outcome::Ok, Payload::empty()), text, out);

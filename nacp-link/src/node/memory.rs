@@ -124,6 +124,16 @@ impl Node {
         self.config.memory_limit()
     }
 
+    /// Returns the bytes that count against [`memory_max`](Self::memory_max) now.
+    pub fn memory_used(&self) -> u64 {
+        self.memory.used()
+    }
+
+    /// Returns the size of the largest message that other apps may send to this one, in bytes.
+    pub fn max_message_bytes(&self) -> u64 {
+        self.config.max_message_bytes.min(self.memory_max() / 8)
+    }
+
     /// Returns the account that is charged for memory held for a connection.
     pub fn account(&self, peer: PeerId) -> Option<&Account> {
         self.peers.get(peer).map(|peer| peer.account())

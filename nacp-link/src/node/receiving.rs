@@ -2,7 +2,7 @@
 
 use super::gateway::lane_of;
 use super::*;
-use crate::link::HEARTBEAT;
+use crate::link::{HEARTBEAT, SEGMENT};
 use crate::peer::RECEIPT;
 use crate::report::{MessageReport, Reason};
 use nacp_proto::{
@@ -256,6 +256,10 @@ impl Node {
                 }
             } else if is_compact && decoded.message_type() == Some(MessageType::Request) {
                 Ack::CompactRequest
+            } else if is_compact
+                && matches!(decoded.body(), Some(Body::Signal { parent_id, .. }) if *parent_id == SEGMENT)
+            {
+                Ack::CompactResponse
             } else {
                 // An idle link is not to wake twice for a heartbeat.
                 Ack::Joined

@@ -26,10 +26,7 @@ impl Node {
             instance: self.instance,
             link,
             wire: self.out.wire.0,
-            max_message_bytes: self
-                .config
-                .max_message_bytes
-                .min(self.config.memory_limit() / 8),
+            max_message_bytes: self.max_message_bytes(),
         }
     }
 

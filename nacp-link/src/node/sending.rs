@@ -3,7 +3,7 @@
 use nacp_proto::{Body, Payload, Signal, Text};
 
 use super::*;
-use crate::link::{signal_body, subscribe_body};
+use crate::link::{SegmentLimits, signal_body, subscribe_body};
 use crate::report::Reason;
 use crate::{Answer, Refused, Request, RunningId, StreamId, SubscriptionId, Tell, Undelivered};
 
@@ -132,6 +132,31 @@ impl Node {
         self.out.set_now(now);
         let link = self.route(to, || signal_body(request, signal))?;
         self.send(link, |link, out| link.signal(request, signal, token, out))
+    }
+
+    /// Returns how much of an app's link its streams may use, or `None` unless the link is online and accepts messages.
+    pub fn segment_limits(&self, app: &AppId) -> Option<SegmentLimits> {
+        self.links.of(app)?.segment_limits()
+    }
+
+    /// Sends a segment of a stream, which the app receives as [`Event::Segment`] (specification, 17.2). It evicts nothing, and
+    /// the caller keeps to the [limits](Self::segment_limits). The token settles on the ACK, which may wait 1 ms unless `is_urgent`.
+    ///
+    /// # Errors
+    /// As [`request`](Self::request).
+    pub fn send_segment(
+        &mut self,
+        now: Instant,
+        to: &AppId,
+        payload: Payload,
+        is_urgent: bool,
+        token: Token,
+    ) -> Result<MessageId, Refused> {
+        self.out.set_now(now);
+        let link = self.links.select(to).ok_or(Undelivered::PeerGone)?;
+        self.send(link, |link, out| {
+            link.send_segment(payload, is_urgent, token, out)
+        })
     }
 
     /// Subscribes to another app's bus. The token settles with the response; events arrive as [`Event::Notified`].

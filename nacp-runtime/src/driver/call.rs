@@ -20,7 +20,7 @@ use crate::pending::waiters::{Completion, delivered};
 #[derive(Debug)]
 pub struct Call {
     driver: Arc<Driver>,
-    id: CallId,
+    pub(super) id: CallId,
     inbox: Arc<Inbox>,
     /// Whether its signals can go straight to its one request.
     is_single_request: bool,

@@ -10,6 +10,7 @@ use super::deferred::Deferred;
 use super::{Driver, State, accept, dial, hub, store};
 use crate::clock::wall_clock_at;
 use crate::observers::notices::Notice;
+use crate::pending::streams::Half;
 
 impl State {
     pub(super) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
@@ -169,6 +170,12 @@ impl State {
             Effect::MembersChanged => {
                 let driver = Arc::clone(driver);
                 wakes.call(move || driver.members_changed.notify_waiters());
+            }
+            Effect::Writable(owner) => {
+                wakes.wake(self.pending.streams.remove(&(owner, Half::Writer)))
+            }
+            Effect::Readable(owner) => {
+                wakes.wake(self.pending.streams.remove(&(owner, Half::Reader)))
             }
             Effect::RoutesChanged => wakes.wake(self.pending.senders.wakers()),
             Effect::Node(_) | Effect::Transmit | _ => {}

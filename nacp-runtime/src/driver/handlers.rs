@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use hashbrown::HashMap;
-use nacp_jobs::Endpoint;
+use nacp_jobs::{Endpoint, Streaming};
 use nacp_proto::{Decl, Entry, RequestKind, Text};
 
 use super::Driver;
@@ -24,6 +24,8 @@ pub struct Registration {
     pub is_sequential: bool,
     /// A label and a number of slots, which the jobs that are added together with that label share. Default `None`.
     pub shared_slots: Option<(Text, usize)>,
+    /// Which streams a job's handler takes from its [`Invocation`](crate::Invocation::streams). Default `None`.
+    pub streaming: Option<Streaming>,
     handler: SharedHandler<Driver>,
 }
 
@@ -35,6 +37,7 @@ impl Registration {
             entry,
             is_sequential: false,
             shared_slots: None,
+            streaming: None,
             handler: Arc::new(Timed::new(handler)),
         }
     }
@@ -81,6 +84,9 @@ pub(super) fn register(
             }
             None => endpoint.add_handler(now, entry.name.clone(), limit),
         };
+        if let Some(streaming) = new.streaming {
+            endpoint.set_streaming(id, streaming);
+        }
         table.add_job(entry, id, handler);
     }
 }

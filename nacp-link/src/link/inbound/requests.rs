@@ -9,12 +9,14 @@ use crate::link::memory::cost_of_headers;
 use crate::out::Out;
 use crate::peer::MAX_OVERTAKEN;
 use crate::report::{MessageReport, Reason, Subject};
+use crate::request::opens_streams;
 use crate::{Answer, Event, Requested, Undelivered, Wish};
 
 /// A request that one of our handlers is serving.
 #[derive(Debug)]
 pub(crate) struct Running {
     kind: RequestKind,
+    has_streams: bool,
     /// Whether a limit other than `max_requests` bounds it.
     is_exempt: bool,
     /// Its bytes that the app's connection is not charged for.
@@ -30,6 +32,10 @@ pub(crate) struct Running {
 }
 
 impl Running {
+    pub(crate) const fn has_streams(&self) -> bool {
+        self.has_streams
+    }
+
     pub(crate) const fn kind(&self) -> RequestKind {
         self.kind
     }
@@ -113,6 +119,7 @@ impl Inbound {
         }
         entry.insert(Running {
             kind,
+            has_streams: opens_streams(kind, target),
             is_exempt: false,
             retained,
             epoch: cx.session.epoch(),

@@ -9,14 +9,19 @@ use nacp_proto::AppId;
 
 /// A generated id, such as `render/7f3a9c0144d2e6b1` for `render/*`, reserved by a file lock.
 #[derive(Debug)]
-pub(crate) struct Name {
-    pub(crate) app: AppId,
+pub struct ReservedId {
+    /// The id, which is reserved until this value is dropped.
+    pub app: AppId,
     _lock: File,
 }
 
-impl Name {
+impl ReservedId {
     /// Reserves the id of an app that has exited, or generates a new one.
-    pub(crate) fn draw(kind: &AppId, folder: Option<&Path>) -> io::Result<Self> {
+    ///
+    /// # Errors
+    ///
+    /// Fails if the prefix is invalid, or `folder`, by default the user's state folder, cannot be used.
+    pub fn new(kind: &AppId, folder: Option<&Path>) -> io::Result<Self> {
         let folder = folder.map_or_else(state_folder, Path::to_owned);
         let stem = kind.as_str().trim_end_matches('*');
         let own = stem.trim_end_matches('/').replace(['/', '\\'], "%");
@@ -93,7 +98,7 @@ mod tests {
     #[test]
     fn no_kind_has_its_names_elsewhere() {
         for kind in ["/*", "../*", "./*"] {
-            let error = Name::draw(&AppId::new(kind).unwrap(), None).unwrap_err();
+            let error = ReservedId::new(&AppId::new(kind).unwrap(), None).unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::InvalidInput, "{kind}");
         }
     }
@@ -103,7 +108,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         for kind in ["aux/*", "c:gpu/*", "what?/*", "v1./*"] {
             let kind = AppId::new(kind).unwrap();
-            let name = Name::draw(&kind, Some(folder.path())).unwrap();
+            let name = ReservedId::new(&kind, Some(folder.path())).unwrap();
             assert_eq!(name.app.kind(), Some(kind));
         }
         assert_eq!(fs::read_dir(&folder).unwrap().count(), 4);
@@ -112,7 +117,7 @@ mod tests {
     #[test]
     fn the_files_of_a_file_manager_are_not_names() {
         let (folder, kind) = (tempfile::tempdir().unwrap(), AppId::new("a/*").unwrap());
-        let draw = || Name::draw(&kind, Some(folder.path())).unwrap().app;
+        let draw = || ReservedId::new(&kind, Some(folder.path())).unwrap().app;
         let before = draw();
         let own = fs::read_dir(&folder).unwrap().next().unwrap().unwrap();
         File::create(own.path().join(".DS_Store")).unwrap();
@@ -123,7 +128,7 @@ mod tests {
     fn names_are_different_at_one_time_and_the_same_after_a_restart() {
         let folder = env::temp_dir().join(format!("nacp-names-{}", std::process::id()));
         let kind = AppId::new("render/*").unwrap();
-        let draw = || Name::draw(&kind, Some(&folder)).unwrap();
+        let draw = || ReservedId::new(&kind, Some(&folder)).unwrap();
         let (one, other) = (draw(), draw());
         assert_eq!(one.app.kind(), Some(kind.clone()));
         assert_ne!(one.app, other.app);

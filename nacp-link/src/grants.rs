@@ -1,23 +1,22 @@
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use hashbrown::HashMap;
-use nacp_link::{JobAccess, JobAction, Rights, Wish};
 use nacp_proto::{AppId, Text};
+
+use crate::rights::{JobAccess, JobAction, Rights, Wish};
 
 /// A table of per-app permissions that denies whatever it does not list.
 ///
-/// Clones share the table. Changes apply from the next request;
-/// [`NApp::revise_rights`](crate::NApp::revise_rights) applies them to running work.
+/// Pass it to `Builder::rights`. Clones share the table. Changes apply from the next request;
+/// `NApp::revise_rights` applies them to running work.
 ///
 /// ```
-/// use nacp::{Allowed, AppId, Grants, NApp};
-///
+/// # use nacp_link::{Allowed, Grants};
+/// # use nacp_proto::AppId;
 /// let grants = Grants::new(Allowed::default().hear("clock:*"));
 /// grants.set(AppId::new("studio")?, Allowed::default().call("status").run("render"));
 /// grants.set(AppId::new("operator")?, Allowed::everything());
-/// let builder = NApp::builder("worker").rights(grants);
-/// # Ok::<(), nacp::AppIdError>(())
+/// # Ok::<(), nacp_proto::AppIdError>(())
 /// ```
 #[doc(alias("acl", "permissions"))]
 #[derive(Debug, Clone, Default)]
@@ -86,7 +85,7 @@ impl Allowed {
         self
     }
 
-    /// Allows listing and [controlling](crate::NApp::steer) other callers' jobs of this name. An
+    /// Allows listing and controlling other callers' jobs of this name. An
     /// app needs no permission for its own jobs.
     #[doc(alias = "control")]
     pub fn steer(mut self, job: impl Into<String>) -> Self {
@@ -94,17 +93,17 @@ impl Allowed {
         self
     }
 
-    /// Allows listing the jobs of this name and [joining](crate::NApp::join) them, but not starting or controlling them.
+    /// Allows listing the jobs of this name and joining them, but not starting or controlling them.
     pub fn watch(mut self, job: impl Into<String>) -> Self {
         self.watches.push(job.into());
         self
     }
 
-    /// Allows the app to receive [`run_any`](crate::NApp::run_any) and [`request_any`](crate::NApp::request_any) requests
+    /// Allows the app to receive `run_any` and `request_any` requests
     /// for this name.
     ///
     /// Once any entry of a [`Grants`] uses this, all offering needs permission; until then any app may offer any name. After
-    /// changing it for a connected app, call [`revise_rights`](crate::NApp::revise_rights).
+    /// changing it for a connected app, call `revise_rights`.
     pub fn offer(mut self, name: impl Into<String>) -> Self {
         self.offers.push(name.into());
         self
@@ -124,7 +123,7 @@ impl Allowed {
         self
     }
 
-    /// Caps the [priority](crate::JobOptions::priority) that the app may give a job at a hub. Below 0, it is also the priority of
+    /// Caps the priority that the app may give a job at a hub. Below 0, it is also the priority of
     /// the app's jobs that have none. By default there is no cap.
     pub const fn max_priority(mut self, priority: i32) -> Self {
         self.max_priority = Some(priority);
@@ -138,7 +137,6 @@ impl Allowed {
                 Wish::Run(job) => has(&self.runs, job),
                 Wish::Hear(pattern) => self.hears.iter().any(|known| covers(known, pattern)),
                 Wish::Steer(job) => has(&self.steers, job),
-                _ => false,
             }
     }
 }
@@ -229,41 +227,6 @@ impl Rights for Grants {
 
     fn max_priority(&self, app: &AppId, _: &str) -> Option<i32> {
         self.read().of(app).max_priority
-    }
-}
-
-/// Permissions run under the driver's lock, so a panic must not unwind out of them.
-pub(crate) struct DenyOnPanic<R>(pub(crate) R);
-
-impl<R: Rights> Rights for DenyOnPanic<R> {
-    fn allow(&self, app: &AppId, wish: Wish<'_>) -> bool {
-        catch_unwind(AssertUnwindSafe(|| self.0.allow(app, wish))).unwrap_or(false)
-    }
-
-    fn allow_offer(&self, app: &AppId, name: &str) -> Option<bool> {
-        catch_unwind(AssertUnwindSafe(|| self.0.allow_offer(app, name))).unwrap_or(Some(false))
-    }
-
-    fn allow_job(&self, app: &AppId, access: JobAccess<'_>) -> Option<bool> {
-        // Without its scope, a key could name another app's job.
-        let ruling = || {
-            self.0.key_scope(app, access.name);
-            self.0.allow_job(app, access)
-        };
-        catch_unwind(AssertUnwindSafe(ruling)).unwrap_or(Some(false))
-    }
-
-    fn key_scope(&self, app: &AppId, job: &str) -> Option<Text> {
-        catch_unwind(AssertUnwindSafe(|| self.0.key_scope(app, job)))
-            .unwrap_or_else(|_| Some(app.as_str().into()))
-    }
-
-    fn principal(&self, app: &AppId) -> Option<AppId> {
-        catch_unwind(AssertUnwindSafe(|| self.0.principal(app))).unwrap_or(None)
-    }
-
-    fn max_priority(&self, app: &AppId, job: &str) -> Option<i32> {
-        catch_unwind(AssertUnwindSafe(|| self.0.max_priority(app, job))).unwrap_or(Some(0))
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 /// Returns the least of the machine's memory and the limits of the process's cgroups, in bytes. Known on Linux only.
-pub(crate) fn memory() -> Option<u64> {
+pub fn system_memory() -> Option<u64> {
     cfg!(any(target_os = "linux", target_os = "android"))
         .then(|| memory_from(|path| fs::read_to_string(path).ok()))?
 }

@@ -1,0 +1,252 @@
+//! The driver's operations on streams, and the routes between the streams and the job machines.
+
+use std::task::Poll;
+use std::time::Instant;
+
+use nacp_link::{Event, OPEN_STREAMS, Refused, Requested};
+use nacp_proto::{AppId, Payload};
+
+use super::Endpoint;
+use crate::argument::split;
+use crate::effect::{Effect, Outcome};
+use crate::failure;
+use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
+use crate::io::Purpose;
+use crate::owner::access;
+use crate::stream::{Command, Items, StreamFailure, Streaming, Streams, Written};
+use crate::submission::Submission;
+use crate::wire::Opening;
+
+/// Streams. A call has them if [`Submission::open_streams`] was called, and a run if its handler is
+/// [streaming](Self::set_streaming). After `Pending`, [`Effect::Writable`] or [`Effect::Readable`] says when to poll again.
+/// Every operation on an unknown owner does nothing, or fails with [`StreamFailure::Closed`].
+impl Endpoint {
+    /// Marks a handler as one with streams. Call it directly after adding the handler.
+    pub fn set_streaming(&mut self, handler: HandlerId, streaming: Streaming) {
+        self.worker.set_streaming(handler, streaming);
+    }
+
+    /// Lets a handler write its output. A success then waits until that is closed, reset or dropped.
+    pub fn open_output(&mut self, now: Instant, run: RunId) {
+        self.streams(now).open_output(run);
+    }
+
+    /// Polls for room for one item. It is a pause point for a handler.
+    pub fn poll_writable(
+        &mut self,
+        now: Instant,
+        owner: StreamOwner,
+    ) -> Poll<Result<(), StreamFailure>> {
+        self.streams(now).poll_writable(owner)
+    }
+
+    /// Appends an item. Memory is bounded only if the stream has been writable since the last one.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the item is too large, or the stream has ended.
+    #[inline]
+    pub fn write_item(
+        &mut self,
+        owner: StreamOwner,
+        item: &Payload,
+    ) -> Result<Written, StreamFailure> {
+        self.has_stream_work = true;
+        self.streams.write(owner, item)
+    }
+
+    /// Completes the written stream. A caller's is pending until the worker has all of it.
+    pub fn poll_close(
+        &mut self,
+        now: Instant,
+        owner: StreamOwner,
+    ) -> Poll<Result<(), StreamFailure>> {
+        self.streams(now).poll_close(owner)
+    }
+
+    /// Polls for the written stream to end, and returns the error of a later write.
+    pub fn poll_stopped(&mut self, now: Instant, owner: StreamOwner) -> Poll<StreamFailure> {
+        let sent = self.streams(now).poll_sent(owner);
+        sent.map(|sent| sent.err().unwrap_or(StreamFailure::Closed))
+    }
+
+    /// Cuts the written stream short, because its source has failed. Its reader gets the earlier items and then an error.
+    pub fn reset_writer(&mut self, now: Instant, owner: StreamOwner) {
+        self.streams(now).reset_writer(owner);
+    }
+
+    /// Reports that nothing more is written. That resets an unclosed stream, except an output whose handler has yet to return.
+    pub fn drop_writer(&mut self, now: Instant, owner: StreamOwner) {
+        self.streams(now).drop_writer(owner);
+    }
+
+    /// Polls for the next items, or `None` after the last of a complete stream. It is a pause point for a handler.
+    pub fn poll_items(
+        &mut self,
+        now: Instant,
+        owner: StreamOwner,
+    ) -> Poll<Result<Option<Items>, StreamFailure>> {
+        self.streams(now);
+        self.streams.poll_items(&mut self.io, owner)
+    }
+
+    /// Polls whether a handler may continue with the items that it has. It waits during a pause, and fails after an abort.
+    pub fn poll_readable(
+        &mut self,
+        now: Instant,
+        owner: StreamOwner,
+    ) -> Poll<Result<(), StreamFailure>> {
+        self.streams(now).poll_readable(owner)
+    }
+
+    /// Fails the job, because [`Items`] has found this violation.
+    pub fn reject_item(&mut self, now: Instant, owner: StreamOwner, violation: &'static str) {
+        self.streams(now).reject_item(owner, violation);
+    }
+
+    /// Reports that nothing more is read, and stops the other side's writer.
+    pub fn drop_reader(&mut self, now: Instant, owner: StreamOwner) {
+        self.streams(now);
+        self.streams.drop_reader(&mut self.io, owner);
+    }
+}
+
+impl Endpoint {
+    /// Prepares for an input that leaves the job machines alone.
+    pub(super) fn streams(&mut self, now: Instant) -> &mut Streams {
+        self.io.now = self.io.now.max(now);
+        self.has_stream_work = true;
+        &mut self.streams
+    }
+
+    /// Adds the opening to a submission with streams.
+    pub(super) fn open_call(
+        &mut self,
+        submission: &mut Submission,
+        worker: Option<&AppId>,
+    ) -> Opening {
+        let request = &mut submission.request;
+        let opening = self.streams.opening(&mut self.io, &request.target, worker);
+        request.payload = Payload::array(&[crate::wire::encode(&opening), request.payload.clone()]);
+        opening
+    }
+
+    pub(super) fn submit_streams(&mut self, mut submission: Submission) -> Result<CallId, Refused> {
+        let worker = submission.request.to.clone();
+        let opening = self.open_call(&mut submission, Some(&worker));
+        let call = self.caller.submit(&mut self.io, &submission)?;
+        self.streams
+            .add_call(&self.io, call, &opening, Some(&worker));
+        Ok(call)
+    }
+
+    /// Returns `false` if the request opens no streams.
+    pub(super) fn serve_streams(&mut self, request: &Requested) -> bool {
+        if request.target.as_deref() != Some(OPEN_STREAMS) {
+            return false;
+        }
+        let admitted = split::<Opening>(&request.payload).and_then(|(opening, argument, _)| {
+            if !opening.is_valid() {
+                Err(failure::bad_argument(
+                    &"the id and the credit must be below 2^53",
+                ))
+            } else if !access::may_run(&self.io, &request.from, &opening.name) {
+                Err(failure::forbidden())
+            } else if self.hub.as_ref().is_some_and(|hub| hub.owns(&opening.name)) {
+                Err(failure::unrepeatable())
+            } else {
+                self.worker
+                    .admit_streams(&mut self.io, request, opening, argument)
+            }
+        });
+        if let Err(refusal) = admitted {
+            self.io
+                .respond(&request.running, failure::understood(refusal));
+        }
+        true
+    }
+
+    /// Shows an event of the node to the streams. Returns `true` if it concerns nothing else.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the others change no stream"
+    )]
+    pub(super) fn route_to_streams(&mut self, now: Instant, event: &Event) -> bool {
+        self.io.now = self.io.now.max(now);
+        match event {
+            Event::Segment { from, payload, .. } => {
+                self.streams.handle_segment(&mut self.io, from, payload);
+                // The job's response may be the next event.
+                self.obey_streams();
+            }
+            Event::Settled { token, settlement } => {
+                let Some(Purpose::Segment(app)) = self.io.purpose(*token) else {
+                    return false;
+                };
+                self.streams
+                    .handle_settled(&self.io, app, *token, settlement);
+                self.io.take(*token);
+            }
+            Event::Room(app) => self.streams.handle_room(app),
+            Event::Link(change) => self.streams.handle_link(&mut self.io, change),
+            _ => return false,
+        }
+        self.has_stream_work = true;
+        matches!(event, Event::Segment { .. } | Event::Settled { .. })
+    }
+
+    /// Shows an effect of the job machines to the streams. Returns `false` if it is not for the driver.
+    #[inline(never)]
+    pub(super) fn show_streams(&mut self, effect: &Effect) -> bool {
+        if let Effect::Node(Event::Settled { token, settlement }) = effect
+            && let Some(&Purpose::StreamPart(run)) = self.io.purpose(*token)
+        {
+            self.io.take(*token);
+            self.streams(self.io.now)
+                .handle_part_settled(run, settlement.undelivered());
+            return false;
+        }
+        if let Effect::Start(start) = effect
+            && let Some(streaming) = self.worker.streaming(start.handler)
+        {
+            self.streams
+                .add_run(&self.io, start, streaming, start.opening.as_deref());
+            self.has_stream_work = true;
+        }
+        self.has_stream_work |= self.streams.observe(&mut self.io, effect).is_some();
+        true
+    }
+
+    #[inline(never)]
+    pub(super) fn advance_streams(&mut self, now: Instant) {
+        self.io.now = self.io.now.max(now);
+        self.has_stream_work = false;
+        if self.streams.advance(&mut self.io) {
+            self.io.emit(Effect::Transmit);
+        }
+        self.obey_streams();
+    }
+
+    fn obey_streams(&mut self) {
+        let io = &mut self.io;
+        while let Some(command) = self.streams.poll_command() {
+            self.is_dirty = true;
+            match command {
+                Command::Abort(StreamOwner::Call(call)) => self.caller.abort_unawaited(io, call),
+                Command::Abort(StreamOwner::Run(run)) => self.worker.abort_run(io, run),
+                Command::Pin(call) => self.caller.pin(call),
+                Command::Fail(call, answer) => {
+                    self.caller.finish(io, call, Outcome::local_error(answer))
+                }
+                // Its streams have reported any failure.
+                Command::Release(call) => self.caller.handle_outcome_read(call),
+                Command::PausePoint(run) => self.worker.pause_point(io, run),
+                Command::SendPart(run, part) => {
+                    let token = io.token(Purpose::StreamPart(run));
+                    self.worker.send_item(io, run, part, true, token);
+                }
+                Command::Respond(run, answer) => self.worker.handle_returned(io, run, answer),
+            }
+        }
+    }
+}

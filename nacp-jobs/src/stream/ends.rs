@@ -1,0 +1,198 @@
+//! What the application does with its two ends. [`Endpoint`](crate::Endpoint) documents each operation.
+
+use std::task::{Poll, ready};
+use std::time::Duration;
+
+use nacp_proto::Payload;
+
+use super::api::{StreamFailure, Written};
+use super::budget::Budget;
+use super::entry::{Entry, Role, WriterWait};
+use super::items::Items;
+use super::pair::Verdict;
+use super::segment::End;
+use super::{Command, Streams, account};
+use crate::ids::{RunId, StreamOwner};
+use crate::io::{Io, Timer};
+
+/// A failing handler drops its input just before it returns, and its error says more than a stop.
+const STOP_DELAY: Duration = Duration::from_millis(100);
+/// Nothing announces that memory has been released.
+const MEMORY_POLL: Duration = Duration::from_millis(20);
+
+impl Streams {
+    #[inline]
+    fn entry(&mut self, owner: StreamOwner) -> Result<&mut Entry, StreamFailure> {
+        self.entries.change(owner).ok_or(StreamFailure::Closed)
+    }
+
+    /// Returns an entry unless its job is paused or aborted. `wait` marks the end that must then be woken.
+    fn running(
+        &mut self,
+        owner: StreamOwner,
+        wait: fn(&mut Entry),
+    ) -> Poll<Result<&mut Entry, StreamFailure>> {
+        let entry = self.entries.change(owner).ok_or(StreamFailure::Closed)?;
+        entry.check_aborted()?;
+        if let (StreamOwner::Run(run), true) = (owner, entry.is_paused()) {
+            wait(entry);
+            self.commands.push_back(Command::PausePoint(run));
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(entry))
+    }
+
+    // ---- writing
+
+    pub(crate) fn open_output(&mut self, run: RunId) {
+        if let Some(serving) = self
+            .entries
+            .change(StreamOwner::Run(run))
+            .and_then(Entry::serving)
+        {
+            serving.has_writer |= serving.answer.is_none();
+        }
+    }
+
+    pub(crate) fn poll_writable(&mut self, owner: StreamOwner) -> Poll<Verdict> {
+        let entry = ready!(self.running(owner, |entry| entry.writer = Some(WriterWait::Room)))?;
+        entry.check_writable()?;
+        if entry.has_room() {
+            return Poll::Ready(Ok(()));
+        }
+        entry.writer = Some(WriterWait::Room);
+        Poll::Pending
+    }
+
+    #[inline]
+    pub(crate) fn write(
+        &mut self,
+        owner: StreamOwner,
+        item: &Payload,
+    ) -> Result<Written, StreamFailure> {
+        let entry = self.entry(owner)?;
+        entry.check_writable()?;
+        match (&mut entry.role, owner) {
+            (Role::Caller(calling), _) => calling.has_used_input = true,
+            (Role::Worker(serving), StreamOwner::Run(run)) if serving.parts.is_some() => {
+                serving.parts = serving.parts.map(|parts| parts + 1);
+                self.commands
+                    .push_back(Command::SendPart(run, item.clone()));
+                return Ok(Written {
+                    is_writable: false,
+                    fills_segment: true,
+                });
+            }
+            (Role::Worker(_), _) => {}
+        }
+        let mut written = entry.pair.write(item)?;
+        written.is_writable &= !entry.is_paused();
+        Ok(written)
+    }
+
+    pub(crate) fn poll_close(&mut self, owner: StreamOwner) -> Poll<Verdict> {
+        let entry = self.entry(owner)?;
+        let writable = entry.check_writable();
+        match &mut entry.role {
+            Role::Worker(serving) => {
+                serving.has_writer = false;
+                entry.pair.hurry();
+                return Poll::Ready(writable);
+            }
+            Role::Caller(_) if entry.pair.sender().end() == Some(End::Reset) => {
+                return Poll::Ready(writable);
+            }
+            Role::Caller(calling) => calling.has_used_input |= writable.is_ok(),
+        }
+        entry.pair.finish(End::Complete);
+        self.poll_sent(owner)
+    }
+
+    pub(crate) fn poll_sent(&mut self, owner: StreamOwner) -> Poll<Verdict> {
+        let entry = self.entry(owner)?;
+        let sent = entry.sent();
+        entry.writer = sent.is_none().then_some(WriterWait::End);
+        sent.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    pub(crate) fn reset_writer(&mut self, owner: StreamOwner) {
+        if let Some(entry) = self.entries.change(owner) {
+            entry.reset("the source of the output has failed");
+        }
+    }
+
+    pub(crate) fn drop_writer(&mut self, owner: StreamOwner) {
+        let Some(entry) = self.entries.change(owner) else {
+            return;
+        };
+        entry.writer = None;
+        match entry.serving() {
+            // The handler's result will say whether the output is complete.
+            Some(serving) if serving.answer.is_none() => serving.has_writer = false,
+            Some(_) | None => entry.reset(
+                "the output's sender outlived its handler, and was dropped without being closed",
+            ),
+        }
+    }
+
+    // ---- reading
+
+    pub(crate) fn poll_readable(&mut self, owner: StreamOwner) -> Poll<Verdict> {
+        self.running(owner, |entry| entry.is_reader_waiting = true)
+            .map_ok(|_| ())
+    }
+
+    pub(crate) fn poll_items(
+        &mut self,
+        io: &mut Io,
+        owner: StreamOwner,
+    ) -> Poll<Result<Option<Items>, StreamFailure>> {
+        let max_window = self.max_window;
+        let entry = ready!(self.running(owner, |entry| entry.is_reader_waiting = true))?;
+        let held = entry.pair.charged();
+        let read = entry
+            .pair
+            .read(|| Budget::new(&io.node, &entry.app, held, max_window));
+        if entry.pair.has_segment() {
+            // The next reader's grant depends on this one.
+            account(io, entry, max_window);
+        }
+        entry.is_reader_waiting = read.is_pending();
+        if read.is_pending() && entry.pair.needs_credit() && !entry.awaits_memory {
+            entry.awaits_memory = true;
+            io.wake_after(MEMORY_POLL, Timer::StreamMemory(owner));
+        }
+        if matches!(read, Poll::Ready(Err(_))) {
+            entry.spoil("the input was cut short: the caller's sender failed, or was dropped without being closed");
+        }
+        read
+    }
+
+    pub(crate) fn handle_memory_due(&mut self, owner: StreamOwner) {
+        if let Some(entry) = self.entries.change(owner) {
+            entry.awaits_memory = false;
+        }
+    }
+
+    pub(crate) fn reject_item(&mut self, owner: StreamOwner, violation: &'static str) {
+        self.fail(owner, StreamFailure::Violation(violation), violation);
+    }
+
+    pub(crate) fn drop_reader(&mut self, io: &mut Io, owner: StreamOwner) {
+        let Some(entry) = self.entries.change(owner) else {
+            return;
+        };
+        entry.is_reader_waiting = false;
+        match (entry.pair.discard_received(), owner) {
+            (true, StreamOwner::Call(_)) => entry.pair.send_stop(),
+            (true, StreamOwner::Run(_)) => io.wake_after(STOP_DELAY, Timer::StreamStop(owner)),
+            (false, _) => {}
+        }
+    }
+
+    pub(crate) fn handle_stop_due(&mut self, owner: StreamOwner) {
+        if let Some(entry) = self.entries.change(owner) {
+            entry.pair.send_stop();
+        }
+    }
+}

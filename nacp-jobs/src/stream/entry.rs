@@ -1,0 +1,225 @@
+//! A pair of streams with its job and its application: what each end sees, and when it is woken (specification, 17.5).
+
+use nacp_link::Answer;
+use nacp_proto::AppId;
+
+use super::api::StreamFailure;
+use super::pair::{Pair, Verdict};
+use super::segment::End;
+use crate::effect::{Effect, Outcome};
+use crate::failure::Failure;
+use crate::ids::StreamOwner;
+use crate::io::Io;
+use crate::mailbox::Interrupted;
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) pair: Pair,
+    /// The other side. A dispatched call has this app here until it is sent.
+    pub(super) app: AppId,
+    pub(super) role: Role,
+    pub(super) writer: Option<WriterWait>,
+    pub(super) is_reader_waiting: bool,
+    /// Whether the reader's next item has found no memory, so that a timer will wake it.
+    pub(super) awaits_memory: bool,
+    /// Whether it is in the table's list of changed entries, and in its link's list of turns.
+    pub(super) is_changed: bool,
+    pub(super) has_turn: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WriterWait {
+    Room,
+    End,
+}
+
+#[derive(Debug)]
+pub(super) enum Role {
+    Caller(Calling),
+    Worker(Serving),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Calling {
+    pub(super) has_used_input: bool,
+    pub(super) is_finished: bool,
+    pub(super) is_released: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Serving {
+    /// `Some` for a caller without streams, with the number of parts that it has not consumed.
+    pub(super) parts: Option<u32>,
+    /// Whether more output may be written.
+    pub(super) has_writer: bool,
+    pub(super) is_paused: bool,
+    pub(super) interrupted: Option<Interrupted>,
+    /// Why the job must not succeed.
+    pub(super) defect: Option<&'static str>,
+    /// What the handler has returned.
+    pub(super) answer: Option<Box<Answer>>,
+}
+
+impl Entry {
+    pub(super) const fn new(pair: Pair, app: AppId, role: Role) -> Self {
+        Self {
+            pair,
+            app,
+            role,
+            writer: None,
+            is_reader_waiting: false,
+            awaits_memory: false,
+            is_changed: false,
+            has_turn: false,
+        }
+    }
+
+    pub(super) const fn serving(&mut self) -> Option<&mut Serving> {
+        match &mut self.role {
+            Role::Worker(serving) => Some(serving),
+            Role::Caller(_) => None,
+        }
+    }
+
+    pub(super) const fn is_paused(&self) -> bool {
+        matches!(
+            self.role,
+            Role::Worker(Serving {
+                is_paused: true,
+                interrupted: None,
+                ..
+            })
+        )
+    }
+
+    pub(super) const fn check_aborted(&self) -> Verdict {
+        match self.role {
+            Role::Worker(Serving {
+                interrupted: Some(cause @ Interrupted::Aborted),
+                ..
+            }) => Err(StreamFailure::Interrupted(cause)),
+            Role::Worker(_) | Role::Caller(_) => Ok(()),
+        }
+    }
+
+    #[inline]
+    pub(super) fn check_writable(&self) -> Verdict {
+        self.check_aborted()?;
+        self.pair.check_writable()?;
+        match &self.role {
+            Role::Worker(serving) if !serving.has_writer => Err(StreamFailure::Closed),
+            Role::Worker(_) | Role::Caller(_) => Ok(()),
+        }
+    }
+
+    pub(super) const fn has_room(&self) -> bool {
+        match self.role {
+            Role::Worker(Serving {
+                parts: Some(unconsumed),
+                ..
+            }) => unconsumed == 0,
+            Role::Worker(_) | Role::Caller(_) => self.pair.has_room(),
+        }
+    }
+
+    /// Returns how the written stream has ended, if it has.
+    pub(super) fn sent(&self) -> Option<Verdict> {
+        match self.role {
+            Role::Caller(_) => self.pair.sent().cloned(),
+            Role::Worker(_) => self.check_writable().err().map(Err),
+        }
+    }
+
+    pub(super) fn spoil(&mut self, defect: &'static str) {
+        if let Some(serving) = self.serving() {
+            serving.defect.get_or_insert(defect);
+        }
+    }
+
+    /// Ends the written stream without completing it.
+    pub(super) fn reset(&mut self, defect: &'static str) {
+        match &mut self.role {
+            Role::Caller(_) => self.pair.finish(End::Reset),
+            Role::Worker(serving) if serving.has_writer && self.pair.sent().is_none() => {
+                serving.has_writer = false;
+                self.spoil(defect);
+            }
+            Role::Worker(_) => {}
+        }
+    }
+
+    pub(super) fn handle_finished(&mut self, outcome: &Outcome) {
+        let Role::Caller(calling) = &mut self.role else {
+            return;
+        };
+        calling.is_finished = true;
+        if matches!(outcome, Outcome::Response { outcome, .. } if outcome.is_ok()) {
+            self.pair.handle_stop();
+            self.pair.end_receiving(Ok(()));
+        } else {
+            self.pair
+                .fail(StreamFailure::Job(Box::new(outcome.clone())));
+        }
+        if matches!(outcome, Outcome::Unanswered(_)) {
+            self.pair.send_cancel();
+        }
+    }
+
+    pub(super) fn handle_interrupted(&mut self, cause: Interrupted) {
+        self.spoil("the job was interrupted before its streams were complete");
+        if let Some(serving) = self.serving() {
+            serving.interrupted = Some(cause);
+        }
+        if cause != Interrupted::Aborted {
+            self.pair.fail(StreamFailure::Interrupted(cause));
+            self.pair.disconnect();
+        }
+    }
+
+    /// Returns the job's response, once it can no longer overtake the output.
+    pub(super) fn take_answer(&mut self) -> Option<Answer> {
+        let Role::Worker(serving) = &mut self.role else {
+            return None;
+        };
+        let sender = self.pair.sender();
+        let is_due = match serving.interrupted {
+            _ if self.pair.sent().is_some() => true,
+            Some(_) => sender.is_flushed() || sender.is_blocked(),
+            None => sender.is_flushed() && !serving.has_writer && serving.parts.unwrap_or(0) == 0,
+        };
+        let answer = *serving.answer.take_if(|_| is_due)?;
+        let defect = serving.defect.filter(|_| answer.result().is_some());
+        Some(defect.map_or(answer, |defect| Failure::new(defect).failed()))
+    }
+
+    /// Wakes the ends that can continue.
+    pub(super) fn wake(&mut self, io: &mut Io, owner: StreamOwner) {
+        let writer = self.writer.is_some_and(|wait| match wait {
+            WriterWait::Room => {
+                !self.is_paused() && (self.has_room() || self.check_writable().is_err())
+            }
+            WriterWait::End => self.sent().is_some(),
+        });
+        // A large item is granted only to a reader that asks again.
+        let must_ask = self.pair.needs_credit() && !self.awaits_memory;
+        let reader = self.pair.is_readable() || must_ask || self.check_aborted().is_err();
+        self.wake_ends(io, owner, writer, reader && !self.is_paused());
+    }
+
+    pub(super) fn wake_ends(
+        &mut self,
+        io: &mut Io,
+        owner: StreamOwner,
+        writer: bool,
+        reader: bool,
+    ) {
+        if writer && self.writer.is_some() {
+            self.writer = None;
+            io.emit(Effect::Writable(owner));
+        }
+        if reader && self.is_reader_waiting {
+            self.is_reader_waiting = false;
+            io.emit(Effect::Readable(owner));
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Finds the items in the bytes of a stream.
+
+use std::collections::VecDeque;
+
+use bytes::{Buf as _, Bytes};
+use nacp_proto::Payload;
+
+use super::api::{StreamFailure, Violation};
+
+/// The bytes of the length before each item.
+pub(super) const PREFIX: usize = 4;
+/// Small segments are joined up to this size, so that their bookkeeping takes little memory.
+const JOINED: usize = 16 << 10;
+
+/// Consecutive items of a stream, from [`Endpoint::poll_items`](crate::Endpoint::poll_items). They share one buffer, which is not charged
+/// to the link.
+#[derive(Debug, Default)]
+pub struct Items(Bytes);
+
+impl Items {
+    pub(super) const fn len(&self) -> usize {
+        self.0.len()
+    }
+}
+
+impl Iterator for Items {
+    type Item = Result<Payload, StreamFailure>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        let len = self.0.try_get_u32().ok()? as usize;
+        // Taking the last one frees the buffer with that item.
+        let item = if len < self.0.len() {
+            self.0.split_to(len)
+        } else {
+            std::mem::take(&mut self.0)
+        };
+        Some(
+            Payload::from_received(item)
+                .map_err(|_| StreamFailure::Violation("an item is not one CBOR value")),
+        )
+    }
+}
+
+/// It copies the bytes, because a slice would keep a whole read buffer alive and charged.
+#[derive(Debug, Default)]
+pub(super) struct Assembler {
+    /// Each holds whole items.
+    complete: VecDeque<Vec<u8>>,
+    partial: Vec<u8>,
+}
+
+impl Assembler {
+    /// Appends the next bytes. `granted` more may follow them, and have their memory reserved.
+    pub(super) fn push(
+        &mut self,
+        mut data: &[u8],
+        granted: u64,
+        max_item: u64,
+    ) -> Result<(), Violation> {
+        while !data.is_empty() {
+            if self.partial.is_empty() {
+                data = self.push_whole(data, max_item);
+            }
+            if data.is_empty() {
+                break;
+            }
+            let missing = self.missing();
+            if missing <= data.len() as u64 + granted {
+                self.partial.reserve_exact(missing as usize);
+            }
+            let (head, rest) = data.split_at(missing.min(data.len() as u64) as usize);
+            self.partial.extend_from_slice(head);
+            data = rest;
+            if item_len(&self.partial).is_some_and(|len| len > max_item) {
+                return Err("an item exceeds the size limit");
+            }
+            if self.missing() == 0 {
+                let item = std::mem::take(&mut self.partial);
+                if !self.join(&item) {
+                    self.complete.push_back(item);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the whole items at the start of `data`, and returns the rest.
+    fn push_whole<'a>(&mut self, data: &'a [u8], max_item: u64) -> &'a [u8] {
+        let mut rest = data;
+        while let Some(len) = item_len(rest).filter(|len| *len <= max_item)
+            && let Some(after) = rest[PREFIX..].get(len as usize..)
+        {
+            rest = after;
+        }
+        let whole = &data[..data.len() - rest.len()];
+        if !whole.is_empty() && !self.join(whole) {
+            self.complete.push_back(whole.to_vec());
+        }
+        rest
+    }
+
+    fn join(&mut self, items: &[u8]) -> bool {
+        let last = self
+            .complete
+            .back_mut()
+            .filter(|last| last.len() + items.len() <= JOINED);
+        last.map(|last| last.extend_from_slice(items)).is_some()
+    }
+
+    /// Returns the bytes that the next item lacks, as far as that is known.
+    pub(super) fn missing(&self) -> u64 {
+        PREFIX as u64 + item_len(&self.partial).unwrap_or(0) - self.partial.len() as u64
+    }
+
+    pub(super) const fn is_within_item(&self) -> bool {
+        !self.partial.is_empty()
+    }
+
+    pub(super) fn has_items(&self) -> bool {
+        !self.complete.is_empty()
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Items> {
+        self.complete.pop_front().map(|items| Items(items.into()))
+    }
+}
+
+fn item_len(bytes: &[u8]) -> Option<u64> {
+    Some(u32::from_be_bytes(*bytes.first_chunk()?).into())
+}

@@ -1,0 +1,175 @@
+//! Begins and ends streams with their jobs (specification, 17.1 and 17.5).
+
+use nacp_link::{Answer, Undelivered};
+use nacp_proto::{AppId, Signal, Text};
+
+use super::api::{StreamFailure, Streaming};
+use super::budget::{Budget, MIN_WINDOW};
+use super::entry::{Calling, Entry, Role, Serving};
+use super::pair::Pair;
+use super::segment::Side;
+use super::{Command, Streams};
+use crate::effect::{Effect, Start};
+use crate::failure::Failure;
+use crate::ids::{CallId, RunId, StreamOwner};
+use crate::io::Io;
+use crate::wire::{MAX_NUMBER, Opening};
+
+impl Streams {
+    /// Chooses the id and the first grant of a call. Without a worker there is no account yet, so the grant is the smallest.
+    pub(crate) fn opening(&self, io: &mut Io, name: &Text, worker: Option<&AppId>) -> Opening {
+        let start = u128::from_be_bytes(io.node.instance().0) as u64;
+        Opening {
+            name: name.clone(),
+            id: start.wrapping_add(io.next_id()) % MAX_NUMBER,
+            credit: worker.map_or(MIN_WINDOW, |app| self.first_window(io, app)),
+        }
+    }
+
+    fn first_window(&self, io: &Io, app: &AppId) -> u64 {
+        Budget::new(&io.node, app, 0, self.max_window).first_window()
+    }
+
+    pub(crate) fn add_call(
+        &mut self,
+        io: &Io,
+        call: CallId,
+        opening: &Opening,
+        worker: Option<&AppId>,
+    ) {
+        let pair = Pair::new(Side::Caller, opening.id, 0, opening.credit);
+        let app = worker.unwrap_or_else(|| io.node.app_id()).clone();
+        self.insert(
+            io,
+            StreamOwner::Call(call),
+            Entry::new(pair, app, Role::Caller(Calling::default())),
+        );
+    }
+
+    /// Adds the streams of a handler. Without an `opening`, its caller receives parts.
+    pub(crate) fn add_run(
+        &mut self,
+        io: &Io,
+        start: &Start,
+        streaming: Streaming,
+        opening: Option<&Opening>,
+    ) {
+        let (id, credit) = opening.map_or((0, 0), |it| (it.id, it.credit));
+        let mut pair = Pair::new(Side::Worker, id, credit, self.first_window(io, &start.from));
+        if streaming == Streaming::Output || opening.is_none() {
+            pair.discard_received();
+            pair.send_stop();
+        }
+        let is_duplicate = self.by_id.contains_key(&(start.from.clone(), pair.id()));
+        if opening.is_none() || is_duplicate {
+            pair.disconnect();
+        }
+        let role = Role::Worker(Serving {
+            parts: opening.is_none().then_some(0),
+            ..Serving::default()
+        });
+        let owner = StreamOwner::Run(start.run);
+        self.insert(io, owner, Entry::new(pair, start.from.clone(), role));
+        if opening.is_some() && !self.bind(owner, &start.from) {
+            let violation = "another job has the same stream id";
+            self.fail(owner, StreamFailure::Violation(violation), violation);
+        }
+    }
+
+    /// Follows what the job machines tell the driver. Returns `None` if that concerns no stream.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the others change no stream"
+    )]
+    pub(crate) fn observe(&mut self, io: &mut Io, effect: &Effect) -> Option<()> {
+        match effect {
+            Effect::Sent { call, worker, .. } => {
+                self.bind(StreamOwner::Call(*call), worker).then_some(())?
+            }
+            Effect::Finished { call, outcome } => self
+                .entries
+                .change(StreamOwner::Call(*call))?
+                .handle_finished(outcome),
+            Effect::Interrupt { run, reason } => {
+                let entry = self.entries.change(StreamOwner::Run(*run))?;
+                entry.handle_interrupted(*reason);
+            }
+            Effect::Signal {
+                run,
+                signal: signal @ (Signal::Pause | Signal::Resume),
+                ..
+            } => {
+                let owner = StreamOwner::Run((*run)?);
+                let entry = self.entries.change(owner)?;
+                entry.serving()?.is_paused = *signal == Signal::Pause;
+                // A handler that is waiting has reached a pause point.
+                entry.wake_ends(io, owner, true, true);
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Holds a handler's response until its output is delivered.
+    pub(crate) fn handle_returned(&mut self, run: RunId, answer: Answer) {
+        let Some(entry) = self.entries.change(StreamOwner::Run(run)) else {
+            return;
+        };
+        entry.pair.hurry();
+        if let Some(serving) = entry.serving() {
+            serving.has_writer &= answer.result().is_some();
+            serving.answer = Some(Box::new(answer));
+        }
+    }
+
+    pub(crate) fn handle_part_settled(&mut self, run: RunId, failure: Option<Undelivered>) {
+        let Some(entry) = self.entries.change(StreamOwner::Run(run)) else {
+            return;
+        };
+        if let Some(parts) = entry.serving().and_then(|it| it.parts.as_mut()) {
+            *parts -= 1;
+        }
+        if let Some(reason) = failure {
+            entry.spoil("a part of the output was not delivered");
+            entry
+                .pair
+                .end_sending(Err(StreamFailure::Undelivered(reason)));
+        }
+    }
+
+    /// Handles the drop of a call's last handle. The call stays until the worker knows how both streams have ended.
+    pub(crate) fn release(&mut self, io: &mut Io, call: CallId) {
+        let owner = StreamOwner::Call(call);
+        self.drop_writer(owner);
+        self.drop_reader(io, owner);
+        if let Some(Entry {
+            role: Role::Caller(calling),
+            ..
+        }) = self.entries.change(owner)
+        {
+            calling.is_released = true;
+            if !calling.is_finished && !calling.has_used_input {
+                self.commands.push_back(Command::Abort(owner));
+            }
+        }
+    }
+
+    /// Ends both streams, and fails their job with this message.
+    pub(super) fn fail(
+        &mut self,
+        owner: StreamOwner,
+        failure: StreamFailure,
+        message: &'static str,
+    ) {
+        let Some(entry) = self.entries.change(owner) else {
+            return;
+        };
+        entry.pair.fail(failure);
+        entry.spoil(message);
+        if let StreamOwner::Call(call) = owner {
+            entry.pair.send_cancel();
+            self.commands
+                .push_back(Command::Fail(call, Failure::new(message).failed()));
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! This app's ends of one job's streams, which share their segments (specification, 17.2).
+
+use std::task::Poll;
+
+use bytes::Bytes;
+use nacp_proto::{Account, Charge, Payload};
+
+use super::api::{StreamFailure, Violation, Written};
+use super::budget::{Budget, MIN_WINDOW};
+use super::flight::MAX_SEGMENT;
+use super::items::Items;
+use super::receiver::Receiver;
+use super::segment::{End, Header, Side};
+use super::sender::{Sender, Span};
+
+pub(super) type Verdict = Result<(), StreamFailure>;
+
+#[derive(Debug)]
+pub(super) struct Pair {
+    side: Side,
+    id: u64,
+    sender: Sender,
+    /// Set once nothing more is sent, to the result of closing the stream.
+    sent: Option<Verdict>,
+    receiver: Receiver,
+    /// Set once nothing more is received, to what follows the buffered items.
+    received: Option<Verdict>,
+    /// Whether the other side is known to have the pair.
+    is_open: bool,
+    stops: bool,
+    cancels: bool,
+    /// Whether the credit or a flag must be sent, even without data.
+    is_header_due: bool,
+    is_urgent: bool,
+    in_flight: u16,
+    max_unsent: u64,
+    max_item: u64,
+    charge: Option<Charge>,
+}
+
+impl Pair {
+    pub(super) fn new(side: Side, id: u64, credit: u64, window: u64) -> Self {
+        let mut sender = Sender::default();
+        sender.handle_credit(credit);
+        Self {
+            side,
+            id,
+            sender,
+            sent: None,
+            receiver: Receiver::new(window),
+            received: None,
+            is_open: side == Side::Worker,
+            stops: false,
+            cancels: false,
+            is_header_due: side == Side::Worker,
+            is_urgent: false,
+            in_flight: 0,
+            max_unsent: MIN_WINDOW,
+            max_item: u32::MAX.into(),
+            charge: None,
+        }
+    }
+
+    pub(super) const fn id(&self) -> (Side, u64) {
+        (self.side, self.id)
+    }
+
+    pub(super) const fn is_open(&self) -> bool {
+        self.is_open
+    }
+
+    pub(super) const fn sender(&self) -> &Sender {
+        &self.sender
+    }
+
+    // ---- segments
+
+    pub(super) fn handle_segment(
+        &mut self,
+        header: &Header,
+        data: &[u8],
+        max_item: u64,
+    ) -> Result<(), Violation> {
+        self.is_open = true;
+        self.sender.handle_credit(header.credit);
+        if header.stops {
+            self.handle_stop();
+        }
+        if self.received.is_none() {
+            self.receiver
+                .handle(header.offset, data, header.end, max_item)?;
+            match self.receiver.end() {
+                Some(End::Complete) => self.end_receiving(Ok(())),
+                Some(End::Reset) => self.end_receiving(Err(StreamFailure::Reset)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_segment(&self) -> bool {
+        self.is_open && (self.is_header_due || self.sender.has_span())
+    }
+
+    /// Returns the next segment, its span of at most `max` bytes, and whether its ACK is awaited.
+    pub(super) fn next_segment(&mut self, max: usize) -> (Payload, Span, bool) {
+        let mut bytes =
+            Vec::with_capacity(Header::LEN + self.sender.sendable().min(max as u64) as usize);
+        bytes.resize(Header::LEN, 0);
+        let (offset, end) = self.sender.fill(&mut bytes, max);
+        let header = Header {
+            from: self.side,
+            end,
+            stops: self.stops,
+            cancels: self.cancels,
+            id: self.id,
+            credit: self.receiver.credit(),
+            offset,
+        };
+        bytes[..Header::LEN].copy_from_slice(&header.to_bytes());
+        self.is_header_due = false;
+        self.in_flight += 1;
+        let bytes = Bytes::from(bytes);
+        let span = Span {
+            offset,
+            data: bytes.slice(Header::LEN..),
+            end,
+        };
+        (
+            Payload::byte_string(bytes),
+            span,
+            self.is_urgent || end.is_some(),
+        )
+    }
+
+    pub(super) fn handle_acknowledged(&mut self, span: &Span) {
+        self.in_flight -= 1;
+        if self.sent.is_none() {
+            self.sender.handle_acknowledged(span);
+        }
+        if self.sender.is_complete() {
+            self.sent.get_or_insert(Ok(()));
+        }
+    }
+
+    pub(super) fn handle_lost(&mut self, span: Span) {
+        self.in_flight -= 1;
+        self.is_header_due = true;
+        if self.sent.is_none() {
+            self.sender.handle_lost(span);
+        }
+    }
+
+    /// Returns whether the other side has everything that it needs from this one.
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_flight == 0 && !self.has_segment()
+    }
+
+    /// Has the outstanding ACKs sent without their delay.
+    pub(super) const fn hurry(&mut self) {
+        self.is_urgent = true;
+        self.is_header_due |= !self.sender.is_flushed();
+    }
+
+    pub(super) const fn send_stop(&mut self) {
+        (self.stops, self.is_header_due) = (true, true);
+    }
+
+    pub(super) const fn send_cancel(&mut self) {
+        (self.cancels, self.is_header_due) = (true, true);
+    }
+
+    /// Sends no more segments, unless the other side sends one.
+    pub(super) const fn disconnect(&mut self) {
+        self.is_open = false;
+    }
+
+    // ---- writing
+
+    /// Returns the result of closing the stream, once nothing more is sent.
+    pub(super) const fn sent(&self) -> Option<&Verdict> {
+        self.sent.as_ref()
+    }
+
+    #[inline]
+    pub(super) fn check_writable(&self) -> Verdict {
+        match &self.sent {
+            None if self.sender.end().is_none() => Ok(()),
+            Some(Err(failure)) => Err(failure.clone()),
+            None | Some(Ok(())) => Err(StreamFailure::Closed),
+        }
+    }
+
+    pub(super) const fn has_room(&self) -> bool {
+        self.sender.has_credit() && self.sender.unsent() < self.max_unsent
+    }
+
+    #[inline]
+    pub(super) fn write(&mut self, item: &Payload) -> Result<Written, StreamFailure> {
+        let (bytes, limit, before) = (item.len() as u64, self.max_item, self.sender.unsent());
+        if bytes > limit {
+            return Err(StreamFailure::TooLarge { bytes, limit });
+        }
+        self.sender.push(item);
+        // Somewhat early, or the last item would need a segment of its own.
+        let full = MAX_SEGMENT / 8 * 7;
+        Ok(Written {
+            is_writable: self.has_room(),
+            fills_segment: before < full && self.sender.unsent() >= full,
+        })
+    }
+
+    pub(super) fn finish(&mut self, end: End) {
+        if self.sent.is_none() {
+            self.sender.finish(end);
+        }
+    }
+
+    /// A reader may leave after the last item without waiting for the end, so closing fails only if something is unsent.
+    pub(super) fn handle_stop(&mut self) {
+        let is_sent = self.sender.unsent() == 0 && self.sender.end() != Some(End::Reset);
+        self.end_sending(is_sent.then_some(()).ok_or(StreamFailure::Closed));
+    }
+
+    /// Discards what is unsent. The first verdict counts.
+    pub(super) fn end_sending(&mut self, verdict: Verdict) {
+        self.sent.get_or_insert(verdict);
+        self.sender = Sender::default();
+    }
+
+    // ---- reading
+
+    pub(super) fn read(
+        &mut self,
+        budget: impl Fn() -> Budget,
+    ) -> Poll<Result<Option<Items>, StreamFailure>> {
+        let items = self.receiver.take();
+        match &self.received {
+            Some(verdict) if items.is_none() => return Poll::Ready(verdict.clone().map(|()| None)),
+            Some(_) => {}
+            None if items.is_some() => self.is_header_due |= self.receiver.grant_window(budget),
+            None if self.receiver.needs_credit() => {
+                self.is_header_due |= self.receiver.grant_item(budget())
+            }
+            None => {}
+        }
+        items.map_or(Poll::Pending, |items| Poll::Ready(Ok(Some(items))))
+    }
+
+    pub(super) fn is_readable(&self) -> bool {
+        self.receiver.has_items() || self.received.is_some()
+    }
+
+    pub(super) fn needs_credit(&self) -> bool {
+        self.received.is_none() && self.receiver.needs_credit()
+    }
+
+    /// The first verdict counts. A success fails if data is missing.
+    pub(super) fn end_receiving(&mut self, verdict: Verdict) {
+        let whole = self
+            .receiver
+            .check_whole()
+            .map_err(StreamFailure::Violation);
+        self.received.get_or_insert_with(|| verdict.and(whole));
+        self.receiver.close();
+    }
+
+    /// Discards the unread items. Returns whether the other side may still be sending.
+    pub(super) fn discard_received(&mut self) -> bool {
+        self.receiver = Receiver::default();
+        self.received.replace(Err(StreamFailure::Closed)).is_none()
+    }
+
+    /// Ends both streams. The items that have arrived can still be read.
+    pub(super) fn fail(&mut self, failure: StreamFailure) {
+        self.end_sending(Err(failure.clone()));
+        self.end_receiving(Err(failure));
+    }
+
+    // ---- memory
+
+    pub(super) fn charged(&self) -> u64 {
+        self.charge.as_ref().map_or(0, Charge::bytes)
+    }
+
+    /// Applies the present limits, and charges the app's account.
+    pub(super) fn account(&mut self, account: &Account, budget: Budget, max_item: Option<u64>) {
+        self.max_unsent = budget.unsent();
+        self.max_item = self.max_item.min(max_item.unwrap_or(u64::MAX));
+        // The rest is one item, which the application would otherwise be holding.
+        let bytes = self.receiver.reserved() + self.sender.unsent().min(self.max_unsent);
+        self.charge
+            .get_or_insert_with(|| account.charge(0))
+            .resize(bytes);
+    }
+}

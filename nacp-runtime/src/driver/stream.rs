@@ -1,0 +1,234 @@
+//! The two ends of a job's streams, for encoded items.
+
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Instant;
+
+use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner};
+use nacp_proto::Payload;
+
+use super::{Call, Driver, Flush, Invocation};
+use crate::budget::poll_cooperate;
+use crate::pending::streams::Half;
+use crate::run::Run;
+
+/// So many buffered items cost one unit of tokio's budget. A task then yields about once for each full segment of small items.
+const ITEMS_PER_UNIT: u8 = 8;
+
+/// The writing end of a stream. Dropping it acts as [`Endpoint::drop_writer`], and resets the stream during a panic.
+#[derive(Debug)]
+pub struct StreamWriter {
+    end: End,
+    is_writable: bool,
+}
+
+/// The reading end of a stream. Dropping it stops the writer.
+#[derive(Debug)]
+pub struct StreamReader {
+    end: End,
+    items: Items,
+    has_ended: bool,
+}
+
+#[derive(Debug, Clone)]
+struct End {
+    driver: Arc<Driver>,
+    owner: StreamOwner,
+    job: Job,
+    items: u8,
+    has_yielded: bool,
+}
+
+#[derive(Debug, Clone)]
+enum Job {
+    /// The call is released only with its last handle.
+    Submitted {
+        _call: Arc<Call>,
+    },
+    Running(Arc<Run>),
+}
+
+impl Call {
+    /// Returns the ends of the job's input and output. Call it once, for a [submission with
+    /// streams](nacp_jobs::Submission::open_streams); otherwise both ends are closed.
+    pub fn streams(self: &Arc<Self>) -> (StreamWriter, StreamReader) {
+        let job = Job::Submitted {
+            _call: Arc::clone(self),
+        };
+        ends(self.driver(), StreamOwner::Call(self.id), job)
+    }
+}
+
+impl Invocation {
+    /// Returns the ends of the job's output and input, or `None` for an ability. Call it once, in a
+    /// [streaming](crate::Registration::streaming) handler; otherwise both ends are closed.
+    pub fn streams(&self) -> Option<(StreamWriter, StreamReader)> {
+        let run = self.run.job()?.run;
+        self.driver().feed(Flush::Later, |state, now| {
+            state.endpoint.open_output(now, run)
+        });
+        Some(ends(
+            self.driver(),
+            StreamOwner::Run(run),
+            Job::Running(Arc::clone(&self.run)),
+        ))
+    }
+}
+
+fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, StreamReader) {
+    let end = End {
+        driver: Arc::clone(driver),
+        owner,
+        job,
+        items: 0,
+        has_yielded: false,
+    };
+    let writer = StreamWriter {
+        end: end.clone(),
+        is_writable: false,
+    };
+    (
+        writer,
+        StreamReader {
+            end,
+            items: Items::default(),
+            has_ended: false,
+        },
+    )
+}
+
+impl End {
+    /// The flush task sends the result, so that the streams which are ready together share a write.
+    fn poll<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        half: Half,
+        poll: fn(&mut Endpoint, Instant, StreamOwner) -> Poll<T>,
+    ) -> Poll<T> {
+        ready!(poll_cooperate(cx, &mut self.has_yielded));
+        // The replaced waker is dropped outside the lock.
+        let (polled, _replaced) = self.driver.feed(Flush::Later, |state, now| {
+            let polled = poll(&mut state.endpoint, now, self.owner);
+            let wait = || {
+                state
+                    .pending
+                    .streams
+                    .insert((self.owner, half), cx.waker().clone())
+            };
+            let replaced = polled.is_pending().then(wait);
+            (polled, replaced)
+        });
+        polled
+    }
+
+    #[inline]
+    fn poll_turn(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.items = (self.items + 1) % ITEMS_PER_UNIT;
+        if self.items == 0 {
+            poll_cooperate(cx, &mut self.has_yielded)
+        } else {
+            Poll::Ready(())
+        }
+    }
+
+    fn finish(&self, half: Half, finish: fn(&mut Endpoint, Instant, StreamOwner)) {
+        self.driver.drive(|state, now| {
+            finish(&mut state.endpoint, now, self.owner);
+            state.pending.streams.remove(&(self.owner, half))
+        });
+    }
+}
+
+impl StreamWriter {
+    /// Polls for room for one item.
+    #[inline]
+    pub fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
+        if self.is_writable {
+            return self.end.poll_turn(cx).map(Ok);
+        }
+        self.end.poll(cx, Half::Writer, Endpoint::poll_writable)
+    }
+
+    /// Sends an item, after [`poll_ready`](Self::poll_ready) has succeeded. It needs no flush.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the item is too large, or the stream has ended.
+    pub fn write(&mut self, item: &Payload) -> Result<(), StreamFailure> {
+        let End { driver, owner, .. } = &self.end;
+        self.is_writable = false;
+        let written = driver.feed(Flush::Later, |state, _| {
+            state.endpoint.write_item(*owner, item)
+        })?;
+        self.is_writable = written.is_writable;
+        if written.fills_segment {
+            driver
+                .scheduler
+                .hand_off(|| driver.feed(Flush::Now, |_, _| {}));
+        }
+        Ok(())
+    }
+
+    /// Completes the stream, as [`Endpoint::poll_close`] does.
+    pub fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
+        self.end.poll(cx, Half::Writer, Endpoint::poll_close)
+    }
+
+    /// Polls for the stream to end, and returns the error of a later write.
+    pub fn poll_stopped(&mut self, cx: &mut Context<'_>) -> Poll<StreamFailure> {
+        self.end.poll(cx, Half::Writer, Endpoint::poll_stopped)
+    }
+
+    /// Cuts the stream short, unless it has been closed.
+    pub fn reset(&mut self) {
+        self.end.finish(Half::Writer, Endpoint::reset_writer);
+    }
+}
+
+impl Drop for StreamWriter {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            return self.reset();
+        }
+        self.end.finish(Half::Writer, Endpoint::drop_writer);
+    }
+}
+
+impl StreamReader {
+    /// Polls for the next item. A failure is the last one.
+    pub fn poll_next(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Payload, StreamFailure>>> {
+        ready!(self.end.poll_turn(cx));
+        if self.has_ended {
+            return Poll::Ready(None);
+        }
+        let next = ready!(self.poll_item(cx));
+        self.has_ended = !matches!(next, Some(Ok(_)));
+        Poll::Ready(next)
+    }
+
+    fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Payload, StreamFailure>>> {
+        if matches!(&self.end.job, Job::Running(run) if run.is_held()) {
+            ready!(self.end.poll(cx, Half::Reader, Endpoint::poll_readable))?;
+        }
+        let mut item = self.items.next();
+        if item.is_none() {
+            self.items =
+                ready!(self.end.poll(cx, Half::Reader, Endpoint::poll_items))?.unwrap_or_default();
+            item = self.items.next();
+        }
+        if let Some(Err(StreamFailure::Violation(violation))) = item {
+            let End { driver, owner, .. } = &self.end;
+            driver.drive(|state, now| state.endpoint.reject_item(now, *owner, violation));
+        }
+        Poll::Ready(item)
+    }
+}
+
+impl Drop for StreamReader {
+    fn drop(&mut self) {
+        self.end.finish(Half::Reader, Endpoint::drop_reader);
+    }
+}

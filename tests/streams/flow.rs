@@ -1,0 +1,220 @@
+//! Credit, memory and the sizes of items (17.3 and 17.4).
+
+use std::iter::repeat_n;
+use std::time::Duration;
+
+use bytes::Bytes;
+use nacp::stream::{Receiver, Sender, StreamError};
+use nacp::transport::Options;
+use nacp::{Channel, JobContext, NApp};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex, split};
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::io::{ReaderStream, StreamReader};
+
+use crate::support::{Apps, Done, count, drain, source, unless_blocked};
+
+/// Takes 5 ms for each chunk. Returns their number, and the most memory that the app has held for peers.
+async fn store(ctx: JobContext, (): (), mut input: Receiver<Bytes>) -> Done<(usize, u64)> {
+    let (mut chunks, mut peak) = (0, 0);
+    while input.recv().await?.is_some() {
+        sleep(Duration::from_millis(5)).await;
+        (chunks, peak) = (chunks + 1, ctx.napp().info().memory.max(peak));
+    }
+    Ok((chunks, peak))
+}
+
+/// Uploads chunks of 1 MiB, and returns the server's peak memory.
+async fn upload(apps: &Apps, chunks: usize) -> u64 {
+    let (input, _, mut job) = apps.open::<Bytes, ()>("store").await;
+    input
+        .send_from(source(repeat_n(vec![7; 1 << 20].into(), chunks)))
+        .await
+        .unwrap();
+    let (stored, peak): (usize, u64) = job.response().await.unwrap();
+    assert_eq!(stored, chunks);
+    peak
+}
+
+/// Returns the ends of a connection with a round trip of 20 ms.
+fn distant() -> [DuplexStream; 2] {
+    let [(near, first), (far, second)] = [duplex(1 << 20), duplex(1 << 20)];
+    let (first, second) = (split(first), split(second));
+    for (mut from, mut to) in [(first.0, second.1), (second.0, first.1)] {
+        let (queue, mut queued) = tokio::sync::mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            let mut buffer = vec![0; 64 << 10];
+            while let Ok(len @ 1..) = from.read(&mut buffer).await {
+                queue
+                    .send((Instant::now(), buffer[..len].to_vec()))
+                    .unwrap();
+            }
+        });
+        tokio::spawn(async move {
+            while let Some((sent, bytes)) = queued.recv().await {
+                sleep_until(sent + Duration::from_millis(10)).await;
+                to.write_all(&bytes).await.unwrap();
+            }
+        });
+    }
+    [near, far]
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_waits_for_a_slow_handler() {
+    let peak = upload(&Apps::with(|app| app.job("store", store)).await, 150).await;
+    assert!(peak < 9 << 20, "{peak}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_may_exceed_the_memory_of_both_apps() {
+    let peak = upload(
+        &Apps::with(|app| app.job("store", store).memory_max(16 << 20)).await,
+        40,
+    )
+    .await;
+    assert!(peak < 2 << 20, "{peak}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn unread_streams_leave_memory_for_one_that_is_read() {
+    async fn ignore(
+        ctx: JobContext,
+        (): (),
+        _input: Receiver<Bytes>,
+    ) -> Result<(), nacp::Interrupted> {
+        Err(ctx.interrupted().await)
+    }
+    let apps = Apps::with(|app| {
+        app.job("store", store)
+            .job("ignore", ignore)
+            .memory_max(16 << 20)
+    })
+    .await;
+    let (chunk, mut unread) = (Bytes::from(vec![0; 1 << 20]), Vec::new());
+    for _ in 0..300 {
+        let (mut input, ..) = apps.open::<Bytes, ()>("ignore").await;
+        input.send(chunk.clone()).await.unwrap();
+        unread.push(input);
+    }
+    let peak = upload(&apps, 8).await;
+    assert!(peak < 4 << 20, "{peak}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_items_take_turns_for_the_memory() {
+    let apps = Apps::with(|app| app.job("store", store).memory_max(16 << 20)).await;
+    let peaks = futures_util::future::join_all((0..20).map(|_| upload(&apps, 2))).await;
+    assert!(peaks.iter().all(|peak| *peak < 6 << 20), "{peaks:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn latency_costs_rows_two_round_trips_and_does_not_limit_bulk() {
+    async fn bulk(_: JobContext, (): (), output: Sender<Bytes>) -> Done {
+        output
+            .send_from(source(repeat_n(vec![7; 1 << 20].into(), 64)))
+            .await
+    }
+    let server = NApp::builder("server")
+        .job("count", count)
+        .job("bulk", bulk)
+        .start()
+        .await
+        .unwrap();
+    let client = NApp::builder("client").start().await.unwrap();
+    let [near, far] = distant().map(|io| Channel::from_io(io, &Options::default()));
+    server.accept(far);
+    #[expect(deprecated, reason = "shorter than a transport")]
+    client.connect("server@nowhere").over(near).await.unwrap();
+
+    let began = Instant::now();
+    let (_, rows, _) = client
+        .run("server", "count", &200)
+        .open::<(), u32>()
+        .await
+        .unwrap();
+    assert_eq!(drain(rows).await, ((0..200).collect(), "end".into()));
+    assert_eq!(began.elapsed(), Duration::from_millis(40));
+
+    let began = Instant::now();
+    let (_, chunks, _) = client
+        .run("server", "bulk", &())
+        .open::<(), Bytes>()
+        .await
+        .unwrap();
+    assert_eq!(drain(chunks).await.0.len(), 64);
+    assert!(
+        began.elapsed() < Duration::from_millis(640),
+        "{:?}",
+        began.elapsed()
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_call_waits_behind_little_of_a_stream_on_a_slow_link() {
+    let apps = Apps::with(|app| app.job("store", store)).await;
+    apps.network.throttle("client", 200_000);
+    let calls = async {
+        sleep(Duration::from_secs(5)).await;
+        let began = Instant::now();
+        apps.client.heartbeat("server").await.unwrap();
+        began.elapsed()
+    };
+    let (_, took) = tokio::join!(upload(&apps, 2), calls);
+    assert!(took < Duration::from_millis(300), "{took:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn cancelled_sends_and_receives_lose_and_repeat_nothing() {
+    let apps = Apps::with(|app| app.stream_window(1024)).await;
+    let (mut input, _, _, mut handler) = apps.puppet().await;
+    assert!(unless_blocked(handler.input.recv()).await.is_none());
+    let mut sent = 0;
+    while unless_blocked(input.send(sent)).await.is_some() {
+        sent += 1;
+    }
+    // 24 items of 5 bytes and 151 of 6 use up the window.
+    assert_eq!(sent, 175);
+    let (closed, read) = tokio::join!(input.send_from(source(sent..400)), drain(handler.input));
+    closed.unwrap();
+    assert_eq!(read, ((0..400).collect(), "end".into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_item_has_a_typed_error_and_the_stream_continues() {
+    let apps = Apps::with(|app| app.max_message_bytes(2000)).await;
+    let (mut input, ..) = apps.open::<serde_json::Value, ()>("puppet").await;
+    let mut handler = apps.handler().await;
+    let sent = input.send("x".repeat(1998).into()).await;
+    assert!(matches!(
+        sent,
+        Err(StreamError::TooLarge {
+            bytes: 2001,
+            limit: 2000,
+            ..
+        })
+    ));
+    input
+        .send_from(source(["x".repeat(1997).into(), 5.into()]))
+        .await
+        .unwrap();
+    assert!(matches!(
+        handler.input.recv().await,
+        Err(StreamError::Decode(_))
+    ));
+    assert_eq!(drain(handler.input).await, (vec![5], "end".into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_ends_fit_the_adapters_of_tokio_util() {
+    use futures_util::{StreamExt as _, TryStreamExt as _};
+    let apps = Apps::new().await;
+    let (input, output, _) = apps.open::<Bytes, Bytes>("cat").await;
+    let (file, mut copy) = (Vec::from_iter((0..=250).cycle().take(500_000)), Vec::new());
+    let sending = ReaderStream::new(&file[..])
+        .map_err(|error| StreamError::Source(error.into()))
+        .forward(input);
+    let mut reader = StreamReader::new(output);
+    let (sent, read) = tokio::join!(sending, reader.read_to_end(&mut copy));
+    assert_eq!((sent.unwrap(), read.unwrap()), ((), 500_000));
+    assert!(copy == file);
+}

@@ -1,0 +1,9 @@
+//! Streams through the public API (specification, section 17), in virtual time.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod control;
+mod endings;
+mod flow;
+mod peers;
+mod reconnects;
+mod support;

@@ -1,0 +1,82 @@
+//! Requests and handlers that disagree about streams (17.1).
+
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use nacp::stream::Receiver;
+use nacp::{HandlerError, JobContext};
+
+use crate::support::{Apps, Done, drain};
+
+const UNREPEATABLE: &str = "refused: a job with streams runs at most once, so it cannot have a key, a retry, failover or a hub";
+
+#[tokio::test(start_paused = true)]
+async fn a_plain_caller_reads_the_output_as_parts() {
+    let apps = Apps::new().await;
+    let mut job = apps.client.run("server", "count", &3).await.unwrap();
+    let parts = (&mut job).map(|item| (item.is_part, item.decode::<u32>().unwrap()));
+    assert_eq!(
+        parts.collect::<Vec<_>>().await,
+        [(true, 0), (true, 1), (true, 2)]
+    );
+    assert_eq!(job.response().await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mismatch_is_refused_with_its_reason() {
+    let apps = Apps::with(|app| app.job("plain", async |_: JobContext, (): ()| Done::Ok(()))).await;
+    let mut job = apps.client.run("server", "cat", &()).await.unwrap();
+    assert_eq!(
+        job.response::<()>().await.unwrap_err().to_string(),
+        "refused: the job 'cat' reads a stream: the caller must open one, as `nacp-cli call --pipe` does"
+    );
+    for (name, error) in [
+        (
+            "plain",
+            "refused: the job 'plain' has no streams: run it without opening any",
+        ),
+        ("none", "not found: no job handler registered for 'none'"),
+    ] {
+        assert_eq!(drain(apps.open::<(), ()>(name).await.1).await.1, error);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn whatever_could_repeat_the_job_is_refused() {
+    let apps = Apps::new().await;
+    let run = || apps.client.run("server", "count", &1);
+    for opened in [
+        run().key("k").open::<(), ()>().await,
+        run().retry(1, Duration::ZERO).open().await,
+        apps.client.run_any("count", &1).idempotent().open().await,
+    ] {
+        assert_eq!(opened.unwrap_err().to_string(), UNREPEATABLE);
+    }
+    let mut keyed = run().key("k").await.unwrap();
+    assert_eq!(
+        keyed.response::<()>().await.unwrap_err().to_string(),
+        UNREPEATABLE
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_worker_serves_a_stream_but_only_once() {
+    async fn decline(_: JobContext, (): (), _: Receiver<()>) -> Result<(), HandlerError> {
+        Err(HandlerError::rejected("busy"))
+    }
+    let apps = Apps::with(|app| app.job("decline", decline)).await;
+    let (_, output, _) = apps
+        .client
+        .run_any("count", &1000)
+        .open::<(), u32>()
+        .await
+        .unwrap();
+    assert_eq!(drain(output).await, ((0..1000).collect(), "end".into()));
+    let (_input, output, _) = apps
+        .client
+        .run_any("decline", &())
+        .open::<(), ()>()
+        .await
+        .unwrap();
+    assert_eq!(drain(output).await.1, "refused: busy");
+}
