@@ -26,6 +26,16 @@ pub enum Workload {
     W10,
     /// W2 with a handler that computes for 1 ms.
     W11,
+    /// An upload in chunks of 256 KiB.
+    S1,
+    /// 200 rows, and an upload, at a round trip of 20 ms.
+    S2,
+    /// Peak memory during an upload of 10 GiB to a slower reader.
+    S3,
+    /// Memory of 10,000 idle streams on one connection.
+    S4,
+    /// Sequential calls beside an upload on their connection.
+    S5,
     /// Durable jobs, one at a time.
     J1,
     /// Durable jobs from 64 concurrent callers.
@@ -41,6 +51,10 @@ pub enum Workload {
 }
 
 impl Workload {
+    pub fn needs_streams(self) -> bool {
+        (Workload::S1..=Workload::S5).contains(&self)
+    }
+
     pub fn runs_jobs(self) -> bool {
         self >= Workload::J1
     }
@@ -62,6 +76,11 @@ impl Workload {
             Workload::W9 => "w9",
             Workload::W10 => "w10",
             Workload::W11 => "w11",
+            Workload::S1 => "s1",
+            Workload::S2 => "s2",
+            Workload::S3 => "s3",
+            Workload::S4 => "s4",
+            Workload::S5 => "s5",
             Workload::J1 => "j1",
             Workload::J2 => "j2",
             Workload::J3 => "j3",
@@ -86,18 +105,10 @@ pub enum BrokerKind {
 pub enum PeerId {
     /// Length-delimited frames, one write each: the practical floor
     Raw,
-    /// The same with an envelope through ciborium
-    RawCiborium,
-    /// The same with an envelope through minicbor
-    RawMinicbor,
     /// A writer task that joins what is queued, a reader that parses all it read
     RawBatched,
-    /// The same with an envelope written and read in place
-    RawBatchedDirect,
     /// Reads, answers all and writes in one task: the ceiling of pipelining
     RawInline,
-    /// The same with an envelope written and read in place
-    RawInlineDirect,
     /// raw-batched under an API of one future for each call
     RawCalls,
     /// tarpc over TCP with its bincode transport, and a handler that awaits
@@ -128,6 +139,8 @@ pub enum PeerId {
     NacpSignal,
     /// The same through `Job::signal_all`
     NacpSignalAll,
+    /// nacp's typed streams
+    NacpStream,
     /// BullMQ on Redis with `appendfsync always`
     Bullmq,
     /// BullMQ on PostgreSQL
@@ -149,6 +162,7 @@ impl PeerId {
     pub fn counterpart(self) -> Option<PeerId> {
         match self {
             PeerId::Nacp => Some(PeerId::Tarpc),
+            PeerId::NacpStream => Some(PeerId::GrpcStream),
             PeerId::NacpRaw => Some(PeerId::TarpcReady),
             PeerId::NacpRelay => Some(PeerId::Nats),
             PeerId::NacpSignal | PeerId::NacpSignalAll => Some(PeerId::NatsJetstream),
@@ -204,6 +218,8 @@ impl PeerId {
             (Bullmq | BullmqPostgres | NacpJobs, Workload::J5 | Workload::J6) => {
                 Some("it measures the hub")
             }
+            (NacpStream | GrpcStream, _) if workload.needs_streams() => None,
+            _ if workload.needs_streams() => Some("it has no streams"),
             (Tarpc | TarpcReady | TarpcCopy, Workload::W3) => {
                 Some("every tarpc call has a response, so this is W2")
             }
@@ -214,7 +230,9 @@ impl PeerId {
             (_, Workload::W11) => Some("its requests share one task"),
             (MqttRpc, Workload::W3) => Some("the one-way path is mqtt's"),
             (Nacp | NacpRelay | Nats, Workload::W8) => None,
-            (NacpRaw | NacpSignal | NacpSignalAll, Workload::W8) => Some("events are nacp's"),
+            (NacpRaw | NacpStream | NacpSignal | NacpSignalAll, Workload::W8) => {
+                Some("events are nacp's")
+            }
             (NatsJetstream | Mqtt | MqttRpc, Workload::W8) => {
                 Some("nats shows what events through a broker take")
             }
@@ -222,15 +240,11 @@ impl PeerId {
             (GrpcStream, Workload::W5 | Workload::W7) => {
                 Some("the same idle HTTP/2 connection as grpc-unary")
             }
-            (
-                RawCiborium | RawMinicbor | RawBatchedDirect | RawInlineDirect,
-                Workload::W5 | Workload::W7,
-            ) => Some("an idle connection holds no envelope: as without one"),
             (NatsJetstream, Workload::W5 | Workload::W7) => {
                 Some("the same idle connection as nats")
             }
             (MqttRpc, Workload::W5 | Workload::W7) => Some("the same idle connection as mqtt"),
-            (NacpRaw | NacpSignal | NacpSignalAll, Workload::W5 | Workload::W7) => {
+            (NacpRaw | NacpStream | NacpSignal | NacpSignalAll, Workload::W5 | Workload::W7) => {
                 Some("the same idle connection as nacp")
             }
             _ => None,

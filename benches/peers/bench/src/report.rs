@@ -7,7 +7,12 @@ use serde::Serialize;
 use crate::cells::{PeerId, Workload};
 
 /// Unlike rates, counts hardly depend on the machine, so a release must keep them.
-const LIMITS: [(PeerId, &str, f64); 4] = [
+const LIMITS: [(PeerId, &str, f64); 9] = [
+    (PeerId::NacpStream, "s2_round_trips", 3.0),
+    (PeerId::NacpStream, "s3_client_mib", 64.0),
+    (PeerId::NacpStream, "s3_server_mib", 64.0),
+    (PeerId::NacpStream, "s4_client_kib", 4.0),
+    (PeerId::NacpStream, "s4_server_kib", 4.0),
     (PeerId::Nacp, "w9_writes", 2.1),
     (PeerId::Nacp, "w10_writes", 2.1),
     (PeerId::NacpHub, "j4_syncs", 1.1),
@@ -40,6 +45,16 @@ const COLUMNS: &[Column] = &[
     column("w9_writes", Workload::W9, "W9 writes/req"),
     column("w10_writes", Workload::W10, "W10 writes/req"),
     column("w11_req_s", Workload::W11, "W11 req/s"),
+    column("s1_mb_s", Workload::S1, "S1 MB/s"),
+    column("s2_round_trips", Workload::S2, "S2 round trips"),
+    column("s2_mb_s", Workload::S2, "S2 MB/s"),
+    column("s3_mb_s", Workload::S3, "S3 MB/s"),
+    column("s3_client_mib", Workload::S3, "S3 client MiB"),
+    column("s3_server_mib", Workload::S3, "S3 server MiB"),
+    column("s4_client_kib", Workload::S4, "S4 client KiB"),
+    column("s4_server_kib", Workload::S4, "S4 server KiB"),
+    column("s5_p99_us", Workload::S5, "S5 p99 µs"),
+    column("s5_mb_s", Workload::S5, "S5 MB/s"),
     column("j1_jobs_s", Workload::J1, "J1 jobs/s"),
     column("j1_syncs", Workload::J1, "J1 syncs/job"),
     column("j2_jobs_s", Workload::J2, "J2 jobs/s"),

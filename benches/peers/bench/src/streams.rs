@@ -1,0 +1,176 @@
+//! The workloads that only streams have.
+
+use std::{
+    net::SocketAddr,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Result, bail, ensure};
+use bytes::{Bytes, BytesMut};
+use futures::future::BoxFuture;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::tcp::{OwnedReadHalf, OwnedWriteHalf},
+    sync::mpsc,
+    time::{sleep, sleep_until},
+};
+
+use crate::{
+    cells::Workload,
+    measure::{peak_rss_kib, quantile, rss_kib},
+    peers::{Kind, Peer, dial, listen, payload},
+    tally::TALLY,
+    workload::{Sample, Setup, per_second},
+};
+
+/// nacp's default, which tonic gets too.
+pub const WINDOW: u32 = 8 << 20;
+pub const ROWS: usize = 200;
+const SMALL: usize = 64;
+const CHUNK: usize = 256 << 10;
+const ROUND_TRIP: Duration = Duration::from_millis(20);
+
+/// A peer whose `publish` is an upload, which returns when the server has read it.
+pub trait StreamPeer: Peer {
+    /// Opens another echoing stream on the same connection.
+    fn sibling(&self) -> impl Future<Output = Result<Self>> + Send;
+
+    /// Has the server stream a row `ROWS` times, and returns how many arrived.
+    fn rows(&mut self, row: &Bytes) -> impl Future<Output = Result<usize>> + Send;
+
+    /// Makes a plain call on the same connection.
+    fn call(&self, payload: &Bytes) -> BoxFuture<'static, Result<()>>;
+}
+
+/// What a server does with each item of an upload.
+pub async fn consume(item: &[u8]) {
+    TALLY.add(1);
+    if item.first() == Some(&(Kind::SlowlyRead as u8)) && TALLY.read().count.is_multiple_of(4) {
+        sleep(Duration::from_micros(1)).await;
+    }
+}
+
+type Metrics = Vec<(&'static str, f64)>;
+
+pub async fn run<P: StreamPeer>(workload: Workload, setup: Setup) -> Result<Sample> {
+    let addr = match workload {
+        Workload::S2 => delayed(setup.server.addr).await?,
+        _ => setup.server.addr,
+    };
+    let mut client = P::connect(addr).await?;
+    client.request(&payload(Kind::Request, SMALL)).await?;
+    let metrics = match workload {
+        Workload::S1 => vec![(
+            "s1_mb_s",
+            upload(&mut client, Kind::Notification, setup.scaled(4096)).await?,
+        )],
+        Workload::S2 => distant(&setup, client).await?,
+        Workload::S3 => slow_reader(&setup, client).await?,
+        Workload::S4 => idle(&setup, client).await?,
+        Workload::S5 => calls_beside(&setup, client).await?,
+        other => bail!("{} has no streams", other.name()),
+    };
+    Ok(metrics.into_iter().map(|(k, v)| (k.into(), v)).collect())
+}
+
+/// Returns the rate in MB/s, from opening the stream to the response.
+async fn upload(client: &mut impl Peer, kind: Kind, chunks: u64) -> Result<f64> {
+    let start = Instant::now();
+    client.publish(chunks, &payload(kind, CHUNK)).await?;
+    Ok(per_second(chunks * CHUNK as u64, start.elapsed()) / 1e6)
+}
+
+async fn distant(setup: &Setup, mut client: impl StreamPeer) -> Result<Metrics> {
+    let start = Instant::now();
+    ensure!(
+        client.rows(&payload(Kind::Request, SMALL)).await? == ROWS,
+        "rows are missing"
+    );
+    Ok(vec![
+        (
+            "s2_round_trips",
+            start.elapsed().div_duration_f64(ROUND_TRIP),
+        ),
+        (
+            "s2_mb_s",
+            upload(&mut client, Kind::Notification, setup.scaled(1024)).await?,
+        ),
+    ])
+}
+
+async fn slow_reader(setup: &Setup, mut client: impl StreamPeer) -> Result<Metrics> {
+    let rate = upload(&mut client, Kind::SlowlyRead, setup.scaled(40_960)).await?;
+    Ok(vec![
+        ("s3_mb_s", rate),
+        (
+            "s3_client_mib",
+            peak_rss_kib(std::process::id())? as f64 / 1024.0,
+        ),
+        (
+            "s3_server_mib",
+            peak_rss_kib(setup.server.pid())? as f64 / 1024.0,
+        ),
+    ])
+}
+
+async fn idle(setup: &Setup, client: impl StreamPeer) -> Result<Metrics> {
+    let resident = || anyhow::Ok([rss_kib(std::process::id())?, rss_kib(setup.server.pid())?]);
+    let (count, before, mut open) = (setup.scaled(10_000), resident()?, Vec::new());
+    for _ in 0..count {
+        let mut stream = client.sibling().await?;
+        stream.request(&payload(Kind::Request, SMALL)).await?;
+        open.push(stream);
+    }
+    let after = resident()?;
+    let each = |side: usize| after[side].saturating_sub(before[side]) as f64 / count as f64;
+    Ok(vec![("s4_client_kib", each(0)), ("s4_server_kib", each(1))])
+}
+
+async fn calls_beside(setup: &Setup, client: impl StreamPeer) -> Result<Metrics> {
+    let mut uploader = client.sibling().await?;
+    let chunks = setup.scaled(8192);
+    let uploading =
+        tokio::spawn(async move { upload(&mut uploader, Kind::Notification, chunks).await });
+    let (small, mut latencies) = (payload(Kind::Request, SMALL), Vec::new());
+    while latencies.is_empty() || !uploading.is_finished() {
+        let sent = Instant::now();
+        client.call(&small).await?;
+        latencies.push(sent.elapsed().as_micros() as u64);
+    }
+    latencies.sort_unstable();
+    Ok(vec![
+        ("s5_p99_us", quantile(&latencies, 0.99) as f64),
+        ("s5_mb_s", uploading.await??),
+    ])
+}
+
+/// Returns the address of a proxy that adds `ROUND_TRIP`, and limits nothing.
+async fn delayed(server: SocketAddr) -> Result<SocketAddr> {
+    listen(move |near| async move {
+        let (near, far) = (near.into_split(), dial(server).await?.into_split());
+        // It ends with an error when the server is killed.
+        let _ = tokio::try_join!(delay(near.0, far.1), delay(far.0, near.1));
+        Ok(())
+    })
+    .await
+}
+
+async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> Result<()> {
+    let (queue, mut queued) = mpsc::unbounded_channel();
+    let reading = async move {
+        let mut buffer = BytesMut::with_capacity(CHUNK);
+        while from.read_buf(&mut buffer).await? > 0 {
+            queue.send((Instant::now() + ROUND_TRIP / 2, buffer.split()))?;
+            buffer.reserve(CHUNK / 4);
+        }
+        Ok(())
+    };
+    let writing = async {
+        while let Some((due, bytes)) = queued.recv().await {
+            sleep_until(due.into()).await;
+            to.write_all(&bytes).await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(reading, writing).map(drop)
+}
