@@ -22,7 +22,7 @@
 //! headers. A *foreign* peer, such as the TypeScript NASDK, speaks only the base protocol.
 //!
 //! The crate runs on tokio; [`Builder`] lists its Cargo features. The repository has the guide
-//! (`docs/guide`) and the specification (`docs/protocol.md`, `docs/protocol-jobs.md`).
+//! (`docs/guide`) and the specification (`docs/protocol*.md`).
 
 #![warn(missing_docs)]
 // Lets docs.rs show which feature an item needs.
