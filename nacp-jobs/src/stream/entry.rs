@@ -182,13 +182,16 @@ impl Entry {
             return None;
         };
         let sender = self.pair.sender();
+        let has_failed = serving.answer.as_ref()?.result().is_none();
         let is_due = match serving.interrupted {
+            // Only a segment tells a dispatcher that this is no refusal, after which it would try another worker.
+            _ if has_failed && self.pair.is_unconfirmed() => false,
             _ if self.pair.sent().is_some() => true,
             Some(_) => sender.is_flushed() || sender.is_blocked(),
             None => sender.is_flushed() && !serving.has_writer && serving.parts.unwrap_or(0) == 0,
         };
         let answer = *serving.answer.take_if(|_| is_due)?;
-        let defect = serving.defect.filter(|_| answer.result().is_some());
+        let defect = serving.defect.filter(|_| !has_failed);
         Some(defect.map_or(answer, |defect| Failure::new(defect).failed()))
     }
 

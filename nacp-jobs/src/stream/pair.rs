@@ -27,6 +27,8 @@ pub(super) struct Pair {
     received: Option<Verdict>,
     /// Whether the other side is known to have the pair.
     is_open: bool,
+    /// Whether it has sent or acknowledged a segment.
+    is_confirmed: bool,
     stops: bool,
     cancels: bool,
     /// Whether the credit or a flag must be sent, even without data.
@@ -50,6 +52,7 @@ impl Pair {
             receiver: Receiver::new(window),
             received: None,
             is_open: side == Side::Worker,
+            is_confirmed: false,
             stops: false,
             cancels: false,
             is_header_due: side == Side::Worker,
@@ -69,6 +72,11 @@ impl Pair {
         self.is_open
     }
 
+    /// Returns whether the other side can be reached, but may have received no segment yet.
+    pub(super) const fn is_unconfirmed(&self) -> bool {
+        self.is_open && !self.is_confirmed
+    }
+
     pub(super) const fn sender(&self) -> &Sender {
         &self.sender
     }
@@ -81,7 +89,7 @@ impl Pair {
         data: &[u8],
         max_item: u64,
     ) -> Result<(), Violation> {
-        self.is_open = true;
+        (self.is_open, self.is_confirmed) = (true, true);
         self.sender.handle_credit(header.credit);
         if header.stops {
             self.handle_stop();
@@ -134,6 +142,7 @@ impl Pair {
     }
 
     pub(super) fn handle_acknowledged(&mut self, span: &Span) {
+        self.is_confirmed = true;
         self.in_flight -= 1;
         if self.sent.is_none() {
             self.sender.handle_acknowledged(span);
@@ -159,7 +168,7 @@ impl Pair {
     /// Has the outstanding ACKs sent without their delay.
     pub(super) const fn hurry(&mut self) {
         self.is_urgent = true;
-        self.is_header_due |= !self.sender.is_flushed();
+        self.is_header_due |= !self.sender.is_flushed() || self.is_unconfirmed();
     }
 
     pub(super) const fn send_stop(&mut self) {
