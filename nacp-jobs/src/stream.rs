@@ -169,7 +169,7 @@ impl Streams {
 fn account(io: &Io, entry: &mut Entry, max_window: u64) {
     let Some(account) = io.node.account_of(&entry.app) else {
         // The link has been dropped, and the other side's pair with it.
-        return entry.pair.disconnect();
+        return entry.handle_link_dropped();
     };
     let budget = Budget::new(&io.node, &entry.app, entry.pair.charged(), max_window);
     let native = io

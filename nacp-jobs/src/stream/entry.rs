@@ -1,6 +1,6 @@
 //! A pair of streams with its job and its application: what each end sees, and when it is woken (specification, 17.5).
 
-use nacp_link::Answer;
+use nacp_link::{Answer, Undelivered};
 use nacp_proto::AppId;
 
 use super::api::StreamFailure;
@@ -173,6 +173,15 @@ impl Entry {
         if cause != Interrupted::Aborted {
             self.pair.fail(StreamFailure::Interrupted(cause));
             self.pair.disconnect();
+        }
+    }
+
+    pub(super) fn handle_link_dropped(&mut self) {
+        self.pair.disconnect();
+        // An aborted run is not interrupted again, and would wait for its ACKs for ever.
+        if self.check_aborted().is_err() {
+            self.pair
+                .fail(StreamFailure::Undelivered(Undelivered::PeerGone));
         }
     }
 
