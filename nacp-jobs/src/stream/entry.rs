@@ -183,6 +183,7 @@ impl Entry {
             self.pair
                 .fail(StreamFailure::Undelivered(Undelivered::PeerGone));
         }
+        self.pair.update_charge();
     }
 
     /// Returns the job's response, once it can no longer overtake the output.

@@ -296,10 +296,14 @@ impl Pair {
     pub(super) fn account(&mut self, account: &Account, budget: Budget, max_item: Option<u64>) {
         self.max_unsent = budget.unsent();
         self.max_item = self.max_item.min(max_item.unwrap_or(u64::MAX));
-        // The rest is one item, which the application would otherwise be holding.
-        let bytes = self.receiver.reserved() + self.sender.unsent().min(self.max_unsent);
-        self.charge
-            .get_or_insert_with(|| account.charge(0))
-            .resize(bytes);
+        self.charge.get_or_insert_with(|| account.charge(0));
+        self.update_charge();
+    }
+
+    pub(super) fn update_charge(&mut self) {
+        if let Some(charge) = &mut self.charge {
+            // The rest is one item, which the application would otherwise be holding.
+            charge.resize(self.receiver.reserved() + self.sender.unsent().min(self.max_unsent));
+        }
     }
 }
