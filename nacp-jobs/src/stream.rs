@@ -149,7 +149,10 @@ impl Streams {
     fn bind(&mut self, owner: StreamOwner, app: &AppId) -> bool {
         self.unbind(owner);
         self.entries.change(owner).is_some_and(|entry| {
-            entry.app = app.clone();
+            if entry.app != *app {
+                entry.app = app.clone();
+                entry.pair.release_charge();
+            }
             *self
                 .by_id
                 .entry((app.clone(), entry.pair.id()))

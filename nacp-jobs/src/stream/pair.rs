@@ -300,6 +300,11 @@ impl Pair {
         self.update_charge();
     }
 
+    /// Lets the next [`account`](Self::account) charge another app.
+    pub(super) fn release_charge(&mut self) {
+        self.charge = None;
+    }
+
     pub(super) fn update_charge(&mut self) {
         if let Some(charge) = &mut self.charge {
             // The rest is one item, which the application would otherwise be holding.
