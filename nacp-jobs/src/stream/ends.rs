@@ -175,6 +175,9 @@ impl Streams {
     }
 
     pub(crate) fn reject_item(&mut self, owner: StreamOwner, violation: &'static str) {
+        if let Some(entry) = self.entries.change(owner) {
+            entry.pair.reject_received(violation);
+        }
         self.fail(owner, StreamFailure::Violation(violation), violation);
     }
 

@@ -280,6 +280,12 @@ impl Pair {
         self.received.replace(Err(StreamFailure::Closed)).is_none()
     }
 
+    /// Discards what follows a bad item, even if that includes the end.
+    pub(super) fn reject_received(&mut self, violation: Violation) {
+        self.receiver = Receiver::default();
+        self.received = Some(Err(StreamFailure::Violation(violation)));
+    }
+
     /// Ends both streams. The items that have arrived can still be read.
     pub(super) fn fail(&mut self, failure: StreamFailure) {
         self.end_sending(Err(failure.clone()));
