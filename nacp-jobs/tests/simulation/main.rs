@@ -1,7 +1,7 @@
 //! Deterministic simulation of callers, workers, dispatchers and gateways.
 //!
 //! [`generate`] derives a [`scenario`] from a seed, [`world`] runs it on real endpoints in virtual time, and [`oracle`]
-//! checks the resulting [`history`].
+//! checks the resulting [`history`]. [`streams`] has a world of its own.
 //!
 //! - `NACP_SIM_SEEDS`: how many seeds to run (default 400), starting at `NACP_SIM_FIRST` (default 0). Each test adds its rare seeds.
 //! - `NACP_SIM_SEED`: runs one seed, shrinks it if it fails, and prints its history.
@@ -21,6 +21,7 @@ mod oracle;
 mod rng;
 mod scenario;
 mod stored;
+mod streams;
 mod world;
 
 use std::collections::BTreeMap;
@@ -68,7 +69,17 @@ fn run_seeds(
                 .push(seed);
         }
     }
-    for (rule, seeds) in &failures {
+    report(&failures);
+    let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
+    assert!(
+        count < DEFAULT_SEEDS || unreached.is_empty(),
+        "no seed reaches {unreached:?}"
+    );
+}
+
+/// Fails if any rule has seeds that violate it. `tests/mutations/run` reads the output.
+fn report(failures: &BTreeMap<String, Vec<u64>>) {
+    for (rule, seeds) in failures {
         println!(
             "{} times, as with seed {}: {rule}: {:?}",
             seeds.len(),
@@ -81,11 +92,6 @@ fn run_seeds(
         );
     }
     assert!(failures.is_empty(), "{} rules are violated", failures.len());
-    let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
-    assert!(
-        count < DEFAULT_SEEDS || unreached.is_empty(),
-        "no seed reaches {unreached:?}"
-    );
 }
 
 #[test]
@@ -107,7 +113,7 @@ fn variable(name: &str) -> Option<u64> {
 /// Runs and checks a scenario. Returns its first violation.
 fn simulate(scenario: Scenario) -> (World, Option<String>) {
     let mut world = World::new(scenario);
-    let result = catch_unwind(AssertUnwindSafe(|| {
+    let violation = violation_of(|| {
         world.finish();
         let check = if world.scenario().cluster.hub.is_some() {
             hub::check
@@ -115,12 +121,16 @@ fn simulate(scenario: Scenario) -> (World, Option<String>) {
             oracle::check
         };
         check(world.scenario(), world.history());
-    }));
-    let violation = result.err().map(|panic| match panic.downcast::<String>() {
-        Ok(message) => *message,
-        Err(panic) => (*panic.downcast::<&str>().unwrap()).to_owned(),
     });
     (world, violation)
+}
+
+fn violation_of(run: impl FnOnce()) -> Option<String> {
+    let result = catch_unwind(AssertUnwindSafe(run));
+    result.err().map(|panic| match panic.downcast::<String>() {
+        Ok(message) => *message,
+        Err(panic) => (*panic.downcast::<&str>().unwrap()).to_owned(),
+    })
 }
 
 fn rule(violation: &str) -> &str {

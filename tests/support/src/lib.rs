@@ -43,6 +43,8 @@ pub mod process;
 #[cfg(feature = "apps")]
 pub mod proxy;
 pub mod stopwatch;
+#[cfg(feature = "jobs")]
+pub mod stream_peer;
 #[cfg(feature = "apps")]
 pub mod wire;
 

@@ -1,0 +1,63 @@
+//! Simulation of jobs with streams (specification, section 17).
+//!
+//! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
+//! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`] and [`violations`] are
+//! directed tests with a peer that is driven by [`hand`].
+
+mod coverage;
+mod ends;
+mod hand;
+mod host;
+mod jobs;
+mod network;
+mod openings;
+mod oracle;
+mod record;
+mod scenario;
+mod violations;
+mod world;
+
+use std::collections::BTreeMap;
+
+use crate::{DEFAULT_SEEDS, report, rule, variable, violation_of};
+use world::World;
+
+#[test]
+fn every_seed_completes_its_streams() {
+    if let Some(seed) = variable("NACP_SIM_SEED") {
+        return World::new(seed, true).run();
+    }
+    let first = variable("NACP_SIM_FIRST").unwrap_or(0);
+    let count = variable("NACP_SIM_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let mut unreached = coverage::SITUATIONS.to_vec();
+    let mut failures = BTreeMap::<_, Vec<_>>::new();
+    for seed in first..first + count {
+        let mut world = World::new(seed, false);
+        if let Some(violation) = violation_of(|| world.run()) {
+            failures
+                .entry(rule(&violation).to_owned())
+                .or_default()
+                .push(seed);
+        }
+        let env = &world.env;
+        unreached.retain(|(_, matches)| !env.jobs.iter().any(|job| matches(&env.setup, job)));
+    }
+    report(&failures);
+    let unreached: Vec<_> = unreached.iter().map(|(name, _)| name).collect();
+    assert!(
+        count < DEFAULT_SEEDS || unreached.is_empty(),
+        "no seed reaches {unreached:?}"
+    );
+}
+
+#[test]
+fn a_seed_determines_its_records() {
+    for seed in 0..10 {
+        let [first, second] = [seed; 2].map(|seed| {
+            let mut world = World::new(seed, false);
+            world.run();
+            (world.env.rng.bytes(), format!("{:?}", world.env.jobs))
+        });
+        assert_eq!(first, second, "seed {seed}");
+    }
+}

@@ -1,0 +1,198 @@
+//! Connections that are slow and break, and a gateway that loses, repeats and reorders what it relays.
+
+use bytes::Bytes;
+use nacp_link::{DialId, Origin, PeerId, Source, Transmit};
+use nacp_proto::{Accepted, Decoded, Inbound, Message};
+
+use super::host::{Host, Input, app_id};
+use super::scenario::{GATEWAY, NAMES};
+use super::world::Env;
+
+/// The gateway is reliable from then on, so that every run ends.
+const MISHAPS_UNTIL: u64 = 20_000;
+
+#[derive(Default)]
+pub(super) struct Network {
+    /// The ends of a connection are `2n`, which dialled, and `2n + 1`.
+    sockets: Vec<Socket>,
+    down_until: [u64; NAMES.len()],
+}
+
+#[derive(Default)]
+struct Socket {
+    host: usize,
+    peer: Option<PeerId>,
+    is_broken: bool,
+    sent: Accepted,
+    last_arrival: u64,
+}
+
+impl Env {
+    pub(super) fn cut(&mut self, host: usize, time: u64) {
+        self.network.down_until[host] = self.at + time;
+        for index in 0..self.network.sockets.len() {
+            let socket = &self.network.sockets[index];
+            if socket.host == host && !socket.is_broken {
+                for end in [index, index ^ 1] {
+                    self.network.sockets[end].is_broken = true;
+                    let delay = self.rng.range(0..=self.setup.latency);
+                    self.wake(delay, self.network.sockets[end].host, Input::Closed(end));
+                }
+            }
+        }
+    }
+
+    /// Returns how long the next bytes on a socket take to arrive.
+    fn travel(&mut self, from: usize, bytes: usize) -> u64 {
+        let earliest = self.at + self.rng.range(1..=self.setup.latency);
+        let arrival = &mut self.network.sockets[from].last_arrival;
+        *arrival = earliest.max(*arrival) + bytes as u64 / self.setup.bandwidth;
+        *arrival - self.at
+    }
+
+    fn send(&mut self, from: usize, bytes: &Bytes) {
+        let delay = self.travel(from, bytes.len());
+        let late = delay + self.rng.range(1..=10 * self.setup.latency);
+        let is_exposed = self.network.sockets[from].host == GATEWAY && self.at < MISHAPS_UNTIL;
+        let mishap = self
+            .setup
+            .mishaps
+            .filter(|_| is_exposed)
+            .map(|n| self.rng.index(n));
+        let delays: &[u64] = match mishap {
+            Some(0) if is_relayed(bytes) => &[],
+            Some(1) if is_relayed(bytes) => &[delay, late],
+            Some(2) if is_relayed(bytes) => &[late],
+            _ => &[delay],
+        };
+        for delay in delays {
+            let to = from ^ 1;
+            self.wake(
+                *delay,
+                self.network.sockets[to].host,
+                Input::Read(to, bytes.clone()),
+            );
+        }
+    }
+}
+
+fn is_relayed(bytes: &Bytes) -> bool {
+    matches!(Message::decode(bytes), Ok(Decoded::Message(it)) if it.from.as_str() != NAMES[GATEWAY])
+}
+
+impl Host {
+    /// Repeats until there is a connection, whose end begins it again.
+    pub(super) fn dial(&mut self, env: &mut Env, target: usize) {
+        let network = &env.network;
+        if self
+            .sockets
+            .values()
+            .any(|it| network.sockets[it ^ 1].host == target)
+        {
+            return;
+        }
+        let wait = network.down_until[self.index]
+            .max(network.down_until[target])
+            .saturating_sub(env.at);
+        if wait == 0 {
+            let dial =
+                self.endpoint
+                    .node_mut()
+                    .connect(env.now(), Some(app_id(target)), None, None);
+            self.dials.extend(dial.map(|dial| (dial, target)));
+        }
+        env.wake(wait.max(50), self.index, Input::Dial(target));
+    }
+
+    pub(super) fn connect(&mut self, env: &mut Env, dial: DialId) {
+        let peer = self
+            .endpoint
+            .node_mut()
+            .handle_connected(env.now(), Origin::Dialled(dial));
+        self.sockets.insert(peer, env.network.sockets.len());
+        for (host, peer) in [(self.index, Some(peer)), (self.dials[&dial], None)] {
+            env.network.sockets.push(Socket {
+                host,
+                peer,
+                ..Socket::default()
+            });
+        }
+    }
+
+    pub(super) fn transmit(&mut self, env: &mut Env) {
+        while let Some(transmit) = self.endpoint.node_mut().poll_transmit() {
+            match transmit {
+                Transmit::Send {
+                    peer,
+                    lane,
+                    encoded,
+                } => {
+                    if let Some(&index) = self.sockets.get(&peer) {
+                        env.send(index, &encoded.to_bytes());
+                        let sent = &mut env.network.sockets[index].sent;
+                        sent.count(lane);
+                        self.endpoint.node_mut().handle_accepted(
+                            env.now(),
+                            peer,
+                            env.network.sockets[index].sent,
+                        );
+                    }
+                }
+                Transmit::Close { peer, .. } => {
+                    if let Some(&index) = self.sockets.get(&peer) {
+                        let delay = env.travel(index, 0);
+                        env.wake(
+                            delay,
+                            env.network.sockets[index ^ 1].host,
+                            Input::Closed(index ^ 1),
+                        );
+                        self.close(env, index);
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    pub(super) fn close(&mut self, env: &mut Env, index: usize) {
+        let socket = &mut env.network.sockets[index];
+        socket.is_broken = true;
+        if let Some(peer) = socket
+            .peer
+            .take()
+            .filter(|peer| self.sockets.get(peer) == Some(&index))
+        {
+            self.sockets.remove(&peer);
+            self.endpoint
+                .node_mut()
+                .handle_disconnected(env.now(), peer, None);
+            if index.is_multiple_of(2) {
+                let delay = env.setup.latency + env.rng.range(0..=20);
+                env.wake(
+                    delay,
+                    self.index,
+                    Input::Dial(env.network.sockets[index ^ 1].host),
+                );
+            }
+        }
+    }
+
+    pub(super) fn read(&mut self, env: &mut Env, index: usize, bytes: Bytes) {
+        let (now, node) = (env.now(), self.endpoint.node_mut());
+        let socket = &mut env.network.sockets[index];
+        if socket.is_broken {
+            return;
+        }
+        let accept = || node.handle_connected(now, Origin::Accepted(Source::Unknown));
+        let peer = *socket.peer.get_or_insert_with(accept);
+        self.sockets.insert(peer, index);
+        let decoded = Message::decode(&bytes).unwrap();
+        if let Decoded::Message(it) = &decoded {
+            env.trace(
+                self.index,
+                format_args!("{} from {}: {:?}", it.id, it.from, it.body),
+            );
+        }
+        node.handle_message(now, peer, Inbound { bytes, decoded });
+    }
+}

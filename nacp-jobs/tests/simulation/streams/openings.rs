@@ -1,0 +1,118 @@
+//! Requests that cannot open streams (specification, 17.1).
+
+use std::task::Poll;
+use std::time::Duration;
+
+use nacp_jobs::{Failure, HubConfig, HubIndex, StreamFailure};
+use nacp_link::{Answer, OPEN_STREAMS, Request};
+use nacp_proto::Payload;
+use nacp_test_support::stream_peer::StreamPeer;
+
+use super::hand::{Job, connect, last_run, last_segment, request, response};
+
+#[track_caller]
+fn assert_refused(peer: &mut StreamPeer, refused: &Request, kind: &str) -> Failure {
+    let token = request(peer, refused);
+    let failure = response(peer, token).unwrap();
+    assert_eq!(failure.kind.as_deref(), Some(kind), "{refused:?}");
+    assert_eq!((last_run(peer), last_segment(peer)), (None, None));
+    failure
+}
+
+#[test]
+fn a_malformed_opening_is_refused() {
+    let peer = &mut connect();
+    for opening in [
+        peer.job(OPEN_STREAMS, Payload::null()),
+        peer.job(OPEN_STREAMS, Payload::array(&[])),
+        peer.job(
+            OPEN_STREAMS,
+            Payload::array(&[Payload::empty(), Payload::null()]),
+        ),
+        peer.opening("duplex", 1 << 53, 0),
+        peer.opening("duplex", 0, 1 << 53),
+    ] {
+        assert_refused(peer, &opening, Failure::BAD_ARGUMENT);
+    }
+    Job::served_as(peer, (1 << 53) - 1).assert_completes(peer);
+}
+
+#[test]
+fn a_request_that_disagrees_with_its_handler_is_unsupported() {
+    let peer = &mut connect();
+    let keyed = |request| Request {
+        key: Some("key".into()),
+        ..request
+    };
+    for request in [
+        peer.opening("plain", 1, 0),
+        keyed(peer.opening("duplex", 2, 0)),
+        keyed(peer.job("output", Payload::null())),
+        peer.job("duplex", Payload::null()),
+    ] {
+        assert_refused(peer, &request, Failure::UNSUPPORTED);
+    }
+}
+
+#[test]
+fn a_name_that_a_hub_owns_has_no_streams() {
+    let peer = &mut StreamPeer::new(|endpoint, now| {
+        let config = HubConfig::new(["output", "render"]);
+        endpoint.start_hub(now, Duration::ZERO, config, HubIndex::default());
+    });
+    for name in ["output", "render"] {
+        assert_refused(peer, &peer.opening(name, 1, 0), Failure::UNSUPPORTED);
+    }
+    Job::served(peer).assert_completes(peer);
+}
+
+#[test]
+fn a_peer_without_the_extension_is_reported_as_unsupported() {
+    for refusal in [
+        Answer::not_ok("no-processor", Payload::empty()),
+        Answer::not_ok("forbidden", Payload::empty()),
+        Failure::new("no such job")
+            .of_kind(Failure::NOT_FOUND)
+            .failed(),
+    ] {
+        let peer = &mut connect();
+        let job = Job::called(peer);
+        let failure = job.finish(peer, refusal).unwrap();
+        assert_eq!(failure.kind.as_deref(), Some(Failure::UNSUPPORTED));
+        assert!(matches!(
+            job.read(peer).1,
+            Poll::Ready(Err(StreamFailure::Job(_)))
+        ));
+        assert_eq!(last_segment(peer), None);
+    }
+}
+
+#[test]
+fn an_unknown_name_is_not_taken_for_a_missing_extension() {
+    let peer = &mut connect();
+    let refusal = assert_refused(peer, &peer.opening("unknown", 1, 0), Failure::NOT_FOUND);
+    assert_eq!(
+        Job::called(peer).finish(peer, refusal.failed()),
+        Some(refusal)
+    );
+}
+
+#[test]
+fn a_duplicate_id_fails_only_the_later_job() {
+    let (peer, violation) = (&mut connect(), "another job has the same stream id");
+    let [first, second] = [7, 7].map(|id| Job::served_as(peer, id));
+    assert_eq!(
+        second.read(peer).1,
+        Poll::Ready(Err(StreamFailure::Violation(violation)))
+    );
+    assert_eq!(second.succeed(peer).unwrap().error, violation);
+    first.assert_completes(peer);
+}
+
+#[test]
+fn the_two_apps_may_choose_the_same_id() {
+    let peer = &mut connect();
+    let called = Job::called(peer);
+    Job::served_as(peer, called.id).assert_completes(peer);
+    called.assert_completes(peer);
+}

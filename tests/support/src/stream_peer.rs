@@ -1,0 +1,226 @@
+//! An endpoint connected in memory to a bare node, whose segments a test writes by hand (specification, section 17).
+
+use std::time::{Duration, Instant};
+
+use nacp_jobs::{CallId, Effect, Endpoint, Placement, Streaming, Submission};
+use nacp_link::{
+    Config, Event, Node, OPEN_STREAMS, Origin, PeerId, Request, Source, Token, Transmit,
+};
+use nacp_proto::{Accepted, AppId, Headers, Inbound, Message, Payload, RequestKind};
+
+/// The flags of a segment.
+pub const WORKER: u8 = 1;
+pub const END: u8 = 2;
+pub const RESET: u8 = 4;
+pub const STOP: u8 = 8;
+pub const CANCEL: u8 = 16;
+
+/// The endpoint's limits, in bytes.
+pub const WINDOW: u64 = 16 << 10;
+pub const MAX_ITEM: u32 = 64 << 10;
+pub const MEMORY_MAX: u64 = 16 << 20;
+
+/// The endpoint has the handlers `duplex`, `output` and `plain`.
+pub struct StreamPeer {
+    pub endpoint: Endpoint,
+    pub node: Node,
+    pub now: Instant,
+    /// What the endpoint and the node have reported.
+    pub effects: Vec<Effect>,
+    pub events: Vec<Event>,
+    /// The endpoint's end of the connection, and the node's.
+    sockets: [(PeerId, Accepted); 2],
+    last_token: u64,
+}
+
+/// It shares no code with the endpoint's, so that it also checks the format.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Segment {
+    pub flags: u8,
+    pub id: u64,
+    pub credit: u64,
+    pub offset: u64,
+    pub data: Vec<u8>,
+}
+
+impl StreamPeer {
+    /// Connects the two, after `prepare` has had the endpoint.
+    #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
+    pub fn new(prepare: impl FnOnce(&mut Endpoint, Instant)) -> Self {
+        let now = Instant::now();
+        let [inner, mut node] = ["endpoint", "peer"].map(|name| {
+            let config = Config::new(AppId::new(name).unwrap())
+                .heartbeat_interval(None)
+                .max_message_bytes(MAX_ITEM.into())
+                .memory_max(MEMORY_MAX);
+            Node::new(config, now, 0.0, [name.as_bytes()[0]; 32]).unwrap()
+        });
+        let mut config = nacp_jobs::Config::default();
+        config.stream_window = WINDOW;
+        let mut endpoint = Endpoint::new(inner, config, now, Duration::ZERO);
+        endpoint.add_handler(now, "plain".into(), None);
+        for (name, streaming) in [("duplex", Streaming::Input), ("output", Streaming::Output)] {
+            let handler = endpoint.add_handler(now, name.into(), None);
+            endpoint.set_streaming(handler, streaming);
+        }
+        prepare(&mut endpoint, now);
+        let mut peer = Self {
+            sockets: connect(endpoint.node_mut(), &mut node, now),
+            endpoint,
+            node,
+            now,
+            effects: Vec::new(),
+            events: Vec::new(),
+            last_token: 0,
+        };
+        peer.exchange();
+        peer
+    }
+
+    pub const fn token(&mut self) -> Token {
+        self.last_token += 1;
+        Token(self.last_token)
+    }
+
+    /// Has the endpoint open streams at the node.
+    pub fn submit(&mut self) -> Option<CallId> {
+        let mut submission = Submission::new(job(&self.node, "duplex", Payload::null()));
+        submission.open_streams(Placement::default()).unwrap();
+        self.endpoint.submit(self.now, &submission).ok()
+    }
+
+    /// Returns a request with which the node opens streams at the endpoint.
+    pub fn opening(&self, name: &str, id: u64, credit: u64) -> Request {
+        let name = Payload::new(name).unwrap();
+        let (id, credit) = (id.to_be_bytes(), credit.to_be_bytes());
+        let cbor = [
+            b"\x82\xa3\x64name",
+            name.as_cbor(),
+            b"\x62id\x1b",
+            &id,
+            b"\x66credit\x1b",
+            &credit,
+            b"\xf6",
+        ];
+        self.job(OPEN_STREAMS, Payload::from_received(cbor.concat()).unwrap())
+    }
+
+    /// Returns any other request for a job of the endpoint.
+    pub fn job(&self, target: &str, payload: Payload) -> Request {
+        job(self.endpoint.node(), target, payload)
+    }
+
+    /// Queues a segment at the node. Returns `false` if the link refuses it.
+    pub fn send(&mut self, payload: Payload) -> bool {
+        let (token, to) = (self.token(), self.endpoint.node().app_id());
+        self.node
+            .send_segment(self.now, to, payload, true, token)
+            .is_ok()
+    }
+
+    /// Replaces the connection. What has not been exchanged is lost with it.
+    pub fn reconnect(&mut self) {
+        let nodes = [self.endpoint.node_mut(), &mut self.node];
+        for (node, (peer, _)) in nodes.into_iter().zip(self.sockets) {
+            while node.poll_transmit().is_some() {}
+            node.handle_disconnected(self.now, peer, None);
+        }
+        self.sockets = connect(self.endpoint.node_mut(), &mut self.node, self.now);
+        self.exchange();
+    }
+
+    pub fn wait(&mut self, time: Duration) {
+        self.now += time;
+        self.endpoint.handle_timeout(self.now);
+        self.node.handle_timeout(self.now);
+        self.exchange();
+    }
+
+    /// Lets the endpoint act on its inputs, and delivers nothing.
+    pub fn poll(&mut self) {
+        let effects = std::iter::from_fn(|| self.endpoint.poll_effect(self.now));
+        self.effects
+            .extend(effects.filter(|effect| !matches!(effect, Effect::Transmit)));
+        self.events
+            .extend(std::iter::from_fn(|| self.node.poll_event()));
+    }
+
+    /// Delivers messages until both sides are idle.
+    pub fn exchange(&mut self) {
+        self.poll();
+        while self.deliver(0) | self.deliver(1) {}
+    }
+
+    fn deliver(&mut self, side: usize) -> bool {
+        let mut nodes = [self.endpoint.node_mut(), &mut self.node];
+        nodes.swap(0, side);
+        let ([from, to], mut has_sent) = (nodes, false);
+        while let Some(transmit) = from.poll_transmit() {
+            if let Transmit::Send {
+                peer,
+                lane,
+                encoded,
+            } = transmit
+                && peer == self.sockets[side].0
+            {
+                has_sent = true;
+                self.sockets[side].1.count(lane);
+                from.handle_accepted(self.now, peer, self.sockets[side].1);
+                let bytes = encoded.to_bytes().to_vec().into();
+                let decoded = Message::decode(&bytes).unwrap();
+                to.handle_message(
+                    self.now,
+                    self.sockets[1 - side].0,
+                    Inbound { bytes, decoded },
+                );
+            }
+        }
+        self.poll();
+        has_sent
+    }
+}
+
+impl Segment {
+    pub fn encode(&self) -> Payload {
+        let numbers = [self.id, self.credit, self.offset].map(u64::to_be_bytes);
+        Payload::byte_string([&[self.flags], numbers.as_flattened(), &self.data].concat())
+    }
+
+    /// Returns the segment that an event of the node carries.
+    pub fn of(event: &Event) -> Option<Self> {
+        let Event::Segment { payload, .. } = event else {
+            return None;
+        };
+        let bytes = payload.as_byte_string().unwrap();
+        let [id, credit, offset] =
+            [1, 9, 17].map(|at| u64::from_be_bytes(*bytes[at..].first_chunk().unwrap()));
+        Some(Self {
+            flags: bytes[0],
+            id,
+            credit,
+            offset,
+            data: bytes[25..].to_vec(),
+        })
+    }
+}
+
+fn connect(acceptor: &mut Node, dialler: &mut Node, now: Instant) -> [(PeerId, Accepted); 2] {
+    let dial = dialler.connect(now, Some(acceptor.app_id().clone()), None, None);
+    [
+        acceptor.handle_connected(now, Origin::Accepted(Source::Unknown)),
+        dialler.handle_connected(now, Origin::Dialled(dial.unwrap())),
+    ]
+    .map(|peer| (peer, Accepted::default()))
+}
+
+fn job(to: &Node, target: &str, payload: Payload) -> Request {
+    Request {
+        to: to.app_id().clone(),
+        kind: RequestKind::Event,
+        target: target.into(),
+        payload,
+        limit: None,
+        key: None,
+        headers: Headers::default(),
+    }
+}
