@@ -37,6 +37,7 @@ export const DEFAULT_LIMITS = Object.freeze({
   maxJobsPerCaller: 16_384,
   maxResults: 65_536,
   maxResultBytes: 256 << 20,
+  streamWindow: 8 << 20,
 });
 
 /** @typedef {Record<keyof typeof DEFAULT_LIMITS, number>} Limits */
