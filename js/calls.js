@@ -79,7 +79,7 @@ export class Calls {
   /**
    * Sends a message, and resolves with its response.
    * @param {string} type
-   * @param {{ key?: string }} meta
+   * @param {{ key?: string, [field: string]: unknown }} meta
    * @param {CallOptions} options
    * @returns {Promise<Answer>}
    */
@@ -156,7 +156,8 @@ export class Calls {
   handleSessionLoss(isSameInstance) {
     this.#notices.discard();
     for (const [id, call] of [...this.#byId]) {
-      if (call.isAcked || (isSameInstance && this.#sender.outbox.wasSent(id))) call.lose("session-lost");
+      if (call.job?.isAtMostOnce && this.#sender.outbox.wasSent(id)) this.#sender.outbox.take(id, "session-lost");
+      else if (call.isAcked || (isSameInstance && this.#sender.outbox.wasSent(id))) call.lose("session-lost");
     }
   }
 

@@ -51,6 +51,11 @@ export const UNSUPPORTED = Object.freeze({
   }),
 });
 
+/** The response to a request that does not fit the streams of its handler. */
+export function unsupportedStreams(error) {
+  return { isOk: false, whyNotOk: "processor-rejected", payload: { error, kind: "unsupported" } };
+}
+
 /** The response for a handler that has failed. */
 export function failure(payload) {
   return { isOk: false, whyNotOk: "processor-failed", payload };
@@ -70,6 +75,15 @@ export class RequestError extends Error {
   /** Of a handler that has failed, how, if that is known: `aborted`, `not-found` or `panicked`. */
   get kind() {
     return this.payload?.kind;
+  }
+}
+
+/** A failure of a stream itself. `nacp.d.ts` lists the kinds. */
+export class StreamError extends Error {
+  constructor(kind, message) {
+    super(message);
+    this.name = "StreamError";
+    this.kind = kind;
   }
 }
 

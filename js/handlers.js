@@ -3,17 +3,21 @@
 import { ABANDON } from "./abandon.js";
 import { Attempts } from "./attempts.js";
 import { digest } from "./digest.js";
-import { ABORTED, DRAINING, EXPIRED, UNSUPPORTED, failure } from "./error.js";
+import { ABORTED, DRAINING, EXPIRED, UNSUPPORTED, failure, unsupportedStreams } from "./error.js";
 import { KeyedJobs } from "./keyed.js";
 import { PROTOCOL } from "./limits.js";
 import { Listing } from "./listing.js";
 import { allows } from "./names.js";
 import { Run, seal } from "./run.js";
+import { OPEN } from "./segment.js";
 import { Slots } from "./slots.js";
+import { runWithStreams } from "./streamrun.js";
 import { fits, parsePayload } from "./validation.js";
 
 /** How `NApp.locate` names the states of a keyed job. */
 const LOCATED = { active: "active", succeeded: "succeeded", failed: "ended", aborted: "ended" };
+
+const KEYED_STREAMS = "a job with streams cannot have a key or run under a hub";
 
 export class Handlers {
   #tables = { ability: new Map(), event: new Map() };
@@ -38,14 +42,14 @@ export class Handlers {
     this.#keyed = new KeyedJobs(napp.limits, (limit) => napp.warn({ name: "napp:internal:job:warning", reason: "result-evicted", limit }));
   }
 
-  add(kind, name, handler, { description = name, atMost }) {
+  add(kind, name, handler, { description = name, atMost }, { hasStreams = false, takesInput = false } = {}) {
     if (name === ABANDON) throw new RangeError(`the name \`${ABANDON}\` is reserved`);
     if (atMost !== undefined && !(Number.isInteger(atMost) && atMost > 0 && atMost < 2 ** 32)) {
       throw new RangeError("`atMost` must be a positive 32-bit integer");
     }
     const slots = this.#tables[kind].get(name)?.slots ?? new Slots();
     slots.resize(atMost ?? Infinity);
-    this.#tables[kind].set(name, { name, handler, description, atMost, slots });
+    this.#tables[kind].set(name, { name, handler, description, atMost, slots, hasStreams, takesInput });
   }
 
   /** Refuses new work, and hands back the attempts that have not started. Resolves when all handlers have returned. */
@@ -108,6 +112,7 @@ export class Handlers {
   serve(link, request) {
     const { id, kind, target, key } = request;
     if (target === "NApp.submit") return link.respond(id, { ...UNSUPPORTED, kind });
+    if (kind === "event" && target === OPEN) return this.#serveStreams(link, request);
     if (kind === "event" && key) return this.#serveKeyed(link, request);
     if (target === "NApp.health") return link.respond(id, { kind, payload: this.#health });
     if (target === "NApp.locate") return this.#locate(link, request);
@@ -115,19 +120,33 @@ export class Handlers {
     if (target === "NApp.lease") return this.#lease(link, request);
     if (target === "NApp.jobs") return link.respond(id, { kind, payload: this.#listing.list(link) });
     if (target === "NApp.steer") return this.#control(link, request);
+    this.#serveUnkeyed(link, request, target);
+  }
+
+  #serveStreams(link, request) {
+    const { id, kind, key, payload } = request;
+    if (key) return link.respond(id, { ...unsupportedStreams(KEYED_STREAMS), kind });
+    const opening = Array.isArray(payload) && payload.length === 2 ? parsePayload(OPEN, payload[0]) : undefined;
+    if (!opening) return link.refuse(id, { kind, reason: "malformed" });
+    this.#serveUnkeyed(link, { ...request, opening, payload: payload[1] }, opening.name);
+  }
+
+  #serveUnkeyed(link, request, name) {
+    const { id, kind } = request;
     if (this.#isDraining) return link.respond(id, { ...DRAINING, kind });
-    const handler = this.#handler(link, request, target);
+    const handler = this.#handler(link, request, name);
     if (!handler) return;
     const run = new Run({ ...request, key: undefined }, link);
     run.join(link, id);
     this.#work(run, handler, request, (_, outcome) => run.answer(outcome));
   }
 
-  /** Returns a handler, or responds that there is none. */
+  /** Returns a handler, or responds that there is none for this form of request. */
   #handler(link, request, name = "") {
     const handler = this.#tables[request.kind].get(name);
     if (!handler) notFound(link, request, `no ${request.kind === "event" ? "job" : "ability"} handler registered for '${shorten(name)}'`);
-    return handler;
+    const mismatch = handler && streamMismatch(handler, request);
+    return mismatch ? void link.respond(request.id, { ...unsupportedStreams(mismatch), kind: request.kind }) : handler;
   }
 
   #serveKeyed(link, request) {
@@ -235,7 +254,9 @@ export class Handlers {
   }
 
   /** Runs a handler when a slot is free, and passes the final state and the outcome to `answer`. */
-  async #work(run, { name, handler, slots }, { id, payload: argument, size }, answer) {
+  async #work(run, entry, request, answer) {
+    const { name, handler, slots, hasStreams } = entry;
+    const { id, payload: argument, size } = request;
     const free = run.link.account.hold(size);
     let stage = "succeeded";
     this.#unfinished += 1;
@@ -244,14 +265,14 @@ export class Handlers {
       const queued = slots.acquire(run);
       // Giving way here would let a later job start first.
       if (queued) await queued.then(() => run.proceed());
-      const result = handler(argument, run);
+      const result = hasStreams ? runWithStreams(run, entry, request) : handler(argument, run);
       const isSteps = typeof result?.[Symbol.asyncIterator] === "function";
       const payload = await (isSteps ? finish(run, result) : result);
       answer("succeeded", { payload: payload === undefined ? null : payload });
     } catch (error) {
       const { aborted, reason } = run.signal;
       stage = reason?.kind === "aborted" ? "aborted" : "failed";
-      answer(aborted ? "aborted" : "failed", failure(describe(error, run.signal)));
+      answer(aborted ? "aborted" : "failed", failureOf(request, describe(error, run.signal)));
       if (run.key && !aborted) this.#napp.warn({ name: "napp:internal:job:warning", reason: "failed", app: run.caller, key: run.key, error });
     } finally {
       free();
@@ -290,8 +311,20 @@ function describe(error, signal) {
   }
 }
 
-function notFound(link, { id, kind }, error) {
-  link.respond(id, { ...failure({ error, kind: "not-found" }), kind });
+/** Returns why a request does not fit the streams of its handler, if so (specification, rule 17.1.4). */
+function streamMismatch({ name, hasStreams, takesInput }, { opening, key }) {
+  if (opening) return hasStreams ? undefined : `the job \`${name}\` has no streams: call it without them`;
+  if (hasStreams && key) return KEYED_STREAMS;
+  return takesInput ? `the job \`${name}\` takes a stream as input: call it with one` : undefined;
+}
+
+/** Marks `not-found` for a request with streams, whose caller would otherwise conclude that this app has none (rule 17.1.5). */
+function failureOf({ opening }, payload) {
+  return failure(opening && payload.kind === "not-found" ? { ...payload, isUnderstood: true } : payload);
+}
+
+function notFound(link, request, error) {
+  link.respond(request.id, { ...failureOf(request, { error, kind: "not-found" }), kind: request.kind });
 }
 
 function shorten(name) {

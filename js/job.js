@@ -292,6 +292,11 @@ export class Job extends Stream {
 
   // The link calls the following methods.
 
+  /** Whether a transmitted request must not be replayed to a new instance of the worker. */
+  get isAtMostOnce() {
+    return this.#options.isAtMostOnce === true;
+  }
+
   /** Returns whether the worker is to end the request. The one that may have created the job stays. */
   timedOut() {
     const isJoiner = this.#isJoin || this.isCreated === false;

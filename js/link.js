@@ -5,18 +5,21 @@ import { DecodeBudget } from "./budget.js";
 import { call } from "./callback.js";
 import { Calls } from "./calls.js";
 import { RequestError } from "./error.js";
-import { checkExtendedFields } from "./fields.js";
+import { checkExtendedFields, checkFields } from "./fields.js";
 import { flowOf } from "./flow.js";
 import { FrameError } from "./frames.js";
 import { Heartbeat } from "./heartbeat.js";
 import { RECEIPT } from "./ids.js";
 import { Job } from "./job.js";
+import { Multiplexer } from "./multiplexer.js";
 import { Queries } from "./queries.js";
 import { Responder } from "./responder.js";
 import { SCHEDULING, parseScheduling } from "./scheduling.js";
+import { SEGMENT } from "./segment.js";
 import { CHUNK, Sender } from "./sender.js";
 import { Sentinel } from "./sentinel.js";
 import { Subscription } from "./stream.js";
+import { StreamJob } from "./streamjob.js";
 import { Subscriptions } from "./subscriptions.js";
 import { Deadline, MAX_TIMER } from "./timer.js";
 import { rejectCooperatively } from "./turn.js";
@@ -28,6 +31,7 @@ export class Link extends Queries {
   #calls;
   #subscriptions;
   #responder;
+  #multiplexer;
   #heartbeat;
   #sentinel;
   #received;
@@ -102,6 +106,12 @@ export class Link extends Queries {
     return new Job(this, name, argument, { key, timeout, headers, skipRepeats, scheduling: parseScheduling(options) });
   }
 
+  /** Starts a job with streams: sends it `input`, and returns the iterable of its output. */
+  stream(name, argument = {}, options = {}) {
+    checkFields("option", options, ["input", "timeout", "headers"]);
+    return new StreamJob(this, name, argument, options);
+  }
+
   /** Joins a job with a key, or gets its result; starts none. */
   join(name, key, { timeout, skipRepeats } = {}) {
     return new Job(this, "NApp.join", name, { key, timeout, skipRepeats });
@@ -146,6 +156,12 @@ export class Link extends Queries {
   /** The id of this app. */
   get caller() {
     return this.#napp.app;
+  }
+
+  /** Created on first use, because most links have no streams. */
+  get multiplexer() {
+    const maxItemBytes = () => Math.min(this.#theirs.maxMessageBytes ?? Infinity, 2 ** 32 - 1);
+    return (this.#multiplexer ??= new Multiplexer(this.#napp, this, this.#sender, maxItemBytes));
   }
 
   get isNative() {
@@ -327,6 +343,10 @@ export class Link extends Queries {
     return this.#responder.report(parentId, value, seq, before);
   }
 
+  sendPart(parentId, value, signal) {
+    return this.#responder.sendPart(parentId, value, signal);
+  }
+
   fallsBehind(run) {
     this.#responder.fallsBehind(run);
   }
@@ -397,6 +417,7 @@ export class Link extends Queries {
     this.#sender.outbox.takeAll(reason);
     this.#calls.loseAll(reason);
     this.#responder.stopServing(this.#responder.served);
+    this.#multiplexer?.handleSessionLoss();
     this.account.close();
     this.#forget();
     this.#become("dropped");
@@ -422,7 +443,9 @@ export class Link extends Queries {
       case "request": return this.#responder.handleRequest(id, meta, payload, size);
       case "response": return this.#answered(meta, payload);
       case "notify": return this.#notified(meta, payload, size);
-      case "signal": return this.#responder.handleSignal(meta, payload, size);
+      case "signal":
+        if (meta.parentId === SEGMENT && meta.kind === "normal") return this.multiplexer.handleSegment(payload);
+        return this.#responder.handleSignal(meta, payload, size);
       case "subscribe": return this.#responder.handleSubscribe(id, payload);
       case "unsubscribe": return this.#responder.handleUnsubscribe(id, payload);
       case "register": return this.respond(id, { payload: this.#napp.describe(this) });
@@ -475,6 +498,7 @@ export class Link extends Queries {
   /** Takes the connection away, with all that belongs to it alone. */
   #unbind() {
     const channel = this.#sender.unbind();
+    if (channel) this.#multiplexer?.handleDisconnect();
     this.#graceTimer?.cancel();
     this.#heartbeat.stop();
     this.#calls.stopProbing();
@@ -493,6 +517,7 @@ export class Link extends Queries {
   #open(channel) {
     this.#sender.open(channel);
     this.#subscriptions.resume();
+    this.#multiplexer?.flushSoon();
     if (!this.isNative) this.#sentinel.set();
   }
 
@@ -506,6 +531,7 @@ export class Link extends Queries {
     // It would acknowledge signals for jobs that it does not know any more, and nobody would get them.
     outbox.takeAll("session-lost", ({ steers }) => steers && !this.#calls.has(steers));
     this.#responder.stopServing(served);
+    this.#multiplexer?.handleSessionLoss();
     this.#subscriptions.replace(subscriptions);
   }
 

@@ -8,6 +8,7 @@ import { decode, encodeMessage } from "./cbor.js";
 import { DedupWindow } from "./collections.js";
 import { Dialler } from "./dialler.js";
 import { RequestError } from "./error.js";
+import { checkFields } from "./fields.js";
 import { Handlers } from "./handlers.js";
 import { PROTOCOL, resolveLimits } from "./limits.js";
 import { Link } from "./link.js";
@@ -20,7 +21,7 @@ import { rejectCooperatively } from "./turn.js";
 import { fits } from "./validation.js";
 
 export { Tagged } from "./cbor.js";
-export { RequestError } from "./error.js";
+export { RequestError, StreamError } from "./error.js";
 
 const DEFAULTS = {
   /** Milliseconds until an unacknowledged message counts as lost, with its connection. */
@@ -97,6 +98,13 @@ export class NApp {
   /** Does jobs: an async function, or an async generator that yields its progress and returns the result. */
   job(name, handler, options) {
     this.handlers.add("event", name, handler, typeof options === "string" ? { description: options } : { ...options });
+    this.#announce();
+  }
+
+  /** Does jobs with streams: the handler reads `context.input`, and yields its output. */
+  stream(name, handler, options = {}) {
+    checkFields("option", options, ["takesInput", "description", "atMost"]);
+    this.handlers.add("event", name, handler, options, { hasStreams: true, takesInput: Boolean(options.takesInput) });
     this.#announce();
   }
 

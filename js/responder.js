@@ -1,7 +1,8 @@
 // @ts-check
 // The requests and subscriptions that one peer has open at this app, and the responses and notifies that serve them.
 
-import { ABANDON, parseNotice } from "./abandon.js";
+import { ABANDON, onAbort, parseNotice } from "./abandon.js";
+import { RequestError } from "./error.js";
 import { Listeners } from "./listeners.js";
 import { matches } from "./stream.js";
 import { parsePayload, parsePeer } from "./validation.js";
@@ -211,6 +212,29 @@ export class Responder {
     const message = this.#notification(parentId, `nacp:event:${parentId}:process`, value, seq);
     this.#notify(message, parentId, this.#link.isNative);
     return message.id;
+  }
+
+  /**
+   * Sends a partial result. Resolves when a native caller has consumed it, or when it is transmitted to a foreign one.
+   * @param {string} parentId
+   * @param {unknown} payload
+   * @param {AbortSignal} signal Ends the wait.
+   * @returns {Promise<unknown>}
+   */
+  sendPart(parentId, payload, signal) {
+    signal.throwIfAborted();
+    if (this.#link.isNative) return this.#calls.start("request", { kind: "ability", target: "NApp.part", parentId }, { payload, signal });
+    return new Promise((resolve, reject) => {
+      const message = this.#notification(parentId, `nacp:event:${parentId}:process`, payload, 0);
+      const unwatch = onAbort(signal, () => reject(signal.reason));
+      /** @param {string} [reason] */
+      const settle = (reason) => {
+        unwatch();
+        if (reason) reject(new RequestError(reason));
+        else resolve(undefined);
+      };
+      this.#sender.send(message, { isReliable: false, serves: parentId, settle });
+    });
   }
 
   /** @param {Run} run A job that has skipped a report. `catchUp` sends its newest. */

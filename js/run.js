@@ -10,6 +10,7 @@ import { Turn } from "./turn.js";
 const INTERRUPTIONS = {
   aborted: "the job was aborted",
   cancelled: "the request was cancelled because its caller is gone",
+  stopped: "the caller has stopped reading the output",
   superseded: "the hub has withdrawn this attempt",
   terminated: "the worker is shutting down",
 };
@@ -35,6 +36,8 @@ export class Run {
   #turn = new Turn();
   /** Functions to call when the handler pauses or ends. */
   onhalt = new Set();
+  /** Called when the handler is told to pause or stop, so that a wait for a stream can act as a pause point. */
+  oncontrol;
 
   /** `attempt` is `{ number, checkpoint, reporter }` under a hub. */
   constructor(request, link, attempt) {
@@ -59,6 +62,11 @@ export class Run {
 
   get isPaused() {
     return this.#state.isPaused === true;
+  }
+
+  /** Whether `proceed` would wait or reject. */
+  get mustHalt() {
+    return this.#pause !== undefined || this.signal.aborted;
   }
 
   get latest() {
@@ -123,7 +131,7 @@ export class Run {
 
   /** Lets I/O and timers run about once a millisecond, and waits while the job is paused. What a handler yields is such a point, too. */
   pausePoint() {
-    const givesWay = !this.#pause && !this.signal.aborted && this.#turn.isOver;
+    const givesWay = !this.mustHalt && this.#turn.isOver;
     return givesWay ? this.#turn.giveWay().then(() => this.proceed()) : this.proceed();
   }
 
@@ -167,7 +175,10 @@ export class Run {
   /** Handles a signal. `hold` charges an input to its sender, and returns the function that ends the charge. */
   receive(kind, payload, hold) {
     if (kind === "normal") this.#inputs.keep(payload, hold());
-    if (kind === "pause" && !this.signal.aborted) this.#pause ??= gate();
+    if (kind === "pause" && !this.signal.aborted) {
+      this.#pause ??= gate();
+      this.oncontrol?.();
+    }
     if (kind === "resume") this.#resume();
     if (kind === "abort") this.stop("aborted");
   }
@@ -193,6 +204,7 @@ export class Run {
     const error = new Error(message);
     this.#abort.abort(Object.assign(error, { kind: reason }));
     this.#givenUp.fire(error);
+    this.oncontrol?.();
     this.#resume();
   }
 

@@ -62,6 +62,11 @@ export class Sender {
     this.outbox = new Outbox(napp.options);
   }
 
+  /** The largest message that the peer and its gateway take. */
+  get maxMessageBytes() {
+    return this.#largest();
+  }
+
   get channel() {
     return this.#channel;
   }

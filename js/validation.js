@@ -43,6 +43,8 @@ const isKey = (value) => fits(value, PROTOCOL.maxKeyBytes);
 const isKeys = (value) => Array.isArray(value) && value.every(isKey);
 /** @type {Check} */
 const isCount = (value) => Number.isInteger(value) && Number(value) >= 0;
+/** @type {Check} */
+const isSafeCount = (value) => isCount(value) && Number.isSafeInteger(value);
 
 /** @type {Check} */
 function isHeaders(value) {
@@ -90,6 +92,7 @@ const PAYLOADS = {
   "NApp.attempt": schema({ name: isString, number: isCount }, { key: isString, parts: isCount }),
   "NApp.lease": schema({ leaseMs: isCount }, { release: isKeys, stop: isKeys, list: isBoolean }),
   "NApp.steer": schema({ job: isId, kind: oneOf("normal", "pause", "resume", "abort") }, { reportsEnd: isBoolean }),
+  "NApp.stream": schema({ name: isString, id: isSafeCount, credit: isSafeCount }),
   "NApp.supersede": schema({ name: isString, key: isKey }),
 };
 

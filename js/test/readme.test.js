@@ -58,6 +58,10 @@ test("the batch program runs", async (t) => {
   assert.equal(await run(examples("js")[5].replace("127.0.0.1:7420", target)), "3 created\n1 1\n2 4\n3 9\n3 deleted\n");
 });
 
+test("the stream program runs", async () => {
+  assert.equal(await run(examples("js")[6]), "6\nONE\nTWO\n");
+});
+
 test("the programs run", async () => {
   const [client, server, input] = examples("js");
   assert.match(await run(client), /^3\n5\n4\n3\n2\n1\n0\n\{ counted: 5 \}\nclock:tick \d+\n$/);

@@ -1,0 +1,156 @@
+// @ts-check
+// The caller's side of a job with streams (specification, sections 17.1 and 17.5).
+
+import { encode } from "./cbor.js";
+import { RequestError, StreamError, unsupportedStreams } from "./error.js";
+import { Job } from "./job.js";
+import { Reader } from "./reader.js";
+import { isUnknownRequest } from "./scheduling.js";
+import { END, OPEN, RESET } from "./segment.js";
+import { Source } from "./source.js";
+import { Turn } from "./turn.js";
+
+/**
+ * @typedef {object} Link
+ * @property {import("./multiplexer.js").Multiplexer} multiplexer
+ * @property {boolean} isForeign
+ * @property {(bytes: Uint8Array) => unknown} decode
+ * @property {(id: string, error: unknown) => void} dropCall
+ * @property {(name: string, key: undefined, error: unknown) => void} reportUnaccepted
+ */
+
+export class StreamJob {
+  /** @type {{ error: unknown } | undefined} The first cause. That of a failed source precedes the handler's report of the reset. */
+  #failure;
+  #hasEnded = false;
+  /** Whether the application will learn of a refusal, or has no use for the job. */
+  #isObserved = false;
+  /** @type {((state: unknown) => void) | undefined} */
+  onstate;
+  #response;
+  #source;
+  #output;
+  #pair;
+  #link;
+  #job;
+
+  /**
+   * @param {Link} link
+   * @param {string} name
+   * @param {unknown} argument
+   * @param {import("./nacp.js").StreamOptions} options
+   */
+  constructor(link, name, argument, { input, timeout, headers }) {
+    this.name = name;
+    this.#link = link;
+    this.#source = input === undefined ? undefined : new Source(input);
+    const pair = (this.#pair = link.multiplexer.open());
+    this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], { timeout, headers, isAtMostOnce: true });
+    this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
+    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
+    pair.onfailure = (error) => link.dropCall(this.id, error);
+    pair.onstop = () => this.#source?.close();
+    this.#response = this.#follow();
+    this.#response.catch(() => {});
+    if (this.#source) this.#sendInput(this.#source);
+    else pair.finish(END);
+  }
+
+  get id() {
+    return this.#job.id;
+  }
+
+  get state() {
+    return this.#job.state;
+  }
+
+  get progress() {
+    return { [Symbol.asyncIterator]: () => this.#job[Symbol.asyncIterator]() };
+  }
+
+  response() {
+    this.#isObserved = true;
+    return this.#response;
+  }
+
+  /** @param {unknown} value */
+  signal(value) {
+    return this.#job.signal(value);
+  }
+
+  pause() {
+    return this.#job.pause();
+  }
+
+  resume() {
+    return this.#job.resume();
+  }
+
+  abort() {
+    this.#isObserved = true;
+    return this.#job.abort();
+  }
+
+  [Symbol.asyncIterator]() {
+    this.#isObserved = true;
+    return this.#output;
+  }
+
+  /** @param {Source} source */
+  async #sendInput(source) {
+    const [pair, turn] = [this.#pair, new Turn()];
+    try {
+      for (;;) {
+        if (turn.isOver) await turn.giveWay();
+        while (!pair.wantsItem && !pair.outflow.isStopped) await pair.changed();
+        if (pair.outflow.isStopped) return;
+        const { done, value } = await source.next();
+        if (done) return pair.finish(END);
+        pair.write(encode(value));
+      }
+    } catch (error) {
+      if (pair.outflow.isStopped) return;
+      this.#failure ??= { error };
+      pair.finish(RESET);
+      source.close();
+    }
+  }
+
+  async #follow() {
+    const pair = this.#pair;
+    const result = await this.#job.response().catch((/** @type {unknown} */ error) => this.#handleError(error));
+    if (pair.inflow?.isWhole === false) this.#failure ??= { error: new StreamError("violation", "the job succeeded, but its output is incomplete") };
+    this.#hasEnded = true;
+    pair.close();
+    pair.wake();
+    this.#source?.close();
+    this.#checkEnd();
+    return result;
+  }
+
+  /** @param {any} cause */
+  #handleError(cause) {
+    const { id, hasStarted, failure } = this.#pair;
+    const error = hasStarted ? cause : this.#explain(cause);
+    this.#failure ??= { error };
+    // A job that has not started is cancelled in reply to its first segment.
+    if (hasStarted && (failure || cause.reason === "timeout")) this.#link.multiplexer.cancel(id);
+    const hasRun = hasStarted || (error?.reason === "processor-failed" && error.kind !== "not-found");
+    if (!hasRun && !this.#isObserved) this.#link.reportUnaccepted(this.name, undefined, error);
+  }
+
+  /** @param {any} error */
+  #explain(error) {
+    // A foreign app words its refusal freely.
+    const isForeignRefusal = this.#link.isForeign && error?.reason?.startsWith("processor-");
+    if (!isForeignRefusal && (!isUnknownRequest(error) || error.payload?.isUnderstood)) return error;
+    const { whyNotOk, payload } = unsupportedStreams("the app does not support streams: it is an earlier release, or a NASDK app");
+    return new RequestError(whyNotOk, payload);
+  }
+
+  /** Returns whether the job has succeeded, and throws if it has ended otherwise. */
+  #checkEnd() {
+    if (this.#hasEnded && this.#failure) throw this.#failure.error;
+    return this.#hasEnded;
+  }
+}

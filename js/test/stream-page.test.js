@@ -1,0 +1,37 @@
+// Both ends of streams in Chromium.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { collect, member } from "./network.js";
+import { open } from "./page.js";
+
+test("a page uploads a Blob, reads it back across a reconnect, and serves streams itself", async (t) => {
+  const worker = await member(t, undefined, "worker");
+  worker.stream("cat", async function* (_, { input, link }) {
+    yield (await input.next()).value;
+    link.channel.close();
+    yield* input;
+  }, { takesInput: true });
+  const address = await worker.listen("ws://127.0.0.1:0");
+  await open("<!doctype html>", async (page) => {
+    const echoed = await page.evaluate(async (address) => {
+      const { NApp } = await import("/node_modules/nacp/nacp.js");
+      const app = new NApp("page");
+      app.stream("cat", (_, { input }) => input, { takesInput: true });
+      globalThis.cancelled = new Promise((resolve) => {
+        app.stream("ones", () => new ReadableStream({ pull: (controller) => controller.enqueue(1), cancel: resolve }));
+      });
+      const link = await app.connect(address);
+      const text = Array.from({ length: 300_000 }, (_, n) => n).join();
+      const chunks = [];
+      for await (const chunk of link.stream("cat", {}, { input: new Blob([text]).stream() })) chunks.push(chunk);
+      return { isSame: (await new Blob(chunks).text()) === text, resumed: link.resumed };
+    }, address);
+    assert.deepEqual(echoed, { isSame: true, resumed: true });
+    const link = worker.links.get("page");
+    assert.deepEqual(await collect(link.stream("cat", {}, { input: [1, "two"] })), [1, "two"]);
+    for await (const item of link.stream("ones")) if (item === 1) break;
+    await page.evaluate(() => globalThis.cancelled);
+  });
+});

@@ -1,0 +1,384 @@
+// Streams through the public API (specification, section 17).
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createReadStream } from "node:fs";
+import { PassThrough, Readable } from "node:stream";
+import { test } from "node:test";
+
+import { NApp } from "../nacp.js";
+import { CANCEL, END, SEGMENT, WORKER, encodeSegment, parseSegment } from "../segment.js";
+import { Wire, dialled, made, native, never, pair, until } from "./apps.js";
+import { FieldApp } from "./field.js";
+import { collect } from "./network.js";
+
+const MIB = 1 << 20;
+const TAKES_INPUT = { takesInput: true };
+const UNSUPPORTED = { reason: "processor-rejected", kind: "unsupported" };
+/** With its CBOR head and its length, it takes 1 KiB of a window. */
+const KIB_ITEM = "x".repeat(1017);
+const FIVE = [0, 0, 0, 1, 5];
+
+function gate() {
+  let open;
+  return Object.assign(new Promise((resolve) => (open = resolve)), { open });
+}
+
+/** An endless source that counts its items, and has a promise that it is `closed`. */
+function endless() {
+  const source = Object.assign((function* () {
+    try {
+      for (;;) yield (source.count++, KIB_ITEM);
+    } finally {
+      source.closed.open();
+    }
+  })(), { count: 0, closed: gate() });
+  return source;
+}
+
+/** A source whose read never completes. */
+function idle() {
+  const closed = gate();
+  return Object.assign(new ReadableStream({ pull: never, cancel: closed.open }), { closed });
+}
+
+/** Returns the items of a stream that must throw, followed by the cause. */
+async function truncated(stream) {
+  const items = [];
+  try {
+    for await (const item of stream) items.push(item);
+  } catch (error) {
+    return [...items, error.kind ?? error.reason ?? error.message];
+  }
+  assert.fail("the stream looked complete");
+}
+
+/** Two apps. The worker has `cat`, and the handler as `work`. */
+async function serving(handler, options, ...settings) {
+  const apps = await pair(...settings);
+  apps.worker.stream("cat", (_, { input }) => input, TAKES_INPUT);
+  if (handler) apps.worker.stream("work", handler, options);
+  return apps;
+}
+
+function saySegment(wire, { flags = 0, id = 7, credit = 0, offset = 0, data = [] }) {
+  wire.say("signal", { meta: { parentId: SEGMENT, kind: "normal" }, payload: encodeSegment({ flags, id, credit, offset, data }) });
+}
+
+const hearsSegment = (wire, matches = () => true) => wire.hears(({ meta, payload }) => meta.parentId === SEGMENT && matches(parseSegment(payload)));
+
+/** A worker with a running `cat`, whose caller the test is. */
+async function wiredWorker() {
+  const [worker, wire] = [made(NApp, "worker"), new Wire("caller", "worker")];
+  worker.stream("cat", (_, { input }) => input, TAKES_INPUT);
+  await wire.register(worker, native("1"));
+  const open = (header, meta) => {
+    const id = wire.say("request", { meta: { kind: "event", target: "NApp.stream", ...meta }, payload: [{ name: "cat", id: 7, credit: 100, ...header }, {}] });
+    return wire.hears(({ type, meta }) => type === "response" && meta.parentId === id);
+  };
+  const response = open();
+  await hearsSegment(wire);
+  return { wire, open, response };
+}
+
+/** A job whose worker the test is. */
+async function wiredJob(options) {
+  const apps = await dialled();
+  const job = apps.link.stream("work", {}, options);
+  const request = await apps.wire.hears(({ meta }) => meta.target === "NApp.stream");
+  return { ...apps, job, request, say: (fields) => saySegment(apps.wire, { flags: WORKER, id: request.payload[0].id, ...fields }) };
+}
+
+test("any kind of iterable is an input, and an absent one is empty", async () => {
+  const { link } = await serving();
+  const items = [1, "two", { three: Uint8Array.of(3) }];
+  const sources = [items, items.map(async (item) => item), Readable.from(items), Readable.toWeb(Readable.from(items)), link.stream("cat", {}, { input: items })];
+  for (const input of sources) assert.deepEqual(await collect(link.stream("cat", {}, { input })), items);
+  assert.deepEqual(await collect(link.stream("cat")), []);
+  for (const input of ["text", Uint8Array.of(1), 5, null]) assert.throws(() => link.stream("cat", {}, { input }), TypeError);
+});
+
+test("output, progress and the result are separate", async () => {
+  const { link } = await serving(async function* (argument, { progress, headers }) {
+    progress("half");
+    yield* [argument, headers.h];
+    return "done";
+  });
+  const job = link.stream("work", 1, { headers: { h: "2" } });
+  assert.deepEqual(await Promise.all([job.response(), collect(job), collect(job.progress)]), ["done", [1, "2"], ["half"]]);
+});
+
+test("both streams flow at once, and concurrent reads keep their order", async () => {
+  const { link } = await serving();
+  const input = new PassThrough({ objectMode: true });
+  const output = link.stream("cat", {}, { input })[Symbol.asyncIterator]();
+  for (const [n, read] of [output.next(), output.next(), output.next()].entries()) {
+    input.write(n);
+    assert.deepEqual(await read, { done: false, value: n });
+  }
+  input.end();
+  assert.equal((await output.next()).done, true);
+});
+
+test("17: each item arrives once and in order across reconnects", async () => {
+  const { link, caller } = await serving();
+  const [input, output] = [Array.from({ length: 3000 }, (_, n) => n + KIB_ITEM), []];
+  for await (const item of link.stream("cat", {}, { input })) if (output.push(item) % 1000 === 1) caller.cut();
+  assert.deepEqual(output, input);
+});
+
+test("17.1.2: a queued job reads no input", async () => {
+  const start = gate();
+  const { link } = await serving((_, { input }) => start.then(() => input.next()), { takesInput: true, atMost: 1 });
+  const input = endless();
+  const [, queued] = [link.stream("work"), link.stream("work", {}, { input })];
+  assert.deepEqual([(await link.jobs()).map(({ name, state }) => `${name} ${state}`), input.count], [["work runs", "work waits"], 0]);
+  start.open();
+  assert.equal((await queued.response()).value, KIB_ITEM);
+});
+
+test("17.1.3: a transmitted request is not replayed to a new instance", async () => {
+  const { caller, wire, job } = await wiredJob();
+  const outcome = truncated(job);
+  wire.cut();
+  const next = await caller.dials();
+  await next.admit(native("2", { instance: "2" }));
+  assert.deepEqual([await outcome, next.heard.filter(({ meta }) => meta.target === "NApp.stream")], [["session-lost"], []]);
+});
+
+test("17.1.4: a request that does not fit its handler is refused", async () => {
+  const { link } = await serving(assert.fail, {}, { jobs: { plain: assert.fail }, hubs: ["caller"] });
+  for (const options of [{ key: "k" }, { priority: 1 }]) assert.throws(() => link.stream("cat", {}, options), TypeError);
+  await assert.rejects(link.stream("plain").response(), UNSUPPORTED);
+  await assert.rejects(link.run("cat").response(), UNSUPPORTED);
+  await assert.rejects(link.run("work", {}, { key: "k" }).response(), UNSUPPORTED);
+  await assert.rejects(link.run("NApp.attempt", [{ name: "work", number: 1 }, {}], { key: "k" }).response(), UNSUPPORTED);
+  const { open } = await wiredWorker();
+  assert.equal((await open({ id: 8 }, { key: "k" })).payload.kind, "unsupported");
+  assert.equal((await open({ id: 2n ** 53n })).meta.whyNotOk, "malformed");
+  assert.equal((await open({ id: 7 })).payload.kind, "violation");
+});
+
+test("17.1.5: a refusal means `unsupported` unless it was understood", async () => {
+  for (const [whyNotOk, payload, expected] of [
+    ["no-processor", {}, "unsupported"],
+    ["forbidden", {}, "unsupported"],
+    ["processor-failed", { kind: "not-found" }, "unsupported"],
+    ["forbidden", { isUnderstood: true }, "forbidden"],
+  ]) {
+    const input = idle();
+    const { wire, job, request } = await wiredJob({ input });
+    wire.answer(request, payload, { isOk: false, whyNotOk });
+    assert.deepEqual(await truncated(job), [expected]);
+    await input.closed;
+  }
+  const { link } = await serving(() => Promise.reject({ kind: "not-found" }));
+  for (const name of ["missing", "work"]) assert.deepEqual(await truncated(link.stream(name)), ["not-found"]);
+});
+
+test("a refusal that nobody awaits raises a warning", async () => {
+  const { link, caller } = await serving();
+  link.stream("missing");
+  assert.equal((await new Promise((resolve) => (caller.onwarning = resolve))).reason, "not-accepted");
+});
+
+test("a handler that reads undeclared input is told which option it lacks", async () => {
+  const { link } = await serving((_, { input }) => input);
+  await assert.rejects(link.stream("work").response(), { message: "this handler has no input: add it with the option `takesInput: true`" });
+});
+
+test("17.1.6: a plain caller reads the output as parts, one at a time", async () => {
+  const output = endless();
+  const { link } = await serving(() => output);
+  const job = link.run("work");
+  assert.equal((await job.next()).value, KIB_ITEM);
+  await collect(link.stream("cat"));
+  assert.equal(output.count, 2);
+  await Promise.all([job.abort(), output.closed]);
+  await assert.rejects(job.response(), { kind: "aborted" });
+});
+
+test("17.1.6: a foreign caller reads the output as progress, also beyond the backlog's cap", async () => {
+  const { address } = await serving(() => [1, 2, 3].values(), {}, { limits: { queueMaxCount: 1 } });
+  const job = (await made(FieldApp, "foreign").connect(`worker@${address}`)).run("work");
+  assert.deepEqual([await collect(job), await job.response()], [[1, 2, 3], null]);
+});
+
+test("17.2.1: the caller's first segment follows the worker's, and small items share it", async (t) => {
+  const { wire, say } = await wiredJob({ input: [5, 5] });
+  await new Promise(setImmediate);
+  assert.deepEqual(wire.heard.filter(({ type }) => type === "signal"), []);
+  // A producer gives way after a millisecond, which would divide the segment.
+  t.mock.method(performance, "now", () => 0);
+  say({ credit: 100 });
+  const { flags, credit, data } = parseSegment((await hearsSegment(wire)).payload);
+  assert.deepEqual([flags, credit, [...data]], [END, 65_536, [...FIVE, ...FIVE]]);
+});
+
+test("17.2.4: a caller responds to an unknown id with cancel", async () => {
+  const { wire } = await dialled();
+  saySegment(wire, { id: 6 });
+  saySegment(wire, { id: 7, flags: WORKER });
+  const { id, flags } = parseSegment((await hearsSegment(wire)).payload);
+  assert.deepEqual([id, flags], [7, CANCEL]);
+});
+
+test("17.3.1: a stream that nobody reads stops its source after one window, and delays no other", async () => {
+  const [input, output] = [endless(), endless()];
+  const { link } = await serving(() => output, TAKES_INPUT);
+  link.stream("work", {}, { input });
+  await until(() => input.count >= 64 && output.count >= 64);
+  assert.deepEqual([await collect(link.stream("cat", {}, { input: [1] })), input.count, output.count], [[1], 64, 64]);
+});
+
+test("17.3.3: an item may have the receiver's maximum size, and a larger one fails its job", async () => {
+  const settings = { limits: { maxMessageBytes: MIB } };
+  const [largest, tooLarge] = ["x".repeat(MIB - 5), "x".repeat(MIB - 4)];
+  const { link } = await serving(() => [1, tooLarge].values(), {}, settings, settings);
+  assert.deepEqual(await truncated(link.stream("cat", {}, { input: [largest, tooLarge] })), [largest, "too-large"]);
+  assert.deepEqual(await truncated(link.stream("work")), [1, "too-large"]);
+});
+
+test("17.3.4: items of half the memory take turns", async () => {
+  const settings = { limits: { memoryMax: 2 * MIB } };
+  const { link } = await serving(undefined, {}, settings, settings);
+  const input = [new Uint8Array(MIB - 5)];
+  assert.deepEqual(await Promise.all([1, 2, 3].map(() => collect(link.stream("cat", {}, { input })))), [input, input, input]);
+});
+
+test("17.3.4: streams that nobody reads cause no eviction, and leave memory for one that is read", async () => {
+  const { link } = await serving(endless, {}, {}, { limits: { memoryMax: 4 * MIB } });
+  for (let n = 0; n < 100; n++) link.stream("work");
+  const input = [new Uint8Array(MIB / 4)];
+  assert.deepEqual(await collect(link.stream("cat", {}, { input })), input);
+});
+
+test("17.3.5: a violation or an undecodable item fails the handler's job, and leaves the link", async () => {
+  for (const [segment, kind] of [[{ offset: 65_536, data: [0] }, "violation"], [{ data: [0, 0, 0, 1, 0x18] }, "undecodable"]]) {
+    const { wire, response } = await wiredWorker();
+    saySegment(wire, segment);
+    assert.deepEqual([(await response).payload.kind, wire.closed], [kind, undefined]);
+  }
+});
+
+test("17.3.5: a caller cancels a worker that exceeds its credit", async () => {
+  const { wire, job, say } = await wiredJob();
+  say({ data: FIVE });
+  say({ offset: 65_536, data: [0] });
+  assert.deepEqual(await truncated(job), [5, "violation"]);
+  await hearsSegment(wire, ({ flags }) => flags === CANCEL);
+});
+
+test("17: a success does not complete an output with a gap or half an item", async () => {
+  for (const rest of [{ offset: 10, data: FIVE }, { offset: 5, data: [0] }]) {
+    const { wire, job, request, say } = await wiredJob();
+    say({ data: FIVE });
+    say(rest);
+    wire.answer(request);
+    assert.deepEqual([await truncated(job), await truncated(job)], [[5, "violation"], ["violation"]]);
+  }
+});
+
+test("17.5.1: a source that throws resets the input after its items, and the caller receives its error", async () => {
+  let read;
+  const { link } = await serving(async (_, { input }) => void (read = await truncated(input)), TAKES_INPUT);
+  const input = (function* () {
+    yield* [1, 2];
+    throw new Error("disk");
+  })();
+  const job = link.stream("work", {}, { input });
+  assert.deepEqual([await truncated(job), read], [["disk"], [1, 2, "reset"]]);
+  assert.equal(await link.controlJob({ id: job.id }, "abort"), "failed");
+  await assert.rejects(link.stream("cat", {}, { input: createReadStream(new URL("missing", import.meta.url)) }).response(), { code: "ENOENT" });
+});
+
+test("17.5.2: the items of a handler precede its failure, also beyond the window", async () => {
+  const large = "x".repeat(MIB);
+  const { link } = await serving(async function* () {
+    yield* [large, 2];
+    throw new Error("on purpose");
+  });
+  assert.deepEqual(await truncated(link.stream("work")), [large, 2, "processor-failed"]);
+});
+
+test("17.5.4: leaving the loop closes the handler's generator, and frees its slot", async () => {
+  const outputs = [endless(), endless()];
+  const { link } = await serving((n) => outputs[n], { atMost: 1 });
+  for (const n of [0, 1]) {
+    const job = link.stream("work", n);
+    for await (const item of job) if (item) break;
+    await outputs[n].closed;
+    await assert.rejects(job.response(), { kind: "stopped" });
+    assert.deepEqual(await truncated(job), ["stopped"]);
+  }
+});
+
+test("17.5.4: leaving also ends a handler that waits for its source or its input", async () => {
+  const [input, output] = [new PassThrough(), idle()];
+  const { link } = await serving(async () => output);
+  for (const job of [link.stream("work"), link.stream("cat", {}, { input })]) job[Symbol.asyncIterator]().return();
+  await Promise.all([output.closed, once(input, "close")]);
+});
+
+test("17.5.4: a handler that leaves its input, or fails, closes the caller's source", async () => {
+  const inputs = [endless(), endless()];
+  const { link } = await serving(async (n, { input }) => {
+    for await (const item of input) if (item) break;
+    if (n === 1) throw new Error("on purpose");
+    return inputs[n].closed.then(() => truncated(input));
+  }, TAKES_INPUT);
+  assert.deepEqual(await link.stream("work", 0, { input: inputs[0] }).response(), ["stopped"]);
+  await assert.rejects(link.stream("work", 1, { input: inputs[1] }).response(), { message: "on purpose" });
+  await inputs[1].closed;
+});
+
+test("17.5.5: a timeout aborts the handler", async () => {
+  const read = gate();
+  const { link } = await serving((_, { input }) => truncated(input).then(read.open), TAKES_INPUT);
+  assert.deepEqual([await truncated(link.stream("work", {}, { input: idle(), timeout: 20 })), await read], [["timeout"], ["aborted"]]);
+});
+
+test("17.5.6: a waiting read or write is a pause point, and fails after an abort", async () => {
+  const output = endless();
+  const { link } = await serving(() => output);
+  const input = new PassThrough({ objectMode: true });
+  const [writing, reading] = [link.stream("work"), link.stream("cat", {}, { input })];
+  await until(() => output.count === 64);
+  await collect(link.stream("cat"));
+  for (const job of [writing, reading]) await link.steer(job, "pause");
+  input.end(1);
+  const items = truncated(writing);
+  await collect(link.stream("cat"));
+  assert.deepEqual([writing.state.isPaused, reading.state.isPaused, output.count], [true, true, 64]);
+  await Promise.all([writing.abort(), reading.resume(), output.closed]);
+  assert.deepEqual([await items, await collect(reading)], [[...Array(64).fill(KIB_ITEM), "aborted"], [1]]);
+});
+
+test("17.5.3: an abort fails a handler that ignores it", async () => {
+  const { link } = await serving((_, { input }) => truncated(input), TAKES_INPUT);
+  const job = link.stream("work", {}, { input: idle() });
+  await job.abort();
+  assert.deepEqual(await truncated(job), ["aborted"]);
+});
+
+test("drain refuses new streams, and waits for a running one", async () => {
+  const { link, worker } = await serving();
+  const input = new PassThrough({ objectMode: true });
+  const job = link.stream("cat", {}, { input });
+  await link.jobs();
+  const drained = worker.drain();
+  await assert.rejects(link.stream("cat").response(), { message: "the worker is draining" });
+  input.end(1);
+  assert.deepEqual([await drained, await collect(job)], [true, [1]]);
+});
+
+test("closing an app cuts its streams short on both sides, and frees their memory", async () => {
+  const read = gate();
+  const { link, worker, caller } = await serving((_, { input }) => truncated(input).then(read.open), TAKES_INPUT);
+  const outcome = truncated(link.stream("work", {}, { input: idle() }));
+  await link.jobs();
+  await caller.close();
+  assert.deepEqual([await outcome, await read, await truncated(link.stream("work"))], [["peer-gone"], ["cancelled"], ["no-route"]]);
+  await worker.drain();
+  assert.deepEqual([caller.memory.total, worker.memory.total], [0, 0]);
+});
