@@ -1,38 +1,23 @@
 // Runs a plan: its steps, then a time without faults in which the link must recover, and then the end of both apps.
 
-import { createClock } from "@sinonjs/fake-timers";
-
 // This import comes first, because it replaces globals that the package reads when it loads.
-import { Process } from "./process.js";
-import { Network } from "./network.js";
+import { Simulator, cut } from "./simulator.js";
 import { Program } from "./program.js";
 
 /** Milliseconds for a dead connection to be noticed (30 s), a hung dial to end (10 s), a backoff, a takeover and the replay. */
 const RECOVERY = 60_000;
 /** Milliseconds in which a deferred timeout may still end a connection. */
 const AFTERMATH = 2000;
-/** Milliseconds that a step waits for its packets: more than the longest backoff. */
-const PACKET_WAIT = 5000;
-/** Turns of the event loops in one plan. More are a livelock. */
-const MAX_TURNS = 100_000;
 const BAD_REQUEST = new TextEncoder().encode("HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");
 
-export class World {
-  clock = createClock();
-  trace = [];
-  #processes = [];
+export class World extends Simulator {
   #programs = {};
   #obstacles;
-  #random;
   #serial = 0;
-  #turns = 0;
   #faultsEndAt = 0;
-  #violation;
 
   constructor(plan) {
-    this.plan = plan;
-    this.#random = xorshift(plan.entropy);
-    this.network = new Network(this.clock, () => Math.ceil(this.#random() * plan.maxLatency));
+    super(plan);
     const stranger = new Program(this, "stranger");
     const http = { process: this.spawn(), accept: (socket) => (socket.onmessage = () => socket.send(BAD_REQUEST)) };
     this.network.hosts.set("stranger", stranger);
@@ -43,33 +28,19 @@ export class World {
   async run() {
     for (const name of ["a", "b"]) this.#start(name);
     for (const { wait, ...step } of this.plan.steps) {
-      const packets = this.network.packets + (wait.packets ?? Infinity);
-      await this.#advance(wait.time ?? PACKET_WAIT, () => this.network.packets >= packets);
+      await this.wait(wait);
       this.#apply(step);
     }
     await this.#recover();
     await this.#checkLink();
     for (const app of ["a", "b"]) this.#apply({ kind: "close", app });
-    await this.#advance(RECOVERY);
+    await this.advance(RECOVERY);
     for (const program of Object.values(this.#programs)) program.expectNothingLeft();
-    await this.#settle();
-  }
-
-  spawn() {
-    this.#processes.push(new Process(this.clock, this.#random));
-    return this.#processes.at(-1);
+    await this.settle();
   }
 
   serial() {
     return ++this.#serial;
-  }
-
-  log(text) {
-    this.trace.push(`${this.clock.now} ${text}`);
-  }
-
-  violate(text) {
-    this.#violation ??= new Error([text, ...this.trace].join("\n"));
   }
 
   #start(name) {
@@ -107,14 +78,14 @@ export class World {
 
   /** Waits for the faults to end, and replaces closed apps. Calls `connect` only if neither app has to reconnect by itself. */
   async #recover() {
-    await this.#advance(Math.max(this.#faultsEndAt - this.clock.now, 0) + 1);
+    await this.advance(Math.max(this.#faultsEndAt - this.clock.now, 0) + 1);
     const isBusy = ({ pending }) => [...pending].some(({ name }) => ["close", "connect", "disconnect"].includes(name));
-    await this.#advance(RECOVERY, () => !Object.values(this.#programs).some(isBusy));
+    await this.advance(RECOVERY, () => !Object.values(this.#programs).some(isBusy));
     for (const { app, name } of Object.values(this.#programs)) if (app.isClosed) this.#apply({ kind: "restart", app: name });
     if (!this.#programs.a.isConnected && !this.#programs.b.isConnected) this.#apply({ kind: "connect", app: "a", isNamed: true });
-    await this.#advance(RECOVERY, () => this.#seemsRecovered);
-    await this.#advance(AFTERMATH);
-    await this.#advance(RECOVERY, () => this.#seemsRecovered);
+    await this.advance(RECOVERY, () => this.#seemsRecovered);
+    await this.advance(AFTERMATH);
+    await this.advance(RECOVERY, () => this.#seemsRecovered);
   }
 
   /** Saves simulating the heartbeats of an idle link. */
@@ -127,43 +98,11 @@ export class World {
   async #checkLink() {
     const [roundTrip, before] = [2 * this.plan.maxLatency + 1, this.#serial];
     for (const app of ["a", "b"]) for (const kind of ["call", "emit"]) this.#apply({ kind, app, work: 0 });
-    await this.#advance(roundTrip);
+    await this.advance(roundTrip);
     for (const program of Object.values(this.#programs)) {
       program.expect(program.lastResult > before, "4.1.7: the link recovers once the faults end");
       program.expect(program.pending.size === 0, "5.10: every waiter settles");
       program.expect([...program.subscriptions].every(({ last }) => last > before), "11.3: subscriptions are renewed");
     }
   }
-
-  async #advance(time, isDone = () => false) {
-    let isOver = time === 0;
-    const timer = this.clock.setTimeout(() => (isOver = true), time);
-    for (await this.#settle(); !isOver && !isDone(); await this.#settle()) this.clock.next();
-    this.clock.clearTimeout(timer);
-  }
-
-  /** Runs all tasks that are ready, even after a violation, so that the next plan finds no module state half changed. */
-  async #settle() {
-    for (let process; (process = this.#processes.find(({ isReady }) => isReady)); ) {
-      if (++this.#turns > MAX_TURNS) throw new Error("the apps do not come to rest");
-      await process.turn();
-    }
-    if (this.#violation) throw this.#violation;
-  }
-}
-
-function cut(socket, isNoticedByPeer) {
-  socket.isMuted = true;
-  socket.reset();
-  if (isNoticedByPeer) socket.other?.reset();
-}
-
-/** Returns a seeded replacement for `Math.random`. Ids and jitter take too many numbers for fast-check to record and shrink. */
-function xorshift(state) {
-  return () => {
-    state ^= state << 13;
-    state ^= state >>> 17;
-    state ^= state << 5;
-    return (state >>> 0) / 2 ** 32;
-  };
 }

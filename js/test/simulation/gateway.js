@@ -1,0 +1,40 @@
+// A gateway that loses single messages, as a real one does when a destination is congested (specification, rule 9.1.4).
+
+import { decode } from "../../cbor.js";
+import { WebChannel } from "../../channel.js";
+import { Assembler } from "../../frames.js";
+import { NApp } from "../../nacp.js";
+
+class GatewayApp extends NApp {
+  describe(link) {
+    return { ...super.describe(link), isGateway: true };
+  }
+}
+
+export class Gateway {
+  /** The latest socket of each app. */
+  #sockets = new Map();
+  #world;
+  #app;
+  /** The share of the messages that is lost, until `lossesLeft` are. */
+  loss = 0;
+  lossesLeft = 6;
+
+  constructor(world, { maxMessageBytes }) {
+    this.#world = world;
+    this.process = world.spawn();
+    this.process.queue("input", () => (this.#app = new GatewayApp("gateway", { limits: { maxMessageBytes } })));
+  }
+
+  accept(socket) {
+    this.#app.accept(new WebChannel(socket));
+    const { onmessage } = socket;
+    socket.onmessage = ({ data }) => {
+      const { type, from, to } = decode(new Assembler().push(data));
+      if (type === "register") this.#sockets.set(from, socket);
+      if (to === "gateway") return onmessage({ data });
+      if (this.#world.random() < this.loss && this.lossesLeft-- > 0) return this.#world.log(`the gateway loses a ${type} from ${from}`);
+      this.#sockets.get(to)?.send(data);
+    };
+  }
+}

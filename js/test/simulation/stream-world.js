@@ -1,0 +1,129 @@
+// Runs a plan for streams: starts its jobs, applies its faults, and then requires that every job ends and frees what it held.
+
+// This import comes first, because it replaces globals that the package reads when it loads.
+import { Simulator, cut } from "./simulator.js";
+import { WebChannel } from "../../channel.js";
+import { NApp } from "../../nacp.js";
+import { Gateway } from "./gateway.js";
+import { CheckedJob } from "./stream-oracle.js";
+
+/** Milliseconds in which all jobs must end. The grace period is longer, so a link dies only by a `restart` or a `drop`. */
+const RECOVERY = 600_000;
+const SETTINGS = { grace: 2 * RECOVERY, connectTimeout: Infinity, ackTimeout: 3000, heartbeatInterval: 20_000 };
+
+export class StreamWorld extends Simulator {
+  #hosts = {};
+  jobs = this.plan.jobs.map((plan, number) => new CheckedJob(this, plan, number));
+
+  /** Throws at the first violation, with the trace. */
+  async run() {
+    const gateway = this.plan.gateway && new Gateway(this, this.plan.gateway);
+    if (gateway) this.network.hosts.set("gateway", gateway);
+    for (const name of ["a", "b"]) this.#start(name);
+    await this.#require("the apps connect", () => this.#all((host) => host.link?.state === "online"));
+    if (gateway) gateway.loss = this.plan.gateway.loss;
+    this.plan.jobs.forEach(({ app }, number) => this.#hosts[app].run((host) => this.jobs[number].call(host)));
+    const areOver = () => this.jobs.every((job) => job.isOver);
+    for (const { wait, ...step } of this.plan.steps) {
+      await this.wait(wait);
+      if (areOver()) break;
+      this.#apply(step);
+    }
+    await this.#require("17: every job ends, and closes its sources", areOver);
+    await this.#require("17.3.4: a job that has ended holds no memory", () => this.#all((host) => host.isIdle));
+  }
+
+  #all(holds) {
+    return Object.values(this.#hosts).every(holds);
+  }
+
+  async #require(rule, holds) {
+    await this.advance(RECOVERY, holds);
+    if (!holds()) this.violate(`violates ${rule}`);
+    await this.settle();
+  }
+
+  #start(name) {
+    this.network.hosts.set(name, (this.#hosts[name] = new Host(this, name)));
+  }
+
+  #apply(step) {
+    this.log(JSON.stringify(step));
+    const host = this.#hosts[step.app];
+    const sockets = this.network.socketsOf(host);
+    switch (step.kind) {
+      case "cut":
+        return sockets.forEach((socket) => cut(socket, step.isNoticedByPeer));
+      case "mute":
+        return sockets.forEach((socket) => (socket.isMuted = true));
+      case "suspend":
+        return host.process.suspend(step.time);
+      case "restart":
+        this.#excuseSessionLoss();
+        host.kill();
+        for (const socket of sockets) socket.release();
+        return this.#start(step.app);
+      case "drop":
+        this.#excuseSessionLoss();
+        return host.run(({ link }) => link?.drop("peer-gone"));
+      default:
+        return this.jobs[step.job % this.jobs.length][step.kind]();
+    }
+  }
+
+  #excuseSessionLoss() {
+    for (const { excuses } of this.jobs) excuses.add("peer-gone").add("session-lost");
+  }
+}
+
+/** One run of an app that both calls and serves. */
+class Host {
+  isKilled = false;
+  link;
+  #app;
+  /** The accounts of its links, which may be charged after they are closed. */
+  #accounts = new Set();
+
+  constructor(world, name) {
+    const peer = name === "a" ? "b" : "a";
+    this.peerWindow = world.plan.limits[peer].streamWindow ?? Infinity;
+    this.process = world.spawn();
+    this.process.queue("input", () => this.#start(world, name, peer));
+  }
+
+  get isIdle() {
+    // What a link takes by itself is no leak.
+    for (const account of this.#accounts) for (const gauge of ["ids", "declaration"]) account.set(gauge, 0);
+    return [...this.#accounts].every(({ bytes }) => bytes === 0) && !this.link?.waiting;
+  }
+
+  run(task) {
+    this.process.queue("program", () => task(this));
+  }
+
+  kill() {
+    this.isKilled = true;
+    this.process.kill();
+  }
+
+  accept(socket) {
+    this.#app.accept(new WebChannel(socket));
+  }
+
+  async #start(world, name, peer) {
+    const { limits, atMost, gateway } = world.plan;
+    const app = (this.#app = new NApp(name, { ...SETTINGS, limits: limits[name] }));
+    app.open = (address, signal) => world.network.dial(this, address, signal);
+    app.onwarning = ({ reason }) => world.log(`${name} warns: ${reason}`);
+    app.onlink = (link) => {
+      world.log(`${name} has ${link.app} ${link.state}`);
+      if (link.app === peer) this.#accounts.add((this.link = link).account);
+    };
+    const serve = (number, { input }) => world.jobs[number].serve(this, input);
+    app.stream("both", serve, { takesInput: true, atMost });
+    app.stream("input", async (...call) => (await serve(...call).next()).value, { takesInput: true, atMost });
+    app.stream("output", (number) => serve(number, {}), { atMost });
+    if (gateway) await app.connect("gateway@gateway");
+    if (name === "a") await (gateway ? app.reach(peer) : app.connect(`${peer}@${peer}`));
+  }
+}
