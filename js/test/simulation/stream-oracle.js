@@ -25,7 +25,7 @@ class Transfer {
     try {
       while (this.written < sizes.length) {
         const unread = sizes.slice(this.read, this.written).reduce((sum, size) => sum + size, 0);
-        this.#job.expect(unread < window || this.hasReaderLeft, "17.3.1: a source is read only while some credit is unused");
+        this.#job.expect(unread < window, "17.3.1: a source is read only while some credit is unused");
         await sleep(writeDelay);
         this.hasSourceFailed = this.written === failsAt;
         if (this.hasSourceFailed) throw new Error("planned");
@@ -118,7 +118,7 @@ export class CheckedJob {
       return error;
     });
     try {
-      yield* this.#output.produce(host.peerWindow);
+      yield* this.#output.produce(this.#plan.form === "parts" ? Infinity : host.peerWindow);
       const error = await reading;
       if (error && !this.#plan.ignoresErrors) throw error;
       return this.number;
