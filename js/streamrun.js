@@ -111,6 +111,8 @@ class StreamRun {
     while (!outflow.isStopped && !(signal.aborted ? outflow.isDeliveredUpToCredit : outflow.isDelivered)) await this.#pair.changed();
     clearTimeout(this.#stopTimer);
     this.#pair.close();
+    // A read that has outlived its handler may be paused, and no signal reaches a job that has ended.
+    this.#run.receive("resume");
   }
 
   /** @param {unknown} item */

@@ -354,6 +354,14 @@ test("17.5.6: a waiting read or write is a pause point, and fails after an abort
   assert.deepEqual([await items, await collect(reading)], [[...Array(64).fill(KIB_ITEM), "aborted"], [1]]);
 });
 
+test("a paused read fails when its handler returns", async () => {
+  const [read, result] = [gate(), gate()];
+  const { link } = await serving((_, { input }) => (truncated(input).then(read.open), result), TAKES_INPUT);
+  await link.steer(link.stream("work", {}, { input: idle() }), "pause");
+  result.open();
+  assert.deepEqual(await read, ["stopped"]);
+});
+
 test("17.5.3: an abort fails a handler that ignores it", async () => {
   const { link } = await serving((_, { input }) => truncated(input), TAKES_INPUT);
   const job = link.stream("work", {}, { input: idle() });
