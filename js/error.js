@@ -14,7 +14,7 @@ const MEANING = {
   "processor-rejected": "the app refused the request before starting it",
   "response-timeout": "the peer did not complete the handshake in time",
   "self-addressed": "an app cannot send messages to itself",
-  "session-lost": "the app restarted or lost its session, so the outcome is unknown",
+  "session-lost": "the app has restarted, or dropped the link at its memory limit or after the grace period, so the outcome is unknown",
   "too-large": "the message exceeds the maximum size that the app or its gateway accepts",
   "transport-closed": "the peer closed the connection; check the scheme of the address and any client certificate",
   "version-mismatch": "the peer uses an incompatible protocol version",

@@ -28,6 +28,7 @@ use crate::io::Io;
 pub use api::{StreamFailure, Streaming, Written};
 use budget::Budget;
 use entry::{Entry, Role};
+pub(crate) use items::Item;
 pub use items::Items;
 use segment::Side;
 use transfer::Route;

@@ -71,7 +71,7 @@ impl FrameDecoder {
     /// Returns the buffer for the next read, with space for at least one byte.
     ///
     /// Its size adapts to recent reads, from 4 KiB to 64 KiB. For a large body, the buffer doubles
-    /// as data arrives, and jumps from 64 KiB to 1 MiB.
+    /// as data arrives, and jumps from 4 KiB to 64 KiB and then to 1 MiB.
     pub fn read_buf(&mut self) -> Limit<&mut BytesMut> {
         if self.reassembler.missing() < Some(DIRECT) {
             self.make_room(self.sizing.room, self.sizing.room / 4);

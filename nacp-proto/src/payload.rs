@@ -201,7 +201,18 @@ impl Payload {
     /// assert_eq!(payload.as_byte_string().as_deref(), Some(&[1, 2, 3][..]));
     /// ```
     pub fn byte_string(bytes: impl Into<Bytes>) -> Self {
-        Self(Cbor::byte_string(bytes.into()))
+        Self(Cbor::byte_string(&[], bytes.into()))
+    }
+
+    /// Creates a [byte string](Self::byte_string) of `prefix` and then `bytes`. Sending it copies only the prefix.
+    ///
+    /// ```
+    /// # use nacp_proto::Payload;
+    /// let payload = Payload::prefixed_byte_string(&[7; 10], vec![7; 5000].into());
+    /// assert_eq!(payload.as_byte_string(), Some(vec![7; 5010].into()));
+    /// ```
+    pub fn prefixed_byte_string(prefix: &[u8], bytes: Bytes) -> Self {
+        Self(Cbor::byte_string(prefix, bytes))
     }
 
     /// Validates and wraps an encoded CBOR item, which is then sent unchanged.
@@ -305,7 +316,7 @@ impl Payload {
     /// Returns the contents if the payload is a byte string, with or without tag 64. Copies only a
     /// string of indefinite length.
     pub fn as_byte_string(&self) -> Option<Bytes> {
-        if let (&[_, ..], bytes) = self.pieces() {
+        if let Some(bytes) = self.0.contents() {
             return Some(bytes.clone());
         }
         let mut scanner = Scanner::new(self.as_cbor());

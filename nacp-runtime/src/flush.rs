@@ -38,6 +38,11 @@ impl Flusher {
         }
     }
 
+    /// Returns whether the flush task is about to run anyway.
+    pub(crate) const fn has_unsent(&self) -> bool {
+        self.unsent > 0
+    }
+
     /// Limits how long events wait. Returns whether the timer task must be woken.
     pub(crate) fn limit_delay(&mut self, now: Instant) -> bool {
         let is_first = self.due.is_none();

@@ -22,6 +22,8 @@ pub(crate) struct Run {
     headers: Option<Box<Headers>>,
     pub(crate) owner: Owner,
     has_responded: AtomicBool,
+    /// Mirrors the input, whose lock would cost too much for each item of a stream.
+    is_held: AtomicBool,
     is_slow: AtomicBool,
     wants_yield: AtomicBool,
     /// Most ability calls never need it.
@@ -78,6 +80,7 @@ impl Run {
             headers: request.options.and_then(|options| boxed(options.headers)),
             owner: Owner::Node(request.running),
             has_responded: AtomicBool::new(false),
+            is_held: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
             wants_yield: AtomicBool::new(false),
             input: LazyLock::new(Box::default),
@@ -101,6 +104,7 @@ impl Run {
                 checkpoint: start.checkpoint,
             })),
             has_responded: AtomicBool::new(false),
+            is_held: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
             wants_yield: AtomicBool::new(false),
             input: LazyLock::new(Box::default),
@@ -161,11 +165,16 @@ impl Run {
             Signal::Abort => input.interrupted = Some(Interrupted::Aborted),
             Signal::Normal(_) => {}
         }
+        self.is_held.store(
+            input.is_paused || input.interrupted.is_some(),
+            Ordering::Release,
+        );
         input.mailbox.push(signal, charge);
     }
 
     pub(crate) fn interrupt(self: &Arc<Self>, reason: Interrupted) -> Waker {
         self.input.lock().interrupted = Some(reason);
+        self.is_held.store(true, Ordering::Release);
         Arc::clone(self).into()
     }
 
@@ -174,9 +183,9 @@ impl Run {
     }
 
     /// Returns whether the job has been paused or interrupted.
+    #[inline]
     pub(crate) fn is_held(&self) -> bool {
-        let input = self.input.lock();
-        input.is_paused || input.interrupted.is_some()
+        self.is_held.load(Ordering::Acquire)
     }
 
     /// Returns `true` the first time that it is called.

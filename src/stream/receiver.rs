@@ -1,7 +1,7 @@
 use std::any::Any;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
 use futures_util::TryStreamExt as _;
@@ -44,7 +44,15 @@ impl<T: DeserializeOwned + 'static> Receiver<T> {
 impl<T: DeserializeOwned + 'static> Stream for Receiver<T> {
     type Item = Result<T, StreamError>;
 
+    #[inline]
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let mut item: Option<T> = None;
+        if let Some(bytes) = <dyn Any>::downcast_mut(&mut item) {
+            *bytes = ready!(self.reader.poll_buffered_bytes(cx));
+        }
+        if item.is_some() {
+            return Poll::Ready(item.map(Ok));
+        }
         let next = self.reader.poll_next(cx);
         next.map(|next| next.map(|item| decode(&item.map_err(StreamError::of)?)))
     }

@@ -3,11 +3,10 @@ use std::error::Error;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::{Pin, pin};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use bytes::Bytes;
-use futures_util::{Sink, Stream, StreamExt as _};
-use nacp_proto::{Form, Payload};
+use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
+use nacp_proto::Form;
 use nacp_runtime::StreamWriter;
 use serde::Serialize;
 
@@ -62,8 +61,8 @@ impl<T: Serialize + 'static> Sender<T> {
     ///
     /// If the future is dropped before it completes, nothing of the item is sent, and the stream remains usable.
     pub async fn send(&mut self, item: T) -> Result<(), StreamError> {
-        poll_fn(|cx| Pin::new(&mut *self).poll_ready(cx)).await?;
-        Pin::new(self).start_send(item)
+        poll_fn(|cx| self.poll_ready_unpin(cx)).await?;
+        self.start_send_unpin(item)
     }
 
     /// Sends all items of `source`, and closes the stream. It notices that the reader has left even while the source is idle.
@@ -76,24 +75,28 @@ impl<T: Serialize + 'static> Sender<T> {
         mut self,
         source: impl Stream<Item = Result<T, E>>,
     ) -> Result<(), StreamError> {
-        let mut source = pin!(source);
-        let error = loop {
-            let next = poll_fn(|cx| match source.poll_next_unpin(cx) {
-                Poll::Pending => self
-                    .writer
-                    .poll_stopped(cx)
-                    .map(|why| Some(Err(StreamError::of(why)))),
-                ready @ Poll::Ready(_) => ready.map_err(|error| StreamError::Source(error.into())),
-            });
-            let Some(item) = next.await else {
-                return self.close().await;
-            };
-            if let Err(error) = async { self.send(item?).await }.await {
-                break error;
+        let (mut source, mut waiting) = (pin!(source), None);
+        let sending = poll_fn(|cx| {
+            loop {
+                if waiting.is_some() {
+                    ready!(self.poll_ready_unpin(cx))?;
+                }
+                waiting
+                    .take()
+                    .map_or(Ok(()), |item| self.start_send_unpin(item))?;
+                waiting = match source.poll_next_unpin(cx) {
+                    Poll::Ready(Some(item)) => {
+                        Some(item.map_err(|it| StreamError::Source(it.into()))?)
+                    }
+                    Poll::Ready(None) => return Poll::Ready(Ok(())),
+                    Poll::Pending => {
+                        return self.writer.poll_stopped(cx).map(StreamError::of).map(Err);
+                    }
+                };
             }
-        };
-        self.writer.reset();
-        Err(error)
+        });
+        sending.await.inspect_err(|_| self.writer.reset())?;
+        self.close().await
     }
 }
 
@@ -105,11 +108,13 @@ impl<T: Serialize + 'static> Sink<T> for Sender<T> {
     }
 
     fn start_send(mut self: Pin<&mut Self>, item: T) -> Result<(), StreamError> {
-        let payload = match <dyn Any>::downcast_ref::<Bytes>(&item) {
-            Some(bytes) => Payload::byte_string(bytes.clone()),
-            None => self.form.encode(&item).map_err(StreamError::Encode)?,
+        let written = if let Some(bytes) = <dyn Any>::downcast_ref(&item) {
+            self.writer.write_bytes(bytes)
+        } else {
+            let payload = self.form.encode(&item).map_err(StreamError::Encode)?;
+            self.writer.write(&payload)
         };
-        self.writer.write(&payload).map_err(StreamError::of)
+        written.map_err(StreamError::of)
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), StreamError>> {

@@ -3,6 +3,7 @@
 use std::task::Poll;
 use std::time::Instant;
 
+use bytes::Bytes;
 use nacp_link::{Event, OPEN_STREAMS, Refused, Requested};
 use nacp_proto::{AppId, Payload};
 
@@ -13,7 +14,7 @@ use crate::failure;
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Purpose;
 use crate::owner::access;
-use crate::stream::{Command, Items, StreamFailure, Streaming, Streams, Written};
+use crate::stream::{Command, Item, Items, StreamFailure, Streaming, Streams, Written};
 use crate::submission::Submission;
 use crate::wire::Opening;
 
@@ -52,7 +53,22 @@ impl Endpoint {
         item: &Payload,
     ) -> Result<Written, StreamFailure> {
         self.has_stream_work = true;
-        self.streams.write(owner, item)
+        self.streams.write(owner, Item::Encoded(item))
+    }
+
+    /// Appends a byte string without encoding it first.
+    ///
+    /// # Errors
+    ///
+    /// As [`write_item`](Self::write_item).
+    #[inline]
+    pub fn write_bytes(
+        &mut self,
+        owner: StreamOwner,
+        item: &Bytes,
+    ) -> Result<Written, StreamFailure> {
+        self.has_stream_work = true;
+        self.streams.write(owner, Item::Bytes(item))
     }
 
     /// Completes the written stream. A caller's is pending until the worker has all of it.

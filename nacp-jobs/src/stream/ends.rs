@@ -3,12 +3,10 @@
 use std::task::{Poll, ready};
 use std::time::Duration;
 
-use nacp_proto::Payload;
-
 use super::api::{StreamFailure, Written};
 use super::budget::Budget;
 use super::entry::{Entry, Role, WriterWait};
-use super::items::Items;
+use super::items::{Item, Items};
 use super::pair::Verdict;
 use super::segment::End;
 use super::{Command, Streams, account};
@@ -68,7 +66,7 @@ impl Streams {
     pub(crate) fn write(
         &mut self,
         owner: StreamOwner,
-        item: &Payload,
+        item: Item<'_>,
     ) -> Result<Written, StreamFailure> {
         let entry = self.entry(owner)?;
         entry.check_writable()?;
@@ -77,7 +75,7 @@ impl Streams {
             (Role::Worker(serving), StreamOwner::Run(run)) if serving.parts.is_some() => {
                 serving.parts = serving.parts.map(|parts| parts + 1);
                 self.commands
-                    .push_back(Command::SendPart(run, item.clone()));
+                    .push_back(Command::SendPart(run, item.to_payload()));
                 return Ok(Written {
                     is_writable: false,
                     fills_segment: true,

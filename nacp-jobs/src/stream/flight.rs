@@ -10,7 +10,8 @@ use super::sender::Span;
 use crate::ids::StreamOwner;
 use crate::io::Outstanding;
 
-pub(super) const MAX_SEGMENT: u64 = 64 << 10;
+/// With its envelope, it fits a receive buffer of 64 KiB.
+pub(super) const MAX_SEGMENT: u64 = 63 << 10;
 const FIRST_LIMIT: u64 = 64 << 10;
 const MIN_LIMIT: u64 = 8 << 10;
 /// Below this limit an ACK may take [`JITTER`] longer, so that a noisy link keeps its throughput.

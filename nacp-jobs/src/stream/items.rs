@@ -18,6 +18,33 @@ const JOINED: usize = 16 << 10;
 pub struct Items(Bytes);
 
 impl Items {
+    /// Takes the next item if it is a plain byte string, and returns its contents. That is faster than decoding it.
+    #[inline]
+    pub fn next_bytes(&mut self) -> Option<Bytes> {
+        let item = self.0.get(PREFIX..PREFIX + item_len(&self.0)? as usize)?;
+        let (head, len) = match *item {
+            [head @ 0x40..=0x57, ..] => (1, usize::from(head - 0x40)),
+            [0x58, a, ..] => (2, a.into()),
+            [0x59, a, b, ..] => (3, u16::from_be_bytes([a, b]).into()),
+            [0x5a, a, b, c, d, ..] => (5, u32::from_be_bytes([a, b, c, d]) as usize),
+            _ => return None,
+        };
+        (len == item.len() - head).then(|| {
+            self.0.advance(PREFIX + head);
+            self.split(len)
+        })
+    }
+
+    /// The last item takes the buffer with it.
+    #[inline]
+    fn split(&mut self, len: usize) -> Bytes {
+        if len < self.0.len() {
+            self.0.split_to(len)
+        } else {
+            std::mem::take(&mut self.0)
+        }
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.0.len()
     }
@@ -29,16 +56,49 @@ impl Iterator for Items {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         let len = self.0.try_get_u32().ok()? as usize;
-        // Taking the last one frees the buffer with that item.
-        let item = if len < self.0.len() {
-            self.0.split_to(len)
-        } else {
-            std::mem::take(&mut self.0)
-        };
+        let item = self.split(len);
         Some(
             Payload::from_received(item)
                 .map_err(|_| StreamFailure::Violation("an item is not one CBOR value")),
         )
+    }
+}
+
+/// An item to be sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Item<'a> {
+    Encoded(&'a Payload),
+    /// The contents of a byte string.
+    Bytes(&'a Bytes),
+}
+
+impl Item<'_> {
+    /// Returns the bytes of CBOR.
+    #[inline]
+    pub(super) fn len(self) -> usize {
+        match self {
+            Self::Encoded(payload) => payload.len(),
+            Self::Bytes(bytes) => byte_string_head(bytes.len()).1 + bytes.len(),
+        }
+    }
+
+    pub(super) fn to_payload(self) -> Payload {
+        match self {
+            Self::Encoded(payload) => payload.clone(),
+            Self::Bytes(bytes) => Payload::byte_string(bytes.clone()),
+        }
+    }
+}
+
+/// Returns the CBOR head for less than 4 GiB, and its length.
+#[inline]
+pub(super) const fn byte_string_head(len: usize) -> ([u8; 5], usize) {
+    let [a, b, c, d] = (len as u32).to_be_bytes();
+    match len {
+        0..24 => ([0x40 + d, 0, 0, 0, 0], 1),
+        24..0x100 => ([0x58, d, 0, 0, 0], 2),
+        0x100..0x1_0000 => ([0x59, c, d, 0, 0], 3),
+        _ => ([0x5a, a, b, c, d], 5),
     }
 }
 
@@ -128,4 +188,41 @@ impl Assembler {
 
 fn item_len(bytes: &[u8]) -> Option<u64> {
     Some(u32::from_be_bytes(*bytes.first_chunk()?).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn items(cbor: &[u8]) -> Items {
+        Items([&(cbor.len() as u32).to_be_bytes(), cbor].concat().into())
+    }
+
+    #[test]
+    fn byte_strings_have_the_encoding_of_payloads() {
+        for len in [0, 23, 24, 255, 256, 65_535, 65_536] {
+            let (bytes, (head, head_len)) = (vec![7; len], byte_string_head(len));
+            let cbor = [&head[..head_len], &bytes].concat();
+            assert!(
+                cbor == Payload::byte_string(bytes.clone()).as_cbor(),
+                "{len}"
+            );
+            assert!(items(&cbor).next_bytes() == Some(bytes.into()), "{len}");
+        }
+    }
+
+    #[test]
+    fn anything_but_a_whole_byte_string_is_left_to_the_decoder() {
+        for cbor in [
+            &[][..],
+            &[0x41],
+            &[0x40, 0],
+            &[0x59, 0],
+            &[0x61, b'a'],
+            &[0x5a, 255, 255, 255, 255],
+        ] {
+            let mut items = items(cbor);
+            assert_eq!((items.next_bytes(), items.count()), (None, 1), "{cbor:?}");
+        }
+    }
 }

@@ -2,13 +2,12 @@
 
 use std::task::Poll;
 
-use bytes::Bytes;
 use nacp_proto::{Account, Charge, Payload};
 
 use super::api::{StreamFailure, Violation, Written};
 use super::budget::{Budget, MIN_WINDOW};
 use super::flight::MAX_SEGMENT;
-use super::items::Items;
+use super::items::{Item, Items};
 use super::receiver::Receiver;
 use super::segment::{End, Header, Side};
 use super::sender::{Sender, Span};
@@ -112,33 +111,20 @@ impl Pair {
 
     /// Returns the next segment, its span of at most `max` bytes, and whether its ACK is awaited.
     pub(super) fn next_segment(&mut self, max: usize) -> (Payload, Span, bool) {
-        let mut bytes =
-            Vec::with_capacity(Header::LEN + self.sender.sendable().min(max as u64) as usize);
-        bytes.resize(Header::LEN, 0);
-        let (offset, end) = self.sender.fill(&mut bytes, max);
+        let span = self.sender.next_span(max);
         let header = Header {
             from: self.side,
-            end,
+            end: span.end,
             stops: self.stops,
             cancels: self.cancels,
             id: self.id,
             credit: self.receiver.credit(),
-            offset,
+            offset: span.offset,
         };
-        bytes[..Header::LEN].copy_from_slice(&header.to_bytes());
         self.is_header_due = false;
         self.in_flight += 1;
-        let bytes = Bytes::from(bytes);
-        let span = Span {
-            offset,
-            data: bytes.slice(Header::LEN..),
-            end,
-        };
-        (
-            Payload::byte_string(bytes),
-            span,
-            self.is_urgent || end.is_some(),
-        )
+        let payload = Payload::prefixed_byte_string(&header.to_bytes(), span.data.clone());
+        (payload, span, self.is_urgent || header.end.is_some())
     }
 
     pub(super) fn handle_acknowledged(&mut self, span: &Span) {
@@ -205,7 +191,7 @@ impl Pair {
     }
 
     #[inline]
-    pub(super) fn write(&mut self, item: &Payload) -> Result<Written, StreamFailure> {
+    pub(super) fn write(&mut self, item: Item<'_>) -> Result<Written, StreamFailure> {
         let (bytes, limit, before) = (item.len() as u64, self.max_item, self.sender.unsent());
         if bytes > limit {
             return Err(StreamFailure::TooLarge { bytes, limit });

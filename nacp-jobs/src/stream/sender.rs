@@ -2,16 +2,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::{Buf as _, Bytes};
-use nacp_proto::Payload;
+use bytes::Bytes;
 
-use super::items::PREFIX;
+use super::items::{Item, PREFIX, byte_string_head};
 use super::segment::End;
 
 /// An item of this size is queued without a copy.
 const SHARED: usize = 8 << 10;
-/// The CBOR head of a byte string whose length has four bytes.
-const BYTE_STRING: u8 = 0x5a;
 
 #[derive(Debug, Default)]
 pub(super) struct Sender {
@@ -46,33 +43,33 @@ pub(super) struct Span {
 impl Sender {
     /// Appends an item of less than 4 GiB.
     #[inline]
-    pub(super) fn push(&mut self, item: &Payload) {
-        if item.len() >= SHARED {
-            return self.push_shared(item);
-        }
-        self.tail.reserve(PREFIX + item.len());
-        self.begin_item(item.len());
-        self.tail.extend_from_slice(item.as_cbor());
-    }
-
-    fn push_shared(&mut self, item: &Payload) {
-        self.begin_item(item.len());
-        // The CBOR of a long byte string is contiguous only after a copy.
-        let bytes = item
-            .as_byte_string()
-            .filter(|bytes| bytes.len() + 5 == item.len());
-        if let Some(bytes) = &bytes {
-            self.tail.push(BYTE_STRING);
-            self.tail.extend((bytes.len() as u32).to_be_bytes());
-        }
-        self.unsent.push_back(std::mem::take(&mut self.tail).into());
-        self.unsent
-            .push_back(bytes.unwrap_or_else(|| item.clone().into_bytes()));
-    }
-
-    fn begin_item(&mut self, len: usize) {
-        self.tail.extend_from_slice(&(len as u32).to_be_bytes());
+    pub(super) fn push(&mut self, item: Item<'_>) {
+        let len = item.len();
         self.written += PREFIX as u64 + len as u64;
+        if len < SHARED {
+            self.tail.reserve(PREFIX + len);
+        }
+        self.tail.extend_from_slice(&(len as u32).to_be_bytes());
+        match item {
+            Item::Encoded(payload) if len < SHARED => {
+                self.tail.extend_from_slice(payload.as_cbor())
+            }
+            Item::Encoded(payload) => self.share(payload.clone().into_bytes()),
+            Item::Bytes(bytes) => {
+                let (head, head_len) = byte_string_head(bytes.len());
+                self.tail.extend_from_slice(&head[..head_len]);
+                if len < SHARED {
+                    self.tail.extend_from_slice(bytes)
+                } else {
+                    self.share(bytes.clone())
+                }
+            }
+        }
+    }
+
+    fn share(&mut self, bytes: Bytes) {
+        self.unsent
+            .extend([std::mem::take(&mut self.tail).into(), bytes]);
     }
 
     /// Ends the stream after what has been written. The first end counts.
@@ -84,37 +81,43 @@ impl Sender {
         self.credit = self.credit.max(credit);
     }
 
-    /// Appends at most `max` bytes of the next span to a segment. Returns their offset, and the end if it follows them.
-    pub(super) fn fill(&mut self, segment: &mut Vec<u8>, max: usize) -> (u64, Option<End>) {
+    /// Takes the next span, of at most `max` bytes.
+    pub(super) fn next_span(&mut self, max: usize) -> Span {
         if let Some((offset, mut data)) = self.lost.pop_first() {
-            segment.extend_from_slice(&data.split_to(max.min(data.len())));
-            if !data.is_empty() {
-                self.lost.insert(offset + max as u64, data);
+            if data.len() > max {
+                self.lost.insert(offset + max as u64, data.split_off(max));
             }
-            return (offset, None);
+            return Span {
+                offset,
+                data,
+                end: None,
+            };
         }
         let (offset, len) = (self.sent, self.sendable().min(max as u64));
         self.sent += len;
-        self.move_unsent(segment, len as usize);
-        let end = self.due_end();
+        let (data, end) = (self.take_unsent(len as usize), self.due_end());
         self.set_delivery(end, Delivery::Sent);
-        (offset, end)
+        Span { offset, data, end }
     }
 
-    fn move_unsent(&mut self, segment: &mut Vec<u8>, mut len: usize) {
-        while len > 0 {
-            let mut bytes = self
+    /// Copies only if the bytes are in several pieces.
+    fn take_unsent(&mut self, len: usize) -> Bytes {
+        let mut joined = Vec::new();
+        while joined.len() < len {
+            let mut piece = self
                 .unsent
                 .pop_front()
                 .unwrap_or_else(|| std::mem::take(&mut self.tail).into());
-            let taken = len.min(bytes.len());
-            segment.extend_from_slice(&bytes[..taken]);
-            len -= taken;
-            bytes.advance(taken);
-            if !bytes.is_empty() {
-                self.unsent.push_front(bytes);
+            if piece.len() > len - joined.len() {
+                self.unsent.push_front(piece.split_off(len - joined.len()));
             }
+            if piece.len() == len {
+                return piece;
+            }
+            joined.reserve_exact(len - joined.len());
+            joined.extend_from_slice(&piece);
         }
+        joined.into()
     }
 
     pub(super) fn handle_acknowledged(&mut self, span: &Span) {

@@ -15,6 +15,8 @@ pub(super) enum Cbor {
 #[derive(Debug)]
 pub(super) struct ByteString {
     head: Bytes,
+    /// Whether `head` ends with the first bytes of the contents.
+    has_prefix: bool,
     bytes: Bytes,
     /// Both in one piece, for who has asked for that.
     whole: OnceLock<Bytes>,
@@ -23,20 +25,30 @@ pub(super) struct ByteString {
 const _: () = assert!(size_of::<Cbor>() == size_of::<Bytes>());
 
 impl Cbor {
-    pub(super) fn byte_string(bytes: Bytes) -> Self {
+    pub(super) fn byte_string(prefix: &[u8], bytes: Bytes) -> Self {
         let is_joined = bytes.len() <= JOINED_PAYLOAD;
         let room = if is_joined { bytes.len() } else { 0 };
-        let mut head = BytesMut::with_capacity(write::MAX_HEAD + room);
-        write::head(&mut head, write::BYTES, bytes.len() as u64);
+        let mut head = BytesMut::with_capacity(write::MAX_HEAD + prefix.len() + room);
+        write::head(&mut head, write::BYTES, (prefix.len() + bytes.len()) as u64);
+        head.put_slice(prefix);
         if is_joined {
             head.put_slice(&bytes);
             return Self::Whole(head.freeze());
         }
         Self::Apart(Arc::new(ByteString {
             head: head.freeze(),
+            has_prefix: !prefix.is_empty(),
             bytes,
             whole: OnceLock::new(),
         }))
+    }
+
+    /// Returns the contents of a byte string that has them apart from its head.
+    pub(super) fn contents(&self) -> Option<&Bytes> {
+        match self {
+            Self::Apart(string) if !string.has_prefix => Some(&string.bytes),
+            Self::Apart(_) | Self::Whole(_) => None,
+        }
     }
 
     /// In one piece.

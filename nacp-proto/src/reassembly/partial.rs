@@ -39,7 +39,7 @@ const SPAN_COST: usize = 32;
 /// Smallest step by which a buffer grows: one page.
 const MIN_GROWTH: usize = 4096;
 
-/// A buffer of at least `MEDIUM` bytes grows directly to `LARGE`, to reduce heap fragmentation.
+/// A buffer grows up to sixteenfold to reach these sizes, which saves reads and reduces heap fragmentation.
 /// Untouched pages use no physical memory.
 const MEDIUM: usize = 64 << 10;
 const LARGE: usize = 1 << 20;
@@ -95,11 +95,11 @@ impl Partial {
         let buffer = self.buffer(offset);
         if buffer.capacity() - buffer.len() < missing.min(MIN_GROWTH) {
             let len = buffer.len();
-            let least = if len < MEDIUM {
-                MIN_GROWTH
-            } else {
-                LARGE.saturating_sub(len)
-            };
+            let next = if len < MEDIUM { MEDIUM } else { LARGE };
+            let least = next
+                .min(len.saturating_mul(LARGE / MEDIUM))
+                .saturating_sub(len)
+                .max(MIN_GROWTH);
             buffer.reserve(len.max(least).min(missing));
         }
         buffer

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
-use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner};
+use bytes::Bytes;
+use nacp_jobs::{Endpoint, Items, StreamFailure, StreamOwner, Written};
 use nacp_proto::Payload;
 
 use super::{Call, Driver, Flush, Invocation};
 use crate::budget::poll_cooperate;
+use crate::clock::now;
 use crate::pending::streams::Half;
 use crate::run::Run;
 
@@ -155,16 +157,34 @@ impl StreamWriter {
     ///
     /// Fails if the item is too large, or the stream has ended.
     pub fn write(&mut self, item: &Payload) -> Result<(), StreamFailure> {
-        let End { driver, owner, .. } = &self.end;
+        self.write_with(|endpoint, owner| endpoint.write_item(owner, item))
+    }
+
+    /// Sends a byte string, without the cost of a payload.
+    ///
+    /// # Errors
+    ///
+    /// As [`write`](Self::write).
+    pub fn write_bytes(&mut self, item: &Bytes) -> Result<(), StreamFailure> {
+        self.write_with(|endpoint, owner| endpoint.write_bytes(owner, item))
+    }
+
+    /// Most items join a flush that is already due, and so need neither a feed nor the time.
+    fn write_with(
+        &mut self,
+        write: impl FnOnce(&mut Endpoint, StreamOwner) -> Result<Written, StreamFailure>,
+    ) -> Result<(), StreamFailure> {
+        let driver = &self.end.driver;
+        let mut state = driver.lock();
         self.is_writable = false;
-        let written = driver.feed(Flush::Later, |state, _| {
-            state.endpoint.write_item(*owner, item)
-        })?;
+        let written = write(&mut state.endpoint, self.end.owner)?;
         self.is_writable = written.is_writable;
         if written.fills_segment {
             driver
                 .scheduler
-                .hand_off(|| driver.feed(Flush::Now, |_, _| {}));
+                .hand_off(|| driver.unlock(state, now(), Flush::Now));
+        } else if !state.flusher.has_unsent() {
+            driver.unlock(state, now(), Flush::Later);
         }
         Ok(())
     }
@@ -209,8 +229,24 @@ impl StreamReader {
         Poll::Ready(next)
     }
 
+    /// Takes the next item if it is a byte string that is at hand. After `None`, use [`poll_next`](Self::poll_next).
+    #[inline]
+    pub fn poll_buffered_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        ready!(self.end.poll_turn(cx));
+        Poll::Ready(if self.has_ended || self.is_held() {
+            None
+        } else {
+            self.items.next_bytes()
+        })
+    }
+
+    #[inline]
+    fn is_held(&self) -> bool {
+        matches!(&self.end.job, Job::Running(run) if run.is_held())
+    }
+
     fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Payload, StreamFailure>>> {
-        if matches!(&self.end.job, Job::Running(run) if run.is_held()) {
+        if self.is_held() {
             ready!(self.end.poll(cx, Half::Reader, Endpoint::poll_readable))?;
         }
         let mut item = self.items.next();
