@@ -3,6 +3,7 @@
 mod inquiry;
 mod items;
 mod job;
+pub(crate) mod pipe;
 mod reminder;
 
 use std::time::Instant;
@@ -206,10 +207,8 @@ pub(crate) async fn run(
         && !has_argument
         // A hub refuses an unknown batch with the same kind.
         && !call.scheduling.has_dependency()
-        && is_of_argument(failure)
     {
-        let name = escaped(name);
-        failure.message = format!("{name} takes an argument, and none was given");
+        explain_missing_argument(name, failure);
     }
     if let Err(Stop::Failed(failure)) = &mut answered {
         call.scheduling.explain(failure);
@@ -249,24 +248,14 @@ async fn carry_out(
                 return joined;
             }
         }
-        let checked = async {
-            // Only native apps have schemas. If the app withholds them, the argument is sent unchecked.
-            #[cfg(feature = "validation")]
-            if let Ok(decl) = session
-                .answer("call", deadline, session.node.introduce(&peer))
-                .await
-            {
-                let entries = if call.is_job {
-                    &decl.events
-                } else {
-                    &decl.abilities
-                };
-                if let Some(entry) = entries.iter().find(|entry| entry.name == call.name) {
-                    super::validation::check(entry, &call.payload)?;
-                }
-            }
-            Ok::<_, Failure>(())
-        };
+        let checked = check_argument(
+            session,
+            &peer,
+            call.name,
+            call.is_job,
+            &call.payload,
+            deadline,
+        );
         let needs_key = async {
             call.is_job
                 && call.key == Key::None
@@ -293,11 +282,11 @@ async fn carry_out(
     call.only_joins = false;
     if call.is_job {
         let ended = job::run(call, &peer, session, plan, called, output, interrupt).await;
-        // Permissions may restrict keys, and still allow a job without one.
+        // Permissions may restrict keys, and still allow a job without one. A hub's own handler with streams takes no key either.
         let is_key_refused = call.mode == Mode::Follow
             && matches!(call.key, Key::Generated(_))
             && called.key.is_none()
-            && matches!(&ended, Err(Stop::Failed(failure)) if failure.reason == "forbidden");
+            && matches!(&ended, Err(Stop::Failed(failure)) if failure.reason == "forbidden" || failure.is_about_streams());
         if !is_key_refused {
             return ended;
         }
@@ -317,13 +306,47 @@ async fn carry_out(
         .map(Some)?)
 }
 
+/// Checks an argument against its schema. Only native apps have schemas, and if the app withholds them, any argument passes.
+#[cfg_attr(
+    not(feature = "validation"),
+    expect(
+        unused_variables,
+        clippy::unused_async,
+        reason = "only the handler checks"
+    )
+)]
+async fn check_argument(
+    session: &Session,
+    peer: &AppId,
+    name: &str,
+    is_job: bool,
+    argument: &Payload,
+    deadline: tokio::time::Instant,
+) -> Result<(), Failure> {
+    #[cfg(feature = "validation")]
+    if session.node.link(peer).is_some_and(|link| link.is_native)
+        && let Ok(decl) = session
+            .answer("call", deadline, session.node.introduce(peer))
+            .await
+    {
+        let entries = if is_job {
+            &decl.events
+        } else {
+            &decl.abilities
+        };
+        if let Some(entry) = entries.iter().find(|entry| entry.name == name) {
+            super::validation::check(entry, argument)?;
+        }
+    }
+    Ok(())
+}
+
 /// Refuses options that the peer's declaration already rules out. Otherwise the peer itself decides.
 fn check_schedulable(call: &Call<'_>, session: &Session, peer: &AppId) -> Result<(), Failure> {
     let Some(link) = session.node.link(peer) else {
         return Ok(());
     };
-    let has = |entries: &[nacp::Entry]| entries.iter().any(|entry| entry.name == call.name);
-    let failure = if has(&link.decl.abilities) && !has(&link.decl.events) {
+    let failure = if is_declared_ability(session, peer, call.name) {
         let name = escaped(call.name);
         Failure::usage(format!(
             "{name} is an ability, and only a hub's jobs take scheduling options or a batch"
@@ -342,10 +365,20 @@ fn is_unknown(stop: &Stop) -> bool {
     matches!(stop, Stop::Failed(failure) if failure.kind() == Some("not-found"))
 }
 
-/// Returns whether the argument was rejected by the app or by its schema.
-fn is_of_argument(failure: &Failure) -> bool {
+/// Rewords the refusal of an omitted argument by the app or by its schema.
+fn explain_missing_argument(name: &str, failure: &mut Failure) {
     let is_told = failure.payload.is_none() || failure.kind() == Some("bad-argument");
-    failure.reason == "processor-rejected" && is_told
+    if failure.reason == "processor-rejected" && is_told {
+        failure.message = format!("{} takes an argument, and none was given", escaped(name));
+    }
+}
+
+/// Whether the name is that of an ability and of no job.
+fn is_declared_ability(session: &Session, peer: &AppId, name: &str) -> bool {
+    session.node.link(peer).is_some_and(|link| {
+        let has = |entries: &[nacp::Entry]| entries.iter().any(|entry| entry.name == name);
+        has(&link.decl.abilities) && !has(&link.decl.events)
+    })
 }
 
 /// Whether the name is that of a job and of no ability.

@@ -8,7 +8,7 @@ use crate::client::dial::Plan;
 use crate::client::jobs::options::SchedulingArgs;
 use crate::client::options::DialArgs;
 use crate::client::words::Words;
-use crate::error::failure::Stop;
+use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::argument::argument;
@@ -22,6 +22,7 @@ const EXAMPLES: &str = r#"Examples:
   echo '[1,2,3]' | nacp-cli call sum -      the argument from standard input
   nacp-cli call countdown --job-key c1      start this job, or join it
   nacp-cli call countdown --detach          print its key instead of waiting
+  echo hi | nacp-cli call cat --pipe        stream bytes through a job
 
 `nacp-cli ls` lists the abilities and jobs. If the app publishes a schema, the
 feature `validation` checks the argument before it is sent. To call an app
@@ -45,6 +46,13 @@ Only a hub takes --priority, --delay, --start-at, --after, --after-any,
 job that exists keeps its options, and only joins the batch. --timeout counts
 from the job's start time, and includes the wait for a batch.
 
+Use --pipe for a job with streams. It sends standard input as byte strings, if
+the job takes input. It writes the job's byte strings to standard output as they
+are, and any other item as a line of JSON. The result goes to standard error.
+The exit code is 0 only if the job succeeded and all its output was written.
+--timeout limits connecting and each outage, but not the transfer. Such a job
+cannot have a key or be queued at a hub.
+
 Values that JSON lacks are read and printed as {"$bytes":"00ff"},
 {"$float":"NaN"}, {"$bigint":"1"}, {"$map":[[1,2]]} or {"$tag":1,"value":0}."#;
 
@@ -58,7 +66,7 @@ pub(crate) struct CallArgs {
     /// The ability or job
     pub(crate) name: String,
 
-    /// The argument: JSON, @FILE, or - for standard input [default: an empty map]
+    /// The argument: JSON, @FILE, or - for standard input [default: {}]
     #[arg(value_name = "JSON", allow_hyphen_values = true)]
     pub(crate) data: Option<String>,
 
@@ -91,6 +99,12 @@ pub(crate) struct CallArgs {
     #[arg(long)]
     pub(crate) detach: bool,
 
+    /// Connect the job's streams to standard input and output
+    #[arg(long, conflicts_with_all = [
+        "job_key", "detach", "batch", "priority", "delay", "start_at", "after", "after_any", "concurrency_key",
+    ])]
+    pub(crate) pipe: bool,
+
     #[command(flatten)]
     pub(crate) scheduling: SchedulingArgs,
 
@@ -110,6 +124,9 @@ pub(crate) async fn run(
     let words = Words::with_data(&args.name, args.data.as_deref(), args.last.as_deref())?;
     let words = words.or_data(args.data_option.as_deref())?;
     let plan = Plan::new(&args.dial, words.target.as_ref())?;
+    if args.pipe {
+        return Ok(pipe(&words, &plan, output, interrupt).await?);
+    }
     let payload = argument(words.data, plan.timeout, output.notes(), interrupt).await?;
     let request = Request {
         name: words.name,
@@ -121,4 +138,25 @@ pub(crate) async fn run(
         batch: args.batch.as_deref(),
     };
     call::run(request, &plan, output, interrupt).await
+}
+
+async fn pipe(
+    words: &Words<'_>,
+    plan: &Plan,
+    output: &Output,
+    interrupt: &Interrupt,
+) -> Result<(), Failure> {
+    if !output.is_human() {
+        let failure = Failure::usage("--pipe writes the job's own output, and has no other format");
+        return Err(failure.hint("omit --json and -o, and unset NACP_OUTPUT"));
+    }
+    let payload = match words.data {
+        Some("-" | "@-") => {
+            let failure = Failure::usage("with --pipe, standard input cannot be the argument");
+            return Err(failure.hint("pass the argument as JSON or @FILE"));
+        }
+        Some(_) => Some(argument(words.data, plan.timeout, output.notes(), interrupt).await?),
+        None => None,
+    };
+    call::pipe::run(words.name, payload, plan, output.notes(), interrupt).await
 }

@@ -129,7 +129,9 @@ fn unknown(code: &str) -> Failure {
 
 const fn when(exit: Exit) -> &'static str {
     match exit {
-        Exit::Fine => "the command succeeded, or the reader of its output closed the pipe",
+        Exit::Fine => {
+            "the command succeeded, or the reader of its output closed the pipe (except with --pipe)"
+        }
         Exit::SaidNo => {
             "the app was reached but the operation failed: an unknown ability, an invalid \
              argument, a handler error or an exceeded threshold"

@@ -43,8 +43,9 @@ Abilities: echo returns its argument; add takes {"a":1,"b":2}; sleep takes
 its argument in bytes.
 
 Jobs: countdown takes {"from":5,"ms":500}, reports each number, and accepts
-pause, resume, abort and a number as input; flood emits events for `bench`. The
-server also emits clock:tick every second."#;
+pause, resume, abort and a number as input; flood emits events for `bench`; cat
+returns its input stream, for `call cat --pipe`. The server also emits
+clock:tick every second."#;
 
 /// Run a test server
 #[derive(Debug, Clone, Args)]
@@ -159,7 +160,7 @@ pub(crate) async fn run(
             .note("every app that reaches this address may register");
     }
     output.notes().note(
-        "abilities echo, add, sleep, fail, sink; jobs countdown, flood; emits clock:tick \
+        "abilities echo, add, sleep, fail, sink; jobs countdown, flood, cat; emits clock:tick \
          every second; Ctrl-C to stop",
     );
     let mut ticks = interval(Duration::from_secs(1));

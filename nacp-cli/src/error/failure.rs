@@ -88,6 +88,11 @@ impl Failure {
         self.payload.as_ref()?.get("kind")?.as_str()
     }
 
+    /// Whether the request and its job disagree about streams. Only the message tells that from a missing feature of a hub.
+    pub(crate) fn is_about_streams(&self) -> bool {
+        self.kind() == Some("unsupported") && self.message.contains(" stream")
+    }
+
     /// Whether it would be no use to try again.
     pub(crate) fn ends_everything(&self) -> bool {
         matches!(self.exit, Exit::Usage | Exit::Local | Exit::Interrupted)

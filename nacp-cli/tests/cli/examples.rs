@@ -152,6 +152,7 @@ fn busy(app: &str) -> NativePeer {
             })
             .job_raw("countdown", countdown)
             .job("transcode", transcode)
+            .job("cat", crate::streams::cat)
     };
     let peer = NativePeer::start(app, abilities);
     let node = peer.node.clone();

@@ -43,6 +43,7 @@ mod screens;
 mod serve;
 #[cfg(unix)]
 mod service_output;
+mod streams;
 mod support;
 mod talk;
 mod tls;

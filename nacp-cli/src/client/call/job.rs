@@ -26,7 +26,7 @@ use crate::ui::output::Output;
 use crate::ui::running_time;
 
 /// How long a job has to confirm its abort after SIGTERM. The rest of the grace period is for unregistering.
-const ABORT_TIMEOUT: Duration = Duration::from_millis(250);
+pub(super) const ABORT_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// Runs a job and prints its items. Returns its result, or `None` after detaching.
 pub(super) async fn run(

@@ -237,7 +237,7 @@ impl Session {
     }
 
     /// What a request that has no result means.
-    fn without_result(&self, stage: &'static str, error: &RequestError) -> Failure {
+    pub(crate) fn without_result(&self, stage: &'static str, error: &RequestError) -> Failure {
         let failure = unanswered(stage, error);
         if matches!(error, RequestError::NotFound(_)) && self.is_of_gateway() {
             let address = &self.target.address;
@@ -422,6 +422,9 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
             let hint = match failure.kind() {
                 Some("bad-argument") => {
                     "`nacp-cli ls` shows the argument's schema, if the app declares one"
+                }
+                _ if failure.is_about_streams() => {
+                    "nothing was run; `nacp-cli call --help` says when to use --pipe"
                 }
                 Some("unsupported") => "name a hub with -t, or upgrade it; nothing was done",
                 Some("answer-lost") => "the handler ran, but its response could not be delivered",

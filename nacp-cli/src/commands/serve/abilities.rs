@@ -1,7 +1,8 @@
 use std::time::Duration;
 
 use nacp::schemars::{self, JsonSchema};
-use nacp::{AbilityContext, Builder, HandlerError, Payload, with_schema};
+use nacp::stream::{Receiver, Sender, StreamError};
+use nacp::{AbilityContext, Builder, HandlerError, JobContext, Payload, with_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Number;
 
@@ -67,6 +68,17 @@ pub(super) fn add_to(builder: Builder, trouble: Trouble) -> Builder {
         )
         .job("flood", with_schema(flood))
         .describe("flood", "emits flood:REQUEST n times for each signal n")
+        .job("cat", cat)
+        .describe("cat", "returns its input stream; needs call --pipe")
+}
+
+async fn cat(
+    _: JobContext,
+    _: Payload,
+    input: Receiver<Payload>,
+    output: Sender<Payload>,
+) -> Result<(), StreamError> {
+    output.send_from(input).await
 }
 
 /// A whole sum is answered as a whole number.

@@ -69,9 +69,11 @@ pub(super) const KINDS: &[Known] = &[
     Known {
         word: "unsupported",
         met: Met::Answer,
-        meaning: "The `kind` of a failure: the app is not a hub, or is a hub of a release that lacks this feature.",
+        meaning: "The `kind` of a failure: the app is not a hub, or is a hub of a release that lacks this feature. \
+         Or the call and its job disagree about streams: the job or its app has none, the job reads one that the \
+         call has not opened, or the call has a key.",
         heals: "Not by itself.",
-        advice: "address a hub, or upgrade it",
+        advice: "address a hub, or upgrade it; for streams, add or omit --pipe, omit the key, or upgrade the app",
     },
     Known {
         word: "dependency-failed",

@@ -217,8 +217,8 @@ pub(super) const LINK: &[Known] = &[
     Known {
         word: "session-lost",
         met: Met::Register,
-        meaning: "The peer lost the link's state, for example in a restart. Requests that it had \
-         acknowledged get no response.",
+        meaning: "The peer lost the link's state: it restarted, reached its memory limit, or its grace \
+         period ended. Requests that it had acknowledged get no response, and their streams fail.",
         heals: "A new session starts immediately; lost requests are not retransmitted.",
         advice: "retry the failed calls if they are idempotent",
     },
