@@ -1,7 +1,8 @@
-"""A checkpoint moves between Python, a command, JavaScript and Rust."""
+"""Checkpoints and streams between Python, a command, JavaScript and Rust."""
 
 import json
 import sys
+from pathlib import Path
 
 import pytest
 import tasks
@@ -79,3 +80,16 @@ def test_a_checkpoint_moves_from_python_to_rust_and_back(farm):
         job.resume()
         with nacp.work(app, hub.target):
             assert job.result() == [1799999999999, 41]
+
+
+def test_the_output_stream_of_a_rust_handler_arrives_as_parts(farm):
+    depot = Path(CLI).with_stem("depot")
+    if not depot.exists():
+        pytest.skip("needs the guide's programs beside the CLI")
+    address = farm.start(depot, "127.0.0.1:0").stdout.readline().split()[-1]
+    with nacp.connect(f"depot@{address}") as client:
+        job = client.run("rows", 3)
+        assert [(item.is_part, item.value) for item in job] == [(True, "row 1"), (True, "row 2"), (True, "row 3")]
+        assert job.result() is None
+        with pytest.raises(nacp.Refused, match="the job 'store' reads a stream"):
+            client.run("store").result()
