@@ -16,7 +16,7 @@ pub enum StreamError {
     /// In a handler: the job has been aborted, or has lost its caller.
     #[error(transparent)]
     Interrupted(Interrupted),
-    /// The stream is no longer read, or has already been closed.
+    /// The stream is no longer read, or has already been closed. If the handler fails later, the job's response has its error.
     #[error("the stream is closed, or is no longer read")]
     Closed,
     /// In a handler: the input is incomplete.

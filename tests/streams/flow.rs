@@ -101,6 +101,23 @@ async fn unread_streams_leave_memory_for_one_that_is_read() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn readers_that_stop_waiting_for_a_large_item_block_no_other() {
+    let apps = Apps::with(|app| app.memory_max(16 << 20)).await;
+    apps.network.throttle("client", 400_000);
+    let (item, mut abandoned) = (Bytes::from(vec![0; 1 << 20]), Vec::new());
+    for _ in 0..6 {
+        let (mut input, mut output, _) = apps.open::<Bytes, Bytes>("cat").await;
+        input.send(item.clone()).await.unwrap();
+        // By then the item is on its way back.
+        tokio::time::timeout(Duration::from_secs(4), output.recv())
+            .await
+            .unwrap_err();
+        abandoned.push((input, output));
+    }
+    assert!(abandoned[5].1.recv().await.unwrap() == Some(item));
+}
+
+#[tokio::test(start_paused = true)]
 async fn large_items_take_turns_for_the_memory() {
     let apps = Apps::with(|app| app.job("store", store).memory_max(16 << 20)).await;
     let peaks = futures_util::future::join_all((0..20).map(|_| upload(&apps, 2))).await;

@@ -14,6 +14,8 @@ pub(super) struct Receiver {
     taken: u64,
     received: u64,
     credit: u64,
+    /// The end of the last item that had a grant of its own.
+    requested: u64,
     window: u64,
     /// Whether the reader has found no item since the last grant.
     has_waited: bool,
@@ -134,7 +136,7 @@ impl Receiver {
         let credit = self.received + self.items.missing();
         let fits = budget.allows_item(credit - self.taken);
         if fits {
-            self.credit = credit;
+            (self.credit, self.requested) = (credit, credit);
         }
         fits
     }
@@ -143,9 +145,15 @@ impl Receiver {
         self.credit
     }
 
-    /// Returns the bytes that it holds or has promised to.
-    pub(super) const fn reserved(&self) -> u64 {
-        self.credit - self.taken
+    /// Returns the bytes that it holds or has promised to. A large item that the reader asked for is the application's once it is
+    /// complete, or readers that have stopped waiting could keep all others from theirs.
+    pub(super) fn reserved(&self) -> u64 {
+        let handed_over = if self.received >= self.requested {
+            self.requested
+        } else {
+            0
+        };
+        self.credit - self.taken.max(handed_over)
     }
 
     /// Gives up the unused credit, because nothing more will be handled.
