@@ -19,6 +19,7 @@ mod proxies;
 mod records;
 mod schedules;
 mod store_urls;
+mod streams;
 mod templates;
 
 // The sources that `proxies` includes import these from the root of their crate.
@@ -39,4 +40,5 @@ pub use node::node;
 pub use records::records;
 pub use schedules::schedules;
 pub use store_urls::store_urls;
+pub use streams::streams;
 pub use templates::templates;

@@ -34,6 +34,11 @@ fn strangers_change_nothing_for_honest_apps() {
 }
 
 #[test]
+fn no_segment_ends_a_link_or_leaks_memory() {
+    run("streams", nacp_fuzz::streams);
+}
+
+#[test]
 fn compact_messages_survive_any_truncation_or_changed_byte() {
     run("compact", |data| {
         for at in 0..data.len() {
