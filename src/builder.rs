@@ -364,7 +364,7 @@ impl Builder {
         self
     }
 
-    /// Limits each link's backlog, its unacknowledged messages, and each stream's unread items to
+    /// Limits each link's backlog, its unacknowledged messages, and a reader's unread events or progress to
     /// `count` each. Default 1024; must not be zero.
     pub fn queue_max_count(mut self, count: usize) -> Self {
         self.stream_capacity = count;

@@ -13,6 +13,8 @@ use crate::{OverflowPolicy, Refused, Token};
 pub(crate) const SEGMENT: MessageId = MessageId::sequenced(out::NO_PLACE, 1);
 /// A quarter of the span, which a higher cap does not raise.
 const MAX_SEGMENTS: usize = 256;
+/// The default of `queue_max_count`.
+const MAX_EXEMPT: usize = 1024;
 /// The bytes of a segment's message beside the payload and the two app ids, rounded up.
 const ENVELOPE: usize = 192;
 
@@ -64,6 +66,15 @@ impl Link {
         self.enqueue_sparing(Segment { body, is_urgent }, rank, Some(token), out)
     }
 
+    /// Returns whether a request that opens streams is kept from eviction. Its job may have started, with only the ACK lost.
+    /// Beyond these bounds it is an ordinary request, so that a burst of them meets the caps.
+    pub(super) fn exempts_opening(&self) -> bool {
+        let config = &self.cx.config;
+        config.overflow != OverflowPolicy::Wait
+            && self.outbound.exempt() < MAX_EXEMPT.min(config.max_requests / 2)
+            && self.outbound.has_memory(&self.cx)
+    }
+
     /// Queues a message without evicting another, whatever the overflow policy is.
     #[inline(never)]
     pub(super) fn enqueue_sparing(
@@ -78,8 +89,8 @@ impl Link {
     }
 }
 
-/// Returns whether the messages of streams are outside the caps. These policies would drop them without notice.
-pub(super) fn is_exempt(cx: &Context) -> bool {
+/// Returns whether segments are outside the caps. These policies would drop them without notice.
+fn is_exempt(cx: &Context) -> bool {
     cx.config.overflow == OverflowPolicy::Evict || cx.config.is_strict()
 }
 

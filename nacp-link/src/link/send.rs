@@ -6,7 +6,6 @@ use nacp_queue::Rank;
 use super::Link;
 use super::calls::{ABANDON, Call, CallKind, Items};
 use super::outbound::Outgoing;
-use super::segments;
 use crate::out::Out;
 use crate::request::opens_streams;
 use crate::wire_level::WireLevel;
@@ -41,7 +40,7 @@ impl Link {
             token: Some(token),
             deadline: request.limit.and_then(|timeout| out.after(timeout)),
         };
-        if opens_streams(request.kind, &request.target) && segments::is_exempt(&self.cx) {
+        if opens_streams(request.kind, &request.target) && self.exempts_opening() {
             let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
             self.calls.insert(id.clone(), call);
             return Ok(id);
