@@ -49,10 +49,11 @@ export class Inflow {
    * @param {number} credit
    */
   handleContent({ flags, offset, data }, credit) {
+    if (this.ending) return undefined;
     const [end, flag] = [offset + data.length, flags & RESET || flags & END];
     if (data.length > 0 && end > credit) return "data beyond the credit";
-    if (flag && this.#end && this.#end.offset !== end) return "two different ends";
-    if (flag && this.#end?.flag !== RESET) this.#end = { offset: end, flag };
+    if (flag && this.#end && (this.#end.offset !== end || this.#end.flag !== flag)) return "two different ends";
+    if (flag) this.#end = { offset: end, flag };
     if (this.#end && Math.max(this.#bytes.end, data.length > 0 ? end : 0) > this.#end.offset) return "data beyond the end";
     const start = Math.max(offset, this.#received);
     if (start < end) {

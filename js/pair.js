@@ -25,6 +25,8 @@ export class Pair {
   /** @type {Inflow | undefined} Absent once this side reads no more. */
   inflow;
   isClosed = false;
+  /** Whether the peer has sent or acknowledged a segment. */
+  isConfirmed = false;
   /** @type {StreamError | undefined} Why the streams cannot continue. */
   failure;
   /** @type {((error: StreamError) => void) | undefined} */
@@ -160,7 +162,7 @@ export class Pair {
       this.close();
       return this.oncancel?.();
     }
-    this.hasStarted = true;
+    this.hasStarted = this.isConfirmed = true;
     // Only the response ends the output.
     const violation = this.inflow?.handleContent(this.isWorker ? segment : { ...segment, flags: 0 }, this.credit);
     if (violation) return this.fail(new StreamError("violation", `the sender of the stream violated the protocol: ${violation}`));
@@ -175,6 +177,7 @@ export class Pair {
 
   /** @param {Segment} segment */
   handleAck(segment) {
+    this.isConfirmed = true;
     this.outflow.handleAck(segment);
     this.wake();
   }

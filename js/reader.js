@@ -9,7 +9,7 @@ import { cooperate, rejectCooperatively } from "./turn.js";
  * @typedef {object} Side
  * @property {(bytes: Uint8Array) => unknown} decode
  * @property {() => boolean} hasEnded Called when no item is ready. Throws if the stream was cut short.
- * @property {() => void} leave Called when the application reads no more.
+ * @property {(cause: StreamError) => void} leave Called when the application reads no more.
  * @property {() => Promise<void>} [pausePoint]
  */
 
@@ -78,7 +78,7 @@ export class Reader {
   #leave(error) {
     if (this.#error) return;
     this.#error = error;
-    this.#side.leave();
+    this.#side.leave(error);
     this.#pair.wake();
   }
 }

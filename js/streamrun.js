@@ -24,16 +24,20 @@ const STOP_DELAY = 100;
 export async function runWithStreams(run, { handler, takesInput }, { id, payload, opening }) {
   const streams = opening && new StreamRun(run, run.link.multiplexer.accept(opening, takesInput), takesInput);
   Object.defineProperty(run, "input", { get: () => (takesInput ? streams?.input : refuseInput()) });
-  let result;
   try {
-    result = await handler(payload, run);
+    let result = await handler(payload, run);
     if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => run.link.sendPart(id, item, run.signal)));
+    await streams?.flush();
+    run.signal.throwIfAborted();
+    if (streams?.defect) throw streams.defect;
+    return result;
+  } catch (error) {
+    await streams?.flush();
+    await streams?.confirmed();
+    throw error;
   } finally {
-    await streams?.finish();
+    streams?.close();
   }
-  run.signal.throwIfAborted();
-  if (streams?.reset) throw streams.reset;
-  return result;
 }
 
 function refuseInput() {
@@ -64,8 +68,8 @@ async function pump(run, output, write) {
 }
 
 class StreamRun {
-  /** @type {StreamError | undefined} Set once the handler has read a reset. */
-  reset;
+  /** @type {StreamError | undefined} Set once the handler has read a reset or an undecodable item. */
+  defect;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #stopTimer;
   #run;
@@ -82,7 +86,11 @@ class StreamRun {
     this.input = new Reader(pair, {
       decode: (item) => run.link.decode(item),
       hasEnded: () => this.#checkEnd(),
-      leave: () => (this.#stopTimer = backgroundTimer(() => pair.stopReading(), STOP_DELAY)),
+      leave: (cause) => {
+        if (cause.kind === "undecodable") this.defect ??= cause;
+        if (takesInput) this.#stopTimer = backgroundTimer(() => pair.stopReading(), STOP_DELAY);
+        else pair.stopReading();
+      },
       pausePoint: run.pausePoint,
     });
     if (!takesInput) this.input.return();
@@ -104,11 +112,19 @@ class StreamRun {
     }
   }
 
-  /** Waits until the response may follow the output, and closes the streams. */
-  async finish() {
+  /** Waits until the response may follow the output. */
+  async flush() {
     const [{ outflow }, { signal }] = [this.#pair, this.#run];
     this.input.return();
     while (!outflow.isStopped && !(signal.aborted ? outflow.isDeliveredUpToCredit : outflow.isDelivered)) await this.#pair.changed();
+  }
+
+  /** Waits until the caller knows that the handler has started. Otherwise a dispatcher could take a failure for a refusal, and repeat the job. */
+  async confirmed() {
+    while (!this.#pair.isConfirmed && !this.#pair.isClosed) await this.#pair.changed();
+  }
+
+  close() {
     clearTimeout(this.#stopTimer);
     this.#pair.close();
     // A read that has outlived its handler may be paused, and no signal reaches a job that has ended.
@@ -127,7 +143,7 @@ class StreamRun {
   #checkEnd() {
     this.#run.signal.throwIfAborted();
     const ending = this.#pair.inflow?.ending;
-    if (ending === RESET) throw (this.reset ??= new StreamError("reset", "the caller cut the input short"));
+    if (ending === RESET) throw (this.defect ??= new StreamError("reset", "the caller cut the input short"));
     return ending === END;
   }
 }

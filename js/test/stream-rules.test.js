@@ -112,6 +112,7 @@ for (const [violation, ...contents] of [
   ["data beyond the end", content(5, "", END), content(5, "00")],
   ["data beyond the end", content(5, "00"), content(5, "", END)],
   ["two different ends", content(5, "", END), content(6, "", END)],
+  ["two different ends", content(5, "", END), content(5, "", RESET)],
   ["an end within an item", content(5, "", END), content(0, "00000002 05")],
   ["an end within an item", content(0, "0000", END)],
   ["an item above the size limit", content(0, "00000002 1818"), content(6, "00000003")],
@@ -122,6 +123,12 @@ for (const [violation, ...contents] of [
     assert.deepEqual(contents.map((each) => inflow.handleContent(each, 10_000)), [...contents.slice(1).fill(undefined), violation]);
   });
 }
+
+test("17.3.5: data for a complete stream is ignored", () => {
+  const inflow = new Inflow(2);
+  for (const each of [content(0, "", END), content(0, "00000001 05", RESET)]) assert.equal(inflow.handleContent(each, 10), undefined);
+  assert.deepEqual([inflow.poll(), inflow.ending], [undefined, END]);
+});
 
 test("17.4.2: segments take a quarter of each cap and a thirty-second of the memory, or one segment", () => {
   const admitted = (limits) => {

@@ -7,7 +7,7 @@ import { PassThrough, Readable } from "node:stream";
 import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
-import { CANCEL, END, SEGMENT, WORKER, encodeSegment, parseSegment } from "../segment.js";
+import { CANCEL, END, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../segment.js";
 import { Wire, dialled, made, native, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
 import { collect } from "./network.js";
@@ -67,18 +67,17 @@ function saySegment(wire, { flags = 0, id = 7, credit = 0, offset = 0, data = []
 
 const hearsSegment = (wire, matches = () => true) => wire.hears(({ meta, payload }) => meta.parentId === SEGMENT && matches(parseSegment(payload)));
 
-/** A worker with a running `cat`, whose caller the test is. */
-async function wiredWorker() {
+/** A worker with a running `cat` or a substitute, whose caller the test is. */
+async function wiredWorker(handler = (_, { input }) => input, options = TAKES_INPUT) {
   const [worker, wire] = [made(NApp, "worker"), new Wire("caller", "worker")];
-  worker.stream("cat", (_, { input }) => input, TAKES_INPUT);
+  worker.stream("cat", handler, options);
   await wire.register(worker, native("1"));
   const open = (header, meta) => {
     const id = wire.say("request", { meta: { kind: "event", target: "NApp.stream", ...meta }, payload: [{ name: "cat", id: 7, credit: 100, ...header }, {}] });
     return wire.hears(({ type, meta }) => type === "response" && meta.parentId === id);
   };
   const response = open();
-  await hearsSegment(wire);
-  return { wire, open, response };
+  return { worker, wire, open, response, first: await hearsSegment(wire) };
 }
 
 /** A job whose worker the test is. */
@@ -261,6 +260,12 @@ test("17.3.5: a violation or an undecodable item fails the handler's job, and le
   }
 });
 
+test("17.3.5: an undecodable item fails a handler that ignores it", async () => {
+  const { wire, response } = await wiredWorker((_, { input }) => truncated(input));
+  saySegment(wire, { data: [0, 0, 0, 1, 0x18] });
+  assert.equal((await response).payload.kind, "undecodable");
+});
+
 test("17.3.5: a caller cancels a worker that exceeds its credit", async () => {
   const { wire, job, say } = await wiredJob();
   say({ data: FIVE });
@@ -299,6 +304,29 @@ test("17.5.2: the items of a handler precede its failure, also beyond the window
     throw new Error("on purpose");
   });
   assert.deepEqual(await truncated(link.stream("work")), [large, 2, "processor-failed"]);
+});
+
+test("17.5.2: a failure waits until the caller has sent or acknowledged a segment", async () => {
+  const acknowledge = (wire, { id }) => wire.say("ack", { meta: { parentId: id } });
+  for (const confirm of [acknowledge, (wire) => saySegment(wire, {}), (wire) => saySegment(wire, { flags: CANCEL })]) {
+    const { wire, response, first } = await wiredWorker(() => assert.fail("on purpose"));
+    assert.equal(await Promise.race([response, new Promise((resolve) => setImmediate(resolve))]), undefined);
+    confirm(wire, first);
+    assert.equal((await response).meta.whyNotOk, "processor-failed");
+  }
+});
+
+test("17.5.2: a waiting failure ends with its link, and a success does not wait", async () => {
+  const { wire, worker, open } = await wiredWorker(() => assert.fail("on purpose"));
+  worker.stream("five", () => 5);
+  assert.equal((await open({ name: "five", id: 8 })).payload, 5);
+  wire.say("unregister");
+  assert.equal(await worker.drain(), true);
+});
+
+test("17.5.4: the first segment of a handler without input has stop", async () => {
+  const { first } = await wiredWorker(idle, {});
+  assert.equal(parseSegment(first.payload).flags, WORKER | STOP);
 });
 
 test("17.5.4: leaving the loop closes the handler's generator, and frees its slot", async () => {
