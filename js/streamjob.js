@@ -119,6 +119,8 @@ export class StreamJob {
   async #follow() {
     const pair = this.#pair;
     const result = await this.#job.response().catch((/** @type {unknown} */ error) => this.#handleError(error));
+    // A foreign app may have one handler for all names, whose success would pass for an empty output.
+    if (this.#link.isForeign && !pair.hasStarted) this.#failure ??= { error: noStreams() };
     if (pair.inflow?.isWhole === false) this.#failure ??= { error: new StreamError("violation", "the job succeeded, but its output is incomplete") };
     this.#hasEnded = true;
     pair.close();
@@ -144,8 +146,7 @@ export class StreamJob {
     // A foreign app words its refusal freely.
     const isForeignRefusal = this.#link.isForeign && error?.reason?.startsWith("processor-");
     if (!isForeignRefusal && (!isUnknownRequest(error) || error.payload?.isUnderstood)) return error;
-    const { whyNotOk, payload } = unsupportedStreams("the app does not support streams: it is an earlier release, or a NASDK app");
-    return new RequestError(whyNotOk, payload);
+    return noStreams();
   }
 
   /** Returns whether the job has succeeded, and throws if it has ended otherwise. */
@@ -153,4 +154,10 @@ export class StreamJob {
     if (this.#hasEnded && this.#failure) throw this.#failure.error;
     return this.#hasEnded;
   }
+}
+
+/** @returns {RequestError} */
+function noStreams() {
+  const { whyNotOk, payload } = unsupportedStreams("the app does not support streams: it is an earlier release, or a NASDK app");
+  return new RequestError(whyNotOk, payload);
 }

@@ -65,13 +65,18 @@ impl JobItem {
 pub struct JobRequest<J = Job> {
     driver: Arc<Driver>,
     request: Result<nacp_link::Request, RequestError>,
+    settings: Settings,
+    handle: PhantomData<fn() -> J>,
+}
+
+#[derive(Default)]
+struct Settings {
     retries: u32,
     retry_delay: Duration,
     resumes: bool,
     max_away: Option<Duration>,
     skips_repeats: bool,
     options: Option<Box<JobOptions>>,
-    handle: PhantomData<fn() -> J>,
 }
 
 impl JobRequest {
@@ -84,12 +89,7 @@ impl JobRequest {
         Self {
             driver,
             request: call(RequestKind::Event, to, name, payload),
-            retries: 0,
-            retry_delay: Duration::ZERO,
-            resumes: false,
-            max_away: None,
-            skips_repeats: false,
-            options: None,
+            settings: Settings::default(),
             handle: PhantomData,
         }
     }
@@ -98,12 +98,7 @@ impl JobRequest {
         JobRequest {
             driver: self.driver,
             request: self.request,
-            retries: self.retries,
-            retry_delay: self.retry_delay,
-            resumes: self.resumes,
-            max_away: self.max_away,
-            skips_repeats: self.skips_repeats,
-            options: self.options,
+            settings: self.settings,
             handle: PhantomData,
         }
     }
@@ -145,8 +140,8 @@ impl<J> JobRequest<J> {
     /// Retries a failed job up to `times` times, waiting `pause` after each failure. Refused and
     /// aborted jobs are not retried. By default there are no retries.
     pub const fn retry(mut self, times: u32, pause: Duration) -> Self {
-        self.retries = times;
-        self.retry_delay = pause;
+        self.settings.retries = times;
+        self.settings.retry_delay = pause;
         self
     }
 
@@ -155,19 +150,19 @@ impl<J> JobRequest<J> {
     /// never waits longer than the reconnect grace period.
     #[doc(alias = "offline_timeout")]
     pub const fn max_away(mut self, limit: Duration) -> Self {
-        self.max_away = Some(limit);
+        self.settings.max_away = Some(limit);
         self
     }
 
     /// Makes each [`retry`](Self::retry) of a keyed job resume from its last checkpoint instead of the start.
     pub const fn retry_from_checkpoint(mut self) -> Self {
-        self.resumes = true;
+        self.settings.resumes = true;
         self
     }
 
     /// Discards [repeated](JobItem::is_repeat) parts. This is correct only if the handler produces the same parts each time.
     pub const fn skip_repeated_parts(mut self) -> Self {
-        self.skips_repeats = true;
+        self.settings.skips_repeats = true;
         self
     }
 
@@ -175,18 +170,18 @@ impl<J> JobRequest<J> {
     /// job with [`RequestError::Refused`] and does not run it.
     #[doc(alias("priority", "delay", "concurrency_key"))]
     pub fn options(mut self, options: JobOptions) -> Self {
-        self.options = (options != JobOptions::default()).then(|| Box::new(options));
+        self.settings.options = (options != JobOptions::default()).then(|| Box::new(options));
         self
     }
 
     pub(crate) async fn send(self, has_streams: bool) -> Result<Call, RequestError> {
         let mut submission = Submission::new(cooperate_on_error(self.request).await?);
-        submission.retries = self.retries;
-        submission.retry_delay = self.retry_delay;
-        submission.resumes = self.resumes;
-        submission.max_away = self.max_away;
-        submission.skips_repeats = self.skips_repeats;
-        submission.options = self.options;
+        submission.retries = self.settings.retries;
+        submission.retry_delay = self.settings.retry_delay;
+        submission.resumes = self.settings.resumes;
+        submission.max_away = self.settings.max_away;
+        submission.skips_repeats = self.settings.skips_repeats;
+        submission.options = self.settings.options;
         if has_streams {
             let opened = submission.open_streams(Placement::default());
             cooperate_on_error(opened.map_err(Rejection::of)).await?;

@@ -27,7 +27,7 @@ use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::Io;
 pub use api::{StreamFailure, Streaming, Written};
 use budget::Budget;
-use entry::{Entry, Role};
+use entry::{Entry, Role, Serving};
 pub(crate) use items::Item;
 pub use items::Items;
 use segment::Side;
@@ -175,6 +175,12 @@ fn account(io: &Io, entry: &mut Entry, max_window: u64) {
         // The link has been dropped, and the other side's pair with it.
         return entry.handle_link_dropped();
     };
+    if let Role::Worker(Serving {
+        hoard: Some(hoard), ..
+    }) = &mut entry.role
+    {
+        hoard.resize(entry.pair.uncharged());
+    }
     let budget = Budget::new(&io.node, &entry.app, entry.pair.charged(), max_window);
     let native = io
         .node

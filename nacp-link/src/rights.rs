@@ -54,11 +54,11 @@ pub trait Rights: Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JobAction {
-    /// Start it. The app then receives its progress and outcome.
+    /// Start it. The app then receives its progress and outcome, and writes and reads its streams.
     Start,
     /// List it, join it, or read its outcome.
     Watch,
-    /// Pause, resume or abort it, or send it input.
+    /// Pause, resume or abort it, or send it input as signals.
     Control,
 }
 

@@ -12,10 +12,12 @@ use serde::Serialize;
 
 use super::error::StreamError;
 
+type Sent = Result<(), StreamError>;
+
 /// The sending end of a stream. It is also a [`Sink`], which needs no flushing.
 ///
 /// A caller must [`close`](Self::close) its input: dropping it tells the handler that the input is incomplete. A handler's output
-/// is complete when the handler returns `Ok`. If the sender lives longer than that, the job waits for it, and fails unless it is closed.
+/// is complete when the handler returns `Ok`. If the sender moves to another task, the job waits for it, and fails unless it is closed.
 #[derive(Debug)]
 pub struct Sender<T> {
     writer: StreamWriter,
@@ -32,16 +34,19 @@ impl<T> Sender<T> {
         }
     }
 
-    /// Completes the stream. A caller waits until the worker has all items; the job's response says whether they were used.
+    /// Completes the stream. A caller waits until the worker has all items or has stopped reading; the job's response says whether they were used.
     /// If the future is dropped, the stream may be complete or reset.
     ///
     /// # Errors
     ///
     /// Fails if the job has failed, or the reader has left before all items were sent.
     pub async fn close(mut self) -> Result<(), StreamError> {
-        poll_fn(|cx| self.writer.poll_close(cx))
-            .await
-            .map_err(StreamError::of)
+        poll_fn(|cx| self.writer.poll_close(cx).map_err(StreamError::of)).await
+    }
+
+    /// Waits for room, so that the next [`send`](Self::send) need not. It fails as that does, and is cancel safe.
+    pub async fn ready(&mut self) -> Result<(), StreamError> {
+        poll_fn(|cx| self.writer.poll_ready(cx).map_err(StreamError::of)).await
     }
 
     /// Waits until nothing more can be sent, and returns why. Select on it while waiting for the next item. It is cancel safe.
@@ -61,12 +66,12 @@ impl<T: Serialize + 'static> Sender<T> {
     ///
     /// If the future is dropped before it completes, nothing of the item is sent, and the stream remains usable.
     pub async fn send(&mut self, item: T) -> Result<(), StreamError> {
-        poll_fn(|cx| self.poll_ready_unpin(cx)).await?;
+        self.ready().await?;
         self.start_send_unpin(item)
     }
 
     /// Sends all items of `source`, and closes the stream. It notices that the reader has left even while the source is idle.
-    /// Dropping the future drops the sender.
+    /// Once polled, dropping the future resets the stream.
     ///
     /// # Errors
     ///
@@ -75,6 +80,7 @@ impl<T: Serialize + 'static> Sender<T> {
         mut self,
         source: impl Stream<Item = Result<T, E>>,
     ) -> Result<(), StreamError> {
+        self.writer.require_close();
         let (mut source, mut waiting) = (pin!(source), None);
         let sending = poll_fn(|cx| {
             loop {
@@ -95,7 +101,7 @@ impl<T: Serialize + 'static> Sender<T> {
                 };
             }
         });
-        sending.await.inspect_err(|_| self.writer.reset())?;
+        sending.await?;
         self.close().await
     }
 }
@@ -103,7 +109,7 @@ impl<T: Serialize + 'static> Sender<T> {
 impl<T: Serialize + 'static> Sink<T> for Sender<T> {
     type Error = StreamError;
 
-    fn poll_ready(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), StreamError>> {
+    fn poll_ready(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Sent> {
         self.writer.poll_ready(cx).map_err(StreamError::of)
     }
 
@@ -117,11 +123,12 @@ impl<T: Serialize + 'static> Sink<T> for Sender<T> {
         written.map_err(StreamError::of)
     }
 
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Result<(), StreamError>> {
+    fn poll_flush(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Sent> {
+        self.writer.flush();
         Poll::Ready(Ok(()))
     }
 
-    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<(), StreamError>> {
+    fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Sent> {
         self.writer.poll_close(cx).map_err(StreamError::of)
     }
 }

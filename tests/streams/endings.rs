@@ -8,6 +8,8 @@ use nacp::{HandlerError, Interrupted, JobContext, RequestError, SendError, Undel
 
 use crate::support::{Apps, Done, drain, node, source, unless_blocked};
 
+const CUT_SHORT: &str = "failed: the output was cut short: its source failed, or its sender left the handler and was not closed";
+
 #[tokio::test(start_paused = true)]
 async fn both_streams_end_after_their_items() {
     let apps = Apps::new().await;
@@ -124,13 +126,7 @@ async fn a_handler_that_ignores_a_failed_source_does_not_succeed() {
         .await
         .unwrap_err();
     drop(handler.result);
-    assert_eq!(
-        drain(output).await,
-        (
-            vec![1],
-            "failed: the source of the output has failed".into()
-        )
-    );
+    assert_eq!(drain(output).await, (vec![1], CUT_SHORT.into()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -154,9 +150,8 @@ async fn a_panic_follows_the_items_even_beyond_the_window() {
 #[tokio::test(start_paused = true)]
 async fn a_sender_that_outlives_its_handler_must_be_closed() {
     let apps = Apps::new().await;
-    let dropped =
-        "failed: the output's sender outlived its handler, and was dropped without being closed";
-    for end in ["end", dropped] {
+
+    for end in ["end", CUT_SHORT] {
         let (_, mut output, _, mut handler) = apps.puppet().await;
         drop(handler.result);
         assert!(unless_blocked(output.recv()).await.is_none());
@@ -228,4 +223,34 @@ async fn a_restart_fails_the_stream_and_does_not_repeat_the_job() {
             RequestError::Gone(Undelivered::SessionLost).to_string()
         )
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_output_that_is_given_up_halfway_does_not_look_complete() {
+    async fn cancel(_: JobContext, (): (), output: Sender<u32>) -> Done {
+        unless_blocked(output.send_from(source([1]).chain(stream::pending()))).await;
+        Ok(())
+    }
+    async fn delegate(_: JobContext, (): (), mut output: Sender<u32>) -> Done {
+        tokio::spawn(async move { output.send(1).await })
+            .await
+            .unwrap()
+    }
+    let apps = Apps::with(|app| app.job("cancel", cancel).job("delegate", delegate)).await;
+    for name in ["cancel", "delegate"] {
+        let (_, output, _) = apps.open::<(), u32>(name).await;
+        assert_eq!(drain(output).await, (vec![1], CUT_SHORT.into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sink_can_be_closed_twice() {
+    let apps = Apps::new().await;
+    let (input, _output, _, handler) = apps.puppet().await;
+    for mut sink in [input, handler.output] {
+        for _ in 0..2 {
+            futures_util::SinkExt::close(&mut sink).await.unwrap();
+        }
+        assert!(matches!(sink.send(1).await, Err(StreamError::Closed)));
+    }
 }

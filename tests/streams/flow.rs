@@ -235,3 +235,58 @@ async fn the_ends_fit_the_adapters_of_tokio_util() {
     assert_eq!((sent.unwrap(), read.unwrap()), ((), 500_000));
     assert!(copy == file);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_caller_that_reads_nothing_cannot_fill_the_worker_with_large_items() {
+    let apps = Apps::with(|app| app.memory_max(16 << 20)).await;
+    let (item, mut unread) = (Bytes::from(vec![0; 1 << 20]), Vec::new());
+    while unread.len() < 20 {
+        let (input, output, _) = apps.open::<Bytes, Bytes>("cat").await;
+        if unless_blocked(input.send_from(source([item.clone()])))
+            .await
+            .is_none()
+        {
+            break;
+        }
+        unread.push(output);
+    }
+    // Each handler holds about 0.8 MiB that is not charged, and half of the memory is the limit.
+    assert!((9..=11).contains(&unread.len()), "{}", unread.len());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_jobs_that_wait_for_an_upload_do_not_starve_it() {
+    let apps = Apps::with(|app| app.job("store", store).at_most(1).memory_max(16 << 20)).await;
+    let (input, _, mut job) = apps.open::<Bytes, ()>("store").await;
+    let (argument, mut queued) = (vec![0_u8; 1 << 20], Vec::new());
+    for _ in 0..5 {
+        queued.push(
+            apps.client
+                .run("server", "store", &argument)
+                .open::<(), ()>()
+                .await
+                .unwrap(),
+        );
+    }
+    apps.client.heartbeat("server").await.unwrap();
+    input
+        .send_from(source(repeat_n(vec![7; 100_000].into(), 3)))
+        .await
+        .unwrap();
+    assert_eq!(job.response::<(usize, u64)>().await.unwrap().0, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_loop_can_send_when_ready_and_receive() {
+    let apps = Apps::with(|app| app.stream_window(1024)).await;
+    let (mut input, mut output, _) = apps.open::<Bytes, Bytes>("cat").await;
+    let mut received = 0;
+    while received < 100_000 {
+        tokio::select! {
+            biased;
+            Ok(()) = input.ready() => input.send(vec![0; 500].into()).await.unwrap(),
+            item = output.recv() => received += item.unwrap().unwrap().len(),
+        }
+    }
+    assert_eq!(received, 100_000);
+}

@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
+use nacp::proto::{Body, Response};
 use nacp::stream::Receiver;
-use nacp::{HandlerError, JobContext};
+use nacp::transport::Options;
+use nacp::{Channel, HandlerError, JobContext, NApp, Payload, RequestKind};
+use nacp_test_support::hand::Hand;
 
 use crate::support::{Apps, Done, drain};
 
@@ -79,4 +82,36 @@ async fn any_worker_serves_a_stream_but_only_once() {
         .await
         .unwrap();
     assert_eq!(drain(output).await.1, "refused: busy");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_success_of_a_foreign_app_is_not_an_empty_output() {
+    let client = NApp::builder("client").start().await.unwrap();
+    let (near, far) = tokio::io::duplex(1 << 16);
+    client.accept(Channel::from_io(near, &Options::default()));
+    let mut foreign = Hand::over("foreign", "client", far);
+    foreign.info.native = None;
+    foreign.register().await.unwrap();
+    let (_, output, _) = client
+        .run("foreign", "any", &())
+        .open::<(), ()>()
+        .await
+        .unwrap();
+    let request = foreign
+        .hear_that(|it| {
+            matches!(
+                it.body,
+                Body::Request {
+                    kind: RequestKind::Event,
+                    ..
+                }
+            )
+            .then(|| it.id.clone())
+        })
+        .await;
+    foreign.answer(&request, Response::ok(request.clone(), Payload::null()));
+    assert_eq!(
+        drain(output).await.1,
+        "refused: the app does not support streams, which need release 0.2.4 or later"
+    );
 }

@@ -138,6 +138,13 @@ impl Call {
 
     fn after_response(&mut self, io: &Io, request: &MessageId, answered: Answered) -> Next {
         let response = answered.response;
+        // A foreign app may have one handler for all names, whose success would pass for an empty output.
+        if self.submission.has_streams
+            && !self.is_pinned
+            && self.wire.max(io.wire(self.worker())) == 0
+        {
+            return Next::Finish(Outcome::local_error(failure::no_streams()));
+        }
         if let Verdict::NotOk { why } = &response.outcome {
             let (why, payload) = (why.as_deref(), &response.payload);
             let (class, failure) = (FailureClass::of(why, payload), Failure::read(payload));

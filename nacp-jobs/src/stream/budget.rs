@@ -52,6 +52,16 @@ impl Budget {
         self.used + self.own / 2 + bytes <= 3 * self.eighth
     }
 
+    /// Without this, jobs that wait in memory for a running one could keep it from its next item.
+    pub(super) const fn allows_lone_item(&self, bytes: u64) -> bool {
+        self.used + bytes <= 4 * self.eighth - self.eighth / 4
+    }
+
+    /// Returns whether an app's handlers hold so much in uncharged items that they get no further one.
+    pub(super) const fn is_hoarding(&self, uncharged: u64) -> bool {
+        uncharged > 4 * self.eighth
+    }
+
     pub(super) fn unsent(&self) -> u64 {
         (self.room(2) / 16).clamp(MIN_WINDOW, MAX_UNSENT)
     }

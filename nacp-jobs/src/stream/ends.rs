@@ -115,7 +115,7 @@ impl Streams {
 
     pub(crate) fn reset_writer(&mut self, owner: StreamOwner) {
         if let Some(entry) = self.entries.change(owner) {
-            entry.reset("the source of the output has failed");
+            entry.reset();
         }
     }
 
@@ -127,9 +127,7 @@ impl Streams {
         match entry.serving() {
             // The handler's result will say whether the output is complete.
             Some(serving) if serving.answer.is_none() => serving.has_writer = false,
-            Some(_) | None => entry.reset(
-                "the output's sender outlived its handler, and was dropped without being closed",
-            ),
+            Some(_) | None => entry.reset(),
         }
     }
 
@@ -156,14 +154,43 @@ impl Streams {
             account(io, entry, max_window);
         }
         entry.is_reader_waiting = read.is_pending();
-        if read.is_pending() && entry.pair.needs_credit() && !entry.awaits_memory {
-            entry.awaits_memory = true;
-            io.wake_after(MEMORY_POLL, Timer::StreamMemory(owner));
-        }
         if matches!(read, Poll::Ready(Err(_))) {
             entry.spoil("the input was cut short: the caller's sender failed, or was dropped without being closed");
         }
+        if read.is_pending() && entry.pair.needs_credit() {
+            self.grant_item(io, owner);
+        }
         read
+    }
+
+    /// Grants the rest of an item that ends beyond the credit, or has the reader ask again later.
+    fn grant_item(&mut self, io: &mut Io, owner: StreamOwner) -> Option<()> {
+        let entries = &mut self.entries.all;
+        let route = self
+            .routes
+            .entry(entries.get(&owner)?.app.clone())
+            .or_default();
+        let lone_reader = route.lone_reader.and_then(|other| entries.get(&other));
+        let is_alone = !lone_reader.is_some_and(|other| other.pair.awaits_granted_item());
+        let entry = entries.get_mut(&owner)?;
+        let budget = Budget::new(&io.node, &entry.app, entry.pair.charged(), self.max_window);
+        // A caller's reading is what lets the other side's handlers send their items.
+        if entry.serving().is_none() || !budget.is_hoarding(route.hoard.used()) {
+            entry.pair.grant_item(|bytes| budget.allows_item(bytes));
+            if is_alone && entry.pair.needs_credit() {
+                entry
+                    .pair
+                    .grant_item(|bytes| budget.allows_lone_item(bytes));
+                route.lone_reader = Some(owner);
+            }
+        }
+        if !entry.pair.needs_credit() {
+            account(io, entry, self.max_window);
+        } else if !entry.awaits_memory {
+            entry.awaits_memory = true;
+            io.wake_after(MEMORY_POLL, Timer::StreamMemory(owner));
+        }
+        Some(())
     }
 
     pub(crate) fn handle_memory_due(&mut self, owner: StreamOwner) {

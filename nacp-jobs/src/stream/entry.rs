@@ -1,7 +1,7 @@
 //! A pair of streams with its job and its application: what each end sees, and when it is woken (specification, 17.5).
 
 use nacp_link::{Answer, Undelivered};
-use nacp_proto::AppId;
+use nacp_proto::{AppId, Charge};
 
 use super::api::StreamFailure;
 use super::pair::{Pair, Verdict};
@@ -56,6 +56,8 @@ pub(super) struct Serving {
     pub(super) interrupted: Option<Interrupted>,
     /// Why the job must not succeed.
     pub(super) defect: Option<&'static str>,
+    /// Counts its large items among those of the caller's other jobs.
+    pub(super) hoard: Option<Charge>,
     /// What the handler has returned.
     pub(super) answer: Option<Box<Answer>>,
 }
@@ -137,12 +139,12 @@ impl Entry {
     }
 
     /// Ends the written stream without completing it.
-    pub(super) fn reset(&mut self, defect: &'static str) {
+    pub(super) fn reset(&mut self) {
         match &mut self.role {
             Role::Caller(_) => self.pair.finish(End::Reset),
             Role::Worker(serving) if serving.has_writer && self.pair.sent().is_none() => {
                 serving.has_writer = false;
-                self.spoil(defect);
+                self.spoil("the output was cut short: its source failed, or its sender left the handler and was not closed");
             }
             Role::Worker(_) => {}
         }

@@ -45,6 +45,11 @@ impl Items {
         }
     }
 
+    /// Returns whether all have been taken.
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.0.len()
     }

@@ -64,7 +64,10 @@ impl Streams {
         if opening.is_none() || is_duplicate {
             pair.disconnect();
         }
+        let has_link = io.node.link_state(&start.from).is_some();
+        let route = has_link.then(|| self.routes.entry(start.from.clone()).or_default());
         let role = Role::Worker(Serving {
+            hoard: route.map(|route| route.hoard.charge(0)),
             parts: opening.is_none().then_some(0),
             ..Serving::default()
         });

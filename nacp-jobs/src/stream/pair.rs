@@ -234,12 +234,17 @@ impl Pair {
             Some(verdict) if items.is_none() => return Poll::Ready(verdict.clone().map(|()| None)),
             Some(_) => {}
             None if items.is_some() => self.is_header_due |= self.receiver.grant_window(budget),
-            None if self.receiver.needs_credit() => {
-                self.is_header_due |= self.receiver.grant_item(budget())
-            }
             None => {}
         }
         items.map_or(Poll::Pending, |items| Poll::Ready(Ok(Some(items))))
+    }
+
+    pub(super) fn grant_item(&mut self, allows: impl FnOnce(u64) -> bool) {
+        self.is_header_due |= self.receiver.grant_item(allows);
+    }
+
+    pub(super) const fn awaits_granted_item(&self) -> bool {
+        self.receiver.awaits_granted_item()
     }
 
     pub(super) fn is_readable(&self) -> bool {
@@ -282,6 +287,11 @@ impl Pair {
 
     pub(super) fn charged(&self) -> u64 {
         self.charge.as_ref().map_or(0, Charge::bytes)
+    }
+
+    /// Returns the bytes of the large items that count as the application's.
+    pub(super) const fn uncharged(&self) -> u64 {
+        self.receiver.handed_over() + self.sender.unsent().saturating_sub(self.max_unsent)
     }
 
     /// Applies the present limits, and charges the app's account.

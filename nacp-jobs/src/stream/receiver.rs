@@ -132,9 +132,9 @@ impl Receiver {
     }
 
     /// Grants the rest of the next item. Returns `false` if there is no memory for it now.
-    pub(super) fn grant_item(&mut self, budget: Budget) -> bool {
+    pub(super) fn grant_item(&mut self, allows: impl FnOnce(u64) -> bool) -> bool {
         let credit = self.received + self.items.missing();
-        let fits = budget.allows_item(credit - self.taken);
+        let fits = allows(credit - self.taken);
         if fits {
             (self.credit, self.requested) = (credit, credit);
         }
@@ -145,15 +145,23 @@ impl Receiver {
         self.credit
     }
 
-    /// Returns the bytes that it holds or has promised to. A large item that the reader asked for is the application's once it is
-    /// complete, or readers that have stopped waiting could keep all others from theirs.
-    pub(super) fn reserved(&self) -> u64 {
-        let handed_over = if self.received >= self.requested {
-            self.requested
-        } else {
+    pub(super) const fn awaits_granted_item(&self) -> bool {
+        self.received < self.requested && self.received < self.credit
+    }
+
+    /// Returns the size of a large item that the reader has asked for and not taken. It is the application's once it is complete,
+    /// or readers that have stopped waiting could keep all others from theirs.
+    pub(super) const fn handed_over(&self) -> u64 {
+        if self.received < self.requested {
             0
-        };
-        self.credit - self.taken.max(handed_over)
+        } else {
+            self.requested.saturating_sub(self.taken)
+        }
+    }
+
+    /// Returns the other bytes that it holds or has promised to.
+    pub(super) const fn reserved(&self) -> u64 {
+        self.credit - self.taken - self.handed_over()
     }
 
     /// Gives up the unused credit, because nothing more will be handled.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use nacp_link::{LinkChange, LinkState, Refused, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Payload};
+use nacp_proto::{Account, AppId, Compact, Payload};
 
 use super::api::StreamFailure;
 use super::entry::{Calling, Entry, Role};
@@ -16,6 +16,10 @@ use crate::io::{Io, Purpose};
 
 /// With so many pairs waiting for a link, unknown ids get no response. It is the default of `max_requests`.
 const MAX_TURNS: usize = 16_384;
+/// The data that fits a compact message, after the byte string's head. The ACK of such a message needs no write of its own.
+const COMPACT: usize = Compact::MAX_PAYLOAD - 3 - Header::LEN;
+/// Up to this size, several compact messages cost less than that write.
+const LIGHT: u64 = 3 * COMPACT as u64;
 
 /// The streams' use of one link.
 #[derive(Debug, Default)]
@@ -23,6 +27,10 @@ pub(super) struct Route {
     /// The entries that have a segment to send.
     turns: VecDeque<StreamOwner>,
     flight: Flight,
+    /// Sums the large items that this app's handlers hold for the other, outside the node's accounts.
+    pub(super) hoard: Account,
+    /// The last entry that was granted an item beyond the usual budget.
+    pub(super) lone_reader: Option<StreamOwner>,
 }
 
 impl Route {
@@ -47,6 +55,9 @@ impl Streams {
             if !entry.has_turn {
                 continue;
             }
+            let is_light =
+                entry.pair.sender().sendable() <= LIGHT && !route.flight.is_filling(&limits, 0);
+            let max = if is_light { max.min(COMPACT) } else { max };
             let (payload, span, is_awaited) = entry.pair.next_segment(max);
             let is_urgent = is_awaited || route.flight.is_filling(&limits, span.data.len());
             let sent = io.send(Purpose::Segment(app.clone()), |node, now, token| {

@@ -17,11 +17,13 @@ use crate::run::Run;
 /// So many buffered items cost one unit of tokio's budget. A task then yields about once for each full segment of small items.
 const ITEMS_PER_UNIT: u8 = 8;
 
-/// The writing end of a stream. Dropping it acts as [`Endpoint::drop_writer`], and resets the stream during a panic.
+/// The writing end of a stream. Dropping it resets the stream unless that is closed, or its own handler drops it.
 #[derive(Debug)]
 pub struct StreamWriter {
     end: End,
     is_writable: bool,
+    must_close: bool,
+    is_closed: bool,
 }
 
 /// The reading end of a stream. Dropping it stops the writer.
@@ -88,6 +90,8 @@ fn ends(driver: &Arc<Driver>, owner: StreamOwner, job: Job) -> (StreamWriter, St
     let writer = StreamWriter {
         end: end.clone(),
         is_writable: false,
+        must_close: false,
+        is_closed: false,
     };
     (
         writer,
@@ -148,7 +152,9 @@ impl StreamWriter {
         if self.is_writable {
             return self.end.poll_turn(cx).map(Ok);
         }
-        self.end.poll(cx, Half::Writer, Endpoint::poll_writable)
+        ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_writable))?;
+        self.is_writable = true;
+        Poll::Ready(Ok(()))
     }
 
     /// Sends an item, after [`poll_ready`](Self::poll_ready) has succeeded. It needs no flush.
@@ -191,7 +197,11 @@ impl StreamWriter {
 
     /// Completes the stream, as [`Endpoint::poll_close`] does.
     pub fn poll_close(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), StreamFailure>> {
-        self.end.poll(cx, Half::Writer, Endpoint::poll_close)
+        if !self.is_closed {
+            ready!(self.end.poll(cx, Half::Writer, Endpoint::poll_close))?;
+            self.is_closed = true;
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// Polls for the stream to end, and returns the error of a later write.
@@ -199,18 +209,26 @@ impl StreamWriter {
         self.end.poll(cx, Half::Writer, Endpoint::poll_stopped)
     }
 
-    /// Cuts the stream short, unless it has been closed.
-    pub fn reset(&mut self) {
-        self.end.finish(Half::Writer, Endpoint::reset_writer);
+    /// Transmits the queued items now, as far as the link takes them. Otherwise a task does so.
+    pub fn flush(&mut self) {
+        self.end.driver.drive(|_, _| {});
+    }
+
+    /// Makes a drop before the close reset the stream even within its handler.
+    pub const fn require_close(&mut self) {
+        self.must_close = true;
     }
 }
 
 impl Drop for StreamWriter {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            return self.reset();
+        // The handler's result says nothing of another task's work.
+        let is_in_handler = matches!(&self.end.job, Job::Running(run) if run.is_current());
+        if is_in_handler && !self.must_close && !std::thread::panicking() {
+            self.end.finish(Half::Writer, Endpoint::drop_writer);
+        } else {
+            self.end.finish(Half::Writer, Endpoint::reset_writer);
         }
-        self.end.finish(Half::Writer, Endpoint::drop_writer);
     }
 }
 
@@ -246,7 +264,7 @@ impl StreamReader {
     }
 
     fn poll_item(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Payload, StreamFailure>>> {
-        if self.is_held() {
+        if self.is_held() && !self.items.is_empty() {
             ready!(self.end.poll(cx, Half::Reader, Endpoint::poll_readable))?;
         }
         let mut item = self.items.next();
