@@ -8,7 +8,7 @@ import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
 import { CANCEL, END, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../segment.js";
-import { Wire, dialled, made, native, never, pair, until } from "./apps.js";
+import { Wire, WireApp, dialled, made, native, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
 import { collect } from "./network.js";
 
@@ -201,6 +201,16 @@ test("17.1.6: a foreign caller reads the output as progress, also beyond the bac
   const { address } = await serving(() => [1, 2, 3].values(), {}, { limits: { queueMaxCount: 1 } });
   const job = (await made(FieldApp, "foreign").connect(`worker@${address}`)).run("work");
   assert.deepEqual([await collect(job), await job.response()], [[1, 2, 3], null]);
+});
+
+test("17.1.5: the success of a foreign app is not an empty output", async () => {
+  const caller = made(WireApp, "caller");
+  const connecting = caller.connect("worker@worker");
+  const wire = await caller.dials();
+  await wire.admit({ isGateway: false, decl: { events: [], abilities: [] } });
+  const job = (await connecting).stream("any");
+  wire.answer(await wire.hears(({ meta }) => meta.target === "NApp.stream"));
+  await assert.rejects(collect(job), { kind: "unsupported" });
 });
 
 test("17.2.1: the caller's first segment follows the worker's, and small items share it", async (t) => {

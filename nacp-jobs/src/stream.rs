@@ -126,6 +126,9 @@ impl Streams {
         };
         if let Some(command) = last {
             entry.wake_ends(io, owner, true, true);
+            if let Some(route) = self.routes.get_mut(&entry.app) {
+                route.lone_reader.take_if(|reader| *reader == owner);
+            }
             self.unbind(owner);
             self.entries.all.remove(&owner);
             self.commands.push_back(command);
