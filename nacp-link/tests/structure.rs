@@ -137,6 +137,13 @@ fn the_parts_of_a_link_do_not_know_the_link() {
     let modules = Vec::from_iter(knowing.filter_map(|(file, _)| file.strip_prefix("link/")));
     assert_eq!(
         modules,
-        ["delivery", "lifecycle", "receive", "send", "serve"]
+        [
+            "delivery",
+            "lifecycle",
+            "receive",
+            "segments",
+            "send",
+            "serve"
+        ]
     );
 }
