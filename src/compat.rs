@@ -27,19 +27,19 @@ pub use nacp_runtime::Jitter;
 pub use crate::JobHandler as EventHandler;
 
 #[doc(hidden)]
-#[deprecated(note = "use `JobContext`")]
+#[deprecated(since = "0.2.1", note = "use `JobContext`")]
 pub type EventContext = JobContext;
 
 #[doc(hidden)]
-#[deprecated(note = "use `Sockets`")]
+#[deprecated(since = "0.2.1", note = "use `Sockets`")]
 pub type TcpTransport = Sockets;
 
 #[doc(hidden)]
-#[deprecated(note = "no function returns this type")]
+#[deprecated(since = "0.2.1", note = "no function returns this type")]
 pub type Sending = Pin<Box<dyn Future<Output = Result<(), SendError>> + Send + Sync>>;
 
 #[doc(hidden)]
-#[deprecated(note = "use `IntoJob`")]
+#[deprecated(since = "0.2.1", note = "use `IntoJob`")]
 pub trait IntoEvent<Shape>: Send + Sync + 'static {
     fn into_event(self) -> impl EventHandler;
 }
@@ -52,13 +52,13 @@ impl<Shape, T: IntoJob<Shape>> IntoEvent<Shape> for T {
 
 impl Builder {
     #[doc(hidden)]
-    #[deprecated(note = "use `job`")]
+    #[deprecated(since = "0.2.1", note = "use `job`")]
     pub fn event<Shape>(self, name: &str, closure: impl IntoEvent<Shape>) -> Self {
         self.job_with(name, closure.into_event())
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `job_raw`")]
+    #[deprecated(since = "0.2.1", note = "use `job_raw`")]
     pub fn event_raw<F, Fut>(self, name: &str, closure: F) -> Self
     where
         F: Fn(JobContext, Payload) -> Fut + Send + Sync + 'static,
@@ -68,21 +68,24 @@ impl Builder {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `job_with`")]
+    #[deprecated(since = "0.2.1", note = "use `job_with`")]
     pub fn event_with(self, name: &str, handler: impl EventHandler) -> Self {
         self.job_with(name, handler)
     }
 
     /// Limits how long `terminate` waits for peers.
     #[doc(hidden)]
-    #[deprecated(note = "use `response_timeout`")]
+    #[deprecated(since = "0.2.1", note = "use `response_timeout`")]
     pub fn terminate_timeout(self, timeout: Duration) -> Self {
         self.config(|config| config.terminate_timeout(timeout))
     }
 
     /// Makes instance and message ids reproducible, for tests.
     #[doc(hidden)]
-    #[deprecated(note = "peers cannot detect the restart of an app with a fixed seed")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "peers cannot detect the restart of an app with a fixed seed"
+    )]
     pub fn seed(mut self, seed: [u8; 32]) -> Self {
         self.seed = Some(seed);
         self
@@ -90,7 +93,7 @@ impl Builder {
 
     /// Lets remote apps subscribe to reports about this app's traffic, except those about notifies.
     #[doc(hidden)]
-    #[deprecated(note = "listen locally and emit an event of your own")]
+    #[deprecated(since = "0.2.1", note = "listen locally and emit an event of your own")]
     pub fn expose_internal_events(mut self) -> Self {
         self.on_start = Some(forward_reports);
         self.config(|config| config.expose_internal_events(true))
@@ -127,7 +130,7 @@ impl From<PayloadError> for StartError {
 
 impl NApp {
     #[doc(hidden)]
-    #[deprecated(note = "use `info`")]
+    #[deprecated(since = "0.2.1", note = "use `info`")]
     pub fn snapshot(&self) -> NodeSnapshot {
         let mut snapshot = self.driver().snapshot();
         snapshot.blocked = self.links().iter().map(|link| link.blocked).sum();
@@ -137,14 +140,17 @@ impl NApp {
 
 impl JobContext {
     #[doc(hidden)]
-    #[deprecated(note = "use `progress_and_wait`, or `progress`, which does not wait")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "use `progress_and_wait`, or `progress`, which does not wait"
+    )]
     pub async fn process<T: Serialize + ?Sized>(&self, item: &T) -> Result<(), SendError> {
         self.progress_and_wait(item).await
     }
 
     /// Sends the payload's bytes without encoding them again.
     #[doc(hidden)]
-    #[deprecated(note = "use `progress_and_wait`")]
+    #[deprecated(since = "0.2.1", note = "use `progress_and_wait`")]
     pub async fn process_raw(&self, payload: Payload) -> Result<(), SendError> {
         self.send_progress(payload).await
     }
@@ -152,7 +158,7 @@ impl JobContext {
 
 impl Job {
     #[doc(hidden)]
-    #[deprecated(note = "use `split` and `JobResponse::response_raw`")]
+    #[deprecated(since = "0.2.1", note = "use `split` and `JobResponse::response_raw`")]
     pub async fn response_raw(&mut self) -> Result<Payload, RequestError> {
         self.result().await
     }
@@ -160,7 +166,7 @@ impl Job {
 
 impl JobResponse {
     #[doc(hidden)]
-    #[deprecated(note = "use `send` with `Signal::Normal`")]
+    #[deprecated(since = "0.2.1", note = "use `send` with `Signal::Normal`")]
     pub async fn signal<T: Serialize + ?Sized>(&self, value: &T) -> Result<(), SendError> {
         self.send(cooperate_on_error(self.input(value)).await?)
             .await
@@ -169,13 +175,16 @@ impl JobResponse {
 
 impl Subscription {
     #[doc(hidden)]
-    #[deprecated(note = "use `Notification::from`")]
+    #[deprecated(since = "0.2.1", note = "use `Notification::from`")]
     pub fn app(&self) -> &AppId {
         self.source().0
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "keep the pattern that you passed to `subscribe`")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "keep the pattern that you passed to `subscribe`"
+    )]
     pub fn pattern(&self) -> &str {
         self.source().1
     }
@@ -183,7 +192,10 @@ impl Subscription {
 
 impl Connect {
     #[doc(hidden)]
-    #[deprecated(note = "connect to `APP@ADDRESS`, or use `Target::expect`")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "connect to `APP@ADDRESS`, or use `Target::expect`"
+    )]
     pub fn expect(mut self, app: AppId) -> Self {
         self.target = self.target.map(|target| target.expect(app));
         self
@@ -193,7 +205,7 @@ impl Connect {
     ///
     /// Name the app in the target: discovering its name uses up one connection, and the next one is dialled.
     #[doc(hidden)]
-    #[deprecated(note = "implement `Transport`")]
+    #[deprecated(since = "0.2.1", note = "implement `Transport`")]
     pub fn over(mut self, channel: impl Into<Channel>) -> Self {
         self.dial.set_channel(channel.into());
         self
@@ -204,7 +216,7 @@ impl Connect {
 ///
 /// As in 0.1, a gateway that this app dialled or that knows the secret vouches for the apps behind it.
 #[doc(hidden)]
-#[deprecated(note = "use `Secrets`, which has one secret per app")]
+#[deprecated(since = "0.2.1", note = "use `Secrets`, which has one secret per app")]
 #[derive(Clone)]
 pub struct SharedSecret(Box<[u8]>);
 

@@ -13,7 +13,7 @@ pub use subscriptions::{InsertError, Subscriptions};
 impl Pattern {
     /// Returns whether the pattern matches the leading segments of `name`.
     #[doc(hidden)]
-    #[deprecated(note = "compare `segments` with the name")]
+    #[deprecated(since = "0.2.1", note = "compare `segments` with the name")]
     #[must_use]
     pub fn matches_prefix_of(&self, name: &str) -> bool {
         let end = name.match_indices(':').nth(self.segments().count() - 1);
@@ -22,7 +22,7 @@ impl Pattern {
 
     /// Returns whether this pattern matches every name that `other` matches.
     #[doc(hidden)]
-    #[deprecated(note = "use `matches(other.as_str())`")]
+    #[deprecated(since = "0.2.1", note = "use `matches(other.as_str())`")]
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         self.matches(other.as_str())
@@ -30,7 +30,7 @@ impl Pattern {
 
     /// Returns whether this pattern matches the leading segments of every name that `other` matches.
     #[doc(hidden)]
-    #[deprecated(note = "compare the `segments` of both patterns")]
+    #[deprecated(since = "0.2.1", note = "compare the `segments` of both patterns")]
     #[must_use]
     pub fn covers_prefix_of(&self, other: &Self) -> bool {
         self.matches_prefix_of(other.as_str())
@@ -39,7 +39,7 @@ impl Pattern {
 
 impl<P> EventBus<P> {
     #[doc(hidden)]
-    #[deprecated(note = "use `has_listener` or `emit_with`")]
+    #[deprecated(since = "0.2.1", note = "use `has_listener` or `emit_with`")]
     #[must_use]
     pub fn interest(&self, name: &str) -> Interest<P> {
         Interest {
@@ -52,7 +52,10 @@ impl<P> EventBus<P> {
 
 /// Caches whether a name has a listener, until the listeners change. Keeps the bus alive.
 #[doc(hidden)]
-#[deprecated(note = "use `EventBus::has_listener` and `EventBus::version`")]
+#[deprecated(
+    since = "0.2.1",
+    note = "use `EventBus::has_listener` and `EventBus::version`"
+)]
 pub struct Interest<P> {
     bus: EventBus<P>,
     name: Box<str>,

@@ -12,16 +12,16 @@ use crate::{Answer, Cause, Config, LinkInfo, Node, Report, Verdict};
 pub use nacp_proto::{Accepted, Close, Inbound, Lane, Trust};
 
 #[doc(hidden)]
-#[deprecated(note = "use `Load`")]
+#[deprecated(since = "0.2.1", note = "use `Load`")]
 pub type Table = Load;
 
 #[doc(hidden)]
-#[deprecated(note = "use `LinkInfo`")]
+#[deprecated(since = "0.2.1", note = "use `LinkInfo`")]
 pub type LinkSnapshot<'a> = LinkInfo;
 
 /// The fields of `NodeInfo` under their 0.1 names.
 #[doc(hidden)]
-#[deprecated(note = "use `NodeInfo`")]
+#[deprecated(since = "0.2.1", note = "use `NodeInfo`")]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeSnapshot {
@@ -43,7 +43,7 @@ pub struct NodeSnapshot {
 
 impl Node {
     #[doc(hidden)]
-    #[deprecated(note = "use `info`")]
+    #[deprecated(since = "0.2.1", note = "use `info`")]
     pub fn snapshot(&self) -> NodeSnapshot {
         let info = self.info();
         NodeSnapshot {
@@ -66,7 +66,7 @@ impl Node {
 impl Config {
     /// Limits the total time of a graceful shutdown.
     #[doc(hidden)]
-    #[deprecated(note = "use `response_timeout`")]
+    #[deprecated(since = "0.2.1", note = "use `response_timeout`")]
     #[must_use]
     pub fn terminate_timeout(mut self, value: Duration) -> Self {
         self.legacy.terminate_timeout = Some(value);
@@ -75,7 +75,10 @@ impl Config {
 
     /// Caps each link's queues; the smaller of this and `queue_max_count` applies.
     #[doc(hidden)]
-    #[deprecated(note = "use `queue_max_count`, which applies per link")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "use `queue_max_count`, which applies per link"
+    )]
     #[must_use]
     pub fn link_queue_max_count(mut self, value: usize) -> Self {
         self.legacy.link_queue_max_count = Some(value);
@@ -84,7 +87,10 @@ impl Config {
 
     /// Caps each link's queues; the smaller of this and `queue_max_bytes` applies.
     #[doc(hidden)]
-    #[deprecated(note = "use `queue_max_bytes`, which applies per link")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "use `queue_max_bytes`, which applies per link"
+    )]
     #[must_use]
     pub fn link_queue_max_bytes(mut self, value: u64) -> Self {
         self.legacy.link_queue_max_bytes = Some(value);
@@ -93,7 +99,7 @@ impl Config {
 
     /// Limits the messages that a transport holds and has not accepted.
     #[doc(hidden)]
-    #[deprecated(note = "the default window needs no tuning")]
+    #[deprecated(since = "0.2.1", note = "the default window needs no tuning")]
     #[must_use]
     pub fn submit_max_count(mut self, value: usize) -> Self {
         self.legacy.submit_max_count = Some(value);
@@ -102,7 +108,7 @@ impl Config {
 
     /// Limits the bytes that a transport holds and has not accepted. One larger message goes alone.
     #[doc(hidden)]
-    #[deprecated(note = "the default window needs no tuning")]
+    #[deprecated(since = "0.2.1", note = "the default window needs no tuning")]
     #[must_use]
     pub fn submit_max_bytes(mut self, value: u64) -> Self {
         self.legacy.submit_max_bytes = Some(value);
@@ -111,7 +117,10 @@ impl Config {
 
     /// Sets how many message ids are remembered per app. It must cover every peer's `queue_max_count`.
     #[doc(hidden)]
-    #[deprecated(note = "the default covers everything that a peer replays")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "the default covers everything that a peer replays"
+    )]
     #[must_use]
     pub fn dedup_window(mut self, value: usize) -> Self {
         self.legacy.dedup_window = Some(value);
@@ -120,7 +129,10 @@ impl Config {
 
     /// Fails a message as `poisoned` after this many disconnects with it alone in flight; zero never does.
     #[doc(hidden)]
-    #[deprecated(note = "the default distinguishes crashes from disconnects")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "the default distinguishes crashes from disconnects"
+    )]
     #[must_use]
     pub fn poison_limit(mut self, value: u32) -> Self {
         self.legacy.poison_limit = Some(value);
@@ -129,7 +141,7 @@ impl Config {
 
     /// Chooses between `OverflowPolicy::Evict` and `EvictOffline`. Other policies take precedence.
     #[doc(hidden)]
-    #[deprecated(note = "use `overflow`")]
+    #[deprecated(since = "0.2.1", note = "use `overflow`")]
     #[must_use]
     pub fn evict_online(mut self, value: bool) -> Self {
         self.legacy.evict_online = Some(value);
@@ -138,7 +150,7 @@ impl Config {
 
     /// Limits the concurrent requests of one link.
     #[doc(hidden)]
-    #[deprecated(note = "use `max_requests`")]
+    #[deprecated(since = "0.2.1", note = "use `max_requests`")]
     #[must_use]
     pub fn max_running(mut self, value: usize) -> Self {
         self.max_requests = value;
@@ -147,7 +159,7 @@ impl Config {
 
     /// Sets whether ACK and heartbeat timeouts wait while a large message is arriving.
     #[doc(hidden)]
-    #[deprecated(note = "the default keeps slow transfers alive")]
+    #[deprecated(since = "0.2.1", note = "the default keeps slow transfers alive")]
     #[must_use]
     pub fn defer_limits(mut self, value: bool) -> Self {
         self.legacy.ignores_progress = !value;
@@ -156,7 +168,7 @@ impl Config {
 
     /// Lets remote apps subscribe to reports about this node's traffic, except those about notifies.
     #[doc(hidden)]
-    #[deprecated(note = "listen locally and emit an event of your own")]
+    #[deprecated(since = "0.2.1", note = "listen locally and emit an event of your own")]
     #[must_use]
     pub fn expose_internal_events(mut self, value: bool) -> Self {
         self.legacy.exposes_internal_events = value;
@@ -167,20 +179,20 @@ impl Config {
 #[expect(non_upper_case_globals, reason = "stands in for a variant")]
 impl Verdict {
     #[doc(hidden)]
-    #[deprecated(note = "use `Admit`")]
+    #[deprecated(since = "0.2.1", note = "use `Admit`")]
     pub const AdmitProven: Self = Self::Admit;
 }
 
 #[expect(non_upper_case_globals, reason = "stands in for a variant")]
 impl Cause {
     #[doc(hidden)]
-    #[deprecated(note = "use `HeartbeatTimeout`")]
+    #[deprecated(since = "0.2.1", note = "use `HeartbeatTimeout`")]
     pub const BeatTimeout: Self = Self::HeartbeatTimeout;
 }
 
 impl Answer {
     #[doc(hidden)]
-    #[deprecated(note = "use `not_ok` with the reason `no-processor`")]
+    #[deprecated(since = "0.2.1", note = "use `not_ok` with the reason `no-processor`")]
     pub fn no_processor() -> Self {
         Self::not_ok("no-processor", Payload::empty())
     }
@@ -189,7 +201,10 @@ impl Answer {
 impl Report {
     /// Returns whether the report is about a notify.
     #[doc(hidden)]
-    #[deprecated(note = "check the `type_name` of the report's subject")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "check the `type_name` of the report's subject"
+    )]
     pub fn is_of_notify(&self) -> bool {
         matches!(
             self,

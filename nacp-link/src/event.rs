@@ -219,7 +219,10 @@ pub enum Verdict {
     AdmitAsGateway,
     /// Admits the app after dropping the link of an earlier instance, with everything queued for it.
     #[doc(hidden)]
-    #[deprecated(note = "use `Admit`, and disconnect the app to discard its backlog")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "use `Admit`, and disconnect the app to discard its backlog"
+    )]
     AdmitAnew,
 }
 

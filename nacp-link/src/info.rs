@@ -77,11 +77,11 @@ pub struct LinkInfo {
     /// How many of those were replays.
     pub replayed: u64,
     #[doc(hidden)]
-    #[deprecated(note = "use `in_flight`")]
+    #[deprecated(since = "0.2.1", note = "use `in_flight`")]
     pub submitted: Load,
     /// Sends that wait for capacity. They wait in the driver, which fills this in; the node reports zero.
     #[doc(hidden)]
-    #[deprecated(note = "compare `backlog` with its limits")]
+    #[deprecated(since = "0.2.1", note = "compare `backlog` with its limits")]
     pub blocked: usize,
 }
 

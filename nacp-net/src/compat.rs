@@ -9,7 +9,7 @@ use crate::{Channel, MemoryTransport, TargetError};
 impl Channel {
     /// Declares whether the peer is authenticated. A proven channel also counts as private, so it may carry credentials.
     #[doc(hidden)]
-    #[deprecated(note = "use `proof` and `private`")]
+    #[deprecated(since = "0.1.0", note = "use `proof` and `private`")]
     #[must_use]
     pub const fn trust(mut self, trust: Trust) -> Self {
         self.is_trusted = matches!(trust, Trust::Proven);
@@ -21,7 +21,10 @@ impl Channel {
 impl MemoryTransport {
     /// Sets the options of the connections that this clone dials or accepts.
     #[doc(hidden)]
-    #[deprecated(note = "implement `Transport` with `Channel::from_io`")]
+    #[deprecated(
+        since = "0.1.0",
+        note = "implement `Transport` with `Channel::from_io`"
+    )]
     #[must_use]
     pub fn options(mut self, options: Options) -> Self {
         self.options = options;
@@ -30,7 +33,10 @@ impl MemoryTransport {
 
     /// Sets the bytes buffered in each direction of the connections that this clone dials.
     #[doc(hidden)]
-    #[deprecated(note = "implement `Transport` with `tokio::io::duplex`")]
+    #[deprecated(
+        since = "0.1.0",
+        note = "implement `Transport` with `tokio::io::duplex`"
+    )]
     #[must_use]
     pub const fn capacity(mut self, bytes: usize) -> Self {
         self.capacity = Some(bytes);

@@ -12,7 +12,7 @@ use crate::{ConnectError, Reconnect};
 
 impl ConnectError {
     #[doc(hidden)]
-    #[deprecated(note = "match on the error")]
+    #[deprecated(since = "0.1.0", note = "match on the error")]
     pub fn is_timeout(&self) -> bool {
         match self {
             Self::Transport(TransportError::Connect(error)) => error.is_timeout(),
@@ -23,7 +23,7 @@ impl ConnectError {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "match on `TransportError::Address`")]
+    #[deprecated(since = "0.1.0", note = "match on `TransportError::Address`")]
     pub fn address_error(&self) -> Option<&AddressError> {
         let Self::Transport(TransportError::Address { why, .. }) = self else {
             return None;
@@ -33,7 +33,7 @@ impl ConnectError {
 }
 
 #[doc(hidden)]
-#[deprecated(note = "`Reconnect::after` always uses full jitter")]
+#[deprecated(since = "0.1.0", note = "`Reconnect::after` always uses full jitter")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 #[non_exhaustive]
 pub enum Jitter {
@@ -44,14 +44,14 @@ pub enum Jitter {
 
 impl Reconnect {
     #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::OFF`")]
+    #[deprecated(since = "0.1.0", note = "use `Reconnect::OFF`")]
     pub fn off() -> Self {
         Self::OFF
     }
 
     /// Sets the first delay.
     #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
+    #[deprecated(since = "0.1.0", note = "use `Reconnect::after`")]
     #[must_use]
     pub const fn shortest(mut self, wait: Duration) -> Self {
         self.shortest = wait;
@@ -60,7 +60,7 @@ impl Reconnect {
 
     /// Caps the delay.
     #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
+    #[deprecated(since = "0.1.0", note = "use `Reconnect::after`")]
     #[must_use]
     pub const fn longest(mut self, wait: Duration) -> Self {
         self.longest = Some(wait);
@@ -69,7 +69,7 @@ impl Reconnect {
 
     /// Sets the growth of the delay per attempt, at least 1.
     #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
+    #[deprecated(since = "0.1.0", note = "use `Reconnect::after`")]
     #[must_use]
     pub const fn factor(mut self, factor: f64) -> Self {
         self.factor_bits = factor.max(1.0).to_bits();
@@ -78,7 +78,7 @@ impl Reconnect {
 
     /// Sets how long a connection must last to reset the delay.
     #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
+    #[deprecated(since = "0.1.0", note = "use `Reconnect::after`")]
     #[must_use]
     pub const fn stable_after(mut self, time: Duration) -> Self {
         self.stable_after = time;
@@ -87,7 +87,7 @@ impl Reconnect {
 
     /// Sets whether delays are randomised.
     #[doc(hidden)]
-    #[deprecated(note = "use `Reconnect::after`")]
+    #[deprecated(since = "0.1.0", note = "use `Reconnect::after`")]
     #[must_use]
     pub const fn jitter(mut self, jitter: Jitter) -> Self {
         self.has_jitter = matches!(jitter, Jitter::Full);

@@ -41,7 +41,7 @@ pub struct Applicant {
     /// The gateway that relays for it, if any.
     pub gateway: Option<AppId>,
     #[doc(hidden)]
-    #[deprecated(note = "use `proof` and `remote`")]
+    #[deprecated(since = "0.1.0", note = "use `proof` and `remote`")]
     #[expect(deprecated, reason = "a field of 0.1")]
     pub trust: nacp_proto::Trust,
 }

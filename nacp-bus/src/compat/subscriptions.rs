@@ -11,7 +11,7 @@ use crate::ListenerId;
 
 /// A table of subscriptions, keyed by owner and by the id that the owner chose.
 #[doc(hidden)]
-#[deprecated(note = "keep listener ids in a `HashMap`")]
+#[deprecated(since = "0.2.1", note = "keep listener ids in a `HashMap`")]
 #[derive(Clone)]
 pub struct Subscriptions<Owner, Id, V = ListenerId> {
     owners: HashMap<Owner, HashMap<Id, V>>,
@@ -21,7 +21,7 @@ pub struct Subscriptions<Owner, Id, V = ListenerId> {
 
 /// A refused insertion. The table is unchanged, and the value is returned.
 #[doc(hidden)]
-#[deprecated(note = "only `Subscriptions` returns this")]
+#[deprecated(since = "0.2.1", note = "only `Subscriptions` returns this")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum InsertError<V> {

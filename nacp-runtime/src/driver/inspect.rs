@@ -35,7 +35,7 @@ impl Driver {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `info`")]
+    #[deprecated(since = "0.1.0", note = "use `info`")]
     #[expect(deprecated, reason = "the API of 0.1")]
     pub fn snapshot(&self) -> nacp_link::NodeSnapshot {
         self.lock().node().snapshot()
