@@ -146,6 +146,7 @@ pub struct Builder {
 
 macro_rules! forwarded {
     ($($(#[doc = $doc:literal])+ $name:ident: $type:ty;)+) => {
+        /// # Timeouts and overflow
         impl Builder {
             $(
                 $(#[doc = $doc])+
@@ -182,6 +183,7 @@ forwarded! {
     overflow: OverflowPolicy;
 }
 
+/// # Creating an app
 impl NApp {
     /// Returns a builder for an app with the given id.
     ///
@@ -197,6 +199,7 @@ impl NApp {
 
 handlers_of!(Builder);
 
+/// # Serving
 impl Builder {
     fn new(app: Result<AppId, AppIdError>) -> Self {
         Self {
@@ -223,13 +226,44 @@ impl Builder {
         }
     }
 
-    /// Modifies the link layer's [`Config`]. The builder derives the declarations from the handlers
-    /// and the admittance from the policy. Prefer a builder method where one exists.
-    pub fn config(mut self, set: impl FnOnce(Config) -> Config) -> Self {
-        self.config = self.config.map(set);
+    /// Adds an address to listen on for the app's lifetime. See [`Sockets`] for the syntax.
+    ///
+    /// Port 0 picks a free port, which [`NApp::listen_addrs`] returns. Without a policy, a Unix
+    /// socket is accessible only to the same user.
+    #[doc(alias = "bind")]
+    pub fn listen(mut self, address: impl ToString) -> Self {
+        self.listens.push(address.to_string());
         self
     }
 
+    /// Adds a set of [`Handlers`].
+    pub fn handlers(mut self, handlers: Handlers) -> Self {
+        self.handlers.append(handlers);
+        self
+    }
+
+    pub(crate) fn with(mut self, change: impl FnOnce(&mut Handlers)) -> Self {
+        change(&mut self.handlers);
+        self
+    }
+
+    /// Makes the app a gateway, which relays messages between the apps connected to it.
+    pub fn gateway(self) -> Self {
+        self.config(|config| config.is_gateway(true))
+    }
+
+    /// Makes the app a [gateway](Self::gateway) in a cluster. Each app is reachable through every
+    /// gateway and can fail over between them. Give all gateways of a fabric the same id, so that
+    /// apps can dial any of them.
+    #[doc(alias = "cluster")]
+    pub fn fabric(mut self, fabric: impl Fabric) -> Self {
+        self.fabric = Some(Arc::new(fabric));
+        self.gateway().config(|config| config.has_fabric(true))
+    }
+}
+
+/// # Transports
+impl Builder {
     /// Modifies the socket options. Has no effect with a custom [`transport`](Self::transport).
     pub fn tcp(mut self, set: impl FnOnce(Options) -> Options) -> Self {
         self.sockets = self.sockets.options(set);
@@ -273,41 +307,15 @@ impl Builder {
         self
     }
 
-    /// Adds an address to listen on for the app's lifetime. See [`Sockets`] for the syntax.
-    ///
-    /// Port 0 picks a free port, which [`NApp::listen_addrs`] returns. Without a policy, a Unix
-    /// socket is accessible only to the same user.
-    #[doc(alias = "bind")]
-    pub fn listen(mut self, address: impl ToString) -> Self {
-        self.listens.push(address.to_string());
+    /// Sets the reconnect policy for outbound connections. Reconnecting is enabled by default.
+    pub fn reconnect(mut self, reconnect: Reconnect) -> Self {
+        self.reconnect = reconnect;
         self
     }
+}
 
-    /// Adds a set of [`Handlers`].
-    pub fn handlers(mut self, handlers: Handlers) -> Self {
-        self.handlers.append(handlers);
-        self
-    }
-
-    pub(crate) fn with(mut self, change: impl FnOnce(&mut Handlers)) -> Self {
-        change(&mut self.handlers);
-        self
-    }
-
-    /// Makes the app a gateway, which relays messages between the apps connected to it.
-    pub fn gateway(self) -> Self {
-        self.config(|config| config.is_gateway(true))
-    }
-
-    /// Makes the app a [gateway](Self::gateway) in a cluster. Each app is reachable through every
-    /// gateway and can fail over between them. Give all gateways of a fabric the same id, so that
-    /// apps can dial any of them.
-    #[doc(alias = "cluster")]
-    pub fn fabric(mut self, fabric: impl Fabric) -> Self {
-        self.fabric = Some(Arc::new(fabric));
-        self.gateway().config(|config| config.has_fabric(true))
-    }
-
+/// # Authentication and authorization
+impl Builder {
     /// Sets the policy that authenticates registering apps. Without one, every app is admitted and
     /// listeners are restricted to loopback; see [`admit_everybody`](Self::admit_everybody).
     #[doc(alias = "authentication")]
@@ -346,6 +354,16 @@ impl Builder {
         }
         self
     }
+}
+
+/// # Limits and other settings
+impl Builder {
+    /// Modifies the link layer's [`Config`]. The builder derives the declarations from the handlers
+    /// and the admittance from the policy. Prefer a builder method where one exists.
+    pub fn config(mut self, set: impl FnOnce(Config) -> Config) -> Self {
+        self.config = self.config.map(set);
+        self
+    }
 
     /// Sets the [`Form`] of the arguments, results, progress updates, parts, signals, events and checkpoints that this app
     /// encodes. Default [`Form::Binary`]. With [`Form::Readable`], types behave as they do with `serde_json`.
@@ -355,12 +373,6 @@ impl Builder {
     #[doc(alias("human_readable", "json"))]
     pub const fn form(mut self, form: Form) -> Self {
         self.form = form;
-        self
-    }
-
-    /// Sets the reconnect policy for outbound connections. Reconnecting is enabled by default.
-    pub fn reconnect(mut self, reconnect: Reconnect) -> Self {
-        self.reconnect = reconnect;
         self
     }
 
@@ -395,7 +407,10 @@ impl Builder {
     pub fn memory_max(self, bytes: u64) -> Self {
         self.config(|config| config.memory_max(bytes))
     }
+}
 
+/// # Starting
+impl Builder {
     fn fail(mut self, error: StartError) -> Self {
         self.config = self.config.and(Err(error));
         self

@@ -176,6 +176,7 @@ impl<R, J> fmt::Debug for AnyRequest<R, J> {
     }
 }
 
+/// # Load balancing
 impl NApp {
     /// Calls an ability on any available worker. See [`AnyRequest`] for the load-balancing rules.
     ///

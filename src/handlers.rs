@@ -45,6 +45,7 @@ pub struct DuplicateHandler {
 
 macro_rules! handlers_of {
     ($type:ident) => {
+        /// # Single handlers
         impl $type {
             /// Registers an ability handled by an async closure; see [`IntoAbility`].
             pub fn ability<Shape>(self, name: &str, closure: impl IntoAbility<Shape>) -> Self {
@@ -265,6 +266,7 @@ impl Handlers {
     }
 }
 
+/// # Changing handlers
 impl NApp {
     /// Registers handlers atomically on a running app and adds them to its
     /// [declarations](Self::introduce). Stored jobs that were waiting for one of them resume.

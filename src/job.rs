@@ -14,11 +14,11 @@ use nacp_proto::{
     AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
     Signal, Text,
 };
-use nacp_runtime::{Call, Driver, Item, cooperate, cooperate_on_error};
+use nacp_runtime::{Call, Driver, Item, cooperate, cooperate_on_error, response_result};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::call::{call, result, set_headers, set_key};
+use crate::call::{call, set_headers, set_key};
 use crate::{JobState, Rejection, RequestError, SendError};
 
 /// A progress update or partial result from a job.
@@ -580,7 +580,7 @@ impl JobResponse {
             }) => {
                 (self.is_joined, self.missed, self.missed_parts) =
                     (is_joined, missed, missed_parts);
-                result(outcome, payload)
+                response_result(outcome, payload)
             }
             Some(Outcome::Unanswered(reason)) => Err(match self.call.status().request {
                 Some((worker, _)) => RequestError::unanswered(&worker, reason),

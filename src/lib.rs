@@ -28,8 +28,6 @@
 // Lets docs.rs show which feature an item needs.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-mod address;
-mod batch;
 mod builder;
 mod call;
 mod closures;
@@ -37,11 +35,9 @@ mod compat;
 mod connect;
 mod context;
 mod contract;
-mod emit;
 mod group;
 mod handler;
 mod handlers;
-mod hub;
 mod job;
 mod members;
 #[cfg(feature = "metrics")]
@@ -51,11 +47,18 @@ mod operator;
 mod policy;
 #[cfg(feature = "schema")]
 mod schema;
-mod send;
-mod store;
-pub mod stream;
 mod subscription;
 mod typed;
+
+pub mod auth;
+pub mod connection;
+pub mod events;
+pub mod hub;
+pub mod jobs;
+pub mod monitor;
+pub mod serving;
+pub mod store;
+pub mod stream;
 
 pub use nacp_bus as bus;
 pub use nacp_link as link;
@@ -65,70 +68,78 @@ pub use nacp_transport_tcp as transport;
 #[cfg(feature = "ws")]
 pub use nacp_transport_ws as websocket;
 
-pub use nacp_bus::ListenerId;
-pub use nacp_jobs::{
-    AttemptEnd, AttemptInfo, BatchInfo, BulkAction, Health, HubConfig, HubConfigError, HubJob,
-    HubSchedule, Interrupted, JobInfo, JobLog, JobOptions, JobPage, JobQuery, JobRecord, JobResult,
-    JobSelection, JobStage, JobState, Member, MemberChange, QueueInfo, Rate, RateError, Recurrence,
-    ResultPage, ScheduleError, ScheduleInfo, SubmitReport, WorkerInfo,
-};
-pub use nacp_link::{
-    Allowed, Cause, Config, ConfigError, DialError, Grants, JobAccess, JobAction, LinkChange,
-    LinkInfo, LinkState, NodeInfo, OverflowPolicy, Report, Rights, StreamEnd, Totals, Undelivered,
-    Verdict as Decision, Wish,
-};
-pub use nacp_net::{
-    Channel, ConnectStage, Listener, MemoryTransport, OnRefused, Proof, Sockets, Stages, Target,
-    TargetError, Transport, TransportError,
-};
-#[cfg(feature = "ws")]
-pub use nacp_net::{HeaderError, Proxy, ProxyError, RequestHeaders};
-#[cfg(feature = "tls")]
-pub use nacp_net::{Tls, TlsError};
-pub use nacp_proto::{
-    AppId, AppIdError, Decl, Entry, Form, Headers, MessageId, Payload, PeerInfo, RequestKind,
-    Signal,
-};
-pub use nacp_runtime::{
-    Applicant, Arrivals, ConnectError, Events, Fabric, LinkWatch, NodeEvent, Reconnect,
-    RegisterPolicy, Value,
-};
-pub use nacp_store::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
-#[cfg(feature = "postgres")]
-pub use nacp_store::{ConnectStoreError, ConnectStoreErrorKind, PostgresStore};
-#[cfg(feature = "store")]
-pub use nacp_store::{JobStore, OpenError, OpenErrorKind};
+pub use nacp_link::Undelivered;
+pub use nacp_proto::{AppId, AppIdError, Form, Headers, MessageId, Payload};
+pub use nacp_runtime::{ConnectError, HandlerError, IntoAppId, Rejection, RequestError, SendError};
+#[cfg(feature = "schema")]
+pub use schemars;
 
-pub use address::IntoAppId;
-pub use batch::Submitter;
 pub use builder::{Builder, StartError};
-pub use call::{RawRequest, Rejection, Request, RequestError};
-pub use closures::{IntoAbility, IntoJob, IntoTypedJob, With};
+pub use call::{RawRequest, Request};
+pub use connect::Connect;
+pub use context::{AbilityContext, JobContext};
+pub use group::AnyRequest;
+pub use handlers::Handlers;
+pub use job::{Job, JobRequest};
+pub use napp::NApp;
+
+// Releases up to 0.2.3 had every item at the root. `tests/compat/api` checks that these paths remain.
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
 pub use compat::{
     EventContext, EventHandler, IntoEvent, Jitter, NodeSnapshot, Sending, SharedSecret,
     TcpTransport,
 };
-pub use connect::Connect;
-pub use context::{AbilityContext, JobContext};
-pub use contract::{Ability, EventType, JobType};
-pub use emit::{EmitError, ListenError, NotifyError};
-pub use group::AnyRequest;
-pub use handler::{AbilityHandler, HandlerError, JobHandler};
-pub use handlers::{DuplicateHandler, Handlers};
-pub use job::{Job, JobItem, JobItems, JobRequest, JobResponse, JobWatch};
-pub use members::MemberWatch;
-pub use napp::NApp;
-pub use policy::{Allowlist, Certificates, Secrets, Users};
+#[cfg(feature = "ws")]
+#[doc(hidden)]
+pub use connection::{HeaderError, Proxy, ProxyError, RequestHeaders};
+#[cfg(feature = "tls")]
+#[doc(hidden)]
+pub use connection::{Tls, TlsError};
 #[cfg(feature = "schema")]
-pub use schema::{WithSchema, with_schema};
-#[cfg(feature = "schema")]
-pub use schemars;
-pub use send::SendError;
-pub use store::CheckpointError;
-pub use subscription::{Notification, SubscribeError, Subscription};
-pub use typed::{TypedContext, TypedItem, TypedJob, TypedNotification, TypedSubscription};
+#[doc(hidden)]
+pub use serving::{WithSchema, with_schema};
+#[cfg(feature = "postgres")]
+#[doc(hidden)]
+pub use store::{ConnectStoreError, ConnectStoreErrorKind, PostgresStore};
+#[cfg(feature = "store")]
+#[doc(hidden)]
+pub use store::{JobStore, OpenError, OpenErrorKind};
+#[doc(hidden)]
+pub use {
+    auth::{
+        Allowed, Allowlist, Applicant, Certificates, Decision, Grants, JobAccess, JobAction, Proof,
+        RegisterPolicy, Rights, Secrets, Users, Wish,
+    },
+    connection::{
+        Arrivals, Channel, Config, ConfigError, ConnectStage, DialError, Fabric, Listener,
+        MemoryTransport, OnRefused, OverflowPolicy, Reconnect, Sockets, Stages, Target,
+        TargetError, Transport, TransportError,
+    },
+    events::{
+        EmitError, EventType, ListenError, ListenerId, Notification, NotifyError, StreamEnd,
+        SubscribeError, Subscription, TypedNotification, TypedSubscription, Value,
+    },
+    hub::{
+        AttemptEnd, AttemptInfo, BatchInfo, BulkAction, HubConfig, HubConfigError, HubJob,
+        HubSchedule, JobLog, JobOptions, JobPage, JobQuery, JobRecord, JobResult, JobSelection,
+        JobStage, QueueInfo, Rate, RateError, Recurrence, ResultPage, ScheduleError, ScheduleInfo,
+        SubmitReport, Submitter, WorkerInfo,
+    },
+    jobs::{
+        CheckpointError, Interrupted, JobInfo, JobItem, JobItems, JobResponse, JobState, JobType,
+        JobWatch, Signal, TypedContext, TypedItem, TypedJob,
+    },
+    monitor::{
+        Cause, Decl, Entry, Events, Health, LinkChange, LinkInfo, LinkState, LinkWatch, Member,
+        MemberChange, MemberWatch, NodeEvent, NodeInfo, PeerInfo, Report, RequestKind, Totals,
+    },
+    serving::{
+        Ability, AbilityHandler, DuplicateHandler, IntoAbility, IntoJob, IntoTypedJob, JobHandler,
+        With,
+    },
+    store::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError},
+};
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/assistants.md")]

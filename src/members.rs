@@ -31,6 +31,7 @@ impl fmt::Debug for MemberWatch {
     }
 }
 
+/// # Discovery
 impl NApp {
     /// Returns the reachable apps, sorted by id: direct peers and the members of gateways that this
     /// app dialled. Waits up to 10 s for those gateways' member lists.

@@ -2,6 +2,7 @@
 
 use crate::NApp;
 
+/// # Metrics
 impl NApp {
     /// Upper bounds in seconds for the buckets of the histograms, from a local ACK of 64 µs to a job of three days.
     ///

@@ -58,6 +58,7 @@ impl Drop for Owner {
     }
 }
 
+/// # Identity and handles
 impl NApp {
     pub(crate) fn new(driver: Arc<Driver>) -> Self {
         Self {
@@ -107,7 +108,10 @@ impl NApp {
         let listens = self.driver.listening().iter();
         listens.map(|(address, _)| address.clone()).collect()
     }
+}
 
+/// # Connections
+impl NApp {
     /// Rechecks running work against the current [permissions](crate::Builder::rights).
     ///
     /// Requests that are no longer allowed fail with `forbidden`; a keyed job continues without
@@ -163,6 +167,28 @@ impl NApp {
         self.driver.wait_online(app).await
     }
 
+    /// Disconnects gracefully from an app and stops reconnecting to it.
+    ///
+    /// Queued messages are sent first; new ones fail with `peer-gone`. Completes when the link is
+    /// dropped: within the response timeout, or immediately if the app is offline or unknown.
+    ///
+    /// # Errors
+    ///
+    /// [`SendError::App`] if the app id is invalid.
+    ///
+    /// # Cancel safety
+    ///
+    /// Once polled, the disconnect proceeds even if the future is dropped.
+    pub async fn disconnect(&self, app: impl IntoAppId) -> Result<(), SendError> {
+        Ok(self
+            .driver
+            .disconnect(&cooperate_on_error(app.into_app_id()).await?)
+            .await?)
+    }
+}
+
+/// # Calls and jobs
+impl NApp {
     /// Calls an ability of another app, serializing the argument and deserializing the result.
     ///
     /// # Errors
@@ -225,6 +251,35 @@ impl NApp {
         self.run(to, JOIN, name).key(key)
     }
 
+    /// Sends a signal to the job started by `request` and waits for the ACK, which does not imply
+    /// that the job is still running.
+    ///
+    /// # Errors
+    ///
+    /// [`SendError`] if the app id is invalid or the signal is not acknowledged.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the signal unless it has been transmitted.
+    pub async fn signal(
+        &self,
+        to: impl IntoAppId,
+        request: MessageId,
+        signal: Signal,
+    ) -> Result<(), SendError> {
+        Ok(self
+            .driver
+            .signal(
+                &cooperate_on_error(to.into_app_id()).await?,
+                &request,
+                &signal,
+            )
+            .await?)
+    }
+}
+
+/// # Events
+impl NApp {
     /// Subscribes to another app's events that match `pattern`, and waits for its confirmation.
     ///
     /// # Errors
@@ -292,32 +347,6 @@ impl NApp {
         }
     }
 
-    /// Sends a signal to the job started by `request` and waits for the ACK, which does not imply
-    /// that the job is still running.
-    ///
-    /// # Errors
-    ///
-    /// [`SendError`] if the app id is invalid or the signal is not acknowledged.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future withdraws the signal unless it has been transmitted.
-    pub async fn signal(
-        &self,
-        to: impl IntoAppId,
-        request: MessageId,
-        signal: Signal,
-    ) -> Result<(), SendError> {
-        Ok(self
-            .driver
-            .signal(
-                &cooperate_on_error(to.into_app_id()).await?,
-                &request,
-                &signal,
-            )
-            .await?)
-    }
-
     /// Calls `callback` for each local event that matches `pattern`: those from
     /// [`emit`](Self::emit), and the node's reports (`docs/protocol.md`, section 13).
     ///
@@ -358,7 +387,10 @@ impl NApp {
     pub fn off(&self, listener: ListenerId) -> bool {
         self.driver.bus().off(listener)
     }
+}
 
+/// # Monitoring
+impl NApp {
     /// Returns a stream of all the node's reports (`docs/protocol.md`, section 13).
     pub fn events(&self) -> Events {
         self.driver.events()
@@ -428,26 +460,10 @@ impl NApp {
         self.request_raw(app, "NApp.heartbeat", heartbeat).await?;
         Ok(now().saturating_duration_since(sent))
     }
+}
 
-    /// Disconnects gracefully from an app and stops reconnecting to it.
-    ///
-    /// Queued messages are sent first; new ones fail with `peer-gone`. Completes when the link is
-    /// dropped: within the response timeout, or immediately if the app is offline or unknown.
-    ///
-    /// # Errors
-    ///
-    /// [`SendError::App`] if the app id is invalid.
-    ///
-    /// # Cancel safety
-    ///
-    /// Once polled, the disconnect proceeds even if the future is dropped.
-    pub async fn disconnect(&self, app: impl IntoAppId) -> Result<(), SendError> {
-        Ok(self
-            .driver
-            .disconnect(&cooperate_on_error(app.into_app_id()).await?)
-            .await?)
-    }
-
+/// # Shutting down
+impl NApp {
     /// Shuts the app down gracefully and waits for the shutdown to finish.
     ///
     /// Stops accepting calls, fails operations queued for offline peers, and unregisters from

@@ -6,6 +6,7 @@ use nacp_runtime::{cooperate, cooperate_on_error};
 
 use crate::{Health, IntoAppId, JobInfo, JobStage, NApp, Rejection, RequestError};
 
+/// # Inspecting and controlling jobs
 impl NApp {
     /// Returns the health of this app or another: whether its job store can be written.
     ///

@@ -1,4 +1,4 @@
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::fmt;
 
 use async_trait::async_trait;
@@ -9,6 +9,7 @@ use subtle::ConstantTimeEq;
 
 use crate::{Applicant, Decision, NApp, RegisterPolicy};
 
+/// # Revoking access
 impl NApp {
     /// Authenticates the apps on accepted connections again, after the policy's data or the CA has changed. Closes the
     /// connections that the policy does not admit or whose certificate is no longer trusted, and returns their apps.
@@ -22,78 +23,6 @@ impl NApp {
     #[doc(alias("revoke", "reauthenticate"))]
     pub async fn revise_policy(&self) -> Vec<AppId> {
         self.driver().revise_policy().await
-    }
-}
-
-/// Authenticates apps by a client certificate that names their id or its [prefix](AppId::kind). See
-/// `Tls` (feature `tls`).
-#[doc(alias = "mtls")]
-#[derive(Debug, Clone, Copy, Default)]
-#[expect(clippy::exhaustive_structs, reason = "there is nothing to set")]
-pub struct Certificates;
-
-#[async_trait]
-impl RegisterPolicy for Certificates {
-    async fn decide(&self, applicant: &Applicant) -> Decision {
-        let names = &applicant.proof.certificate;
-        let has = |app: &AppId| names.contains(app).then_some(());
-        admit_if(applicant.app.lookup(has).is_some())
-    }
-}
-
-/// Authenticates apps on Unix sockets by the user id of their process.
-#[derive(Debug, Clone, Default)]
-pub struct Users {
-    users: HashMap<AppId, u32>,
-}
-
-impl Users {
-    /// Creates a policy that admits only these pairs of app id and user id.
-    pub fn new(users: impl IntoIterator<Item = (AppId, u32)>) -> Self {
-        Self {
-            users: users.into_iter().collect(),
-        }
-    }
-}
-
-#[async_trait]
-impl RegisterPolicy for Users {
-    async fn decide(&self, applicant: &Applicant) -> Decision {
-        let user = applicant.app.lookup(|app| self.users.get(app));
-        admit_if(user.is_some() && user == applicant.proof.user.as_ref())
-    }
-}
-
-const fn admit_if(is_good: bool) -> Decision {
-    if is_good {
-        Decision::Admit
-    } else {
-        Decision::Refuse
-    }
-}
-
-/// Admits the listed app ids without authenticating them.
-///
-/// Any client can claim any id, so use this only on a trusted network.
-#[derive(Debug, Clone, Default)]
-pub struct Allowlist {
-    apps: HashSet<AppId>,
-}
-
-impl Allowlist {
-    /// Creates a policy that admits only these ids or name prefixes.
-    pub fn new(apps: impl IntoIterator<Item = AppId>) -> Self {
-        Self {
-            apps: apps.into_iter().collect(),
-        }
-    }
-}
-
-#[async_trait]
-impl RegisterPolicy for Allowlist {
-    async fn decide(&self, applicant: &Applicant) -> Decision {
-        let has = |app: &AppId| self.apps.contains(app).then_some(());
-        admit_if(applicant.app.lookup(has).is_some())
     }
 }
 
@@ -137,8 +66,10 @@ impl fmt::Debug for Secrets {
 #[async_trait]
 impl RegisterPolicy for Secrets {
     async fn decide(&self, applicant: &Applicant) -> Decision {
-        let auth = applicant.auth.as_ref();
-        admit_if(auth.is_some_and(|auth| self.are_met_by(&applicant.app, auth)))
+        match &applicant.auth {
+            Some(auth) if self.are_met_by(&applicant.app, auth) => Decision::Admit,
+            Some(_) | None => Decision::Refuse,
+        }
     }
 }
 

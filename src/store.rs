@@ -1,15 +1,10 @@
-//! Checkpoint errors.
+//! Storage that lets jobs survive a restart.
+//!
+//! Give a `JobStore` (feature `store`), which is one file, to a [worker](crate::Builder::jobs) or a [hub](crate::Builder::hub). A hub
+//! with a standby needs a `PostgresStore` (feature `postgres`). Implement [`JobStorage`] or [`HubStorage`] for another database.
 
-use thiserror::Error;
-
-/// An error returned by [`JobContext::checkpoint`](crate::JobContext::checkpoint).
-#[derive(Debug, Clone, Error)]
-#[non_exhaustive]
-pub enum CheckpointError {
-    /// The value cannot be encoded.
-    #[error(transparent)]
-    Encode(#[from] nacp_proto::PayloadError),
-    /// The storage failed.
-    #[error("the job cannot be stored: {0}")]
-    Storage(std::sync::Arc<str>),
-}
+pub use nacp_store::{Change, Entries, HubStorage, JobStorage, StorageError, WriteError};
+#[cfg(feature = "postgres")]
+pub use nacp_store::{ConnectStoreError, ConnectStoreErrorKind, PostgresStore};
+#[cfg(feature = "store")]
+pub use nacp_store::{JobStore, OpenError, OpenErrorKind};

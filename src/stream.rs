@@ -32,20 +32,15 @@
 //! # }
 //! ```
 
-mod error;
 mod handler;
-mod receiver;
-mod sender;
 
 use std::sync::Arc;
 
 use nacp_runtime::{Call, cooperate_on_error};
 
 use crate::{AnyRequest, Job, JobRequest, RequestError};
-pub use error::StreamError;
 pub use nacp_jobs::Streaming;
-pub use receiver::Receiver;
-pub use sender::Sender;
+pub use nacp_runtime::{Receiver, Sender, StreamError};
 
 impl JobRequest {
     /// Starts the job with an input [stream](crate::stream) of `I` and an output stream of `O`, and returns them with the job.

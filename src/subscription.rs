@@ -3,29 +3,10 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_core::Stream;
-use nacp_link::{Settlement, StreamEnd, Undelivered};
-use nacp_proto::{AppId, AppIdError, Outcome, Payload, PayloadReadError, Text};
-use nacp_runtime::{Driver, EventStream};
+use nacp_link::{Settlement, StreamEnd};
+use nacp_proto::{AppId, Outcome, Payload, PayloadReadError, Text};
+use nacp_runtime::{Driver, EventStream, SubscribeError};
 use serde::de::DeserializeOwned;
-use thiserror::Error;
-
-/// An error from subscribing or unsubscribing.
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[non_exhaustive]
-pub enum SubscribeError {
-    /// The destination is not a valid app id.
-    #[error(transparent)]
-    App(#[from] AppIdError),
-    /// The peer refused the request.
-    #[error("rejected: {}", why.as_deref().unwrap_or("without a reason"))]
-    Rejected {
-        /// The reason code (`whyNotOk`), such as `not-exposed` or `limit-reached`.
-        why: Option<Text>,
-    },
-    /// No response arrived. The peer does not retain the subscription.
-    #[error("undelivered: {0}")]
-    Undelivered(Undelivered),
-}
 
 /// An event received through a [`Subscription`].
 #[derive(Debug, Clone, PartialEq)]

@@ -67,7 +67,7 @@ pub use invocation::Invocation;
 pub use options::Options;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
-pub use stream::{StreamReader, StreamWriter};
+pub use stream::{StreamReader, StreamWriter, receiver::Receiver, sender::Sender};
 pub use subscribe::EventStream;
 
 /// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate), or its runtime shuts down.

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![warn(missing_docs)]
 
+mod address;
 mod budget;
 mod clock;
 mod compat;
@@ -8,6 +9,7 @@ mod connect_error;
 mod connections;
 mod dialler;
 mod driver;
+mod error;
 mod events;
 mod executor;
 mod flush;
@@ -28,6 +30,7 @@ mod serving;
 mod wakes;
 mod watched;
 
+pub use address::IntoAppId;
 pub use budget::{cooperate, cooperate_on_error};
 pub use clock::{now, wall_clock};
 #[doc(hidden)]
@@ -37,14 +40,21 @@ pub use connect_error::ConnectError;
 pub use dialler::attempt::Dial;
 pub use driver::{
     Arrivals, Call, Driver, EventStream, Fabric, Handler, Invocation, Options, QueuedRequest,
-    Registration, StreamReader, StreamWriter,
+    Receiver, Registration, Sender, StreamReader, StreamWriter,
 };
+pub use error::checkpoint::CheckpointError;
+pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};
+pub use error::handler::HandlerError;
+pub use error::request::{Rejection, RequestError, response_result, settled_result};
+pub use error::send::SendError;
+pub use error::stream::StreamError;
 pub use events::{Events, NodeEvent, Value};
 pub use hub::Hub;
 pub use machine::system_memory;
 pub use name::ReservedId;
 pub use observers::links::LinkWatch;
 pub use pending::inbox::{CallStatus, Item};
+pub use policy::builtin::{Allowlist, Certificates, Users};
 pub use policy::{Applicant, RegisterPolicy};
 pub use reconnect::Reconnect;
 pub use rights::deny_on_panic;

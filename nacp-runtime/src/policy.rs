@@ -1,5 +1,7 @@
 //! Authentication of apps that register.
 
+pub(crate) mod builtin;
+
 use async_trait::async_trait;
 use nacp_link::{Authorize, Verdict as Decision};
 use nacp_net::{HttpHeaders, Proof};

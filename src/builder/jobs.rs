@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::{Builder, StartError};
 use crate::{HubConfig, HubStorage, JobStorage};
 
+/// # Jobs and hubs
 impl Builder {
     /// Makes keyed jobs durable, for example in a `JobStore` (feature `store`).
     ///

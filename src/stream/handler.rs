@@ -4,7 +4,7 @@ use nacp_jobs::Streaming;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{receiver::Receiver, sender::Sender};
+use super::{Receiver, Sender};
 use crate::closures::Typed;
 use crate::{HandlerError, IntoJob, JobContext, JobHandler, With};
 

@@ -1,5 +1,8 @@
 //! The two ends of a job's streams, for encoded items.
 
+pub(super) mod receiver;
+pub(super) mod sender;
+
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;

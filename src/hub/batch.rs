@@ -106,6 +106,8 @@ impl Submitter {
     }
 }
 
+/// # Batches
+///
 /// Batches at a [hub](crate::Builder::hub), with the errors and cancel safety of [`job_history`](Self::job_history). A hub up to
 /// 0.2.1 fails each with [`RequestError::Refused`].
 impl NApp {

@@ -7,10 +7,10 @@ use std::task::{Context, Poll, ready};
 
 use futures_util::{Sink, SinkExt as _, Stream, StreamExt as _};
 use nacp_proto::Form;
-use nacp_runtime::StreamWriter;
 use serde::Serialize;
 
-use super::error::StreamError;
+use super::StreamWriter;
+use crate::StreamError;
 
 type Sent = Result<(), StreamError>;
 
@@ -26,7 +26,8 @@ pub struct Sender<T> {
 }
 
 impl<T> Sender<T> {
-    pub(super) const fn new(writer: StreamWriter, form: Form) -> Self {
+    /// Gives a type to the untyped end of a stream. Items are encoded in `form`.
+    pub const fn new(writer: StreamWriter, form: Form) -> Self {
         Self {
             writer,
             form,

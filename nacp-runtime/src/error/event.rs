@@ -1,9 +1,9 @@
 use nacp_bus::PatternError;
 use nacp_link::Undelivered;
-use nacp_proto::{AppIdError, PayloadError};
+use nacp_proto::{AppIdError, PayloadError, Text};
 use thiserror::Error;
 
-/// An error returned by [`NApp::emit`](crate::NApp::emit).
+/// An error returned by `NApp::emit`.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum EmitError {
@@ -12,7 +12,7 @@ pub enum EmitError {
     Encode(#[from] PayloadError),
 }
 
-/// An error returned by [`NApp::listen`](crate::NApp::listen).
+/// An error returned by `NApp::listen`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ListenError {
@@ -21,7 +21,7 @@ pub enum ListenError {
     Pattern(#[from] PatternError),
 }
 
-/// An error returned by [`NApp::notify`](crate::NApp::notify).
+/// An error returned by `NApp::notify`.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum NotifyError {
@@ -35,6 +35,24 @@ pub enum NotifyError {
     #[error("the app is not subscribed to this event")]
     NotSubscribed,
     /// A notify for one of its subscriptions was not delivered.
+    #[error("undelivered: {0}")]
+    Undelivered(Undelivered),
+}
+
+/// An error from subscribing or unsubscribing.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum SubscribeError {
+    /// The destination is not a valid app id.
+    #[error(transparent)]
+    App(#[from] AppIdError),
+    /// The peer refused the request.
+    #[error("rejected: {}", why.as_deref().unwrap_or("without a reason"))]
+    Rejected {
+        /// The reason code (`whyNotOk`), such as `not-exposed` or `limit-reached`.
+        why: Option<Text>,
+    },
+    /// No response arrived. The peer does not retain the subscription.
     #[error("undelivered: {0}")]
     Undelivered(Undelivered),
 }

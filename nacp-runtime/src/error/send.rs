@@ -2,7 +2,7 @@ use nacp_link::Undelivered;
 use nacp_proto::{AppIdError, PayloadError};
 use thiserror::Error;
 
-use crate::{NotifyError, SubscribeError};
+use super::event::{NotifyError, SubscribeError};
 
 /// An error from sending a message that has no response.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

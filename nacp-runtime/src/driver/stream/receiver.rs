@@ -6,10 +6,10 @@ use std::task::{Context, Poll, ready};
 use futures_core::Stream;
 use futures_util::TryStreamExt as _;
 use nacp_proto::Payload;
-use nacp_runtime::StreamReader;
 use serde::de::DeserializeOwned;
 
-use super::error::StreamError;
+use super::StreamReader;
+use crate::StreamError;
 
 /// The receiving end of a stream. As a [`Stream`], it has any failure as its last item.
 ///
@@ -21,7 +21,8 @@ pub struct Receiver<T> {
 }
 
 impl<T> Receiver<T> {
-    pub(super) const fn new(reader: StreamReader) -> Self {
+    /// Gives a type to the untyped end of a stream.
+    pub const fn new(reader: StreamReader) -> Self {
         Self {
             reader,
             item: PhantomData,

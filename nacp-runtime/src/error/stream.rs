@@ -4,7 +4,7 @@ use std::io;
 use nacp_jobs::{Interrupted, Outcome, StreamFailure};
 use nacp_proto::{PayloadError, PayloadReadError};
 
-use crate::call::{RequestError, result};
+use super::request::{RequestError, response_result};
 
 /// Why an item cannot be sent or received. It converts to an [`io::Error`].
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +24,7 @@ pub enum StreamError {
         "the input was cut short: the caller's sender failed, or was dropped without being closed"
     )]
     Reset,
-    /// The source of [`send_from`](super::Sender::send_from) has failed.
+    /// The source of `send_from` has failed.
     #[error("the source of the stream failed: {0}")]
     Source(Box<dyn Error + Send + Sync>),
     /// The item is larger than the receiver accepts. The stream continues without it.
@@ -49,12 +49,12 @@ pub enum StreamError {
 
 impl StreamError {
     #[cold]
-    pub(super) fn of(failure: StreamFailure) -> Self {
+    pub(crate) fn of(failure: StreamFailure) -> Self {
         match failure {
             StreamFailure::Job(outcome) => match *outcome {
                 Outcome::Response {
                     outcome, payload, ..
-                } => result(outcome, payload).map_or_else(Self::Job, |_| Self::Closed),
+                } => response_result(outcome, payload).map_or_else(Self::Job, |_| Self::Closed),
                 Outcome::Unanswered(reason) => Self::Job(reason.into()),
                 Outcome::NoWorker | _ => Self::Job(RequestError::NoWorker),
             },

@@ -1,0 +1,8 @@
+//! The errors of calls, handlers, events and streams.
+
+pub(crate) mod checkpoint;
+pub(crate) mod event;
+pub(crate) mod handler;
+pub(crate) mod request;
+pub(crate) mod send;
+pub(crate) mod stream;

@@ -1,0 +1,100 @@
+use nacp_jobs::Failure;
+use nacp_link::{ANSWER_LOST, Answer};
+use nacp_proto::{Payload, PayloadError, Text};
+
+use super::request::Rejection;
+
+/// An error that a handler returns to its caller.
+///
+/// `?` converts any [`std::error::Error`], string or `anyhow` error into this type, which therefore
+/// cannot implement `Error` itself. The caller receives the message and its source chain, so keep
+/// secrets out of both.
+#[derive(Clone)]
+pub struct HandlerError {
+    answer: Answer,
+}
+
+impl HandlerError {
+    /// Creates a `processor-failed` error with this message.
+    pub fn failed(error: impl Into<String>) -> Self {
+        Self {
+            answer: Failure::new(error).failed(),
+        }
+    }
+
+    /// Creates a `processor-failed` error of the kind `permanent`, which neither a hub nor a caller of 0.2.3 or later retries.
+    pub fn permanent(error: impl Into<String>) -> Self {
+        Self {
+            answer: Failure::new(error).of_kind(Failure::PERMANENT).failed(),
+        }
+    }
+
+    /// Creates a `processor-rejected` error, for a request that was refused before any work began.
+    pub fn rejected(error: impl Into<String>) -> Self {
+        Self {
+            answer: Failure::new(error).rejected(),
+        }
+    }
+
+    /// Rejects an argument that any other worker would also reject. The error has the kind `bad-argument`, and a hub does not
+    /// retry it.
+    pub fn bad_argument(error: &(impl std::fmt::Display + ?Sized)) -> Self {
+        let text = format!("cannot read the argument: {error}");
+        Self {
+            answer: Failure::new(text).of_kind(Failure::BAD_ARGUMENT).rejected(),
+        }
+    }
+
+    /// Reports that the handler succeeded but its result cannot be encoded.
+    pub fn answer_lost(error: &PayloadError) -> Self {
+        let text = format!("cannot encode the answer: {error}");
+        Self {
+            answer: Failure::new(text).of_kind(ANSWER_LOST).rejected(),
+        }
+    }
+
+    /// Creates an error with an application-defined reason code and payload.
+    pub fn custom(why: impl Into<Text>, payload: Payload) -> Self {
+        Self {
+            answer: Answer::not_ok(why, payload),
+        }
+    }
+
+    /// Converts the error into a response for the link layer.
+    pub fn into_answer(self) -> Answer {
+        self.answer
+    }
+}
+
+impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for HandlerError {
+    fn from(error: E) -> Self {
+        let error = error.into();
+        let mut text = error.to_string();
+        let mut source = error.source();
+        while let Some(cause) = source {
+            let cause_text = cause.to_string();
+            // Many errors already include their source in their message.
+            if !text.contains(&cause_text) {
+                text.push_str(": ");
+                text.push_str(&cause_text);
+            }
+            source = cause.source();
+        }
+        Self::failed(text)
+    }
+}
+
+impl std::fmt::Debug for HandlerError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HandlerError")
+            .field("why", &self.answer.why())
+            .field("error", &Rejection::from(self.clone()).to_string())
+            .finish()
+    }
+}
+
+impl From<HandlerError> for Rejection {
+    fn from(error: HandlerError) -> Self {
+        Self::of(error.answer)
+    }
+}

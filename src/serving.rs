@@ -1,0 +1,11 @@
+//! Handlers that are registered one at a time.
+//!
+//! Use them for a single function, or for names that are known only at run time. [`IntoAbility`] and [`IntoJob`] list the signatures
+//! that a closure may have. With an [`Ability`], the compiler checks both sides.
+
+pub use crate::closures::{IntoAbility, IntoJob, IntoTypedJob, With};
+pub use crate::contract::Ability;
+pub use crate::handler::{AbilityHandler, JobHandler};
+pub use crate::handlers::DuplicateHandler;
+#[cfg(feature = "schema")]
+pub use crate::schema::{WithSchema, with_schema};
