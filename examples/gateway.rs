@@ -2,7 +2,8 @@
 
 use std::io::Write as _;
 
-use nacp::{Allowlist, AppId, HandlerError, NApp};
+use nacp::auth::Allowlist;
+use nacp::{AppId, HandlerError, NApp};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -3,7 +3,9 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use nacp::{HandlerError, JobContext, LinkState, MemoryTransport, NApp};
+use nacp::connection::MemoryTransport;
+use nacp::monitor::LinkState;
+use nacp::{HandlerError, JobContext, NApp};
 
 /// Runs in steps, and honours pause and abort between them.
 async fn work(ctx: JobContext, steps: u32) -> Result<String, HandlerError> {

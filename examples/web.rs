@@ -11,9 +11,10 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Router, serve};
 use hyper_util::rt::TokioIo;
+use nacp::connection::Channel;
 use nacp::transport::Options;
 use nacp::websocket::{WebSocket, is_same_origin, respond};
-use nacp::{Channel, HandlerError, NApp};
+use nacp::{HandlerError, NApp};
 use tokio::net::TcpListener;
 
 #[tokio::main]

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use nacp_jobs::Endpoint;
 use nacp_link::{Admittance, Config, ConfigError, Node, OverflowPolicy, Rights};
 use nacp_proto::{AppId, AppIdError, Form, Payload, PayloadError, ReassemblyLimits};
-use nacp_runtime::{Driver, Hub, cooperate, now, wall_clock};
+use nacp_runtime::{Driver, Hub, Incoming, Middleware, cooperate, now, wall_clock};
 use nacp_transport_tcp::Options;
 use serde::Serialize;
 use thiserror::Error;
@@ -113,6 +113,8 @@ pub enum StartError {
 ///
 /// | Feature | Enables |
 /// | --- | --- |
+/// | `macros` | `#[nacp::service]` |
+/// | `tower` | tower's layers as [middleware](crate::middleware), and clients as its services |
 /// | `store` | `JobStore`, which persists [`jobs`](Self::jobs) in a file |
 /// | `tls` | `tls://` addresses and certificate authentication |
 /// | `ws` | `ws://` addresses, for browsers; with `tls` also `wss://` |
@@ -128,6 +130,7 @@ pub struct Builder {
     transport: Option<Arc<dyn Transport>>,
     fabric: Option<Arc<dyn Fabric>>,
     handlers: Handlers,
+    middleware: Vec<Middleware>,
     policy: Option<Arc<dyn RegisterPolicy>>,
     admits_everybody: bool,
     reconnect: Reconnect,
@@ -144,45 +147,6 @@ pub struct Builder {
     pub(crate) on_start: Option<fn(&NApp)>,
 }
 
-macro_rules! forwarded {
-    ($($(#[doc = $doc:literal])+ $name:ident: $type:ty;)+) => {
-        /// # Timeouts and overflow
-        impl Builder {
-            $(
-                $(#[doc = $doc])+
-                pub fn $name(self, $name: $type) -> Self {
-                    self.config(|config| config.$name($name))
-                }
-            )+
-        }
-    };
-}
-
-forwarded! {
-    /// Sets how long a transmitted message may remain unacknowledged before its connection is
-    /// considered lost. Default 10 s; must not be zero.
-    ack_timeout: Duration;
-    /// Sets how long a disconnected app's link and queued messages are retained. Pending operations
-    /// fail when this period expires. Default 120 s; must not be zero.
-    reconnect_grace: Duration;
-    /// Sets the interval between heartbeats, which detect dead connections. With `None`, the app
-    /// sends no heartbeats but still responds to them. Default 60 s; must not be zero.
-    heartbeat_interval: Option<Duration>;
-    /// Sets how long subscribing, unsubscribing and [`disconnect`](NApp::disconnect) wait for a
-    /// response, and how long [`terminate`](NApp::terminate) waits in total. Default 10 s; must not
-    /// be zero.
-    response_timeout: Duration;
-    /// Sets how long an inbound connection has to register before it is closed. Default 5 s.
-    handshake_timeout: Duration;
-    /// Sets how long to probe an existing connection when its app id registers again. The new
-    /// connection is refused if the old one responds, and replaces it otherwise. Zero refuses the
-    /// new connection immediately. Default 2 s.
-    takeover_probe: Duration;
-    /// Sets what happens when a link's backlog is [full](Self::queue_max_count). Default
-    /// [`OverflowPolicy::EvictOffline`].
-    overflow: OverflowPolicy;
-}
-
 /// # Creating an app
 impl NApp {
     /// Returns a builder for an app with the given id.
@@ -197,8 +161,6 @@ impl NApp {
     }
 }
 
-handlers_of!(Builder);
-
 /// # Serving
 impl Builder {
     fn new(app: Result<AppId, AppIdError>) -> Self {
@@ -210,6 +172,7 @@ impl Builder {
             transport: None,
             fabric: None,
             handlers: Handlers::default(),
+            middleware: Vec::new(),
             policy: None,
             admits_everybody: false,
             reconnect: Reconnect::default(),
@@ -236,9 +199,19 @@ impl Builder {
         self
     }
 
-    /// Adds a set of [`Handlers`].
+    /// Adds a set of [`Handlers`], such as those of a [service](mod@crate::service).
     pub fn handlers(mut self, handlers: Handlers) -> Self {
         self.handlers.append(handlers);
+        self
+    }
+
+    /// Runs [middleware](crate::middleware) around every handler of the app, also those that are [added later](NApp::add_handlers).
+    #[doc(alias("middleware", "interceptor", "layer"))]
+    pub fn wrap<Fut>(mut self, function: impl Fn(Incoming) -> Fut + Send + Sync + 'static) -> Self
+    where
+        Fut: Future<Output = Result<Payload, HandlerError>> + Send + 'static,
+    {
+        self.middleware.push(Middleware::new(function));
         self
     }
 
@@ -261,6 +234,8 @@ impl Builder {
         self.gateway().config(|config| config.has_fabric(true))
     }
 }
+
+handlers_of!(Builder);
 
 /// # Transports
 impl Builder {
@@ -354,6 +329,45 @@ impl Builder {
         }
         self
     }
+}
+
+macro_rules! forwarded {
+    ($($(#[doc = $doc:literal])+ $name:ident: $type:ty;)+) => {
+        /// # Timeouts and overflow
+        impl Builder {
+            $(
+                $(#[doc = $doc])+
+                pub fn $name(self, $name: $type) -> Self {
+                    self.config(|config| config.$name($name))
+                }
+            )+
+        }
+    };
+}
+
+forwarded! {
+    /// Sets how long a transmitted message may remain unacknowledged before its connection is
+    /// considered lost. Default 10 s; must not be zero.
+    ack_timeout: Duration;
+    /// Sets how long a disconnected app's link and queued messages are retained. Pending operations
+    /// fail when this period expires. Default 120 s; must not be zero.
+    reconnect_grace: Duration;
+    /// Sets the interval between heartbeats, which detect dead connections. With `None`, the app
+    /// sends no heartbeats but still responds to them. Default 60 s; must not be zero.
+    heartbeat_interval: Option<Duration>;
+    /// Sets how long subscribing, unsubscribing and [`disconnect`](NApp::disconnect) wait for a
+    /// response, and how long [`terminate`](NApp::terminate) waits in total. Default 10 s; must not
+    /// be zero.
+    response_timeout: Duration;
+    /// Sets how long an inbound connection has to register before it is closed. Default 5 s.
+    handshake_timeout: Duration;
+    /// Sets how long to probe an existing connection when its app id registers again. The new
+    /// connection is refused if the old one responds, and replaces it otherwise. Zero refuses the
+    /// new connection immediately. Default 2 s.
+    takeover_probe: Duration;
+    /// Sets what happens when a link's backlog is [full](Self::queue_max_count). Default
+    /// [`OverflowPolicy::EvictOffline`].
+    overflow: OverflowPolicy;
 }
 
 /// # Limits and other settings
@@ -494,6 +508,7 @@ impl Builder {
             }
         }
         let mut options = nacp_runtime::Options::new(transport, &listeners);
+        options.middleware = self.middleware;
         options.policy = self.policy;
         options.fabric = self.fabric;
         options.storage = self.storage;

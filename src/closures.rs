@@ -33,6 +33,14 @@ use crate::{AbilityContext, AbilityHandler, HandlerError, JobContext, JobHandler
 /// };
 /// let builder = NApp::builder("adder").ability("add", (total, add));
 /// ```
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot handle an ability",
+    label = "expected `async fn(A) -> Result<R, E>`, optionally with an `AbilityContext` first",
+    note = "the argument must be owned and implement `Deserialize`, and the result `Serialize`",
+    note = "return a `Result`, such as `Ok::<_, HandlerError>(value)`, even if the handler cannot fail",
+    note = "take exactly one argument: a tuple or a struct for several values, `(): ()` for none",
+    note = "a handler cannot take `&self`: pass `(state, handler)`, or use `#[nacp::service]`"
+)]
 pub trait IntoAbility<Shape>: Send + Sync + 'static {
     /// The argument type.
     type Argument;
@@ -48,6 +56,14 @@ pub trait IntoAbility<Shape>: Send + Sync + 'static {
 
 /// An async closure that can handle a job: `async |ctx: JobContext, args: A| -> Result<R, E>`. See
 /// [`IntoAbility`] for the types. It may also take [streams](crate::stream) after its argument.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot handle a job",
+    label = "expected `async fn(JobContext, A) -> Result<R, E>`, optionally with a `Receiver` and a `Sender` last",
+    note = "the argument must be owned and implement `Deserialize`, and the result `Serialize`",
+    note = "return a `Result`, such as `Ok::<_, HandlerError>(value)`, even if the handler cannot fail",
+    note = "take exactly one argument: a tuple or a struct for several values, `(): ()` for none",
+    note = "a handler cannot take `&self`: pass `(state, handler)`, or use `#[nacp::service]`"
+)]
 pub trait IntoJob<Shape>: Send + Sync + 'static {
     /// The argument type.
     type Argument;

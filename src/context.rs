@@ -77,6 +77,12 @@ pub struct JobContext {
 
 macro_rules! common {
     ($context:ident) => {
+        impl AsRef<Invocation> for $context {
+            fn as_ref(&self) -> &Invocation {
+                &self.invocation
+            }
+        }
+
         impl $context {
             /// Returns the caller's app id.
             pub fn caller(&self) -> &AppId {
@@ -91,6 +97,11 @@ macro_rules! common {
             /// Returns the request's headers.
             pub fn headers(&self) -> &Headers {
                 self.invocation.headers()
+            }
+
+            /// Returns a clone of the value of this type that [middleware](crate::middleware) has attached.
+            pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
+                self.invocation.extension()
             }
 
             pub(crate) fn form(&self) -> Form {

@@ -34,7 +34,7 @@ use crate::{
 /// # Ok(())
 /// # }
 /// ```
-#[doc(alias("contract", "method", "service"))]
+#[doc(alias("contract", "method"))]
 pub struct Ability<A, R> {
     name: &'static str,
     types: PhantomData<fn(A) -> R>,

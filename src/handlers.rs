@@ -2,7 +2,7 @@ use std::collections::HashSet;
 
 use nacp_jobs::wire::{BATCH_ABILITIES, RESERVED};
 use nacp_proto::{Decl, Entry, Payload, RequestKind};
-use nacp_runtime::Registration;
+use nacp_runtime::{Incoming, Middleware, Registration};
 use thiserror::Error;
 
 use crate::closures::Raw;
@@ -30,6 +30,7 @@ use crate::{
 #[must_use = "handlers do nothing until they are added to an app"]
 pub struct Handlers {
     registrations: Vec<Registration>,
+    middleware: Vec<Middleware>,
 }
 
 /// Two handlers have the same name, or a handler has a reserved name.
@@ -148,6 +149,12 @@ macro_rules! handlers_of {
             pub fn sequential(self) -> Self {
                 self.with(Handlers::set_sequential)
             }
+
+            /// Makes the most recently registered handler skip a request whose caller has timed out or dropped the call by the time
+            /// that it would start. A service's methods always do so.
+            pub fn skip_abandoned(self) -> Self {
+                self.with(Handlers::set_skips_abandoned)
+            }
         }
     };
 }
@@ -155,7 +162,18 @@ macro_rules! handlers_of {
 handlers_of!(Handlers);
 pub(crate) use handlers_of;
 
+/// # Middleware
 impl Handlers {
+    /// Runs [middleware](crate::middleware) around every handler of this set, whether it is registered before or after this call.
+    #[doc(alias("middleware", "interceptor", "layer"))]
+    pub fn wrap<Fut>(mut self, function: impl Fn(Incoming) -> Fut + Send + Sync + 'static) -> Self
+    where
+        Fut: Future<Output = Result<Payload, HandlerError>> + Send + 'static,
+    {
+        self.middleware.push(Middleware::new(function));
+        self
+    }
+
     fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
         change(&mut self);
         self
@@ -233,8 +251,22 @@ impl Handlers {
         }
     }
 
+    pub(crate) fn set_skips_abandoned(&mut self) {
+        match self.registrations.last_mut() {
+            Some(handler) => handler.skips_abandoned = true,
+            None => tracing::warn!("`skip_abandoned` is ignored: register a handler first"),
+        }
+    }
+
     pub(crate) fn append(&mut self, others: Self) {
-        self.registrations.extend(others.registrations);
+        self.registrations.extend(others.into_registrations());
+    }
+
+    fn into_registrations(mut self) -> Vec<Registration> {
+        for handler in &mut self.registrations {
+            handler.middleware.extend_from_slice(&self.middleware);
+        }
+        self.registrations
     }
 
     pub(crate) fn decl(&self) -> Decl {
@@ -261,7 +293,7 @@ impl Handlers {
             .find(|handler| !names.insert((handler.kind, &handler.entry.name)))
         {
             Some(handler) => Err(duplicate(handler.kind, &handler.entry.name)),
-            None => Ok(self.registrations),
+            None => Ok(self.into_registrations()),
         }
     }
 }

@@ -14,7 +14,7 @@ use nacp_proto::{
     AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
     Signal, Text,
 };
-use nacp_runtime::{Call, Driver, Item, cooperate, cooperate_on_error, response_result};
+use nacp_runtime::{Call, Driver, Item, cooperate, cooperate_on_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -569,26 +569,17 @@ impl JobResponse {
     ///
     /// Errors and cancel safety are those of [`response`](Self::response).
     pub async fn response_raw(&mut self) -> Result<Payload, RequestError> {
-        match self.call.outcome().await {
-            Some(Outcome::Response {
-                outcome,
-                payload,
-                is_joined,
-                missed,
-                missed_parts,
-                ..
-            }) => {
-                (self.is_joined, self.missed, self.missed_parts) =
-                    (is_joined, missed, missed_parts);
-                response_result(outcome, payload)
-            }
-            Some(Outcome::Unanswered(reason)) => Err(match self.call.status().request {
-                Some((worker, _)) => RequestError::unanswered(&worker, reason),
-                None => reason.into(),
-            }),
-            Some(Outcome::NoWorker) => Err(RequestError::NoWorker),
-            Some(_) | None => Err(RequestError::Undelivered(Undelivered::Discarded)),
+        let outcome = self.call.outcome().await;
+        if let Some(Outcome::Response {
+            is_joined,
+            missed,
+            missed_parts,
+            ..
+        }) = outcome
+        {
+            (self.is_joined, self.missed, self.missed_parts) = (is_joined, missed, missed_parts);
         }
+        self.call.result_of(outcome)
     }
 
     /// Sends a signal (input, pause, resume or abort) and waits for the acknowledgement.

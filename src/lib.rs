@@ -1,19 +1,50 @@
 //! RPC, events and long-running jobs that survive reconnects and, with a job store, restarts.
 //!
-//! An [`NApp`] is a named endpoint that can both listen and dial; its page has a complete example.
+//! An [`NApp`] is a named endpoint that can both listen and dial.
 //! It keeps a *link* to each peer, which outlives any one connection: while the peer is offline,
 //! messages wait in a bounded queue, and they are replayed in order after the reconnect.
 //!
+//! ```
+//! # #[cfg(not(feature = "macros"))] fn main() {}
+//! # #[cfg(feature = "macros")] #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! use nacp::{HandlerError, NApp};
+//!
+//! #[nacp::service] // needs the feature `macros`
+//! trait Greeter {
+//!     async fn greet(&self, name: String) -> Result<String, HandlerError>;
+//! }
+//!
+//! struct English;
+//!
+//! impl Greeter for English {
+//!     async fn greet(&self, name: String) -> Result<String, HandlerError> {
+//!         Ok(format!("Hello, {name}"))
+//!     }
+//! }
+//!
+//! let server = NApp::builder("server").handlers(English.into_handlers());
+//! let server = server.listen("127.0.0.1:0").start().await?;
+//!
+//! let app = NApp::builder("client").start().await?;
+//! app.connect(server.listen_addrs()[0]).await?;
+//! let greeter = GreeterClient::new(&app, "server");
+//! assert_eq!(greeter.greet("Ada".into()).await?, "Hello, Ada");
+//! # Ok(())
+//! # }
+//! ```
+//!
 //! | Task | Serving side | Calling side |
 //! | --- | --- | --- |
-//! | Call a function (an *ability*) | [`Builder::ability`] | [`NApp::request`] |
-//! | Run a job with progress and signals | [`Builder::job`] | [`NApp::run`] |
-//! | [Stream](stream) items to or from a job | [`Builder::job`] | [`JobRequest::open`] |
-//! | Have the compiler check names and types | [`Builder::serve`], [`Builder::serve_job`] | [`Ability`], [`JobType`], [`EventType`] |
-//! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`JobRequest::key`] |
-//! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::run`], [`NApp::enqueue`] |
-//! | Schedule jobs, and run batches | [`HubJob`], [`HubSchedule`] | [`JobOptions`], [`NApp::submitter`] |
-//! | Balance load across workers | [`Builder::at_most`] | [`NApp::run_any`] |
+//! | Call a function (an *ability*) | a method of a [service](mod@service) | [`service::MethodCall`] |
+//! | Run a [job](jobs) with progress and signals | a method with a [`jobs::TypedContext`] | [`service::JobCall`] |
+//! | Upload a stream | a method with a [`stream::Receiver`] | [`service::Upload`] |
+//! | Download a stream | a method with a [`stream::Sender`] | [`service::Download`] |
+//! | Check or log every request | [`Builder::wrap`] | [`service::Client::with_header`] |
+//! | Make a job durable | [`Builder::jobs`], [`JobContext::checkpoint`] | [`service::JobCall::key`] |
+//! | Queue jobs for stateless workers | [`Builder::hub`] | [`NApp::enqueue`] |
+//! | Schedule jobs, and run batches | [`hub::HubSchedule`] | [`NApp::submitter`] |
+//! | Balance load across workers | [`Builder::at_most`] | [`service::Client::any`] |
 //! | Publish events | [`NApp::emit`] | [`NApp::subscribe`] |
 //! | Relay between apps | [`Builder::gateway`] | [`NApp::connect`] |
 //! | Authenticate and authorize | [`Builder::policy`], [`Builder::rights`] | [`Builder::auth`] |
@@ -55,7 +86,9 @@ pub mod connection;
 pub mod events;
 pub mod hub;
 pub mod jobs;
+pub mod middleware;
 pub mod monitor;
+pub mod service;
 pub mod serving;
 pub mod store;
 pub mod stream;
@@ -69,8 +102,12 @@ pub use nacp_transport_tcp as transport;
 pub use nacp_transport_ws as websocket;
 
 pub use nacp_link::Undelivered;
+#[cfg(feature = "macros")]
+pub use nacp_macros::service;
 pub use nacp_proto::{AppId, AppIdError, Form, Headers, MessageId, Payload};
-pub use nacp_runtime::{ConnectError, HandlerError, IntoAppId, Rejection, RequestError, SendError};
+pub use nacp_runtime::{
+    CallError, ConnectError, HandlerError, IntoAppId, Rejection, RequestError, SendError,
+};
 #[cfg(feature = "schema")]
 pub use schemars;
 
@@ -156,3 +193,11 @@ struct Readme;
 #[cfg(doctest)]
 #[doc = include_str!("../tests/contracts/misuse.md")]
 struct BrokenContracts;
+
+#[cfg(doctest)]
+#[doc = include_str!("../tests/contracts/handlers.md")]
+struct BrokenContractsOfHandlers;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/middleware.md")]
+struct MiddlewareGuide;

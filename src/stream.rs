@@ -4,7 +4,8 @@
 //! in order, and a slow reader slows only its sender. A stream that lacks an item ends with an error.
 //!
 //! A [job's handler](crate::Builder::job) takes a [`Receiver`] for input, a [`Sender`] for output, or both in that order, after
-//! its argument. The caller gets the other ends from [`open`](crate::JobRequest::open).
+//! its argument. The caller gets the other ends from [`open`](crate::JobRequest::open). The client of a
+//! [service](mod@crate::service) drives those ends for you.
 //!
 //! ```
 //! use nacp::stream::{Sender, StreamError};

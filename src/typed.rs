@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use futures_core::Stream;
 use nacp_proto::{PayloadError, PayloadReadError};
+use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -71,6 +72,12 @@ typed! {
 typed! {
     /// A [`Notification`] of type `T`.
     TypedNotification<T>(Notification)
+}
+
+impl<P> AsRef<Invocation> for TypedContext<P> {
+    fn as_ref(&self) -> &Invocation {
+        self.untyped.as_ref()
+    }
 }
 
 impl<P> Clone for TypedContext<P> {

@@ -5,7 +5,8 @@
 use std::io::{self, SeekFrom, Write as _};
 use std::path::PathBuf;
 
-use nacp::{HandlerError, JobContext, JobStore, NApp};
+use nacp::store::JobStore;
+use nacp::{HandlerError, JobContext, NApp};
 use serde::Deserialize;
 use tokio::fs::{File, OpenOptions};
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _};

@@ -148,3 +148,27 @@ async fn the_official_mcp_sdks_work_directly_and_through_a_gateway() {
         stdout(Command::new("node").args([script, CLI, &target]));
     }
 }
+
+#[tokio::test]
+async fn a_typed_error_is_a_failure_in_the_exit_code_and_in_metrics() {
+    let recorder = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder();
+    let _installed = metrics::set_default_local_recorder(&recorder);
+    let buy = async |(): ()| Err::<(), _>(HandlerError::typed(&"sold out"));
+    let shop = NApp::builder("shop")
+        .listen("127.0.0.1:0")
+        .ability("buy", buy);
+    let shop = shop.start().await.unwrap();
+
+    let mut call = tokio::process::Command::new(CLI);
+    let output = call
+        .args(["call", &shop.listen_addresses()[0], "buy"])
+        .output()
+        .await
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("sold out"));
+    let scrape = recorder.handle().render();
+    let failed =
+        r#"nacp_handler_seconds_count{app="shop",kind="ability",name="buy",outcome="failed"} 1"#;
+    assert!(scrape.contains(failed), "{scrape}");
+}

@@ -8,6 +8,7 @@
 
 mod accept;
 mod call;
+mod client;
 mod connection;
 mod deferred;
 mod dial;
@@ -21,6 +22,7 @@ mod inspect;
 mod invocation;
 #[cfg(feature = "metrics")]
 mod metrics;
+mod middleware;
 mod options;
 mod request;
 mod revoke;
@@ -59,11 +61,13 @@ use crate::observers::{Observers, links::Watches, notices::Notices, remotes::Rem
 use crate::pending::Pending;
 use crate::serving::{Serving, handlers::Handlers};
 pub use call::Call;
+pub use client::{Download, MethodCall, Outgoing, Route, Source, Upload};
 use deferred::Deferred;
 pub use fabric::{Arrivals, Fabric};
 pub use handler::Handler;
 pub use handlers::Registration;
 pub use invocation::Invocation;
+pub use middleware::{Incoming, Middleware};
 pub use options::Options;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
@@ -145,7 +149,13 @@ impl Driver {
         endpoint.node_mut().enable_fast_path();
         let (notices, pending_notices) = Notices::new();
         let (remotes, mut table) = (Arc::default(), Handlers::new());
-        handlers::register(&mut table, &mut endpoint, now(), handlers);
+        handlers::register(
+            &mut table,
+            &mut endpoint,
+            now(),
+            handlers,
+            &options.middleware,
+        );
         let driver = Arc::new(Self {
             app: endpoint.node().app_id().clone(),
             instance: endpoint.node().instance(),

@@ -6,3 +6,4 @@ pub(crate) mod handler;
 pub(crate) mod request;
 pub(crate) mod send;
 pub(crate) mod stream;
+pub(crate) mod typed;

@@ -39,8 +39,9 @@ pub use compat::Jitter;
 pub use connect_error::ConnectError;
 pub use dialler::attempt::Dial;
 pub use driver::{
-    Arrivals, Call, Driver, EventStream, Fabric, Handler, Invocation, Options, QueuedRequest,
-    Receiver, Registration, Sender, StreamReader, StreamWriter,
+    Arrivals, Call, Download, Driver, EventStream, Fabric, Handler, Incoming, Invocation,
+    MethodCall, Middleware, Options, Outgoing, QueuedRequest, Receiver, Registration, Route,
+    Sender, Source, StreamReader, StreamWriter, Upload,
 };
 pub use error::checkpoint::CheckpointError;
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};
@@ -48,6 +49,7 @@ pub use error::handler::HandlerError;
 pub use error::request::{Rejection, RequestError, response_result, settled_result};
 pub use error::send::SendError;
 pub use error::stream::StreamError;
+pub use error::typed::{CallError, ServiceError, Untyped};
 pub use events::{Events, NodeEvent, Value};
 pub use hub::Hub;
 pub use machine::system_memory;

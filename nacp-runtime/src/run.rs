@@ -1,5 +1,6 @@
 //! What a running handler shares with the driver.
 
+use std::any::Any;
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -7,9 +8,10 @@ use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
-use nacp_link::{Requested, RunningId};
+use nacp_link::{Answer, Requested, RunningId};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
+use crate::clock::now;
 use crate::watched::Watched;
 
 #[derive(Debug)]
@@ -62,6 +64,10 @@ pub(crate) struct Input {
     /// Counts resumes, so that a pause which follows one at once is recognised as new.
     pub(crate) resumes: u64,
     pub(crate) mailbox: Mailbox,
+    /// What middleware has attached, the newest last.
+    pub(crate) extensions: Vec<Arc<dyn Any + Send + Sync>>,
+    /// Set once middleware has started a handler with streams. It is a failure until the handler returns.
+    pub(crate) stream_outcome: Option<Box<Answer>>,
 }
 
 impl Run {
@@ -180,6 +186,15 @@ impl Run {
 
     pub(crate) fn interrupted(&self) -> Option<Interrupted> {
         self.input.lock().interrupted
+    }
+
+    /// Returns whether the caller has stopped waiting. A job's interruption does not count, since it may only be a drain.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        let is_dropped = LazyLock::get(&self.input).is_some_and(|input| {
+            let input = input.lock();
+            input.is_abandoned || (input.interrupted.is_some() && self.job().is_none())
+        });
+        is_dropped || self.deadline.is_some_and(|deadline| deadline <= now())
     }
 
     /// Returns whether the job has been paused or interrupted.

@@ -19,6 +19,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nacp-proto", &[]),
     ("nacp-queue", &[]),
     ("nacp-bus", &[]),
+    ("nacp-macros", &[]),
     ("nacp-link", &["nacp-proto", "nacp-queue"]),
     ("nacp-transport-tcp", &["nacp-proto"]),
     ("nacp-transport-ws", &["nacp-proto"]),
@@ -47,6 +48,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "nacp-jobs",
             "nacp-runtime",
             "nacp-link",
+            "nacp-macros",
             "nacp-net",
             "nacp-proto",
             "nacp-store",
@@ -192,7 +194,10 @@ fn released_features_can_be_selected_at_the_root_without_a_package() {
     let features = "--features=cron,metrics,postgres,redb,schema,store,tls,ws";
     let tree = cargo(&["tree", "--depth=0", "--format={lib} {f}", features]);
     let facade = tree.lines().find_map(|line| line.strip_prefix("nacp "));
-    assert_eq!(facade, Some("cron,metrics,postgres,schema,store,tls,ws"));
+    assert_eq!(
+        facade,
+        Some("cron,macros,metrics,postgres,schema,store,tls,tower,ws")
+    );
 }
 
 #[test]

@@ -4,10 +4,11 @@
 //! is repeatable. With `threads`, each app has two worker threads and the real clock, for timing the process instead.
 //! With `running`, they share one thread and the real clock, so timers fire, and far more often under callgrind than otherwise.
 //! With `split`, the server has a thread of its own and the clocks stand still, for counting one side.
-//! The workloads of [`layers`] and [`secrets`] are run in the same way.
+//! The workloads of [`layers`], [`secrets`] and [`service`] are run in the same way.
 
 mod layers;
 mod secrets;
+mod service;
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -72,6 +73,8 @@ async fn run(server_runtime: &Handle, workload: &str, calls: u32) -> Result<(), 
         "awaiting" => (1, true),
         "pipelined-awaiting" => (64, true),
         "many" => (256, true),
+        "generated" => return service::generated(calls).await,
+        "hand-written" => return service::hand_written(calls).await,
         "secret-first" | "secret-last" => {
             return secrets::guess(workload == "secret-first", calls).await;
         }

@@ -1,4 +1,7 @@
-use nacp::Ability;
+use nacp::HandlerError;
 
-/// Takes a name, and returns a greeting.
-pub const GREET: Ability<String, String> = Ability::new("greet");
+#[nacp::service]
+pub trait Greeter {
+    /// Returns a greeting.
+    async fn greet(&self, name: String) -> Result<String, HandlerError>;
+}

@@ -9,10 +9,11 @@ use std::time::Instant;
 use nacp_jobs::wire::derived_key;
 use nacp_jobs::{CallId, JobState, Outcome, Placement, Submission};
 use nacp_link::{Reason, Refused, RunningId, Undelivered};
-use nacp_proto::{AppId, MessageId, Signal, Text};
+use nacp_proto::{AppId, MessageId, Payload, Signal, Text};
 
 use super::{Driver, State};
 use crate::budget::{cooperate, cooperate_on_error};
+use crate::error::request::{RequestError, response_result};
 use crate::pending::inbox::{CallStatus, Inbox, Item};
 use crate::pending::waiters::{Completion, delivered};
 
@@ -129,6 +130,33 @@ impl Call {
         self.inbox.status.wait_for(has_ended).await;
         cooperate().await;
         self.inbox.status.lock().outcome.take()
+    }
+
+    /// Converts this call's [`outcome`](Self::outcome) into its result.
+    ///
+    /// # Errors
+    ///
+    /// Fails unless it is a successful response.
+    pub fn result_of(&self, outcome: Option<Outcome>) -> Result<Payload, RequestError> {
+        match outcome {
+            Some(Outcome::Response {
+                outcome, payload, ..
+            }) => response_result(outcome, payload),
+            Some(Outcome::Unanswered(reason)) => Err(match self.status().request {
+                Some((worker, _)) => RequestError::unanswered(&worker, reason),
+                None => reason.into(),
+            }),
+            Some(Outcome::NoWorker) => Err(RequestError::NoWorker),
+            Some(_) | None => Err(RequestError::Undelivered(Undelivered::Discarded)),
+        }
+    }
+
+    /// Aborts an unfinished job, without waiting for delivery.
+    pub(super) fn abort_unawaited(&self) {
+        if self.inbox.status.lock().state != JobState::Ended {
+            self.driver
+                .drive(|state, now| state.signal_call(now, self.id, &Signal::Abort));
+        }
     }
 
     /// Returns the next item, with the number missed before it if that is known.

@@ -118,6 +118,50 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
     }
 }
 
+/// A handler that can also run inside middleware, which is then timed together with it.
+pub(super) trait Wrappable: DynHandler<Driver> {
+    fn call_untimed(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer>;
+}
+
+impl<H: Handler> Wrappable for Timed<H> {
+    fn call_untimed(&self, invocation: Invocation, argument: Payload) -> BoxFuture<'_, Answer> {
+        // Within the future, a panic of `call` itself is caught like any other.
+        Box::pin(async { self.handler.call(invocation, argument).await })
+    }
+}
+
+/// Starts a request only if its caller still waits (specification, 8.1.9).
+pub(super) struct SkipAbandoned(pub(super) SharedHandler<Driver>);
+
+impl DynHandler<Driver> for SkipAbandoned {
+    fn start(
+        self: Arc<Self>,
+        driver: &Arc<Driver>,
+        run: &Arc<Run>,
+        argument: Payload,
+    ) -> BoxFuture<'static, Answer> {
+        if run.is_abandoned() {
+            return Box::pin(std::future::ready(skipped()));
+        }
+        Arc::clone(&self.0).start(driver, run, argument)
+    }
+
+    fn pace(&self) -> Pace {
+        self.0.pace()
+    }
+
+    fn is_light(&self) -> bool {
+        self.0.is_light()
+    }
+}
+
+/// A refusal would make a dispatcher try another worker.
+#[cold]
+pub(super) fn skipped() -> Answer {
+    tracing::debug!("skipping a request whose caller has given up");
+    Failure::new("the caller gave up before the handler started").failed()
+}
+
 /// Runs each caller's requests one after another.
 pub(super) struct Sequential {
     handler: SharedHandler<Driver>,
@@ -161,7 +205,7 @@ impl DynHandler<Driver> for Sequential {
     }
 }
 
-fn panicked(panic: &(dyn Any + Send)) -> Answer {
+pub(super) fn panicked(panic: &(dyn Any + Send)) -> Answer {
     let owned = || panic.downcast_ref::<String>().map(String::as_str);
     let text = panic
         .downcast_ref::<&str>()

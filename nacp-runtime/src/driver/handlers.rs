@@ -9,7 +9,8 @@ use nacp_jobs::{Endpoint, Streaming};
 use nacp_proto::{Decl, Entry, RequestKind, Text};
 
 use super::Driver;
-use super::handler::{Handler, Sequential, Timed};
+use super::handler::{Handler, Sequential, SkipAbandoned, Timed, Wrappable};
+use super::middleware::{Chain, Middleware};
 use crate::executor::SharedHandler;
 use crate::serving::handlers::{Handlers, entries};
 
@@ -26,7 +27,11 @@ pub struct Registration {
     pub shared_slots: Option<(Text, usize)>,
     /// Which streams a job's handler takes from its [`Invocation`](crate::Invocation::streams). Default `None`.
     pub streaming: Option<Streaming>,
-    handler: SharedHandler<Driver>,
+    /// Whether a request is not started if its caller has given up by then. Default `false`.
+    pub skips_abandoned: bool,
+    /// Runs around the handler, the outermost first.
+    pub middleware: Vec<Middleware>,
+    handler: Arc<dyn Wrappable>,
 }
 
 impl Registration {
@@ -38,6 +43,8 @@ impl Registration {
             is_sequential: false,
             shared_slots: None,
             streaming: None,
+            skips_abandoned: false,
+            middleware: Vec::new(),
             handler: Arc::new(Timed::new(handler)),
         }
     }
@@ -45,6 +52,29 @@ impl Registration {
     /// Adds the entry to a declaration.
     pub fn declare(&self, decl: &mut Decl) {
         entries(decl, self.kind).push(self.entry.clone());
+    }
+
+    /// Adds only the wrappers that are asked for, from the inside out. `outer` is the app's middleware.
+    fn wrapped(&self, outer: &[Middleware]) -> SharedHandler<Driver> {
+        let middleware = [outer, &self.middleware].concat();
+        let inner = Arc::clone(&self.handler);
+        let mut handler: SharedHandler<Driver> = if middleware.is_empty() {
+            inner
+        } else {
+            Arc::new(Timed::new(Arc::new(Chain {
+                middleware,
+                handler: inner,
+                has_streams: self.streaming.is_some(),
+                skips_abandoned: self.skips_abandoned,
+            })))
+        };
+        if self.skips_abandoned {
+            handler = Arc::new(SkipAbandoned(handler));
+        }
+        if self.is_sequential {
+            handler = Arc::new(Sequential::new(handler));
+        }
+        handler
     }
 }
 
@@ -62,13 +92,11 @@ pub(super) fn register(
     endpoint: &mut Endpoint,
     now: Instant,
     handlers: Vec<Registration>,
+    middleware: &[Middleware],
 ) {
     let mut shared = HashMap::new();
     for new in handlers {
-        let (entry, mut handler) = (new.entry, new.handler);
-        if new.is_sequential {
-            handler = Arc::new(Sequential::new(handler));
-        }
+        let (handler, entry) = (new.wrapped(middleware), new.entry);
         if new.kind == RequestKind::Ability {
             table.add_ability(entry, handler);
             continue;
@@ -110,7 +138,13 @@ impl Driver {
                 return Err((taken.kind, taken.entry.name.clone()));
             }
             let handlers = std::mem::take(&mut handlers);
-            register(&mut state.handlers, &mut state.endpoint, now, handlers);
+            register(
+                &mut state.handlers,
+                &mut state.endpoint,
+                now,
+                handlers,
+                &self.options.middleware,
+            );
             state.endpoint.declare(now, state.handlers.decl());
             Ok(())
         })

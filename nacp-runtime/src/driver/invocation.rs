@@ -54,6 +54,15 @@ impl Invocation {
         self.run.headers()
     }
 
+    /// Returns a clone of the value of this type that middleware has [attached](crate::Incoming::insert).
+    pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
+        let input = self.run.input.lock();
+        let value = Arc::clone(input.extensions.iter().rfind(|it| it.is::<T>())?);
+        // `clone` is user code.
+        drop(input);
+        value.downcast_ref().cloned()
+    }
+
     /// Returns an argument that is one large byte string, without a copy and no longer charged to the caller.
     pub fn detach_bytes(&self, argument: &Payload) -> Option<Bytes> {
         if argument.len() < Account::MIN_DETACHED {

@@ -9,7 +9,7 @@ use nacp_net::{Listener, Transport};
 use nacp_proto::Payload;
 use nacp_store::JobStorage;
 
-use crate::{Fabric, Hub, Reconnect, RegisterPolicy};
+use crate::{Fabric, Hub, Middleware, Reconnect, RegisterPolicy};
 
 /// The dependencies and settings of a [`Driver`](crate::Driver).
 #[non_exhaustive]
@@ -36,6 +36,8 @@ pub struct Options {
     pub stream_capacity: usize,
     /// A value that is dropped once the driver has terminated, such as a file lock.
     pub guard: Option<Box<dyn Any + Send + Sync>>,
+    /// Runs around every handler and its own middleware, the outermost first.
+    pub middleware: Vec<Middleware>,
     pub(super) listening: Vec<(String, Option<SocketAddr>)>,
 }
 
@@ -54,6 +56,7 @@ impl Options {
             form: nacp_proto::Form::Binary,
             stream_capacity: 1024,
             guard: None,
+            middleware: Vec::new(),
             listening: listeners
                 .iter()
                 .map(|listener| (listener.local_address(), listener.local_addr()))

@@ -8,7 +8,7 @@ use super::request::Rejection;
 ///
 /// `?` converts any [`std::error::Error`], string or `anyhow` error into this type, which therefore
 /// cannot implement `Error` itself. The caller receives the message and its source chain, so keep
-/// secrets out of both.
+/// secrets out of both. To send more than text, use [`typed`](Self::typed) or [`forward`](Self::forward).
 #[derive(Clone)]
 pub struct HandlerError {
     answer: Answer,
@@ -57,6 +57,13 @@ impl HandlerError {
     pub fn custom(why: impl Into<Text>, payload: Payload) -> Self {
         Self {
             answer: Answer::not_ok(why, payload),
+        }
+    }
+
+    pub(crate) fn check(answer: Answer) -> Result<Payload, Self> {
+        match answer.result() {
+            Some(_) => Ok(answer.into_payload()),
+            None => Err(Self { answer }),
         }
     }
 

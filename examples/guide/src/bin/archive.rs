@@ -2,7 +2,8 @@ use std::env;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nacp::{HandlerError, JobContext, JobStore, NApp};
+use nacp::store::JobStore;
+use nacp::{HandlerError, JobContext, NApp};
 use tokio::fs::try_exists;
 use tokio::time::sleep;
 

@@ -1,4 +1,5 @@
-use nacp::{HandlerError, MemoryTransport, NApp, Reconnect};
+use nacp::connection::{MemoryTransport, Reconnect};
+use nacp::{HandlerError, NApp};
 use serde::Deserialize;
 use tokio::sync::oneshot;
 

@@ -3,13 +3,17 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::{HandlerError, NApp};
-use nacp_guide::GREET;
+use nacp_guide::Greeter;
 
-async fn greet(name: String) -> Result<String, HandlerError> {
-    if name.is_empty() {
-        return Err("name must not be empty".into());
+struct English;
+
+impl Greeter for English {
+    async fn greet(&self, name: String) -> Result<String, HandlerError> {
+        if name.is_empty() {
+            return Err("name must not be empty".into());
+        }
+        Ok(format!("Hello, {name}!"))
     }
-    Ok(format!("Hello, {name}!"))
 }
 
 #[tokio::main]
@@ -17,7 +21,7 @@ async fn main() -> anyhow::Result<()> {
     let address = env::args().nth(1).context("missing listen address")?;
     let greeter = NApp::builder("greeter")
         .listen(address)
-        .serve(GREET, greet)
+        .handlers(English.into_handlers())
         .start()
         .await?;
     println!("greeter listens on {}", greeter.listen_addresses()[0]);

@@ -1,7 +1,8 @@
 use std::env;
 
 use anyhow::Context as _;
-use nacp::{NApp, Tls};
+use nacp::NApp;
+use nacp::connection::Tls;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {

@@ -1,51 +1,41 @@
-use std::sync::Arc;
-
-use nacp::{Ability, HandlerError, NApp, RequestError};
+use nacp::CallError;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("out of stock")]
 struct OutOfStock {
     available: u32,
 }
 
-/// Takes a count, and returns the remaining stock.
-const RESERVE: Ability<u32, Result<u32, OutOfStock>> = Ability::new("reserve");
+#[nacp::service]
+trait Inventory {
+    /// Returns the remaining stock.
+    async fn reserve(&self, count: u32) -> Result<u32, OutOfStock>;
+}
 
-async fn reserve(
-    stock: Arc<Mutex<u32>>,
-    count: u32,
-) -> Result<Result<u32, OutOfStock>, HandlerError> {
-    let mut stock = stock.lock().await;
-    if count > *stock {
-        return Ok(Err(OutOfStock { available: *stock }));
+struct Shelf(Mutex<u32>);
+
+impl Inventory for Shelf {
+    async fn reserve(&self, count: u32) -> Result<u32, OutOfStock> {
+        let mut stock = self.0.lock().await;
+        if count > *stock {
+            return Err(OutOfStock { available: *stock });
+        }
+        *stock -= count;
+        Ok(*stock)
     }
-    *stock -= count;
-    Ok(Ok(*stock))
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
-    let stock = Arc::new(Mutex::new(10));
-    let inventory = NApp::builder("inventory")
-        .listen("127.0.0.1:0")
-        .serve(RESERVE, (stock, reserve))
-        .start()
-        .await?;
-    let shop = NApp::builder("shop").start().await?;
-    shop.connect(inventory.listen_addrs()[0]).await?;
-
+    let inventory = InventoryClient::local(Shelf(Mutex::new(10))).await?;
     for count in [6, 6] {
-        match RESERVE.request(&shop, "inventory", &count).await {
-            Ok(Ok(remaining)) => println!("reserved; {remaining} remain"),
-            Ok(Err(OutOfStock { available })) => println!("only {available} in stock"),
-            Err(RequestError::Gone(_) | RequestError::UnknownApp(_)) => {
-                println!("the inventory is down")
-            }
+        match inventory.reserve(count).await {
+            Ok(remaining) => println!("reserved; {remaining} remain"),
+            Err(CallError::Service(error)) => println!("only {} in stock", error.available),
             Err(error) => return Err(error.into()),
         }
     }
-    shop.terminate().await;
-    inventory.terminate().await;
     Ok(())
 }

@@ -1,5 +1,7 @@
+use nacp::connection::Channel;
+use nacp::monitor::Report;
 use nacp::transport::Options;
-use nacp::{Channel, HandlerError, NApp, Report};
+use nacp::{HandlerError, NApp};
 use tokio::io::{join, stdin, stdout};
 use tokio::sync::oneshot;
 

@@ -4,8 +4,9 @@ use std::process::Stdio;
 
 use anyhow::Context as _;
 use async_trait::async_trait;
+use nacp::connection::{Channel, Listener, Stages, Target, Transport, TransportError};
 use nacp::transport::Options;
-use nacp::{AppId, Channel, Listener, NApp, Stages, Target, Transport, TransportError};
+use nacp::{AppId, NApp};
 use tokio::io::join;
 use tokio::process::Command;
 

@@ -1,6 +1,8 @@
 use std::time::Duration;
 
-use nacp::{HubConfig, HubSchedule, JobOptions, JobQuery, JobStore, NApp, Recurrence};
+use nacp::NApp;
+use nacp::hub::{HubConfig, HubSchedule, JobOptions, JobQuery, Recurrence};
+use nacp::store::JobStore;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {

@@ -2,7 +2,8 @@ use std::env;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nacp::{EmitError, NApp};
+use nacp::NApp;
+use nacp::events::EmitError;
 use tokio::time::sleep;
 
 async fn measure(station: NApp) -> Result<(), EmitError> {

@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use nacp::{HandlerError, NApp, Tls};
+use nacp::connection::Tls;
+use nacp::{HandlerError, NApp};
 use tokio::time::sleep;
 
 #[tokio::main]

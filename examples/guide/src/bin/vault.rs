@@ -1,7 +1,9 @@
 use std::env;
 
 use anyhow::Context as _;
-use nacp::{Allowed, AppId, Certificates, Grants, HandlerError, JobContext, NApp, Tls};
+use nacp::auth::{Allowed, Certificates, Grants};
+use nacp::connection::Tls;
+use nacp::{AppId, HandlerError, JobContext, NApp};
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {

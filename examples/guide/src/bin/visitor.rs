@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use nacp::NApp;
-use nacp_guide::GREET;
+use nacp_guide::GreeterClient;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -13,10 +13,8 @@ async fn main() -> anyhow::Result<()> {
     let visitor = NApp::builder("visitor").start().await?;
     visitor.connect(target).await?;
 
-    let greeting = GREET
-        .request(&visitor, "greeter", &name)
-        .timeout(Duration::from_secs(5));
-    match greeting.await {
+    let greeter = GreeterClient::new(&visitor, "greeter");
+    match greeter.greet(name).timeout(Duration::from_secs(5)).await {
         Ok(greeting) => println!("{greeting}"),
         Err(error) => println!("no greeting: {error}"),
     }

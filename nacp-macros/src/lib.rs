@@ -1,0 +1,47 @@
+#![doc = include_str!("../README.md")]
+#![warn(missing_docs)]
+
+mod attributes;
+mod client;
+mod method;
+mod parameter;
+mod server;
+mod service;
+
+use proc_macro::TokenStream;
+
+use crate::service::Service;
+
+/// Turns a trait into a service. The module `nacp::service` lists the kinds of methods.
+///
+/// Each method is an `async fn` that takes `&self` and owned values, and returns a `Result`. For a trait `Files`, it generates:
+///
+/// - `Files::into_handlers(self)` and `Files::shared_handlers(self: Arc<Self>)`, for `Builder::handlers`.
+/// - `FilesClient`, with the trait's methods and `new`, `any`, `local`, `with_timeout` and `with_header`. A method of the trait takes
+///   precedence over these, which remain available through `FilesClient::from(nacp::service::Client)`.
+///
+/// The method `size` is `Files.size` on the wire, and its argument is a map by parameter name. The first paragraph of its
+/// documentation is its description. A request is not started if its caller has already given up.
+///
+/// Contexts and streams are recognized by the names `AbilityContext`, `JobContext`, `TypedContext<P>`, `Sender<T>` and `Receiver<T>`,
+/// so an alias of one does not work.
+///
+/// | Option | Effect |
+/// | --- | --- |
+/// | `#[nacp::service(prefix = "fs")]` | The names are `fs.size` and so on. With `""` there is no prefix. |
+/// | `#[nacp::service(schema)]` | Declares JSON Schemas of arguments and results. It needs the feature `schema`. |
+/// | `#[nacp::service(crate = path)]` | Says where `nacp` is, if it is renamed or re-exported. |
+/// | `#[nacp(name = "stat")]` on a method | Replaces the name after the prefix. |
+/// | `#[nacp(sequential)]` on a method | Runs each caller's requests one after another. |
+/// | `#[nacp(at_most = 2)]` on a job or a stream | Limits its concurrency. |
+/// | `#[serde(…)]`, `#[schemars(…)]` or a doc comment on a parameter | Applies to its field in the argument. |
+#[proc_macro_attribute]
+pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
+    match Service::parse(options.into(), item.into()) {
+        Ok(service) => [server::generate(&service), client::generate(&service)]
+            .into_iter()
+            .map(TokenStream::from)
+            .collect(),
+        Err(error) => error.into_compile_error().into(),
+    }
+}

@@ -1,0 +1,129 @@
+//! Reads and checks one method of a service.
+
+use proc_macro2::TokenStream;
+use quote::quote_spanned;
+use syn::ext::IdentExt as _;
+use syn::meta::ParseNestedMeta;
+use syn::spanned::Spanned as _;
+use syn::{
+    Error, Expr, FnArg, LitStr, Path, ReceiverKind, Result, ReturnType, Safety, Signature,
+    TraitItemFn, Type,
+};
+
+use crate::parameter::{Parameter, Role, last_segment};
+
+pub(crate) struct Method {
+    /// The declaration, without the attributes that the macro consumes.
+    pub(crate) item: TraitItemFn,
+    pub(crate) wire_name: String,
+    pub(crate) parameters: Vec<Parameter>,
+    pub(crate) result: Type,
+    pub(crate) is_sequential: bool,
+    pub(crate) at_most: Option<Expr>,
+}
+
+impl Method {
+    pub(crate) fn parse(mut item: TraitItemFn, prefix: &str, nacp: &Path) -> Result<Self> {
+        let result = check_signature(&item.sig)?.clone();
+        let options: Vec<_> = item
+            .attrs
+            .extract_if(.., |it| it.path().is_ident("nacp"))
+            .collect();
+        let parameters = item.sig.inputs.iter_mut().filter_map(|input| match input {
+            FnArg::Typed(parameter) => Some(Parameter::parse(parameter, nacp)),
+            FnArg::Receiver(_) => None,
+        });
+        let mut method = Self {
+            parameters: parameters.collect::<Result<_>>()?,
+            wire_name: item.sig.ident.unraw().to_string(),
+            item,
+            result,
+            is_sequential: false,
+            at_most: None,
+        };
+        for attribute in options {
+            attribute.parse_nested_meta(|option| method.set(&option))?;
+        }
+        if !prefix.is_empty() {
+            method.wire_name = format!("{prefix}.{}", method.wire_name);
+        }
+        method.check_roles()?;
+        Ok(method)
+    }
+
+    fn set(&mut self, option: &ParseNestedMeta<'_>) -> Result<()> {
+        if option.path.is_ident("name") {
+            self.wire_name = option.value()?.parse::<LitStr>()?.value();
+        } else if option.path.is_ident("sequential") {
+            self.is_sequential = true;
+        } else if option.path.is_ident("at_most") {
+            self.at_most = Some(option.value()?.parse()?);
+        } else {
+            return Err(option.error("expected `name`, `sequential` or `at_most`"));
+        }
+        Ok(())
+    }
+
+    fn check_roles(&self) -> Result<()> {
+        let count = |role| self.with_role(role).count();
+        let contexts = count(Role::AbilityContext) + count(Role::JobContext);
+        let mistake = if contexts > 1 || count(Role::Input) > 1 || count(Role::Output) > 1 {
+            "a method takes at most one context, one `Receiver` and one `Sender`"
+        } else if self.is_job() && count(Role::AbilityContext) > 0 {
+            "a method with a stream is a job: take a `JobContext` instead of the `AbilityContext`"
+        } else if self.at_most.is_some() && !self.is_job() {
+            "`at_most` limits only jobs: take a `JobContext`, or limit calls with middleware"
+        } else {
+            return Ok(());
+        };
+        Err(Error::new_spanned(&self.item.sig, mistake))
+    }
+
+    pub(crate) fn with_role(&self, role: Role) -> impl Iterator<Item = &Parameter> {
+        self.parameters.iter().filter(move |it| it.role == role)
+    }
+
+    pub(crate) fn data_of(&self, role: Role) -> Option<&Type> {
+        Some(&self.with_role(role).next()?.data)
+    }
+
+    pub(crate) fn is_job(&self) -> bool {
+        let mut roles = self.parameters.iter().map(|it| it.role);
+        roles.any(|role| matches!(role, Role::JobContext | Role::Input | Role::Output))
+    }
+
+    /// Returns the types of success and failure: as they are written if possible, since they appear in the client's documentation.
+    pub(crate) fn result_types(&self, nacp: &Path) -> (TokenStream, TokenStream) {
+        let (result, span) = (&self.result, self.result.span());
+        if let Some((name, arguments)) = last_segment(result)
+            && let ("Result", [ok, error]) = (name.as_str(), arguments.as_slice())
+        {
+            return (quote_spanned!(span=> #ok), quote_spanned!(span=> #error));
+        }
+        let parts = quote_spanned!(span=> <#result as #nacp::service::MethodResult>);
+        (
+            quote_spanned!(span=> #parts::Ok),
+            quote_spanned!(span=> #parts::Err),
+        )
+    }
+}
+
+/// Returns the result type of a valid signature.
+fn check_signature(signature: &Signature) -> Result<&Type> {
+    let receiver = signature.receiver().map(|receiver| &receiver.kind);
+    let name = signature.ident.unraw();
+    let mistake = if signature.asyncness.is_none() || !matches!(signature.safety, Safety::Default) {
+        "a service's method must be a safe `async fn`"
+    } else if !matches!(receiver, Some(ReceiverKind::Reference(_, _, None))) {
+        "a service's method must take `&self`, because requests run concurrently: put mutable state in a `Mutex`"
+    } else if !signature.generics.params.is_empty() {
+        "a service's method cannot be generic, because its types are fixed on the wire"
+    } else if name == "into_handlers" || name == "shared_handlers" {
+        "the macro generates a method of this name: choose another, and keep this one on the wire with `#[nacp(name = \"…\")]`"
+    } else if let ReturnType::Type(_, result) = &signature.output {
+        return Ok(result);
+    } else {
+        "a service's method must return a `Result`, such as `Result<(), HandlerError>`"
+    };
+    Err(Error::new_spanned(signature, mistake))
+}

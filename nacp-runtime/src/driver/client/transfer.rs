@@ -1,0 +1,93 @@
+//! What uploads and downloads share: opening a job's streams, and feeding its input.
+
+use std::error::Error;
+use std::future::pending;
+use std::sync::Arc;
+
+use futures_core::Stream;
+use futures_util::future::BoxFuture;
+use nacp_jobs::{Placement, Submission};
+use nacp_proto::{Form, RequestKind};
+use serde::Serialize;
+
+use super::outgoing::Outgoing;
+use crate::budget::cooperate_on_error;
+use crate::{Call, Rejection, RequestError, Sender, StreamError, StreamReader, StreamWriter};
+
+/// The input of a method: any `Stream` of `Result<T, _>` that is `Send` and `'static`.
+///
+/// An error cuts the input short, which fails the call on both sides. If the items cannot fail, use `.map(io::Result::Ok)`.
+pub trait Source<T>: Stream<Item = Result<T, Self::Error>> + Send + 'static {
+    /// What the stream can fail with.
+    type Error: Into<Box<dyn Error + Send + Sync>> + 'static;
+}
+
+impl<S, T, E> Source<T> for S
+where
+    S: Stream<Item = Result<T, E>> + Send + 'static,
+    E: Into<Box<dyn Error + Send + Sync>> + 'static,
+{
+    type Error = E;
+}
+
+/// Sends a source, whose type it hides.
+pub(super) type Feed =
+    Box<dyn FnOnce(StreamWriter, Form) -> BoxFuture<'static, Result<(), StreamError>> + Send>;
+
+pub(super) fn feed<T: Serialize + Send + 'static>(source: impl Source<T>) -> Feed {
+    Box::new(|writer, form| Box::pin(Sender::new(writer, form).send_from(source)))
+}
+
+/// A job with streams. Dropping it aborts the job, since nobody is left to learn its outcome.
+pub(super) struct Transfer {
+    pub(super) call: Arc<Call>,
+    /// Drives the input. It completes only with a failure on this side, which the job's response would not explain.
+    pub(super) failure: BoxFuture<'static, StreamError>,
+}
+
+impl Transfer {
+    pub(super) async fn open(
+        outgoing: Outgoing,
+        feed: Option<Feed>,
+    ) -> Result<(Self, StreamReader), RequestError> {
+        let mut submission =
+            Submission::new(cooperate_on_error(outgoing.request(RequestKind::Event)).await?);
+        submission
+            .open_streams(Placement::default())
+            .map_err(Rejection::of)?;
+        let call = Arc::new(
+            outgoing
+                .unless_abandoned(outgoing.submit(submission))
+                .await?,
+        );
+        // Nobody reads parts here, and the handler would wait for that.
+        call.discard_items();
+        let ((writer, reader), form) = (call.streams(), call.driver().form());
+        let failure = Box::pin(async move {
+            tokio::select! {
+                biased;
+                error = outgoing.abandoned() => error.into(),
+                error = send(feed, writer, form) => error,
+            }
+        });
+        Ok((Self { call, failure }, reader))
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        self.call.abort_unawaited();
+    }
+}
+
+async fn send(feed: Option<Feed>, writer: StreamWriter, form: Form) -> StreamError {
+    let Some(feed) = feed else {
+        drop(writer);
+        return pending().await;
+    };
+    match feed(writer, form).await {
+        // The response says why the handler has stopped reading.
+        Ok(()) | Err(StreamError::Closed | StreamError::Job(_)) => pending().await,
+        Err(error) => error,
+    }
+}

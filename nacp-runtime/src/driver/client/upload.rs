@@ -1,0 +1,72 @@
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use futures_util::future::BoxFuture;
+use nacp_proto::Payload;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::outgoing::{Outgoing, setters};
+use super::transfer::{Feed, Source, Transfer, feed};
+use crate::{CallError, HandlerError, RequestError, ServiceError, StreamError};
+
+/// A future that sends a [`Source`] to a method, and returns its result.
+///
+/// If the method returns before it has read everything, its result or error is returned, and the source is dropped. If the source
+/// fails, the error is [`CallError::Stream`].
+///
+/// # Cancel safety
+///
+/// Dropping the future aborts the method. Its input then ends with an error, unless it has read all of it.
+#[must_use = "requests do nothing unless awaited"]
+pub struct Upload<R, E = HandlerError> {
+    outgoing: Outgoing,
+    feed: Option<Feed>,
+    running: Option<BoxFuture<'static, Result<Payload, StreamError>>>,
+    types: PhantomData<fn() -> (R, E)>,
+}
+
+impl<R, E> Upload<R, E> {
+    /// Pairs a request with its input.
+    pub fn new<I: Serialize + Send + 'static>(outgoing: Outgoing, source: impl Source<I>) -> Self {
+        Self {
+            outgoing,
+            feed: Some(feed(source)),
+            running: None,
+            types: PhantomData,
+        }
+    }
+
+    setters!();
+}
+
+impl<R: DeserializeOwned, E: ServiceError> Future for Upload<R, E> {
+    type Output = Result<R, CallError<E::Value>>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        let start = || run(this.outgoing.clone(), this.feed.take());
+        let payload = ready!(this.running.get_or_insert_with(start).as_mut().poll(cx))?;
+        Poll::Ready(Ok(payload.decode().map_err(RequestError::Decode)?))
+    }
+}
+
+impl<R, E> fmt::Debug for Upload<R, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Upload").finish_non_exhaustive()
+    }
+}
+
+fn run(outgoing: Outgoing, feed: Option<Feed>) -> BoxFuture<'static, Result<Payload, StreamError>> {
+    Box::pin(async {
+        let (mut transfer, output) = Transfer::open(outgoing, feed).await?;
+        drop(output);
+        tokio::select! {
+            biased;
+            outcome = transfer.call.outcome() => Ok(transfer.call.result_of(outcome)?),
+            error = &mut transfer.failure => Err(error),
+        }
+    })
+}

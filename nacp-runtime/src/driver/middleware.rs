@@ -1,0 +1,184 @@
+//! Functions that run around handlers.
+
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use nacp_jobs::Failure;
+use nacp_link::Answer;
+use nacp_proto::{AppId, Headers, Payload};
+
+use super::handler::{Handler, Wrappable, panicked, skipped};
+use super::invocation::Invocation;
+use crate::HandlerError;
+
+type Handled = Result<Payload, HandlerError>;
+
+/// A function that runs in place of a handler, and may [proceed](Incoming::proceed) to it.
+#[derive(Clone)]
+pub struct Middleware(Arc<dyn Fn(Incoming) -> BoxFuture<'static, Handled> + Send + Sync>);
+
+impl Middleware {
+    /// Erases the type of an async function.
+    pub fn new<Fut>(function: impl Fn(Incoming) -> Fut + Send + Sync + 'static) -> Self
+    where
+        Fut: Future<Output = Result<Payload, HandlerError>> + Send + 'static,
+    {
+        Self(Arc::new(move |request| Box::pin(function(request))))
+    }
+}
+
+impl fmt::Debug for Middleware {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Middleware").finish_non_exhaustive()
+    }
+}
+
+/// A request on its way through middleware. To retry it, proceed with a clone.
+#[derive(Clone)]
+pub struct Incoming {
+    invocation: Invocation,
+    argument: Payload,
+    chain: Arc<Chain>,
+    /// The index of the next middleware.
+    depth: usize,
+}
+
+impl Incoming {
+    /// Returns the handler's name, such as `Files.size`.
+    pub fn name(&self) -> &str {
+        &self.invocation.run.name
+    }
+
+    /// Returns the caller's app id.
+    pub fn caller(&self) -> &AppId {
+        self.invocation.caller()
+    }
+
+    /// Returns the request's headers.
+    pub fn headers(&self) -> &Headers {
+        self.invocation.headers()
+    }
+
+    /// Returns the encoded argument.
+    pub const fn argument(&self) -> &Payload {
+        &self.argument
+    }
+
+    /// Attaches a value, which later middleware and the handler's context return as `extension`. It hides an earlier one of its type.
+    pub fn insert<T: Clone + Send + Sync + 'static>(&self, value: T) {
+        self.invocation
+            .run
+            .input
+            .lock()
+            .extensions
+            .push(Arc::new(value));
+    }
+
+    /// Returns a clone of the [attached](Self::insert) value of this type.
+    pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
+        self.invocation.extension()
+    }
+
+    /// Runs the remaining middleware and the handler, and returns the encoded result.
+    ///
+    /// A handler with streams runs at most once: a retry gets its first outcome. If it fails or is cancelled, its caller gets an error
+    /// even if the middleware returns `Ok`.
+    ///
+    /// # Errors
+    ///
+    /// Returns their error, which includes an invalid argument and a panic of the handler.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the handler at its current `await`.
+    pub async fn proceed(mut self) -> Result<Payload, HandlerError> {
+        let chain = Arc::clone(&self.chain);
+        if let Some(Middleware(next)) = chain.middleware.get(self.depth) {
+            self.depth += 1;
+            return next(self).await;
+        }
+        HandlerError::check(if chain.has_streams {
+            chain.handle_once(self.invocation, self.argument).await
+        } else {
+            chain.handle(self.invocation, self.argument).await
+        })
+    }
+}
+
+impl AsRef<Invocation> for Incoming {
+    fn as_ref(&self) -> &Invocation {
+        &self.invocation
+    }
+}
+
+impl fmt::Debug for Incoming {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Incoming")
+            .field("name", &self.name())
+            .field("caller", self.caller())
+            .finish_non_exhaustive()
+    }
+}
+
+/// A handler with its middleware, the outermost first.
+pub(super) struct Chain {
+    pub(super) middleware: Vec<Middleware>,
+    pub(super) handler: Arc<dyn Wrappable>,
+    pub(super) has_streams: bool,
+    pub(super) skips_abandoned: bool,
+}
+
+impl Chain {
+    async fn handle(&self, invocation: Invocation, argument: Payload) -> Answer {
+        // Middleware may have queued the request.
+        if self.skips_abandoned && invocation.run.is_abandoned() {
+            return skipped();
+        }
+        let handling = AssertUnwindSafe(self.handler.call_untimed(invocation, argument));
+        handling
+            .catch_unwind()
+            .await
+            .unwrap_or_else(|panic| panicked(&*panic))
+    }
+
+    /// A second run would repeat output, and find its input gone.
+    async fn handle_once(&self, invocation: Invocation, argument: Payload) -> Answer {
+        let run = Arc::clone(&invocation.run);
+        {
+            let outcome = &mut run.input.lock().stream_outcome;
+            if let Some(earlier) = outcome {
+                return Answer::clone(earlier);
+            }
+            let cancelled =
+                Failure::new("middleware cancelled the handler before its streams were complete");
+            *outcome = Some(Box::new(cancelled.failed()));
+        }
+        let answer = self.handle(invocation, argument).await;
+        run.input.lock().stream_outcome = Some(Box::new(answer.clone()));
+        answer
+    }
+}
+
+impl Handler for Arc<Chain> {
+    async fn call(&self, invocation: Invocation, argument: Payload) -> Answer {
+        let streaming = self.has_streams.then(|| Arc::clone(&invocation.run));
+        let request = Incoming {
+            invocation,
+            argument,
+            chain: Self::clone(self),
+            depth: 0,
+        };
+        let result = match request.proceed().await {
+            Ok(result) => result,
+            Err(error) => return error.into_answer(),
+        };
+        // A success tells the caller that the streams are complete.
+        match streaming.and_then(|run| run.input.lock().stream_outcome.clone()) {
+            Some(failure) if failure.result().is_none() => *failure,
+            Some(_) | None => Answer::ok(result),
+        }
+    }
+}

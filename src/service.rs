@@ -1,0 +1,44 @@
+//! Services: one trait for the handlers and the client.
+//!
+//! Put `#[nacp::service]` (feature `macros`) on a trait whenever Rust code serves or calls a group of methods. This module has what
+//! the generated client returns, and the [`Client`] that it wraps, which also works without the macro.
+//!
+//! | The method takes | The client's method returns |
+//! | --- | --- |
+//! | only values, or also an [`AbilityContext`](crate::AbilityContext) | [`MethodCall`], a future |
+//! | a [`Receiver`](crate::stream::Receiver) | [`Upload`], a future |
+//! | a [`Sender`](crate::stream::Sender), or both | [`Download`], a stream |
+//! | a [`JobContext`](crate::JobContext) or a [`TypedContext`](crate::jobs::TypedContext), and no stream | [`JobCall`] |
+//!
+//! Each has `timeout`, `header` and `within`, and fails with a [`CallError`](crate::CallError).
+
+mod client;
+mod job;
+
+pub use nacp_runtime::{Download, MethodCall, ServiceError, Source, Untyped, Upload};
+// Generated code uses these, so that its crate need not depend on them.
+#[doc(hidden)]
+pub use serde;
+#[cfg(feature = "tower")]
+#[doc(hidden)]
+pub use tower_service;
+
+pub use client::Client;
+pub use job::{JobCall, StartedJob};
+
+/// Names the parts of a `Result`, so that a method may return an alias of it.
+#[diagnostic::on_unimplemented(
+    message = "a service's method must return a `Result`, not `{Self}`",
+    note = "if it cannot fail, return `Result<{Self}, HandlerError>`"
+)]
+pub trait MethodResult {
+    /// The type of a success.
+    type Ok;
+    /// The type of a failure.
+    type Err;
+}
+
+impl<R, E> MethodResult for Result<R, E> {
+    type Ok = R;
+    type Err = E;
+}

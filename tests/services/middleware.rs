@@ -1,0 +1,155 @@
+use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::{StreamExt as _, stream};
+use nacp::middleware::Incoming;
+use nacp::service::Client;
+use nacp::{AbilityContext, HandlerError, Handlers, Payload, Rejection, RequestError};
+use serde_json::Value;
+
+use crate::support::{Log, NumbersClient, Out, UNLUCKY, ms, numbers_with, pair, server, source};
+
+fn logging(
+    log: &Log,
+    label: &'static str,
+) -> impl Fn(Incoming) -> BoxFuture<'static, Out<Payload>> + use<> {
+    let log = log.clone();
+    move |request| {
+        let log = log.clone();
+        Box::pin(async move {
+            log.push(format!("{label} {} {}", request.caller(), request.name()));
+            let outcome = request.proceed().await;
+            outcome.inspect_err(|error| {
+                log.push(format!("{label}: {}", Rejection::from(error.clone())))
+            })
+        })
+    }
+}
+
+#[derive(Clone)]
+struct Tenant(String);
+
+async fn require_tenant(request: Incoming) -> Out<Payload> {
+    let tenant = request.headers().get("tenant").cloned();
+    request.insert(Tenant(
+        tenant.ok_or_else(|| HandlerError::rejected("no tenant"))?,
+    ));
+    request.proceed().await
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_passes_a_typed_value_to_the_handler() {
+    let who = async |ctx: AbilityContext, (): ()| Out::Ok(ctx.extension::<Tenant>().unwrap().0);
+    let client = Client::local(Handlers::default().ability("who", who).wrap(require_tenant))
+        .await
+        .unwrap();
+    let call = client.request::<String, HandlerError>("who", &());
+    assert_eq!(call.header("tenant", "acme").await, Ok("acme".into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_refuses_each_kind_of_request() {
+    let (numbers, log) = numbers_with(|it| it.wrap(require_tenant)).await;
+    let errors = [
+        numbers.check(1).await.unwrap_err(),
+        numbers.work(1).await.unwrap_err(),
+        numbers.sum(source(0..)).await.unwrap_err(),
+        numbers.count(0, 1).recv().await.unwrap_err(),
+    ];
+    assert_eq!(errors.map(|it| it.to_string()), ["refused: no tenant"; 4]);
+    assert_eq!(log.take().await, [""; 0]);
+    let counted = numbers.count(0, 2).header("tenant", "acme");
+    assert_eq!(counted.collect::<Vec<_>>().await, [Ok(0), Ok(1)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_apps_middleware_is_outside_a_sets_and_covers_later_handlers() {
+    let log = Log::default();
+    let (server, app) = pair(server().wrap(logging(&log, "app"))).await;
+    let fail = async |(): ()| Out::<()>::Err("no".into());
+    let set = Handlers::default()
+        .wrap(logging(&log, "a"))
+        .ability("f", fail);
+    server.add_handlers(set.wrap(logging(&log, "b"))).unwrap();
+    app.request::<()>("server", "f", &()).await.unwrap_err();
+    assert_eq!(
+        log.take().await,
+        [
+            "app client f",
+            "a client f",
+            "b client f",
+            "b: no",
+            "a: no",
+            "app: no"
+        ]
+    );
+    assert_eq!(
+        NumbersClient::new(&app, "server").check(13).await,
+        Err(UNLUCKY)
+    );
+    assert_eq!(
+        log.take().await,
+        ["app client Numbers.check", "app: 13 is unlucky"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_enter_middleware_in_start_order() {
+    let log = Log::default();
+    let entered = log.clone();
+    let record = move |request: Incoming| {
+        entered.push(&request.argument().decode::<Value>().unwrap()["millis"]);
+        request.proceed()
+    };
+    let (numbers, _) = numbers_with(|it| it.wrap(record)).await;
+    try_join_all((0..30).rev().map(|n| numbers.nap(n)))
+        .await
+        .unwrap();
+    assert_eq!(
+        log.take().await,
+        Vec::from_iter((0..30).rev().map(|n| n.to_string()))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_sees_a_handlers_panic_and_its_own_is_caught() {
+    let log = Log::default();
+    let boom = async |(): ()| -> Out { panic!("boom") };
+    let inner = Handlers::default()
+        .ability("inner", boom)
+        .wrap(logging(&log, "a"));
+    let outer = Handlers::default()
+        .ability("outer", boom)
+        .wrap(async |_| panic!("early"));
+    let (_server, app) = pair(server().handlers(inner).handlers(outer)).await;
+    for name in ["outer", "inner"] {
+        assert!(matches!(
+            app.request::<()>("server", name, &()).await,
+            Err(RequestError::Panicked(_))
+        ));
+    }
+    assert_eq!(
+        log.take().await,
+        ["a client inner", "a: the handler panicked: boom"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_cannot_make_a_truncated_stream_look_complete() {
+    let swallow = async |request: Incoming| {
+        _ = tokio::time::timeout(ms(100), request.proceed()).await;
+        Ok(Payload::empty())
+    };
+    let (numbers, _) = numbers_with(|it| it.wrap(swallow)).await;
+    assert_eq!(
+        numbers.count(12, 20).collect::<Vec<_>>().await,
+        [Ok(12), Err(UNLUCKY)]
+    );
+    let error = numbers
+        .echo(source(0..0).chain(stream::pending()))
+        .recv()
+        .await
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "failed: middleware cancelled the handler before its streams were complete"
+    );
+}
