@@ -215,7 +215,7 @@ pub enum FrameError {
         now: u32,
     },
     /// The message exceeds the size limit, or the lower limit for unregistered peers.
-    #[error("message larger than the limit of {limit} bytes")]
+    #[error("message larger than the limit of {limit} bytes{}", size_remedy(*.limit))]
     MessageTooLarge {
         /// The limit in bytes.
         limit: u64,
@@ -232,6 +232,18 @@ pub enum FrameError {
     /// The stream ended inside a header or a body.
     #[error("stream ended inside a frame")]
     Truncated,
+}
+
+/// The default of [`ReassemblyLimits::max_unregistered_bytes`](crate::ReassemblyLimits::max_unregistered_bytes).
+pub(crate) const MAX_UNREGISTERED: u64 = 1 << 20;
+
+/// Explains the one limit that a program meets without having set it.
+const fn size_remedy(limit: u64) -> &'static str {
+    if limit != MAX_UNREGISTERED {
+        return "";
+    }
+    " (the default until a peer has registered; a program that uses the transport directly lifts \
+     it with `Receiver::registered()`)"
 }
 
 impl FrameError {

@@ -126,7 +126,8 @@ impl Receiver {
         self.shared.lanes().charge_to(account);
     }
 
-    /// Lifts the limit on bytes received before a register. Call it when the peer's app is bound.
+    /// Lifts the limit on bytes received before a register. Call it when the peer's app is bound,
+    /// or at once for a trusted peer. Until then, a message above 1 MiB by default ends the connection.
     pub const fn registered(&mut self) {
         self.decoder.handle_registered();
     }

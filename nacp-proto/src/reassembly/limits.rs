@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use crate::frame::MAX_UNREGISTERED;
+
 /// The per-connection limits of a [`Reassembler`](super::Reassembler) (specification, section 2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReassemblyLimits {
@@ -25,6 +27,7 @@ impl ReassemblyLimits {
     /// Limits both buffered bytes and message size until the peer has registered. Default 1 MiB.
     ///
     /// The limit applies to bytes received, not to declared sizes.
+    /// [`FrameDecoder::handle_registered`](crate::FrameDecoder::handle_registered) lifts it.
     #[must_use]
     pub const fn max_unregistered_bytes(self, bytes: u64) -> Self {
         Self {
@@ -57,7 +60,7 @@ impl Default for ReassemblyLimits {
     fn default() -> Self {
         Self {
             max_message_bytes: 1 << 30,
-            max_unregistered_bytes: 1 << 20,
+            max_unregistered_bytes: MAX_UNREGISTERED,
             max_messages: 64,
             timeout: Duration::from_secs(30),
         }

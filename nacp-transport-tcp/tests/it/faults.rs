@@ -145,6 +145,24 @@ async fn stranger_sends_one_mebibyte_and_a_registered_peer_more() {
 }
 
 #[tokio::test]
+async fn the_limit_for_strangers_names_the_call_that_lifts_it() {
+    let bytes = framed(encoded(1, 2 << 20), 1 << 18);
+    let (mut near, far) = tokio::io::duplex(bytes.len());
+    near.write_all(&bytes).await.unwrap();
+    let mut far = End::over(far, &Options::default());
+    let fault = loop {
+        if let Err(fault) = soon(far.try_recv()).await {
+            break fault;
+        }
+    };
+    assert_eq!(
+        fault.to_string(),
+        "message larger than the limit of 1048576 bytes (the default until a peer has registered; \
+         a program that uses the transport directly lifts it with `Receiver::registered()`)"
+    );
+}
+
+#[tokio::test]
 async fn largest_message_can_be_set() {
     let limits = ReassemblyLimits::default().max_message_bytes(500);
     let options = Options::default().limits(limits);
