@@ -32,10 +32,23 @@ use crate::{Headers, Payload, PayloadError};
 /// | `IpAddr`, `SocketAddr`, `Uuid`, [`EpochMillis`](crate::EpochMillis) | survives | survives |
 /// | another type with two forms, such as `Ipv4Addr` | fails, and the error names the readable form | survives |
 /// | such a type in a flattened `Option`, or beside an untagged variant that accepts its binary form | decodes as `None` or that variant | survives |
-/// | a map with integer or boolean keys | survives | fails, as in `serde_json` |
+/// | a map with integer or boolean keys | survives | survives unless the map itself is flattened, or its field also has string keys that spell numbers |
+/// | a whole float beyond 32 bits, for a visitor with only `visit_f64` | fails, and the error names the methods to add | the same |
+/// | bytes that are valid UTF-8, after an untagged variant that takes a string | decode as that variant | the same |
 ///
 /// serde's binary form of a `SocketAddr` omits the IPv6 scope id. In both forms, a whole float beyond 32 bits is also an integer
 /// (see [`Payload`]), so an untagged enum or a dynamic value that accepts both can decode it as the equal integer.
+///
+/// # Types that rely on JSON
+///
+/// If a type refuses a payload, decoding presents the refused items as `serde_json` would: a number as the kind that it is, a key as
+/// a string, and a byte string as a sequence. A `serde_json::Value` field thus holds a binary `Uuid` as 16 numbers. This takes up to
+/// 18 further passes, about one for each visitor that refuses. It has these limits:
+///
+/// - A flattened `Option`, or an untagged enum with another variant that fits, hides the refusal and decodes as `None` or that variant.
+/// - A whole payload decodes as a `serde_json::Value` only if it is JSON.
+/// - A struct does not decode from an array, nor a standard byte type from a string.
+/// - A hand-written `Serialize` must declare exact lengths, and not repeat a key.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Form {

@@ -18,7 +18,7 @@ use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 
 use crate::{
-    scan::{Head, MAX_DEPTH, Major, ScanError, Scanner},
+    scan::{MAX_DEPTH, Major, ScanError, Scanner},
     write,
 };
 
@@ -28,12 +28,10 @@ pub(crate) use readable::Readable;
 
 use buffer::Buffer;
 use cbor::Cbor;
+use read::Method;
 
 /// How errors name the setting that selects the readable form.
 const SETTING: &str = "`Builder::form(Form::Readable)`";
-
-/// A larger payload is not read a second time.
-const MAX_REPAIRED: usize = 64 << 10;
 
 /// A message's application data: one well-formed CBOR item, kept encoded.
 ///
@@ -83,8 +81,8 @@ pub enum PayloadError {
         message: Box<str>,
     },
     /// The bytes are not exactly one CBOR item, or nest deeper than 126 levels.
-    #[error(transparent)]
-    NotWellFormed(#[from] ScanError),
+    #[error("{0}{remedy}", remedy = length_remedy(*.0))]
+    NotWellFormed(ScanError),
     /// A map has a byte string, an array or a map as a key, which the reference cannot read.
     #[error("a map key is a byte string, an array or a map (at {at})")]
     MapKey {
@@ -103,6 +101,22 @@ pub enum PayloadError {
         /// Offset of the value.
         at: usize,
     },
+}
+
+impl From<ScanError> for PayloadError {
+    fn from(error: ScanError) -> Self {
+        Self::NotWellFormed(error)
+    }
+}
+
+/// JSON ignores the length that a `Serialize` declares, so a wrong one goes unnoticed there.
+const fn length_remedy(error: ScanError) -> &'static str {
+    match error {
+        ScanError::Truncated { .. } | ScanError::TrailingBytes { .. } => {
+            " (the serializer must declare the exact length of each struct, map and sequence)"
+        }
+        ScanError::InvalidHead { .. } | ScanError::TooDeep { .. } => "",
+    }
 }
 
 /// The CBOR tag of bytes that JavaScript holds in a `Uint8Array` (RFC 8746).
@@ -268,8 +282,34 @@ impl Payload {
     /// # Errors
     ///
     /// [`PayloadReadError`] if the payload is not a valid `T`. A number that is out of range is an
-    /// error, never truncated or saturated.
+    /// error, never truncated or saturated. The message of [`Unfit`](PayloadReadError::Unfit) starts with the
+    /// [path](Self::decode_with_path) of the wrong value.
     pub fn decode<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
+        self.decode_by(Method::Decode)
+    }
+
+    /// Like [`decode`](Self::decode), but every error is [`Unfit`](PayloadReadError::Unfit), so that a number out of range and
+    /// invalid UTF-8 name their path too. Use it when a person reads the error.
+    ///
+    /// ```
+    /// # use std::collections::BTreeMap;
+    /// let payload = nacp_proto::Payload::new(&BTreeMap::from([("sizes", [1, 300])]))?;
+    /// let error = payload.decode_with_path::<BTreeMap<String, Vec<u8>>>().unwrap_err();
+    /// assert_eq!(error.to_string(), "sizes[1]: the number does not fit the requested type");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the payload is not a valid `T`. The path has at most 12 steps, and its keys are escaped and shortened. serde reports
+    /// no position inside an internally tagged or flattened type, so there the path leads to what contains all values that match
+    /// the message. It ends at an untagged enum.
+    pub fn decode_with_path<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
+        self.decode_by(Method::DecodeWithPath)
+    }
+
+    #[inline]
+    fn decode_by<T: DeserializeOwned>(&self, method: Method) -> Result<T, PayloadReadError> {
         let mut bytes: Option<T> = None;
         if let Ok(bytes) = cast!(&mut bytes, &mut Option<Vec<u8>>) {
             *bytes = self.as_byte_string().map(Vec::from);
@@ -277,27 +317,7 @@ impl Payload {
         if let Some(bytes) = bytes {
             return Ok(bytes);
         }
-        read::read(self.as_cbor()).or_else(|error| self.decode_loosely().ok_or(error))
-    }
-
-    /// Retries after normalising the payload. That costs many times its size, so large payloads are
-    /// not retried.
-    fn decode_loosely<T: DeserializeOwned>(&self) -> Option<T> {
-        if self.is_empty_map() {
-            return read::read(Self::null().as_cbor()).ok();
-        }
-        if self.len() > MAX_REPAIRED {
-            return None;
-        }
-        read::read(&rewrite::rewrite(self.as_cbor()).ok()?).ok()
-    }
-
-    fn is_empty_map(&self) -> bool {
-        let mut scanner = Scanner::new(self.as_cbor());
-        let map = |head: Head| head.is(Major::Map);
-        scanner
-            .head()
-            .is_ok_and(|head| map(head) && scanner.more(head, 0) == Ok(false))
+        read::read(self.as_cbor(), method)
     }
 
     /// Deserializes the payload into a dynamic type such as `ciborium::Value`.
@@ -310,7 +330,7 @@ impl Payload {
     /// [`PayloadReadError`] for invalid UTF-8 or an unassigned simple value.
     pub fn to_value<T: DeserializeOwned>(&self) -> Result<T, PayloadReadError> {
         // Values keep a key's every appearance, so the earlier ones go before.
-        read::read(&rewrite::rewrite(self.as_cbor())?)
+        read::read(&rewrite::rewrite(self.as_cbor())?, Method::ToValue)
     }
 
     /// Returns the contents if the payload is a byte string, with or without tag 64. Copies only a

@@ -66,12 +66,15 @@ fn only_keys_may_be_quoted_and_errors_name_the_actual_fault() {
     for (json, error) in [
         (
             json!({"1": ["::1", "2"]}),
-            "invalid type: text, expected u8",
+            r#"["1"][1]: invalid type: text, expected u8"#,
         ),
-        (json!({"1": ["nowhere", 2]}), "invalid IP address syntax"),
+        (
+            json!({"1": ["nowhere", 2]}),
+            r#"["1"][0]: invalid IP address syntax"#,
+        ),
         (
             json!({"256": ["::1", 2]}),
-            "invalid value: map key, expected u8",
+            r#"["256"]: invalid value: map key, expected u8"#,
         ),
     ] {
         let decoded = Payload::new(&json)
@@ -81,7 +84,7 @@ fn only_keys_may_be_quoted_and_errors_name_the_actual_fault() {
     }
     let binary = Payload::new(&(IpAddr::from([127, 0, 0, 1]), "2")).unwrap();
     let error = binary.decode::<(IpAddr, u8)>().unwrap_err();
-    assert_eq!(error.to_string(), "invalid type: text, expected u8");
+    assert_eq!(error.to_string(), "[1]: invalid type: text, expected u8");
 }
 
 #[test]

@@ -1,12 +1,20 @@
 //! A CBOR deserializer with the conversions documented on [`Payload`](super::Payload).
 
 mod access;
+mod adaptations;
 mod buffered;
 mod error;
+mod items;
 mod number;
+mod passes;
+mod path;
+mod refusal;
+mod remedy;
 mod tagged;
+mod translation;
 mod typed_array;
 
+use std::any::type_name;
 use std::borrow::Cow;
 use std::str::FromStr;
 
@@ -16,11 +24,16 @@ use super::{UINT8_ARRAY, wide_integer};
 use crate::scan::{Head, Major, Scanner};
 
 pub use error::PayloadReadError;
+pub(super) use passes::Method;
 
 use access::Entries;
+use adaptations::Adaptations;
 use error::unexpected;
 use number::Number;
+use passes::Failure;
+use path::Position;
 use tagged::Tagged;
+use translation::{Key, Scalar};
 use typed_array::TypedArray;
 
 type Result<T> = std::result::Result<T, PayloadReadError>;
@@ -30,13 +43,13 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 
 /// Reads one item that was scanned before, so that its depth is bounded.
 #[inline]
-pub(super) fn read<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
+pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T> {
     let refused = error::refused_addresses();
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
     match binary.read_all() {
         Ok(value) if error::refused_addresses() == refused => Ok(value),
         Ok(value) => Ok(read_with_addresses(cbor).unwrap_or(value)),
-        Err(error) => read_again(cbor, error, binary.scanner.at()),
+        Err(error) => read_again(cbor, method, Failure::new(error, &binary)),
     }
 }
 
@@ -46,28 +59,16 @@ fn read_with_addresses<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
     Reader::new(Scanner::new(cbor), Pass::Translating).read_all()
 }
 
-/// Runs the passes that follow the binary one, which failed at the offset `furthest`. If they fail too, the error is that of
-/// the pass that got furthest.
+/// Runs the passes that follow the binary one.
 #[cold]
-fn read_again<T: DeserializeOwned>(
-    cbor: &[u8],
-    mut error: PayloadReadError,
-    mut furthest: usize,
-) -> Result<T> {
-    let mut readable = Reader::new(Scanner::new(cbor), Pass::Readable);
-    match readable.read_all() {
-        Ok(value) => return Ok(value),
-        Err(_) if readable.scanner.at() < furthest => {}
-        Err(later) => (error, furthest) = (later, readable.scanner.at()),
-    }
-    let mut translating = Reader::new(Scanner::new(cbor), Pass::Translating);
-    translating.read_all().map_err(|later| {
-        if translating.has_buffered && translating.scanner.at() >= furthest {
-            buffered::with_remedy(later)
-        } else {
-            error
-        }
-    })
+fn read_again<T: DeserializeOwned>(cbor: &[u8], method: Method, failure: Failure) -> Result<T> {
+    // A pass that succeeds replaces this.
+    let mut value = Err(PayloadReadError::TooWide);
+    passes::retry(cbor, method, failure, &mut |reader| {
+        value = Ok(reader.read_all()?);
+        Ok(())
+    })?;
+    value
 }
 
 /// The ways to read a payload, in the order in which they are tried.
@@ -85,8 +86,13 @@ struct Reader<'de> {
     pass: Pass,
     /// Whether the translating pass has met serde's buffer.
     has_buffered: bool,
-    /// The offset of the latest map key.
-    key_at: Option<usize>,
+    /// Whether a visitor that asks for any value may get a translation.
+    translates: bool,
+    /// The offset of the latest map key, or 0, where none can be.
+    key_at: usize,
+    adaptations: Option<&'de Adaptations>,
+    /// Where the latest error arose. Each container that it passes adds to the depth.
+    failed_at: Position,
 }
 
 impl<'de> Reader<'de> {
@@ -95,7 +101,10 @@ impl<'de> Reader<'de> {
             scanner,
             pass,
             has_buffered: false,
-            key_at: None,
+            translates: matches!(pass, Pass::Translating),
+            key_at: 0,
+            adaptations: None,
+            failed_at: Position { at: 0, depth: 0 },
         }
     }
 
@@ -105,11 +114,26 @@ impl<'de> Reader<'de> {
         Ok(value)
     }
 
+    /// Returns the position of the error that is being returned. One at another offset was discarded.
+    fn position(&self) -> Position {
+        let at = self.scanner.at();
+        if self.failed_at.at == at {
+            self.failed_at
+        } else {
+            Position { at, depth: 0 }
+        }
+    }
+
+    #[inline]
+    fn is_at_key(&self) -> bool {
+        self.key_at == self.scanner.at() && self.key_at != 0
+    }
+
     /// Returns whether the next item is a map key in the readable form, where every key is a string.
     #[inline]
     fn is_at_string_key(&self) -> bool {
         self.pass == Pass::Readable
-            && self.key_at == Some(self.scanner.at())
+            && self.is_at_key()
             && self.peek().is_ok_and(|head| head.is(Major::Text))
     }
 
@@ -148,15 +172,62 @@ impl<'de> Reader<'de> {
         T::try_from(number).map_err(|_| PayloadReadError::TooWide)
     }
 
+    /// Reads a number that is most likely a float.
+    #[inline]
+    fn float(&mut self, expected: &dyn de::Expected) -> Result<Number> {
+        let mut ahead = self.scanner.clone();
+        let head = ahead.head()?;
+        let number = match head.float() {
+            Some(float) => Number::Float(float),
+            None if head.is(Major::Unsigned) => Number::Positive(head.argument.into()),
+            None if head.is(Major::Negative) => Number::negative(head.argument),
+            None => return self.number(expected),
+        };
+        self.scanner = ahead;
+        Ok(number)
+    }
+
+    fn f32(&mut self, expected: &dyn de::Expected) -> Result<f32> {
+        self.float(expected)?.f32()
+    }
+
+    fn f64(&mut self, expected: &dyn de::Expected) -> Result<f64> {
+        self.float(expected)?.f64()
+    }
+
     fn signed<T: TryFrom<i128>>(&mut self, expected: &dyn de::Expected) -> Result<T> {
         let number = self.number(expected)?.signed(expected)?;
         T::try_from(number).map_err(|_| PayloadReadError::TooWide)
     }
 
-    fn text<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
-        match self.utf8(head)? {
-            Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
-            Cow::Owned(text) => visitor.visit_string(text),
+    /// Reads a string that is not short.
+    #[inline]
+    fn other_text(&mut self, expected: &dyn de::Expected) -> Result<Cow<'de, str>> {
+        if self.adaptations.is_some()
+            && let Some(key) = self.adapt_text()
+        {
+            return Ok(Cow::Owned(key));
+        }
+        let head = self.head()?;
+        if head.is(Major::Text) {
+            self.utf8(head)
+        } else {
+            Err(unexpected(head, expected))
+        }
+    }
+
+    /// Reads the name of a field or variant that is not a short string.
+    fn other_identifier(&mut self, expected: &dyn de::Expected) -> Result<Key<'de>> {
+        if let Some(name) = self.adapt_identifier(expected) {
+            return Ok(name);
+        }
+        let head = self.head()?;
+        if head.is(Major::Unsigned) {
+            Ok(Key::Scalar(Scalar::Unsigned(head.argument)))
+        } else if head.is(Major::Text) {
+            self.utf8(head).map(Key::Text)
+        } else {
+            Err(unexpected(head, expected))
         }
     }
 
@@ -177,8 +248,13 @@ impl<'de> Reader<'de> {
 
     fn seq<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         let mut items = Entries::new(self, head);
-        let value = visitor.visit_seq(&mut items)?;
-        items.finish(value)
+        match visitor.visit_seq(&mut items) {
+            Ok(value) => items.finish(value),
+            Err(error) => {
+                items.note_failure();
+                Err(error)
+            }
+        }
     }
 
     fn expect_seq<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
@@ -191,8 +267,13 @@ impl<'de> Reader<'de> {
 
     fn map<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         let mut entries = Entries::new(self, head);
-        let value = visitor.visit_map(&mut entries)?;
-        entries.finish(value)
+        match visitor.visit_map(&mut entries) {
+            Ok(value) => entries.finish(value),
+            Err(error) => {
+                entries.note_failure();
+                Err(error)
+            }
+        }
     }
 
     /// Behind a head that is no tag.
@@ -201,7 +282,7 @@ impl<'de> Reader<'de> {
             Major::Unsigned => visitor.visit_u64(head.argument),
             Major::Negative => Number::negative(head.argument).visit(visitor),
             Major::Bytes => self.bytes(head, visitor),
-            Major::Text => self.text(head, visitor),
+            Major::Text => visit_text(self.utf8(head)?, visitor),
             Major::Array => self.seq(head, visitor),
             Major::Map => self.map(head, visitor),
             Major::Simple | Major::Tag => simple(head, visitor),
@@ -221,9 +302,26 @@ impl<'de> Reader<'de> {
     }
 }
 
+/// Returns whether a visitor is serde's own for a number, which needs no adaptation. The optimizer evaluates this, so those pay
+/// for no check. A wrong `false` only costs time.
+#[inline]
+fn is_primitive(visitor: &str) -> bool {
+    visitor.starts_with("serde") && visitor.ends_with("::PrimitiveVisitor")
+}
+
+fn visit_text<'de, V: Visitor<'de>>(text: Cow<'de, str>, visitor: V) -> Result<V::Value> {
+    match text {
+        Cow::Borrowed(text) => visitor.visit_borrowed_str(text),
+        Cow::Owned(text) => visitor.visit_string(text),
+    }
+}
+
 fn simple<'de, V: Visitor<'de>>(head: Head, visitor: V) -> Result<V::Value> {
     if let Some(integer) = wide_integer::read(head) {
-        visitor.visit_i64(integer)
+        match u64::try_from(integer) {
+            Ok(unsigned) => visitor.visit_u64(unsigned),
+            Err(_) => visitor.visit_i64(integer),
+        }
     } else if let Some(float) = head.float() {
         visitor.visit_f64(float)
     } else if let Some(value) = head.bool() {
@@ -237,12 +335,35 @@ fn simple<'de, V: Visitor<'de>>(head: Head, visitor: V) -> Result<V::Value> {
 
 macro_rules! integers {
     ($($method:ident $visit:ident $read:ident),+ $(,)?) => {
-        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        $(#[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+            if !is_primitive(type_name::<V>())
+                && self.adaptations.is_some()
+                && let Some(number) = self.adapt_number(&visitor)
+            {
+                return number.visit(visitor);
+            }
             let value = if self.is_at_string_key() {
                 self.parse_key(&visitor)?
             } else {
                 self.$read(&visitor)?
             };
+            visitor.$visit(value)
+        })+
+    };
+}
+
+macro_rules! floats {
+    ($($method:ident $visit:ident $read:ident),+ $(,)?) => {
+        $(#[inline]
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+            if !is_primitive(type_name::<V>())
+                && self.adaptations.is_some()
+                && let Some(number) = self.adapt_number(&visitor)
+            {
+                return number.visit(visitor);
+            }
+            let value = self.$read(&visitor)?;
             visitor.$visit(value)
         })+
     };
@@ -264,8 +385,13 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         deserialize_i128 visit_i128 signed,
     }
 
+    floats! {
+        deserialize_f32 visit_f32 f32,
+        deserialize_f64 visit_f64 f64,
+    }
+
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if self.pass == Pass::Translating
+        if self.translates
             && let Some(translation) = self.translate(&visitor)
         {
             return translation.visit(visitor);
@@ -290,16 +416,6 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         }
     }
 
-    fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let value = self.number(&visitor)?.f32()?;
-        visitor.visit_f32(value)
-    }
-
-    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let value = self.number(&visitor)?.f64()?;
-        visitor.visit_f64(value)
-    }
-
     fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         self.deserialize_str(visitor)
     }
@@ -309,12 +425,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
             let text = str::from_utf8(text).map_err(|_| PayloadReadError::NotUtf8)?;
             return visitor.visit_borrowed_str(text);
         }
-        let head = self.head()?;
-        if head.is(Major::Text) {
-            self.text(head, visitor)
-        } else {
-            Err(unexpected(head, &visitor))
-        }
+        visit_text(self.other_text(&visitor)?, visitor)
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -323,7 +434,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let head = self.head()?;
-        if head.is(Major::Bytes) {
+        if head.is(Major::Bytes) || self.takes_text_as_bytes(head, &visitor) {
             self.bytes(head, visitor)
         } else {
             self.expect_seq(head, visitor)
@@ -434,8 +545,13 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
             return Err(unexpected(head, &visitor));
         }
         let mut entries = Entries::new(self, head);
-        let value = visitor.visit_enum(&mut entries)?;
-        entries.finish(value)
+        match visitor.visit_enum(&mut entries) {
+            Ok(value) => entries.finish(value),
+            Err(error) => {
+                entries.note_failure();
+                Err(error)
+            }
+        }
     }
 
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -443,14 +559,9 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
             let name = str::from_utf8(name).map_err(|_| PayloadReadError::NotUtf8)?;
             return visitor.visit_borrowed_str(name);
         }
-        let head = self.head()?;
-        if head.is(Major::Unsigned) {
-            return visitor.visit_u64(head.argument);
-        }
-        if head.is(Major::Text) {
-            self.text(head, visitor)
-        } else {
-            Err(unexpected(head, &visitor))
+        match self.other_identifier(&visitor)? {
+            Key::Scalar(scalar) => scalar.visit(visitor),
+            Key::Text(text) => visit_text(text, visitor),
         }
     }
 
@@ -460,6 +571,15 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn is_human_readable(&self) -> bool {
+        if self.pass == Pass::Binary {
+            return false;
+        }
+        if let Some(known) = self.adaptations {
+            let mut ahead = self.scanner.clone();
+            known
+                .form_asked_at
+                .set(items::untagged_head(&mut ahead).map(|_| ahead.at()));
+        }
         // JSON has no tags or byte strings. Reading a tagged date as a plain number would take its seconds for milliseconds.
         let is_json = |head: Head| !head.is(Major::Tag) && !head.is(Major::Bytes);
         self.pass == Pass::Readable && self.peek().is_ok_and(is_json)

@@ -37,8 +37,11 @@ pub(super) fn write_as_float(cbor: &mut [u8], at: usize) {
 /// The integer for which a float on the wire stands: one that needs more than 32 bits.
 pub(super) fn read(head: Head) -> Option<i64> {
     let float = head.float().filter(|_| head.info == WIDE)?;
-    let is_safe = float.fract() == 0.0 && float.abs() <= MAX_SAFE_INTEGER as f64;
     let integer = float as i64;
-    let is_wide = !(-(1 << 32)..1 << 32).contains(&integer);
-    (is_safe && is_wide).then_some(integer)
+    (is_wide(integer) && integer as f64 == float).then_some(integer)
+}
+
+/// Whether an integer travels as a float.
+pub(super) fn is_wide(integer: i64) -> bool {
+    !(-(1 << 32)..1 << 32).contains(&integer) && integer.unsigned_abs() <= MAX_SAFE_INTEGER
 }

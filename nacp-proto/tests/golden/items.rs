@@ -172,7 +172,7 @@ const TAKEN_OTHERWISE: [(&str, &str, &str); 22] = [
     ),
     (
         "tag 51 packed",
-        "invalid type: unassigned simple value, expected false, true, null or undefined",
+        "[3]: invalid type: unassigned simple value, expected false, true, null or undefined",
         "it unpacks, we have no packing",
     ),
     (

@@ -33,6 +33,15 @@ impl<'a, 'de> Entries<'a, 'de> {
         Ok(!self.ended)
     }
 
+    /// Adds this container to the path of its visitor's error, unless that came after all entries.
+    #[inline]
+    pub(super) fn note_failure(&mut self) {
+        if !self.ended {
+            self.reader.failed_at = self.reader.position();
+            self.reader.failed_at.depth += 1;
+        }
+    }
+
     /// Gives `value` back if its visitor has taken everything.
     pub(super) fn finish<T>(mut self, value: T) -> Result<T> {
         if self.more()? {
@@ -70,7 +79,7 @@ impl<'de> de::MapAccess<'de> for &mut Entries<'_, 'de> {
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
         if self.more()? {
-            self.reader.key_at = Some(self.reader.scanner.at());
+            self.reader.key_at = self.reader.scanner.at();
             seed.deserialize(&mut *self.reader).map(Some)
         } else {
             Ok(None)

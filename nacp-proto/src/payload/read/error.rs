@@ -1,5 +1,5 @@
 use std::cell::Cell;
-use std::fmt;
+use std::fmt::{self, Write};
 
 use serde::de::{self, Unexpected};
 
@@ -12,7 +12,7 @@ pub enum PayloadReadError {
     /// The value does not match the requested type.
     #[error("{message}")]
     Unfit {
-        /// What was found and what was expected.
+        /// The path of the value unless it is the whole payload, what was found, and what was expected.
         message: Box<str>,
     },
     /// The requested type cannot represent a number exactly.
@@ -26,11 +26,28 @@ pub enum PayloadReadError {
     NotWellFormed(#[from] ScanError),
 }
 
+impl PayloadReadError {
+    pub(super) fn message(&self) -> Option<&str> {
+        let Self::Unfit { message } = self else {
+            return None;
+        };
+        Some(message)
+    }
+
+    fn unfit(text: &dyn fmt::Display) -> Self {
+        // Untagged enums create errors on the way to a success, so this avoids growing the string.
+        let mut message = String::with_capacity(128);
+        let _ = write!(message, "{text}");
+        observe(&message);
+        Self::Unfit {
+            message: message.as_str().into(),
+        }
+    }
+}
+
 impl de::Error for PayloadReadError {
     fn custom<T: fmt::Display>(message: T) -> Self {
-        let message = message.to_string().into_boxed_str();
-        observe(&message);
-        Self::Unfit { message }
+        Self::unfit(&message)
     }
 }
 
@@ -48,15 +65,25 @@ pub(super) fn refused_addresses() -> u32 {
 
 /// Observes each error message as it is created.
 fn observe(message: &str) {
+    super::refusal::observe(message);
     let expected = message.strip_prefix("invalid type: map, expected ");
     if matches!(expected, Some("IP address" | "socket address")) {
         REFUSED_ADDRESSES.set(refused_addresses().wrapping_add(1));
     }
 }
 
+/// Returns the name that a message reports as an unknown variant.
+pub(super) fn unknown_variant(message: &str) -> Option<&str> {
+    message.strip_prefix("unknown variant `")?.split('`').next()
+}
+
 /// The error for an item that is not what was expected.
 pub(super) fn unexpected(head: Head, expected: &dyn de::Expected) -> PayloadReadError {
-    let found = match head.major {
+    de::Error::invalid_type(describe(head), expected)
+}
+
+pub(super) fn describe(head: Head) -> Unexpected<'static> {
+    match head.major {
         Major::Unsigned => Unexpected::Unsigned(head.argument),
         Major::Negative => Unexpected::Other("negative integer"),
         Major::Bytes => Unexpected::Other("byte string"),
@@ -70,6 +97,5 @@ pub(super) fn unexpected(head: Head, expected: &dyn de::Expected) -> PayloadRead
             (None, None) if head.is_nothing() => Unexpected::Unit,
             (None, None) => Unexpected::Other("unassigned simple value"),
         },
-    };
-    de::Error::invalid_type(found, expected)
+    }
 }

@@ -1,0 +1,175 @@
+//! The passes that follow a failed one. They share the type's one `Deserialize` instance, and are not generic themselves.
+
+use super::adaptations::{Adaptations, PRIMITIVES};
+use super::path::{self, Position};
+use super::{Pass, PayloadReadError, Reader, Result, refusal, remedy};
+use crate::payload::rewrite::rewrite;
+use crate::scan::{Major, Scanner};
+use crate::write;
+
+/// A larger payload is not normalised, which costs many times its size.
+const MAX_REPAIRED: usize = 64 << 10;
+
+/// The most passes with adaptations, for each form. Each but the first follows a new refusal.
+const MAX_ADAPTED: usize = 8;
+
+/// Deserializes the requested type, and keeps the value.
+pub(super) type Attempt<'a> = &'a mut dyn FnMut(&mut Reader<'_>) -> Result<()>;
+
+/// The method of `Payload` that reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::payload) enum Method {
+    Decode,
+    DecodeWithPath,
+    ToValue,
+}
+
+/// How a pass failed.
+pub(super) struct Failure {
+    error: PayloadReadError,
+    position: Position,
+    has_buffered: bool,
+}
+
+type Outcome = std::result::Result<(), Failure>;
+
+impl Failure {
+    #[inline]
+    pub(super) fn new(error: PayloadReadError, reader: &Reader<'_>) -> Self {
+        Self {
+            error,
+            position: reader.position(),
+            has_buffered: reader.has_buffered,
+        }
+    }
+
+    /// Recognises the commonest errors that no adaptation changes, to spare them the passes.
+    fn is_final(&self) -> bool {
+        let message = self.error.message().unwrap_or_default();
+        let expected = message.rsplit_once(", expected ").unwrap_or_default().1;
+        !self.has_buffered
+            && (message.starts_with("missing field") || PRIMITIVES.contains(&expected))
+    }
+
+    fn into_error(self, cbor: &[u8], method: Method) -> PayloadReadError {
+        if method != Method::DecodeWithPath && self.error.message().is_none() {
+            return self.error;
+        }
+        let message = self.error.to_string();
+        let mut text = path::locate(cbor, self.position, &message);
+        if let Some(remedy) = remedy::find(cbor, &message, self.has_buffered) {
+            text = format!("{text} ({remedy})");
+        }
+        PayloadReadError::Unfit {
+            message: text.into(),
+        }
+    }
+}
+
+/// Tries every other way to read a payload. If all fail, the error is that of the pass that got furthest.
+pub(super) fn retry(
+    cbor: &[u8],
+    method: Method,
+    mut failure: Failure,
+    attempt: Attempt<'_>,
+) -> Result<()> {
+    let is_read = other_forms(cbor, &mut failure, attempt)
+        || (method != Method::ToValue && repaired(cbor, attempt))
+        || (!failure.is_final()
+            && (adapted(cbor, Pass::Translating, &mut failure, attempt)
+                || adapted(cbor, Pass::Readable, &mut failure, attempt)));
+    if is_read {
+        Ok(())
+    } else {
+        Err(failure.into_error(cbor, method))
+    }
+}
+
+#[inline]
+fn run(
+    cbor: &[u8],
+    pass: Pass,
+    adaptations: Option<&Adaptations>,
+    attempt: Attempt<'_>,
+) -> Outcome {
+    let mut reader = Reader::new(Scanner::new(cbor), pass);
+    reader.adaptations = adaptations;
+    reader.translates |= adaptations.is_some();
+    attempt(&mut reader).map_err(|error| Failure::new(error, &reader))
+}
+
+#[inline]
+fn other_forms(cbor: &[u8], furthest: &mut Failure, attempt: Attempt<'_>) -> bool {
+    for pass in [Pass::Readable, Pass::Translating] {
+        // The empty map of a call without an argument has nothing to translate.
+        if pass == Pass::Translating && cbor == [write::MAP] {
+            break;
+        }
+        let Err(later) = run(cbor, pass, None, attempt) else {
+            return true;
+        };
+        if later.position.at >= furthest.position.at
+            && (pass == Pass::Readable || later.has_buffered)
+        {
+            *furthest = later;
+        }
+    }
+    false
+}
+
+/// Reads an empty map as null, and anything else without its duplicate keys.
+fn repaired(cbor: &[u8], attempt: Attempt<'_>) -> bool {
+    let mut read = |cbor: &[u8]| {
+        let refused = super::error::refused_addresses();
+        if let Err(mut failure) = run(cbor, Pass::Binary, None, attempt) {
+            return other_forms(cbor, &mut failure, attempt);
+        }
+        if super::error::refused_addresses() != refused {
+            // A failure leaves the value of the binary pass in place.
+            let _ = run(cbor, Pass::Translating, None, attempt);
+        }
+        true
+    };
+    if is_empty_map(cbor) {
+        return read(&[0xf6]);
+    }
+    cbor.len() <= MAX_REPAIRED && rewrite(cbor).is_ok_and(|normal| normal != cbor && read(&normal))
+}
+
+fn is_empty_map(cbor: &[u8]) -> bool {
+    let mut scanner = Scanner::new(cbor);
+    scanner
+        .head()
+        .is_ok_and(|head| head.is(Major::Map) && scanner.more(head, 0) == Ok(false))
+}
+
+/// Repeats a pass for as long as the type's refusals suggest a new adaptation.
+fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, attempt: Attempt<'_>) -> bool {
+    let mut adaptations = Adaptations::default();
+    let mut has_tried_signed = false;
+    for _ in 0..MAX_ADAPTED {
+        let (outcome, refusals) = refusal::record(|| run(cbor, pass, Some(&adaptations), attempt));
+        let has_harmed = adaptations.may_have_caused(&refusals);
+        let Err(later) = outcome else {
+            return !has_harmed;
+        };
+        if !has_tried_signed && refusals.iter().any(refusal::Refusal::is_wide_unsigned) {
+            has_tried_signed = true;
+            if run(cbor, pass, Some(&Adaptations::signed()), attempt).is_ok() {
+                return true;
+            }
+        }
+        // All errors of one buffer have the same position, so there a later one is taken as progress.
+        let is_progress = adaptations.changes_buffer() && !has_harmed;
+        let has_learned = adaptations.learn(cbor, &later.error, refusals);
+        if later.position.at > furthest.position.at
+            || (later.position.at == furthest.position.at && is_progress)
+        {
+            *furthest = later;
+        }
+        if !has_learned {
+            break;
+        }
+    }
+    false
+}

@@ -1,0 +1,11 @@
+//! A value arrives, or the error says where it failed and what to do.
+#![cfg(test)]
+
+macro_rules! data {
+    ($($item:item)+) => {
+        $(#[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)] $item)+
+    };
+}
+
+mod differential;
+mod paths;
