@@ -6,14 +6,14 @@ use crate::{Body, Envelope, Message, MessageId, Text};
 pub use ciborium;
 
 #[doc(hidden)]
-#[deprecated(note = "use `Text`")]
+#[deprecated(since = "0.2.1", note = "use `Text`")]
 pub type SmolStr = Text;
 
 /// Whether the other end of a connection is authenticated.
 ///
 /// 0.1 had it in `nacp-link`, which re-exports it. It is defined here because transports need it too.
 #[doc(hidden)]
-#[deprecated(note = "use `nacp::Proof`")]
+#[deprecated(since = "0.2.1", note = "use `nacp::Proof`")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[expect(clippy::exhaustive_enums, reason = "it was exhaustive in 0.1")]
 pub enum Trust {
@@ -24,7 +24,7 @@ pub enum Trust {
 
 impl Text {
     #[doc(hidden)]
-    #[deprecated(note = "use `from_static`")]
+    #[deprecated(since = "0.2.1", note = "use `from_static`")]
     pub const fn new_static(text: &'static str) -> Self {
         Self::from_static(text)
     }
@@ -33,7 +33,7 @@ impl Text {
     ///
     /// If the string is longer than 23 bytes.
     #[doc(hidden)]
-    #[deprecated(note = "use `new` or `from_static`")]
+    #[deprecated(since = "0.2.1", note = "use `new` or `from_static`")]
     pub const fn new_inline(text: &str) -> Self {
         Self(smol_str::SmolStr::new_inline(text))
     }
@@ -48,7 +48,7 @@ impl From<smol_str::SmolStr> for Text {
 
 impl Message {
     #[doc(hidden)]
-    #[deprecated(note = "use the public fields")]
+    #[deprecated(since = "0.2.1", note = "use the public fields")]
     pub fn into_parts(self) -> (Envelope, Body) {
         let Self {
             id,
@@ -61,7 +61,7 @@ impl Message {
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `new` or the public fields")]
+    #[deprecated(since = "0.2.1", note = "use `new` or the public fields")]
     pub fn from_parts(envelope: Envelope, body: Body) -> Self {
         let Envelope { id, from, to, time } = envelope;
         Self {
@@ -76,23 +76,23 @@ impl Message {
 
 impl MessageId {
     #[doc(hidden)]
-    #[deprecated(note = "`to_text` needs no buffer")]
+    #[deprecated(since = "0.2.1", note = "`to_text` needs no buffer")]
     pub const UUID_TEXT_LEN: usize = Self::UUID_STR_LEN;
 
     #[doc(hidden)]
-    #[deprecated(note = "use `to_text`")]
+    #[deprecated(since = "0.2.1", note = "use `to_text`")]
     pub fn text_in<'a>(&'a self, buffer: &'a mut [u8; Self::UUID_TEXT_LEN]) -> &'a str {
         self.as_str_in(buffer)
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `to_text().len()`")]
+    #[deprecated(since = "0.2.1", note = "use `to_text().len()`")]
     pub fn text_len(&self) -> usize {
         self.str_len()
     }
 
     #[doc(hidden)]
-    #[deprecated(note = "use `to_text`")]
+    #[deprecated(since = "0.2.1", note = "use `to_text`")]
     pub fn to_smol_str(&self) -> Text {
         self.to_text()
     }
@@ -100,7 +100,10 @@ impl MessageId {
 
 /// For `#[serde(with = "js_integer")]`: encodes an integer so that JavaScript reads a number, not a `BigInt`.
 #[doc(hidden)]
-#[deprecated(note = "`Payload::new` encodes every integer this way")]
+#[deprecated(
+    since = "0.2.1",
+    note = "`Payload::new` encodes every integer this way"
+)]
 pub mod js_integer {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

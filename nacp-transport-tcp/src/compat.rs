@@ -7,17 +7,20 @@ use crate::budget::{Budget, Share};
 use crate::{Options, Receiver, Refusal, Sender};
 
 #[doc(hidden)]
-#[deprecated(note = "use `nacp_proto::Account`")]
+#[deprecated(since = "0.2.1", note = "use `nacp_proto::Account`")]
 pub type MemoryBudget = Budget;
 
 #[doc(hidden)]
-#[deprecated(note = "use `nacp_proto::Charge`")]
+#[deprecated(since = "0.2.1", note = "use `nacp_proto::Charge`")]
 pub type MemoryShare = Share;
 
 impl Options {
     /// Limits the memory for partly received messages across all connections with these options.
     #[doc(hidden)]
-    #[deprecated(note = "use `Receiver::charge_to`, or `nacp::Builder::memory_max`")]
+    #[deprecated(
+        since = "0.2.1",
+        note = "use `Receiver::charge_to`, or `nacp::Builder::memory_max`"
+    )]
     #[must_use]
     pub fn memory(mut self, memory: MemoryBudget) -> Self {
         self.budget = Some(memory);
@@ -28,7 +31,7 @@ impl Options {
 impl Receiver {
     /// Returns the bytes held for partly received messages.
     #[doc(hidden)]
-    #[deprecated(note = "use `charge_to` and `Account::used`")]
+    #[deprecated(since = "0.2.1", note = "use `charge_to` and `Account::used`")]
     pub fn held_bytes(&self) -> usize {
         self.reassembly_bytes()
     }
@@ -36,7 +39,7 @@ impl Receiver {
 
 impl Sender {
     #[doc(hidden)]
-    #[deprecated(note = "use `queue` with `Lane::Control`")]
+    #[deprecated(since = "0.2.1", note = "use `queue` with `Lane::Control`")]
     pub fn queue_control(&self, message: &Message) -> Result<(), Refusal> {
         self.queue(Lane::Control, message.encode())
             .map_err(|error| error.refusal)
