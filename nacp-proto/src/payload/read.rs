@@ -28,7 +28,7 @@ pub(super) use passes::Method;
 
 use access::Entries;
 use adaptations::Adaptations;
-use error::unexpected;
+use error::{Refused, unexpected};
 use number::Number;
 use passes::Failure;
 use path::Position;
@@ -44,31 +44,51 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 /// Reads one item that was scanned before, so that its depth is bounded.
 #[inline]
 pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T> {
-    let refused = error::refused_addresses();
+    let before = error::refused();
     let mut binary = Reader::new(Scanner::new(cbor), Pass::Binary);
     match binary.read_all() {
-        Ok(value) if error::refused_addresses() == refused => Ok(value),
-        Ok(value) => Ok(read_with_addresses(cbor).unwrap_or(value)),
+        Ok(value) if error::refused() == before => Ok(value),
+        Ok(value) => Ok(read_signed(cbor, before)
+            .or_else(|| read_with_addresses(cbor, before))
+            .unwrap_or(value)),
         Err(error) => read_again(cbor, method, Failure::new(error, &binary)),
     }
 }
 
-/// Reads a type again that the binary pass has read by discarding an address.
+/// Reads a type again if the binary pass has read it by discarding an address.
 #[cold]
-fn read_with_addresses<T: DeserializeOwned>(cbor: &[u8]) -> Result<T> {
-    Reader::new(Scanner::new(cbor), Pass::Translating).read_all()
+fn read_with_addresses<T: DeserializeOwned>(cbor: &[u8], before: Refused) -> Option<T> {
+    if error::refused().addresses == before.addresses {
+        return None;
+    }
+    Reader::new(Scanner::new(cbor), Pass::Translating)
+        .read_all()
+        .ok()
+}
+
+/// Reads a type again if a pass has read it by discarding an integer that it takes only as signed.
+#[cold]
+fn read_signed<T: DeserializeOwned>(cbor: &[u8], before: Refused) -> Option<T> {
+    let mut value = None;
+    let is_needed = error::refused().wide_integers != before.wide_integers
+        && passes::needs_signed(cbor, &mut |reader| {
+            value = Some(reader.read_all()?);
+            Ok(())
+        });
+    value.filter(|_| is_needed)
 }
 
 /// Runs the passes that follow the binary one.
 #[cold]
 fn read_again<T: DeserializeOwned>(cbor: &[u8], method: Method, failure: Failure) -> Result<T> {
+    let before = error::refused();
     // A pass that succeeds replaces this.
     let mut value = Err(PayloadReadError::TooWide);
     passes::retry(cbor, method, failure, &mut |reader| {
         value = Ok(reader.read_all()?);
         Ok(())
     })?;
-    value
+    read_signed(cbor, before).map_or(value, Ok)
 }
 
 /// The ways to read a payload, in the order in which they are tried.

@@ -289,6 +289,40 @@ fn a_visitor_of_signed_integers_still_reads_a_timestamp() {
 }
 
 #[test]
+fn a_visitor_of_either_sign_reads_a_timestamp_where_serde_discards_errors() {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Stamp<T> {
+        at: T,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Row<T> {
+        id: Uuid,
+        #[serde(flatten)]
+        stamp: Option<Stamp<T>>,
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Either<T> {
+        Time(T),
+        Number(f64),
+    }
+    fn check<T: Clone + Debug + PartialEq + Serialize + DeserializeOwned>(at: &T) {
+        for form in FORMS {
+            let stamp = Some(Stamp { at: at.clone() });
+            let row = Row {
+                id: Uuid::nil(),
+                stamp,
+            };
+            assert_eq!(call(form, &row), Ok(row));
+            let either = Either::Time(at.clone());
+            assert_eq!(call(form, &either), Ok(either));
+        }
+    }
+    check(&Signed(MILLIS as i64));
+    check(&Unsigned(MILLIS));
+}
+
+#[test]
 fn standard_types_take_no_value_of_another_kind() {
     let text = Payload::new("sixteen letters.").unwrap();
     assert!(text.decode::<Bytes>().is_err() && text.decode::<Uuid>().is_err());

@@ -56,6 +56,7 @@ impl Adaptations {
         &mut self,
         cbor: &[u8],
         error: &PayloadReadError,
+        has_buffered: bool,
         refusals: Vec<Refusal>,
     ) -> bool {
         let before = self.extent();
@@ -66,7 +67,7 @@ impl Adaptations {
         for refusal in refusals.iter().filter(is_cause) {
             if let Found::Quoted(text) = &refusal.found {
                 quoted.insert(text.as_bytes());
-            } else if self.refusals.contains(refusal) {
+            } else if has_buffered && self.refusals.contains(refusal) {
                 // Adapting to this visitor has not helped, so it is behind the buffer.
                 self.lists_bytes |= refusal.found == Found::Bytes;
                 self.quotes_keys |= refusal.found.is_scalar();

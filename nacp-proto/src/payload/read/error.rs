@@ -3,6 +3,7 @@ use std::fmt::{self, Write};
 
 use serde::de::{self, Unexpected};
 
+use super::refusal;
 use crate::scan::{Head, Major, ScanError};
 
 /// An error from deserializing a payload.
@@ -51,25 +52,38 @@ impl de::Error for PayloadReadError {
     }
 }
 
-thread_local! {
-    /// Counts the binary addresses that serde's buffer has refused. A flattened `Option` or an untagged enum discards that error and
-    /// continues with `None` or another variant, and serde gives the code that creates an error no access to the reader.
-    static REFUSED_ADDRESSES: Cell<u32> = const { Cell::new(0) };
+/// Counts the refusals that can make a pass succeed with a wrong value: a flattened `Option` or an untagged enum discards the error,
+/// and continues with `None` or another variant. The counts wrap.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Refused {
+    /// Binary addresses, which serde's buffer cannot read.
+    pub(super) addresses: u32,
+    /// Positive integers that travel as floats, refused by a visitor that may take them as signed.
+    pub(super) wide_integers: u32,
 }
 
-/// Returns a number that changes whenever the buffer refuses an address on this thread.
+thread_local! {
+    /// serde gives the code that creates an error no access to the reader.
+    static REFUSED: Cell<Refused> = const { Cell::new(Refused { addresses: 0, wide_integers: 0 }) };
+}
+
+/// Returns this thread's counts.
 #[inline]
-pub(super) fn refused_addresses() -> u32 {
-    REFUSED_ADDRESSES.get()
+pub(super) fn refused() -> Refused {
+    REFUSED.get()
 }
 
 /// Observes each error message as it is created.
 fn observe(message: &str) {
-    super::refusal::observe(message);
+    refusal::observe(message);
+    let mut counts = refused();
     let expected = message.strip_prefix("invalid type: map, expected ");
     if matches!(expected, Some("IP address" | "socket address")) {
-        REFUSED_ADDRESSES.set(refused_addresses().wrapping_add(1));
+        counts.addresses = counts.addresses.wrapping_add(1);
+    } else if refusal::may_want_signed(message) {
+        counts.wide_integers = counts.wide_integers.wrapping_add(1);
     }
+    REFUSED.set(counts);
 }
 
 /// Returns the name that a message reports as an unknown variant.

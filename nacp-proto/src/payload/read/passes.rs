@@ -120,11 +120,11 @@ fn other_forms(cbor: &[u8], furthest: &mut Failure, attempt: Attempt<'_>) -> boo
 /// Reads an empty map as null, and anything else without its duplicate keys.
 fn repaired(cbor: &[u8], attempt: Attempt<'_>) -> bool {
     let mut read = |cbor: &[u8]| {
-        let refused = super::error::refused_addresses();
+        let refused = super::error::refused().addresses;
         if let Err(mut failure) = run(cbor, Pass::Binary, None, attempt) {
             return other_forms(cbor, &mut failure, attempt);
         }
-        if super::error::refused_addresses() != refused {
+        if super::error::refused().addresses != refused {
             // A failure leaves the value of the binary pass in place.
             let _ = run(cbor, Pass::Translating, None, attempt);
         }
@@ -161,7 +161,7 @@ fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, attempt: Attempt<'_>
         }
         // All errors of one buffer have the same position, so there a later one is taken as progress.
         let is_progress = adaptations.changes_buffer() && !has_harmed;
-        let has_learned = adaptations.learn(cbor, &later.error, refusals);
+        let has_learned = adaptations.learn(cbor, &later.error, later.has_buffered, refusals);
         if later.position.at > furthest.position.at
             || (later.position.at == furthest.position.at && is_progress)
         {
@@ -172,4 +172,21 @@ fn adapted(cbor: &[u8], pass: Pass, furthest: &mut Failure, attempt: Attempt<'_>
         }
     }
     false
+}
+
+/// Reads wide integers as signed, and returns whether some visitor takes them only so. Up to 0.2.3 they were always signed.
+pub(super) fn needs_signed(cbor: &[u8], attempt: Attempt<'_>) -> bool {
+    let mut refusals = |pass, adaptations| {
+        let (outcome, mut all) = refusal::record(|| run(cbor, pass, Some(&adaptations), attempt));
+        all.retain(refusal::Refusal::is_wide_unsigned);
+        outcome.ok().map(|()| all)
+    };
+    [Pass::Translating, Pass::Readable]
+        .into_iter()
+        .find_map(|pass| {
+            let unsigned = refusals(pass, Adaptations::default())?;
+            let signed = refusals(pass, Adaptations::signed())?;
+            Some(unsigned.iter().any(|refusal| !signed.contains(refusal)))
+        })
+        == Some(true)
 }

@@ -113,3 +113,17 @@ pub(super) fn observe(message: &str) {
 pub(super) const fn is_full(refusals: &[Refusal]) -> bool {
     refusals.len() >= MAX_RECORDED
 }
+
+/// Returns whether `message` refuses a wide positive integer, and is not from a common visitor that takes no number at all.
+pub(super) fn may_want_signed(message: &str) -> bool {
+    let refusal = message.strip_prefix("invalid type: integer `");
+    let Some((digits, expected)) = refusal.and_then(|rest| rest.split_once('`')) else {
+        return false;
+    };
+    let expected = expected.trim_start_matches(", expected ");
+    digits
+        .parse()
+        .is_ok_and(|integer| integer > 0 && wide_integer::is_wide(integer))
+        && !matches!(expected, "a string" | "a boolean" | "a sequence" | "a map")
+        && !expected.starts_with("struct ")
+}
