@@ -295,7 +295,7 @@ fn decode<A: DeserializeOwned + 'static>(
         *bytes = invocation.detach_bytes(payload);
     }
     argument
-        .map_or_else(|| payload.decode(), Ok)
+        .map_or_else(|| payload.decode_with_path(), Ok)
         .map_err(|error| HandlerError::bad_argument(&error))
 }
 

@@ -25,8 +25,9 @@
 //! Middleware is part of the handler. Requests enter it in [start order](crate::serving::AbilityHandler#start-order), after
 //! `sequential` and `at_most`, and metrics record its outcome. An app's middleware runs before a set's, each in the order of the `wrap` calls.
 //!
-//! It does not see a request that starts no handler: one that joins a keyed job or gets its retained result, or one for a hub's job or
-//! a built-in ability. Guard those with [permissions](crate::Builder::rights).
+//! It does not see a request that starts no handler: one that joins a keyed job or gets its retained result, one that this app queues
+//! as a hub, or one for a built-in ability. Guard those with [permissions](crate::Builder::rights). A job that is restored from a store
+//! passes through middleware again.
 
 #[cfg(feature = "tower")]
 mod tower;

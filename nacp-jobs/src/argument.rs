@@ -16,7 +16,9 @@ pub(crate) fn decode<T: DeserializeOwned>(payload: &Payload) -> Result<T, Answer
     if payload.len() > MAX_ARGUMENT {
         return Err(bad_argument(&"it exceeds 1 MiB"));
     }
-    payload.decode().map_err(|error| bad_argument(&error))
+    payload
+        .decode_with_path()
+        .map_err(|error| bad_argument(&error))
 }
 
 /// Decodes a query. It refuses a field that it would ignore, since the query would then match more jobs than its sender meant.

@@ -8,7 +8,7 @@ use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
 use nacp_jobs::{Interrupted, Mailbox, RunId, Start};
-use nacp_link::{Answer, Requested, RunningId};
+use nacp_link::{Answer, Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Charge, Headers, MessageId, Payload, RequestKind, Signal, Text};
 
 use crate::clock::now;
@@ -188,11 +188,16 @@ impl Run {
         self.input.lock().interrupted
     }
 
-    /// Returns whether the caller has stopped waiting. A job's interruption does not count, since it may only be a drain.
+    /// Returns whether the caller has stopped waiting. It still waits for a job that is drained, and may wait for one with a key.
     pub(crate) fn is_abandoned(&self) -> bool {
+        let is_final = |cause| {
+            self.job().is_none_or(|job| {
+                job.key.is_none() && cause != Interrupted::Cancelled(Undelivered::Terminated)
+            })
+        };
         let is_dropped = LazyLock::get(&self.input).is_some_and(|input| {
             let input = input.lock();
-            input.is_abandoned || (input.interrupted.is_some() && self.job().is_none())
+            input.is_abandoned || input.interrupted.is_some_and(is_final)
         });
         is_dropped || self.deadline.is_some_and(|deadline| deadline <= now())
     }
@@ -201,6 +206,10 @@ impl Run {
     #[inline]
     pub(crate) fn is_held(&self) -> bool {
         self.is_held.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn has_responded(&self) -> bool {
+        self.has_responded.load(Ordering::Acquire)
     }
 
     /// Returns `true` the first time that it is called.

@@ -14,6 +14,7 @@ enum Via {
     ShortCall,
     LateCall,
     Job,
+    ShortJob,
     KeyedJob,
     Upload,
     Download,
@@ -58,6 +59,7 @@ async fn last_hop(leaf: LeafClient, ctx: AbilityContext, via: Via) -> Out {
             leaf.call().within(&ctx).await
         }
         Via::Job => leaf.job().within(&ctx).await,
+        Via::ShortJob => leaf.job().within(&ctx).timeout(ms(50)).await,
         Via::KeyedJob => leaf.job().key("k").within(&ctx).await,
         Via::Upload => leaf.upload(source(0..0)).within(&ctx).await,
         Via::Download => leaf.download().within(&ctx).recv().await.map(drop),
@@ -106,10 +108,13 @@ async fn deadline_and_cancellation_reach_each_kind_of_leaf() {
 // grpc/grpc-java#1575
 #[tokio::test(start_paused = true)]
 async fn a_shorter_timeout_beats_the_inherited_deadline() {
-    assert_eq!(
-        cascade(Via::ShortCall, 500).await,
-        ["Some(50ms)", "stopped"]
-    );
+    for via in [Via::ShortCall, Via::ShortJob] {
+        assert_eq!(
+            cascade(via, 500).await,
+            ["Some(50ms)", "stopped"],
+            "{via:?}"
+        );
+    }
 }
 
 #[tokio::test(start_paused = true)]

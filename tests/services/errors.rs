@@ -69,3 +69,17 @@ async fn a_forwarded_refusal_does_not_claim_that_no_work_was_done() {
         untyped(HandlerError::failed("refused: busy"))
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_number_out_of_range_names_its_parameter() {
+    let (_server, app) = pair(server()).await;
+    let argument = json!({"n": u64::MAX});
+    let error = app
+        .request::<u32>("server", "Numbers.check", &argument)
+        .await
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "refused: cannot read the argument: n: the number does not fit the requested type"
+    );
+}

@@ -2,7 +2,7 @@ use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::{StreamExt as _, stream};
 use nacp::middleware::Incoming;
 use nacp::service::Client;
-use nacp::{AbilityContext, HandlerError, Handlers, Payload, Rejection, RequestError};
+use nacp::{AbilityContext, HandlerError, Handlers, Payload, RequestError};
 use serde_json::Value;
 
 use crate::support::{Log, NumbersClient, Out, UNLUCKY, ms, numbers_with, pair, server, source};
@@ -17,9 +17,7 @@ fn logging(
         Box::pin(async move {
             log.push(format!("{label} {} {}", request.caller(), request.name()));
             let outcome = request.proceed().await;
-            outcome.inspect_err(|error| {
-                log.push(format!("{label}: {}", Rejection::from(error.clone())))
-            })
+            outcome.inspect_err(|error| log.push(format!("{label}: {error}")))
         })
     }
 }
@@ -152,4 +150,59 @@ async fn middleware_cannot_make_a_truncated_stream_look_complete() {
         error.to_string(),
         "failed: middleware cancelled the handler before its streams were complete"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_that_never_ran_does_not_look_empty() {
+    let (numbers, _) = numbers_with(|it| it.wrap(async |_| Ok(Payload::empty()))).await;
+    let error = numbers.count(0, 2).recv().await.unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "failed: middleware answered in place of a handler with streams"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_download_completes_on_a_task_of_the_middleware() {
+    let spawn = async |request: Incoming| tokio::spawn(request.proceed()).await?;
+    let (numbers, _) = numbers_with(|it| it.wrap(spawn)).await;
+    assert_eq!(
+        numbers.count(0, 2).collect::<Vec<_>>().await,
+        [Ok(0), Ok(1)]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upload_that_is_dropped_while_middleware_holds_it_is_not_started() {
+    let delay = async |request: Incoming| {
+        tokio::time::sleep(ms(100)).await;
+        request.proceed().await
+    };
+    let (numbers, log) = numbers_with(|it| it.wrap(delay)).await;
+    tokio::time::timeout(ms(50), numbers.sum(source(0..)))
+        .await
+        .unwrap_err();
+    numbers.nap(1).await.unwrap();
+    assert_eq!(log.take().await, ["1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_that_has_responded_is_not_retried() {
+    let log = Log::default();
+    let early = async |log: Log, ctx: AbilityContext, (): ()| {
+        log.push("ran");
+        ctx.respond(&7).await?;
+        Out::Ok(0)
+    };
+    let twice = async |request: Incoming| {
+        request.clone().proceed().await?;
+        request.proceed().await
+    };
+    let handlers = Handlers::default().ability("early", (log.clone(), early));
+    let client = Client::local(handlers.wrap(twice)).await.unwrap();
+    assert_eq!(
+        client.request::<u32, HandlerError>("early", &()).await,
+        Ok(7)
+    );
+    assert_eq!(log.take().await, ["ran"]);
 }

@@ -1,6 +1,7 @@
 //! Functions that run around handlers.
 
 use std::fmt;
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -84,8 +85,9 @@ impl Incoming {
 
     /// Runs the remaining middleware and the handler, and returns the encoded result.
     ///
-    /// A handler with streams runs at most once: a retry gets its first outcome. If it fails or is cancelled, its caller gets an error
-    /// even if the middleware returns `Ok`.
+    /// A handler with streams runs at most once: a retry gets its first outcome. Unless it succeeds, its caller gets an error even if
+    /// the middleware returns `Ok`. A result that a handler sends early with `respond` does not pass through middleware, and a retry
+    /// after it fails.
     ///
     /// # Errors
     ///
@@ -137,9 +139,14 @@ impl Chain {
         if self.skips_abandoned && invocation.run.is_abandoned() {
             return skipped();
         }
-        let handling = AssertUnwindSafe(self.handler.call_untimed(invocation, argument));
-        handling
-            .catch_unwind()
+        let run = Arc::clone(&invocation.run);
+        if run.has_responded() {
+            return Failure::new("the handler has already responded").failed();
+        }
+        let mut handling =
+            AssertUnwindSafe(self.handler.call_untimed(invocation, argument)).catch_unwind();
+        // Middleware may have moved the request to another task.
+        poll_fn(|cx| run.enter(|| handling.poll_unpin(cx)))
             .await
             .unwrap_or_else(|panic| panicked(&*panic))
     }
@@ -176,9 +183,12 @@ impl Handler for Arc<Chain> {
             Err(error) => return error.into_answer(),
         };
         // A success tells the caller that the streams are complete.
-        match streaming.and_then(|run| run.input.lock().stream_outcome.clone()) {
-            Some(failure) if failure.result().is_none() => *failure,
-            Some(_) | None => Answer::ok(result),
+        match streaming.map(|run| run.input.lock().stream_outcome.clone()) {
+            Some(None) => {
+                Failure::new("middleware answered in place of a handler with streams").failed()
+            }
+            Some(Some(failure)) if failure.result().is_none() => *failure,
+            Some(Some(_)) | None => Answer::ok(result),
         }
     }
 }

@@ -91,11 +91,18 @@ impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for HandlerError
     }
 }
 
+/// Shows the message that the caller receives.
+impl std::fmt::Display for HandlerError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        std::fmt::Display::fmt(&Rejection::from(self.clone()), f)
+    }
+}
+
 impl std::fmt::Debug for HandlerError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("HandlerError")
             .field("why", &self.answer.why())
-            .field("error", &Rejection::from(self.clone()).to_string())
+            .field("error", &self.to_string())
             .finish()
     }
 }

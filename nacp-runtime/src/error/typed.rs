@@ -91,7 +91,7 @@ pub enum Untyped {}
 /// | The method returns | The client gets |
 /// | --- | --- |
 /// | an `E` that implements `Display`, `Serialize` and `Deserialize` | `CallError<E>` |
-/// | [`CallError<E>`], so that `?` works on streams and nested calls | `CallError<E>` |
+/// | [`CallError<E>`], so that `?` also works on a `StreamError` or a `RequestError` | `CallError<E>` |
 /// | [`HandlerError`], so that `?` works on any error | `CallError`, with the text |
 #[diagnostic::on_unimplemented(
     message = "`{Self}` cannot be sent as a method's error",

@@ -61,7 +61,9 @@ impl<R: DeserializeOwned, E: ServiceError> Future for MethodCall<R, E> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         let payload = ready!(this.stage.poll(&this.outgoing, cx))?;
-        Poll::Ready(Ok(payload.decode().map_err(RequestError::Decode)?))
+        Poll::Ready(Ok(payload
+            .decode_with_path()
+            .map_err(RequestError::Decode)?))
     }
 }
 

@@ -1,9 +1,10 @@
 //! Combines a client's defaults, a call's options and its parent's deadline into one request.
 
 use std::any::Any;
+use std::fmt;
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nacp_jobs::{Placement, Submission};
 use nacp_link::{Request, Undelivered};
@@ -19,7 +20,7 @@ use crate::clock::now;
 use crate::driver::{Call, Driver, Invocation};
 
 /// The destination and the defaults of a client.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Route {
     pub(super) driver: Arc<Driver>,
     pub(super) to: Option<Result<AppId, AppIdError>>,
@@ -44,8 +45,18 @@ impl Route {
     }
 }
 
+/// Omits the headers, which may be credentials.
+impl fmt::Debug for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Route")
+            .field("to", &self.to)
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
+    }
+}
+
 /// A request with its options, before it is sent.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Outgoing {
     name: Text,
     argument: Result<Payload, PayloadError>,
@@ -74,7 +85,7 @@ impl Outgoing {
 
     /// Submits it as a job, once `configure` has accepted the submission. Cancelling before that returns sends nothing.
     ///
-    /// If the parent is abandoned later, a job without a key is aborted. One with a key may have other callers.
+    /// With a parent, a job without a key is aborted when it times out or the parent is abandoned. One with a key may have other callers.
     ///
     /// # Errors
     ///
@@ -90,11 +101,15 @@ impl Outgoing {
             .parent
             .clone()
             .filter(|_| submission.request.key.is_none());
+        let deadline = submission
+            .request
+            .limit
+            .and_then(|limit| now().checked_add(limit));
         let call = Arc::new(self.unless_abandoned(self.submit(submission)).await?);
         if let Some(parent) = parent {
             self.route
                 .driver
-                .spawn(abort_with(parent, Arc::clone(&call)));
+                .spawn(abort_with(parent, deadline, Arc::clone(&call)));
         }
         Ok(call)
     }
@@ -177,6 +192,15 @@ impl Outgoing {
     }
 }
 
+impl fmt::Debug for Outgoing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Outgoing")
+            .field("name", &self.name)
+            .field("route", &self.route)
+            .finish_non_exhaustive()
+    }
+}
+
 fn inherited_error(parent: &Invocation) -> RequestError {
     if parent.deadline().is_some_and(|deadline| deadline <= now()) {
         RequestError::TimedOut
@@ -186,14 +210,15 @@ fn inherited_error(parent: &Invocation) -> RequestError {
 }
 
 /// This needs a task, since a job continues whether or not its handle is polled.
-async fn abort_with(parent: Invocation, call: Arc<Call>) {
+async fn abort_with(parent: Invocation, deadline: Option<Instant>, call: Arc<Call>) {
     tokio::select! {
         biased;
         () = parent.abandoned() => {}
         _ = call.wait_for(|_| false) => {}
     }
-    // The inherited timeout ends the call at the same moment, and would leave the job running.
-    if parent.run.is_abandoned() || parent.interruption().is_some() {
+    // A timeout ends only the call, and would leave the job running beyond its parent's reach.
+    let has_expired = deadline.is_some_and(|deadline| deadline <= now());
+    if has_expired || parent.run.is_abandoned() || parent.interruption().is_some() {
         _ = call.signal(Signal::Abort).await;
     }
 }

@@ -49,7 +49,9 @@ impl<R: DeserializeOwned, E: ServiceError> Future for Upload<R, E> {
         let this = self.get_mut();
         let start = || run(this.outgoing.clone(), this.feed.take());
         let payload = ready!(this.running.get_or_insert_with(start).as_mut().poll(cx))?;
-        Poll::Ready(Ok(payload.decode().map_err(RequestError::Decode)?))
+        Poll::Ready(Ok(payload
+            .decode_with_path()
+            .map_err(RequestError::Decode)?))
     }
 }
 

@@ -67,5 +67,8 @@ fn decode<T: DeserializeOwned + 'static>(payload: &Payload) -> Result<T, StreamE
     } else if let Some(raw) = <dyn Any>::downcast_mut(&mut item) {
         *raw = Some(payload.clone());
     }
-    item.map_or_else(|| payload.decode().map_err(StreamError::Decode), Ok)
+    item.map_or_else(
+        || payload.decode_with_path().map_err(StreamError::Decode),
+        Ok,
+    )
 }
