@@ -10,6 +10,7 @@ mod passes;
 mod path;
 mod refusal;
 mod remedy;
+mod scalar;
 mod tagged;
 mod translation;
 mod typed_array;
@@ -32,8 +33,9 @@ use error::{Refused, unexpected};
 use number::Number;
 use passes::Failure;
 use path::Position;
+use scalar::Scalar;
 use tagged::Tagged;
-use translation::{Key, Scalar};
+use translation::Key;
 use typed_array::TypedArray;
 
 type Result<T> = std::result::Result<T, PayloadReadError>;

@@ -11,7 +11,8 @@ use serde::de::Expected;
 
 use super::buffered::is_buffer;
 use super::refusal::{self, Found, Refusal};
-use super::translation::{Key, Scalar, Translation};
+use super::scalar::Scalar;
+use super::translation::{Key, Translation};
 use super::{Pass, PayloadReadError, Reader, items};
 use crate::payload::{UINT8_ARRAY, wide_integer};
 use crate::scan::{Head, Major, Scanner};

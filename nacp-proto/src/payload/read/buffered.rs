@@ -9,7 +9,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use serde::de::{DeserializeOwned, Expected};
 
-use super::translation::{Scalar, Translation};
+use super::scalar::Scalar;
+use super::translation::Translation;
 use super::{Pass, Reader};
 use crate::payload::EpochMillis;
 

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use super::translation::Scalar;
+use super::scalar::Scalar;
 use crate::payload::wide_integer;
 
 /// The most refusals that one pass records. Without a later one, a decode may fail that could have been adapted.

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use serde::de::Visitor;
 
 use super::Result;
+use super::scalar::Scalar;
 use super::typed_array::TypedArray;
 
 pub(super) enum Translation<'de> {
@@ -18,14 +19,6 @@ pub(super) enum Translation<'de> {
 pub(super) enum Key<'de> {
     Scalar(Scalar),
     Text(Cow<'de, str>),
-}
-
-#[derive(Clone, Copy)]
-pub(super) enum Scalar {
-    Unsigned(u64),
-    Signed(i64),
-    Float(f64),
-    Bool(bool),
 }
 
 impl<'de> Translation<'de> {
@@ -43,33 +36,6 @@ impl<'de> From<Key<'de>> for Translation<'de> {
         match key {
             Key::Scalar(scalar) => Self::Scalar(scalar),
             Key::Text(text) => Self::Text(text.into_owned()),
-        }
-    }
-}
-
-impl Scalar {
-    /// Returns the integer or boolean key that the readable form writes exactly as `text`.
-    pub(super) fn unquoted(text: &str) -> Option<Self> {
-        if let Ok(value) = text.parse() {
-            return Some(Self::Bool(value));
-        }
-        Self::integer(text.parse().ok().filter(|n: &i128| n.to_string() == text)?)
-    }
-
-    /// As in `serde_json`, only a negative integer is signed.
-    pub(super) fn integer(value: i128) -> Option<Self> {
-        let unsigned = value.try_into().map(Self::Unsigned);
-        unsigned
-            .or_else(|_| value.try_into().map(Self::Signed))
-            .ok()
-    }
-
-    pub(super) fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self {
-            Self::Unsigned(value) => visitor.visit_u64(value),
-            Self::Signed(value) => visitor.visit_i64(value),
-            Self::Float(value) => visitor.visit_f64(value),
-            Self::Bool(value) => visitor.visit_bool(value),
         }
     }
 }
