@@ -1,6 +1,7 @@
 """A supervised process, which imports the app once and runs one job at a time."""
 
 import asyncio
+import atexit
 import contextlib
 import faulthandler
 import functools
@@ -23,6 +24,7 @@ from ._context import About
 from ._errors import CLASSES, Closed, StartError, Timeout
 from ._handlers import App, find, load, offers
 from ._loop import run_until_done
+from ._process import EXIT_TIME
 from ._waiting import deadline_of
 
 # A wait for input is repeated, so that it does not hold up the job's other threads.
@@ -129,6 +131,15 @@ def _load(channel: Channel) -> App | None:
     return None
 
 
+def _limit_wait_for_threads() -> None:
+    """Python joins threads before it runs `atexit`, so an endless one would use up the time that is meant for those functions."""
+    timer = threading.Timer(EXIT_TIME, os._exit, [1])
+    timer.daemon = True
+    timer.start()
+    # The latest function runs first.
+    atexit.register(timer.cancel)
+
+
 def main() -> None:
     descriptor, parent = map(int, sys.argv[1:])
     del sys.argv[1:]
@@ -147,3 +158,4 @@ def main() -> None:
             about, supervisor = About(*fields), _Supervisor(channel)
             channel.send("started")
             supervisor.end(*find(app, about).run(about, supervisor, argument, _wait))
+    _limit_wait_for_threads()

@@ -14,6 +14,7 @@ from typing import Any
 from ._channel import Channel
 from ._errors import StartError
 from ._handlers import Offer
+from ._memory import group_memory
 
 # Seconds between two looks at a process, and for it to exit once it has no more work.
 INTERVAL = 0.1
@@ -26,9 +27,15 @@ class Launch:
     def __init__(self, spec: str) -> None:
         self.spec = spec
         self.command = [sys.executable, *_interpreter_flags(), "-c", "from nacp._child import main; main()"]
-        self.environment = dict(os.environ)
+        self.environment, self.directory = dict(os.environ), _working_directory()
         self.path = [os.fspath(it) for it in sys.path]
         self.log_level = logging.root.level
+
+
+def _working_directory() -> str | None:
+    with contextlib.suppress(OSError):
+        return os.getcwd()
+    return None
 
 
 def _interpreter_flags() -> list[str]:
@@ -48,6 +55,8 @@ class Process:
             self._process = subprocess.Popen(
                 [*launch.command, str(theirs.fileno()), str(os.getpid())],
                 env={**launch.environment, "NACP_PROCESS_INDEX": str(index)},
+                # A deployment may have removed the directory, which an installed module does not need.
+                cwd=launch.directory if launch.directory and os.path.isdir(launch.directory) else None,
                 stdin=subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
                 start_new_session=True,
@@ -86,14 +95,7 @@ class Process:
         return [Offer(*offer) for offer in value]
 
     def memory(self) -> int:
-        """Returns its resident bytes, or 0 if it has gone. `getrusage` has only the peak, which a child inherits."""
-        pid = self._process.pid
-        with contextlib.suppress(OSError, ValueError):
-            if sys.platform == "linux":
-                with open(f"/proc/{pid}/statm") as file:
-                    return int(file.read().split()[1]) * os.sysconf("SC_PAGE_SIZE")
-            return int(subprocess.run(["ps", "-o", "rss=", "-p", str(pid)], capture_output=True).stdout) * 1024
-        return 0
+        return group_memory(self._process.pid)
 
     def end(self, patience: float = 0, meanwhile: Callable[[], None] = lambda: None) -> str:
         """Ends it and its descendants, and says how it has ended."""

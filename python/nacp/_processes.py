@@ -24,6 +24,9 @@ _QUICK_START = 0.5
 # handing one back uses up an attempt number, and the hub then sends nothing until its next tick.
 _PLANNED_START = 30.0
 
+# Seconds for a replaced process to run its `atexit` functions, which may upload logs or metrics.
+_PLANNED_EXIT = 30.0
+
 # So many failed starts in a row end the worker, so that it does not hold jobs that it cannot run.
 _MAX_STARTS = 4
 
@@ -158,7 +161,7 @@ class _Slot:
                 self._calls.defer_waiting()
 
         # The old process frees its memory and its device before the new one needs them.
-        self._process.end(EXIT_TIME, meanwhile)
+        self._process.end(_PLANNED_EXIT, meanwhile)
         self._is_idle = False
         for starts in range(1, _MAX_STARTS + 1):
             self._check_stopped()

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 import tasks
-from conftest import PATIENCE, ends, until
+from conftest import ends, until
 from own_module import write_module
 
 import nacp
@@ -32,6 +32,59 @@ def test_a_process_is_replaced_after_the_job_that_exceeds_its_memory(hub, farm):
     assert first_seen([hub.run("leaks", size).result() for size in (1, 1, 150, 1, 1)]) == [0, 0, 0, 1, 1]
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells shared pages from private ones")
+def test_the_memory_of_children_counts_but_not_what_they_share(hub, farm):
+    module = """
+        model = b"m" * (60 << 20)
+
+        @app.job(name="echo")
+        def fork(mebibytes):
+            ready, tell = os.pipe()
+            if os.fork() == 0:
+                held = b"x" * (mebibytes << 20)
+                os.write(tell, b".")
+                threading.Event().wait()
+            os.read(ready, 1)
+            return os.getpid()
+    """
+    farm.worker(hub.target, "--processes", "1", "--max-memory-per-process", "200MiB", app=write_module(farm, module))
+    assert first_seen([hub.run("echo", size).result() for size in (0, 0, 0, 150, 0)]) == [0, 0, 0, 0, 1]
+
+
+def test_a_replacement_starts_in_the_original_directory(hub, farm):
+    module = """
+        started_in = os.getcwd()
+        os.chdir("/")
+        app.job(name="echo")(lambda: started_in)
+        # For this, the worker's own process imports the module too.
+        app.ability(name="ping")(lambda: None)
+    """
+    farm.worker(hub.target, "--processes", "1", "--max-jobs-per-process", "1", app=write_module(farm, module))
+    assert [hub.run("echo").result() for _ in range(2)] == [str(farm.folder.resolve())] * 2
+
+
+def test_a_replaced_process_finishes_a_slow_exit(hub, farm):
+    module = f"""
+        import atexit
+        if not os.path.exists("exited"):
+            atexit.register(lambda: time.sleep({_processes.EXIT_TIME + 0.5}) or open("exited", "w").close())
+        app.job(name="echo")(lambda: os.path.exists("exited"))
+    """
+    farm.worker(hub.target, "--processes", "1", "--max-jobs-per-process", "1", app=write_module(farm, module))
+    assert [hub.run("echo").result() for _ in range(2)] == [False, True]
+
+
+def test_an_endless_thread_does_not_hold_up_a_replacement(hub, farm, monkeypatch):
+    module = """
+        threading.Thread(target=threading.Event().wait).start()
+        app.job(name="echo")(lambda: os.getpid())
+    """
+    monkeypatch.syspath_prepend(farm.folder)
+    monkeypatch.setattr("nacp._processes._PLANNED_EXIT", 3600)
+    with nacp.work(write_module(farm, module), hub.target, processes=1, max_jobs_per_process=1):
+        assert first_seen([hub.run("echo").result() for _ in range(2)]) == [0, 1]
+
+
 def test_a_planned_replacement_costs_no_job_an_attempt(hub, farm):
     module = f"""
         time.sleep({2 * _processes._QUICK_START})
@@ -52,8 +105,6 @@ def test_a_replaced_process_exits_in_order_and_a_successor_that_hangs_holds_no_j
     """
     monkeypatch.chdir(farm.folder)
     monkeypatch.syspath_prepend(farm.folder)
-    # A loaded machine must not turn the exit into a kill.
-    monkeypatch.setattr("nacp._processes.EXIT_TIME", PATIENCE)
     monkeypatch.setattr("nacp._processes._PLANNED_START", 0)
     with nacp.work(write_module(farm, module), hub.target, processes=1, max_jobs_per_process=1):
         (farm.folder / "slow").touch()
