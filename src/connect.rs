@@ -81,7 +81,7 @@ impl Connect {
     /// Retries until the app is online or refuses permanently (see [`Reconnect`]), with exponential
     /// backoff from at most 100 ms up to 4 s.
     ///
-    /// An untrusted certificate or an invalid address fails immediately unless the target has
+    /// An untrusted certificate, a refused proxy password or an invalid address fails immediately unless the target has
     /// another address. Every other failure, including an app id that is in use, is retried and
     /// logged once as a warning.
     #[doc(alias = "retry")]

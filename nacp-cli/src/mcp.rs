@@ -109,5 +109,7 @@ fn is_permanent(failure: &Failure) -> bool {
         "other-name",
         "distrusted",
     ];
-    failure.ends_everything() || REASONS.contains(&failure.reason.as_str())
+    failure.ends_everything()
+        || failure.is_proxy_denial
+        || REASONS.contains(&failure.reason.as_str())
 }

@@ -51,7 +51,14 @@ impl TransportError {
             Self::Address { .. } | Self::Exposed => true,
             Self::Connect(error) => matches!(error, ConnectError::PortZero),
             #[cfg(feature = "ws")]
-            Self::Proxy(error) => matches!(error, ProxyError::Invalid { .. }),
+            Self::Proxy(error) => matches!(
+                error,
+                ProxyError::Invalid { .. }
+                    | ProxyError::Refused {
+                        status: 401 | 407,
+                        ..
+                    }
+            ),
             Self::Io(error) => matches!(
                 error.kind(),
                 ErrorKind::Unsupported | ErrorKind::InvalidFilename

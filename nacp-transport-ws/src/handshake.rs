@@ -36,12 +36,18 @@ pub enum UpgradeError {
     /// The stream ended, or failed.
     #[error(transparent)]
     Io(#[from] io::Error),
+    /// The server answered as a host of NASDK's HTTP transport does.
+    #[error("the host uses NASDK's `streamable-http` transport, which nacp does not support")]
+    StreamableHttp,
 }
 
 impl UpgradeError {
     fn new(error: Error) -> Self {
         let why = error.to_string();
         if let Error::Http(response) = &error {
+            if response.headers().contains_key("x-nact-session") {
+                return Self::StreamableHttp;
+            }
             let status = response.status();
             return Self::Refused { status };
         }

@@ -2,9 +2,12 @@
 
 import asyncio
 import os
+import socket
 import types
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from conftest import PATIENCE
 
 import nacp
 from nacp import _waiting
@@ -22,6 +25,24 @@ def test_the_proxy_variable_is_used_only_on_request_and_is_named_otherwise(monke
         nacp.connect(TARGET, proxy="env")
     with pytest.raises(ValueError, match="only http:// proxies"):
         nacp.connect(TARGET, proxy="socks5://127.0.0.1")
+
+
+def test_a_worker_does_not_repeat_a_wrong_proxy_password():
+    app = nacp.App()
+    app.job(name="echo")(lambda: None)
+    with socket.create_server(("127.0.0.1", 0)) as proxy, ThreadPoolExecutor() as threads:
+        proxy.settimeout(PATIENCE)
+
+        def refuse():
+            with proxy.accept()[0] as connection, connection.makefile("rb") as request:
+                while request.readline().strip():
+                    pass
+                connection.sendall(b"HTTP/1.1 407 No\r\n\r\n")
+
+        threads.submit(refuse)
+        url = f"http://user:wrong@127.0.0.1:{proxy.getsockname()[1]}"
+        with pytest.raises(nacp.ConnectError, match="HTTP status 407"), nacp.work(app, TARGET, proxy=url) as worker:
+            worker.wait(PATIENCE)
 
 
 class Suspended:

@@ -23,6 +23,9 @@ pub(crate) struct Details {
     /// Whether people have read it.
     #[serde(skip)]
     pub(crate) is_told: bool,
+    /// Whether a proxy has refused the credentials. Repeating them could lock the account.
+    #[serde(skip)]
+    pub(crate) is_proxy_denial: bool,
     /// What was being done.
     pub(crate) stage: &'static str,
     /// The specification's word where there is one.
@@ -58,6 +61,7 @@ impl Failure {
         Self(Box::new(Details {
             exit,
             is_told: false,
+            is_proxy_denial: false,
             stage,
             reason,
             message: masked(message.into()),

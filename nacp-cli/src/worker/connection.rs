@@ -113,6 +113,7 @@ fn is_permanent(failure: &Failure) -> bool {
         "handshake-failed",
     ];
     failure.ends_everything()
+        || failure.is_proxy_denial
         || failure.exit == Exit::Violation
         || REASONS.contains(&failure.reason.as_str())
 }

@@ -455,3 +455,32 @@ fn the_hint_for_a_missing_or_needless_websocket_scheme_gives_the_other_address()
         format!("does it speak WebSocket? Without it, the address is {tcp}")
     );
 }
+
+#[test]
+fn a_host_with_the_http_transport_is_named_under_either_address() {
+    let address = server(|mut stream| {
+        let mut start = [0; 3];
+        let response = match stream.read_exact(&mut start) {
+            Ok(()) if start == *b"GET" => "HTTP/1.1 200 OK\r\nX-Nact-Session: 1\r\n\r\n",
+            _ => "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n",
+        };
+        let _ = stream.write_all(response.as_bytes());
+        stay_silent(stream);
+    });
+    for (target, code) in [
+        (address.to_string(), 7),
+        (format!("ws://{address}/nacp"), 3),
+    ] {
+        let run = run(&["probe", &target, "--timeout", "1h", "--json"]);
+        let error = &run.json()["error"];
+        assert_eq!(run.code, code, "{run:?}");
+        assert_eq!(
+            error["message"],
+            "the host uses NASDK's `streamable-http` transport, which nacp does not support"
+        );
+        assert_eq!(
+            error["hint"],
+            "give the host a WebSocket or TCP listener, and use its address"
+        );
+    }
+}

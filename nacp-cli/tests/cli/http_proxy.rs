@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::thread;
 
 use crate::support::native::NativePeer;
-use crate::support::{NEVER_SLOW, Run, UNRESOLVABLE, command, finish, server};
+use crate::support::{NEVER_SLOW, Run, UNRESOLVABLE, command, finish, run, server};
 
 /// Starts an app, and a proxy that leads the user `user:sesame` to it under any name.
 fn behind_proxy() -> (NativePeer, SocketAddr) {
@@ -75,4 +75,26 @@ fn a_refusal_fails_the_proxy_stage_and_an_invalid_url_is_a_usage_error() {
     for url in [socks, "env"] {
         assert_eq!(probe(&["--proxy", url], socks).code, 2);
     }
+}
+
+#[test]
+fn a_worker_does_not_repeat_a_wrong_proxy_password() {
+    let (_peer, proxy) = behind_proxy();
+    let (target, proxy) = (
+        format!("host@ws://{UNRESOLVABLE}"),
+        format!("user:wrong@{proxy}"),
+    );
+    let run = run(&[
+        "work",
+        "job",
+        "-t",
+        &target,
+        "--proxy",
+        &proxy,
+        "--",
+        env!("CARGO_BIN_EXE_nacp-cli"),
+    ]);
+    assert_eq!(run.code, 3, "{run:?}");
+    assert!(run.stderr.contains("check the credentials"), "{run:?}");
+    assert!(!run.stderr.contains("retrying"), "{run:?}");
 }

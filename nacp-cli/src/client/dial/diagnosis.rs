@@ -20,6 +20,9 @@ const NO_ANSWER: &str = "no response: check the address, that the host is up, an
 /// What to try when the resolver gets none.
 const NO_RESOLVER: &str = "the DNS server is not responding; try an IP address";
 
+/// What to try with a host that has only NASDK's HTTP transport.
+const OTHER_TRANSPORT: &str = "give the host a WebSocket or TCP listener, and use its address";
+
 /// Why there is no link.
 pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Failure {
     if let Some(error) = of_tls(error) {
@@ -94,7 +97,11 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     let TransportError::Io(error) = error else {
         return failure;
     };
-    if let Some(UpgradeError::Refused { status }) = error.get_ref().and_then(|it| it.downcast_ref())
+    let upgrade = error.get_ref().and_then(|it| it.downcast_ref());
+    if matches!(upgrade, Some(UpgradeError::StreamableHttp)) {
+        return failure.hint(OTHER_TRANSPORT);
+    }
+    if let Some(UpgradeError::Refused { status }) = upgrade
         && matches!(status.as_u16(), 401 | 403)
     {
         return failure.hint("if the host requires HTTP headers, pass --http-headers-file FILE");
@@ -124,11 +131,16 @@ fn try_without(protocol: &str, address: &Address) -> String {
 }
 
 fn not_tunnelled(error: &ProxyError) -> Failure {
+    let is_denial = matches!(
+        error,
+        ProxyError::Refused {
+            status: 401 | 407,
+            ..
+        }
+    );
     let hint = match error {
         ProxyError::Invalid { .. } => return Failure::usage(error.to_string()),
-        ProxyError::Refused {
-            status: 401 | 407, ..
-        } => {
+        ProxyError::Refused { .. } if is_denial => {
             "check the credentials in http://USER:PASSWORD@HOST:PORT; only Basic authentication is supported"
         }
         ProxyError::Refused { status: 500.., .. } => {
@@ -139,13 +151,14 @@ fn not_tunnelled(error: &ProxyError) -> Failure {
         }
         ProxyError::Failed { .. } | _ => "check the proxy's host and port",
     };
-    Failure::new(
+    let mut failure = Failure::new(
         Exit::CannotConnect,
         "proxy",
         "unreachable",
         error.to_string(),
-    )
-    .hint(hint)
+    );
+    failure.is_proxy_denial = is_denial;
+    failure.hint(hint)
 }
 
 /// Extends the hint for a host that was dialled directly, if the user has a proxy.
@@ -285,14 +298,17 @@ fn silent(target: &Target, limit: Duration) -> Failure {
     })
 }
 
-/// Adds what the server's first bytes reveal about its protocol.
-pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8], target: &Target) -> Failure {
-    let Some(stranger) = stranger::name(first_bytes) else {
-        let begin = stranger::shown(first_bytes);
-        failure.message = format!("{}; its first bytes are {begin}", failure.message);
-        return failure;
-    };
-    not_nacp(stranger, target)
+/// Adds the first bytes of a server whose protocol is unknown.
+pub(super) fn spoken(mut failure: Failure, first_bytes: &[u8]) -> Failure {
+    let begin = stranger::shown(first_bytes);
+    failure.message = format!("{}; its first bytes are {begin}", failure.message);
+    failure
+}
+
+/// Reports what [`stranger::is_streamable_http`] has found, with the exit code and reason of any other HTTP server.
+pub(super) fn streamable_http() -> Failure {
+    let message = UpgradeError::StreamableHttp.to_string();
+    Failure::new(Exit::Violation, "register", "not-nacp", message).hint(OTHER_TRANSPORT)
 }
 
 /// Reports the well-known server that [`stranger::name`] has found.

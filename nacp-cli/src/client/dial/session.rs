@@ -172,7 +172,9 @@ impl Session {
         let registered = tokio::select! {
             biased;
             registered = self.register(deadline - reserve) => registered,
-            failure = self.recognise_stranger() => return Err(failure),
+            (name, remote) = self.recognise_stranger() => {
+                return Err(self.report_stranger(name, remote, deadline).await);
+            }
         };
         let failure = match registered {
             Ok(peer) => return Ok(peer),
@@ -183,14 +185,26 @@ impl Session {
         };
         let looking = running_time::timeout(LOOK, stranger::first_bytes(remote));
         let answer = timeout_at(deadline, looking).await.unwrap_or_default();
-        Err(match answer.flatten() {
-            Some(bytes) => diagnosis::spoken(failure, &bytes, &self.target),
-            None => failure,
+        let Some(bytes) = answer.flatten() else {
+            return Err(failure);
+        };
+        Err(match stranger::name(&bytes) {
+            Some(name) => self.report_stranger(name, remote, deadline).await,
+            None => diagnosis::spoken(failure, &bytes),
         })
     }
 
+    /// Checks an HTTP server for NASDK's transport first, since the usual advice to try `ws://` would fail there.
+    async fn report_stranger(&self, name: &str, remote: SocketAddr, deadline: Instant) -> Failure {
+        let looking = running_time::timeout(LOOK, stranger::is_streamable_http(remote));
+        if name == stranger::HTTP && timeout_at(deadline, looking).await == Ok(Some(true)) {
+            return diagnosis::streamable_http();
+        }
+        diagnosis::not_nacp(name, &self.target)
+    }
+
     /// Completes only if the register meets silence, and a well-known server of another protocol answers a second connection.
-    async fn recognise_stranger(&self) -> Failure {
+    async fn recognise_stranger(&self) -> (&'static str, SocketAddr) {
         self.wait_for(|seen| seen.connected.is_some()).await;
         running_time::sleep(LOOK).await;
         // Another address of the target may still lead to the app.
@@ -200,7 +214,7 @@ impl Session {
             && let Some(name) = stranger::name(&bytes)
             && self.silent_remote() == Some(remote)
         {
-            return diagnosis::not_nacp(name, &self.target);
+            return (name, remote);
         }
         pending().await
     }

@@ -1,5 +1,6 @@
 use std::net::SocketAddr;
 
+use nacp::websocket::{UpgradeError, WebSocket};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -11,6 +12,15 @@ pub(super) async fn first_bytes(remote: SocketAddr) -> Option<Vec<u8>> {
     let read = stream.read(&mut bytes).await.ok()?;
     bytes.truncate(read);
     Some(bytes).filter(|bytes| !bytes.is_empty())
+}
+
+/// Returns whether an HTTP server has NASDK's HTTP transport at its default path. A silent server keeps it waiting.
+pub(super) async fn is_streamable_http(remote: SocketAddr) -> bool {
+    let Ok(stream) = TcpStream::connect(remote).await else {
+        return false;
+    };
+    let upgraded = WebSocket::connect(stream, &format!("ws://{remote}/nacp")).await;
+    matches!(upgraded, Err(UpgradeError::StreamableHttp))
 }
 
 /// What may well be a NACP peer behind its encryption.
