@@ -49,7 +49,7 @@ pub(crate) struct Job {
     pub(crate) run: RunId,
     pub(crate) key: Option<Text>,
     pub(crate) attempt: u32,
-    pub(crate) checkpoint: Option<Payload>,
+    pub(crate) checkpoint: Option<Box<Payload>>,
 }
 
 /// What has been delivered to a handler.
@@ -64,10 +64,22 @@ pub(crate) struct Input {
     /// Counts resumes, so that a pause which follows one at once is recognised as new.
     pub(crate) resumes: u64,
     pub(crate) mailbox: Mailbox,
+    pub(crate) middleware: Option<Box<MiddlewareState>>,
+}
+
+/// Kept apart, since most runs have no middleware.
+#[derive(Debug, Default)]
+pub(crate) struct MiddlewareState {
     /// What middleware has attached, the newest last.
     pub(crate) extensions: Vec<Arc<dyn Any + Send + Sync>>,
     /// Set once middleware has started a handler with streams. It is a failure until the handler returns.
-    pub(crate) stream_outcome: Option<Box<Answer>>,
+    pub(crate) stream_outcome: Option<Answer>,
+}
+
+impl Input {
+    pub(crate) fn middleware(&mut self) -> &mut MiddlewareState {
+        self.middleware.get_or_insert_default()
+    }
 }
 
 impl Run {
@@ -107,7 +119,7 @@ impl Run {
                 run: start.run,
                 key: start.key,
                 attempt: start.attempt,
-                checkpoint: start.checkpoint,
+                checkpoint: start.checkpoint.map(Box::new),
             })),
             has_responded: AtomicBool::new(false),
             is_held: AtomicBool::new(false),

@@ -57,7 +57,8 @@ impl Invocation {
     /// Returns a clone of the value of this type that middleware has [attached](crate::Incoming::insert).
     pub fn extension<T: Clone + 'static>(&self) -> Option<T> {
         let input = self.run.input.lock();
-        let value = Arc::clone(input.extensions.iter().rfind(|it| it.is::<T>())?);
+        let extensions = &input.middleware.as_ref()?.extensions;
+        let value = Arc::clone(extensions.iter().rfind(|it| it.is::<T>())?);
         // `clone` is user code.
         drop(input);
         value.downcast_ref().cloned()
@@ -258,7 +259,7 @@ impl Invocation {
 
     /// Returns the checkpoint that the job resumes from.
     pub fn last_checkpoint(&self) -> Option<&Payload> {
-        self.run.job()?.checkpoint.as_ref()
+        self.run.job()?.checkpoint.as_deref()
     }
 
     /// Reports that the checkpoint cannot be decoded, so that a failure quarantines the job instead of ending it.

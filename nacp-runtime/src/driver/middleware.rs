@@ -74,6 +74,7 @@ impl Incoming {
             .run
             .input
             .lock()
+            .middleware()
             .extensions
             .push(Arc::new(value));
     }
@@ -155,16 +156,17 @@ impl Chain {
     async fn handle_once(&self, invocation: Invocation, argument: Payload) -> Answer {
         let run = Arc::clone(&invocation.run);
         {
-            let outcome = &mut run.input.lock().stream_outcome;
+            let mut input = run.input.lock();
+            let outcome = &mut input.middleware().stream_outcome;
             if let Some(earlier) = outcome {
                 return Answer::clone(earlier);
             }
             let cancelled =
                 Failure::new("middleware cancelled the handler before its streams were complete");
-            *outcome = Some(Box::new(cancelled.failed()));
+            *outcome = Some(cancelled.failed());
         }
         let answer = self.handle(invocation, argument).await;
-        run.input.lock().stream_outcome = Some(Box::new(answer.clone()));
+        run.input.lock().middleware().stream_outcome = Some(answer.clone());
         answer
     }
 }
@@ -183,11 +185,11 @@ impl Handler for Arc<Chain> {
             Err(error) => return error.into_answer(),
         };
         // A success tells the caller that the streams are complete.
-        match streaming.map(|run| run.input.lock().stream_outcome.clone()) {
+        match streaming.map(|run| run.input.lock().middleware().stream_outcome.clone()) {
             Some(None) => {
                 Failure::new("middleware answered in place of a handler with streams").failed()
             }
-            Some(Some(failure)) if failure.result().is_none() => *failure,
+            Some(Some(failure)) if failure.result().is_none() => failure,
             Some(Some(_)) | None => Answer::ok(result),
         }
     }
