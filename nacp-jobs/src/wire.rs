@@ -153,7 +153,7 @@ pub(crate) struct Resubmit {
     pub(crate) retry: u32,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Locate {
     pub(crate) name: Text,
     pub(crate) keys: Vec<Text>,

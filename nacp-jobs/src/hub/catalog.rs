@@ -5,6 +5,7 @@ mod archiving;
 mod batches;
 mod dates;
 mod ids;
+mod lookup;
 mod merge;
 mod segment;
 mod select;
@@ -15,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU64;
 
 use hashbrown::HashMap;
-use nacp_proto::{AppId, MessageId, Payload, Text};
+use nacp_proto::{AppId, Payload, Text};
 
 use super::config::{HubConfig, HubJob};
 use super::job::record::{Field, Record};
@@ -35,6 +36,7 @@ use batches::Batches;
 pub(super) use batches::{BatchEvent, Ending as BatchEnding, Group, Losses};
 use dates::Dates;
 use ids::IdIndex;
+pub(super) use lookup::{Lookup, Unread};
 pub(super) use segment::Segment;
 pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order, history_window};
 pub(super) use stub::{Outline, Stub};
@@ -199,7 +201,7 @@ impl Catalog {
         self.moved.retain(|name| self.queues.contains_key(name));
     }
 
-    /// Like [`find`](Self::find) and [`find_id`](Self::find_id), it returns an archived job only while that is fetched.
+    /// Returns a job that is unfinished, or that a [`Lookup`] has found. Any other may be archived.
     pub(super) fn get(&self, id: JobId) -> Option<&Job> {
         Some(self.jobs.get(&id).or_else(|| self.fetched.get(&id))?)
     }
@@ -222,25 +224,6 @@ impl Catalog {
 
     pub(super) fn record_mut(&mut self, id: JobId) -> Option<&mut Record> {
         Some(&mut self.get_mut(id)?.record)
-    }
-
-    pub(super) fn find(&self, key: &JobKey) -> Option<(JobId, &Job)> {
-        let key_of = |id| Some(self.get(id)?.record.job_key());
-        let id = self.by_key.find(key, key_of).or_else(|| {
-            let mut archived =
-                (!self.fetched.is_empty()).then(|| self.archive.with_job_key(key))?;
-            archived.find(|id| key_of(*id).as_ref() == Some(key))
-        })?;
-        Some((id, self.get(id)?))
-    }
-
-    pub(super) fn find_id(&self, id: &MessageId) -> Option<(JobId, &Job)> {
-        let has_id = |job| self.get(job).is_some_and(|job| job.record.id == *id);
-        let id = self.by_id.find(id, has_id).or_else(|| {
-            let mut archived = (!self.fetched.is_empty()).then(|| self.archive.with_id(id))?;
-            archived.find(|job| has_id(*job))
-        })?;
-        Some((id, self.get(id)?))
     }
 
     /// Returns the configured names, and those of the jobs that were in the store at the start.

@@ -167,23 +167,22 @@ impl Schedules {
         self.seen > now.saturating_add(QUIET_LEAD)
     }
 
-    pub(super) fn due(&self, now: u64) -> impl Iterator<Item = &Entry> {
-        let due = self.due.iter().take_while(move |(at, _)| *at <= now);
-        due.filter_map(|(_, id)| self.get(id))
-    }
-
-    /// Takes a schedule that is due, which must then be [inserted](Self::insert) or [postponed](Self::postpone).
+    /// Takes a schedule that is due, which must then be [inserted](Self::insert) or [put back](Self::put_back).
     pub(super) fn pop_due(&mut self, now: u64) -> Option<Entry> {
         self.next_date().filter(|at| *at <= now)?;
         self.entries.remove(&self.due.pop_first()?.1)
     }
 
     pub(super) fn postpone(&mut self, mut entry: Entry, now: u64, error: &str) {
-        let id = entry.schedule.id.clone();
         if !std::mem::replace(&mut entry.is_late, true) {
-            tracing::warn!(schedule = id, error, "a tick has to wait");
+            tracing::warn!(schedule = entry.schedule.id, error, "a tick has to wait");
         }
-        self.due.insert((now + RETRY_DELAY, id.clone()));
+        self.put_back(entry, now + RETRY_DELAY);
+    }
+
+    pub(super) fn put_back(&mut self, entry: Entry, due: u64) {
+        let id = entry.schedule.id.clone();
+        self.due.insert((due, id.clone()));
         self.entries.insert(id, entry);
     }
 

@@ -17,7 +17,7 @@ use crate::wire::{Control, Ended, encode};
 /// How long an operator waits for a job to pause or end.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(5);
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum Operator {
     Local(Token),
     Remote(RunningId),

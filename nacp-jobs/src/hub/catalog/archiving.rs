@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use nacp_proto::{MessageId, Payload, Text};
+use nacp_proto::{Payload, Text};
 
 use super::archive::{Archive, Tuning};
 use super::segment::{CAPACITY, Member, PastAttempts, Segment};
@@ -10,7 +10,7 @@ use super::stub::{Outline, Stub, hash_id, hash_job_key};
 use super::{Catalog, Job};
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
-use crate::ids::{JobId, JobKey};
+use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
 
@@ -91,10 +91,6 @@ impl Catalog {
         Some((number, stubs))
     }
 
-    pub(in crate::hub) fn has_archive(&self) -> bool {
-        !self.archive.is_empty()
-    }
-
     pub(in crate::hub) fn stub(&self, id: JobId) -> Option<&Stub> {
         Some(self.archive.get(id)?.stub())
     }
@@ -102,26 +98,6 @@ impl Catalog {
     /// Returns the stub of a job whose record is not in memory.
     pub(in crate::hub) fn unfetched(&self, id: JobId) -> Option<&Stub> {
         self.stub(id).filter(|_| !self.fetched.contains_key(&id))
-    }
-
-    /// Returns the jobs that must be fetched for [`find`](Self::find).
-    pub(in crate::hub) fn archived_with_key(
-        &self,
-        key: &JobKey,
-    ) -> impl Iterator<Item = JobId> + use<'_> {
-        self.archive.with_job_key(key)
-    }
-
-    /// Returns the jobs that must be fetched for [`find_id`](Self::find_id).
-    pub(in crate::hub) fn archived_with_id(
-        &self,
-        id: &MessageId,
-    ) -> impl Iterator<Item = JobId> + use<'_> {
-        self.archive.with_id(id)
-    }
-
-    pub(in crate::hub) fn may_have_id(&self, id: &MessageId) -> bool {
-        self.find_id(id).is_some() || (self.has_archive() && self.archive.may_have_id(id))
     }
 
     /// Holds an archived job's record until it is [released](Self::release). Gives it back if it contradicts the stub.

@@ -7,7 +7,7 @@ use std::ops::Range;
 use nacp_proto::AppId;
 
 use super::merge::merge;
-use super::{Catalog, Job, Outline};
+use super::{Catalog, Job, Lookup, Outline, Unread};
 use crate::history::{JobQuery, JobStage};
 use crate::ids::JobId;
 use crate::set::JobSet;
@@ -32,28 +32,25 @@ pub(in crate::hub) fn history_window(query: &JobQuery) -> (Range<JobId>, usize) 
     )
 }
 
-impl Catalog {
-    /// Returns the candidates for a query at the date `now`, with the job if it matches. Each takes bounded time.
-    pub(in crate::hub) fn scan(
-        &self,
-        query: &JobQuery,
-        now: u64,
-        range: Range<JobId>,
-        order: Order,
-    ) -> impl Iterator<Item = (JobId, Option<&Job>)> {
-        let candidates = self.candidates(query, now, range, order);
-        candidates.map(|(id, outline)| (id, outline.and_then(|_| self.matching(id, query))))
-    }
+/// The jobs that match a query, up to a limit on the visible ones.
+#[derive(Default)]
+pub(in crate::hub) struct Page<'a> {
+    pub(in crate::hub) visible: Vec<(JobId, &'a Job)>,
+    pub(in crate::hub) hidden: Vec<(JobId, &'a Job)>,
+    /// The first candidate that has not been examined.
+    pub(in crate::hub) next: Option<JobId>,
+}
 
+impl Catalog {
     /// Returns a candidate if it has the query's key and id, which only its record shows.
-    pub(in crate::hub) fn matching(&self, id: JobId, query: &JobQuery) -> Option<&Job> {
-        self.get(id).filter(|Job { record, .. }| {
+    pub(in crate::hub) fn matching(&self, id: JobId, query: &JobQuery) -> Lookup<'_> {
+        self.find_among([id], |Job { record, .. }| {
             query.key.as_deref().is_none_or(|key| record.key == key)
                 && query.id.as_ref().is_none_or(|id| record.id == *id)
         })
     }
 
-    /// As [`scan`](Self::scan), but needs no record: a candidate has its outline if that matches.
+    /// Returns the candidates for a query at the date `now`, with the outline if that matches. Each takes bounded time.
     pub(in crate::hub) fn candidates(
         &self,
         query: &JobQuery,
@@ -68,7 +65,7 @@ impl Catalog {
         };
         let (mut few, mut sets) = (BTreeSet::new(), Vec::new());
         if let Some(id) = &query.id {
-            few.extend(self.find_id(id).map(|(id, _)| id));
+            few.extend(self.find_unarchived(id));
             few.extend(self.archive.with_id(id));
         } else if let Some(key) = &query.key {
             few.extend(self.by_key.candidates(key));
@@ -108,22 +105,31 @@ impl Catalog {
             })
     }
 
-    /// Returns the visible jobs that match at the date `now`, newest first, and the next cursor.
+    /// Returns a page at the date `now`. Only its record shows whether a job is visible, so that may take several rounds of reads.
     pub(in crate::hub) fn page(
         &self,
         query: &JobQuery,
         now: u64,
+        (range, limit): (Range<JobId>, usize),
+        order: Order,
         is_visible: impl Fn(JobId) -> bool,
-    ) -> (Vec<(JobId, &Job)>, Option<u64>) {
-        let (range, limit) = history_window(query);
-        let mut page = Vec::new();
-        for (scanned, (id, job)) in self.scan(query, now, range, Order::NewestFirst).enumerate() {
-            if page.len() == limit || scanned == MAX_SCANNED {
-                return (page, Some(id.0 + 1));
+    ) -> Result<Page<'_>, Unread> {
+        let (mut page, mut unread) = (Page::default(), Vec::new());
+        for (scanned, (id, outline)) in self.candidates(query, now, range, order).enumerate() {
+            let shown = page.visible.len();
+            // Reading as many as have been hidden keeps the rounds few.
+            let may_be_full = shown + unread.len() >= limit && unread.len() >= page.hidden.len();
+            if shown == limit || may_be_full || scanned == MAX_SCANNED {
+                page.next = Some(id);
+                break;
             }
-            page.extend(job.filter(|_| is_visible(id)).map(|job| (id, job)));
+            match outline.map_or(Ok(None), |_| self.matching(id, query)) {
+                Ok(Some(job)) if is_visible(id) => page.visible.push(job),
+                Ok(job) => page.hidden.extend(job),
+                Err(Unread(jobs)) => unread.extend(jobs),
+            }
         }
-        (page, None)
+        Unread::check(unread).map(|()| page)
     }
 
     /// Returns an app's oldest visible unfinished jobs. No backlog hides its own, those `attached`, or those of another name.

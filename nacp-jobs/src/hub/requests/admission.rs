@@ -3,14 +3,15 @@
 use nacp_link::{Answer, JobAction, Requested, RunningId};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
 
+use super::Unserved;
 use super::control::may_wait;
 use super::options::Inherited;
 use crate::argument;
 use crate::digest::Digest;
 use crate::failure::{self, Failure};
 use crate::history::JobStage;
-use crate::hub::catalog::Job;
-use crate::hub::deferred::{Lane, Task};
+use crate::hub::catalog::{Job, Lookup, Unread};
+use crate::hub::deferred::Task;
 use crate::hub::job::record::{Field, Record};
 use crate::hub::job::state::State;
 use crate::hub::{Commit, Hub, Read};
@@ -25,7 +26,7 @@ use crate::record::Verdict;
 use crate::wire::{self, Enqueue, Holding, Locate, Located, Mode, derive_id, derived_key};
 
 /// In the key of an `NApp.join`, precedes a job id.
-pub(super) const BY_ID: &str = "NApp.id:";
+const BY_ID: &str = "NApp.id:";
 
 /// Returns the idempotency key of a request for a job.
 pub(super) fn key_of(request: &Requested) -> Text {
@@ -39,25 +40,31 @@ impl Hub {
         if !Keyed::name_of(request).is_some_and(|name| self.owns(&name)) {
             return false;
         }
-        if !self.is_closed && self.must_defer(&request.from, || self.needs_of_job(io, request)) {
-            self.defer_job(io, request);
-        } else {
-            self.serve_job(io, request);
+        if !self.is_closed {
+            let task = || Task::Job(Box::new(request.clone()));
+            self.serve_or_defer(
+                io,
+                &request.from,
+                |hub, io| hub.serve_job(io, request),
+                task,
+            );
         }
         true
     }
 
-    pub(super) fn serve_job(&mut self, io: &mut Io, request: &Requested) {
+    pub(super) fn serve_job(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unread> {
         // The connection is closing, and the caller will resubmit to the next hub.
-        if !self.is_closed
-            && let Err(refusal) = self.attach(io, request)
-        {
-            let refusal = match request.target.as_deref() {
-                Some(wire::SUBMIT) => failure::understood(refusal),
-                _ => refusal,
-            };
-            self.refuse(io, Operator::Remote(request.running.clone()), refusal);
+        if self.is_closed {
+            return Ok(());
         }
+        let refusal = match (self.attach(io, request), request.target.as_deref()) {
+            (Ok(()), _) => return Ok(()),
+            (Err(Unserved::Unread(unread)), _) => return Err(unread),
+            (Err(Unserved::Refused(refusal)), Some(wire::SUBMIT)) => failure::understood(refusal),
+            (Err(Unserved::Refused(refusal)), _) => refusal,
+        };
+        self.refuse(io, Operator::Remote(request.running.clone()), refusal);
+        Ok(())
     }
 
     /// A hub that has been fenced and does not know it yet must not claim that a job is missing or different, so a final
@@ -72,7 +79,7 @@ impl Hub {
         }
     }
 
-    fn attach(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
+    fn attach(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unserved> {
         let (from, options) = (&request.from, request.options.as_deref());
         let has_key = options.is_some_and(|options| options.key.is_some());
         let keyed = Keyed::parse(io, request, key_of(request))?;
@@ -88,14 +95,13 @@ impl Hub {
             .strip_prefix(BY_ID)
             .filter(|_| keyed.digest.is_none())
         {
-            Some(id) => (
-                self.find_by_id(io, from, &keyed.key.name, id)
-                    .ok_or_else(|| keyed.not_found())?,
-                true,
-            ),
+            Some(id) => {
+                let found = self.find_by_id(io, from, &keyed.key.name, id)?;
+                (found.ok_or_else(|| keyed.not_found())?.0, true)
+            }
             None => {
                 self.check_options(io, (from, &keyed.key.name), &keyed.options)?;
-                self.admit(io, &origin, &keyed)?
+                self.admit(io, &origin, &keyed, self.find_key(&keyed.key)?)?
             }
         };
         let job = self.catalog.get(id).ok_or_else(failure::expired)?;
@@ -130,12 +136,17 @@ impl Hub {
         Ok(())
     }
 
-    fn find_by_id(&self, io: &Io, app: &AppId, name: &Text, id: &str) -> Option<JobId> {
-        let (id, job) = self.catalog.find_id(&MessageId::new(id).ok()?)?;
-        (job.record.name == *name
-            && may_wait(io, app, &job.record)
-            && self.allows(io, app, JobAction::Watch, id))
-        .then_some(id)
+    fn find_by_id(&self, io: &Io, app: &AppId, name: &Text, id: &str) -> Lookup<'_> {
+        let found = MessageId::new(id).map_or(Ok(None), |id| self.catalog.find_id(&id))?;
+        Ok(found.filter(|(id, job)| {
+            job.record.name == *name
+                && may_wait(io, app, &job.record)
+                && self.allows(io, app, JobAction::Watch, *id)
+        }))
+    }
+
+    fn find_key(&self, key: &JobKey) -> Result<Option<JobId>, Unread> {
+        Ok(self.catalog.find(key)?.map(|(id, _)| id))
     }
 
     /// Returns the job, and whether this has started it.
@@ -145,11 +156,12 @@ impl Hub {
         from: &AppId,
         payload: &Payload,
         headers: Option<&Headers>,
-    ) -> Result<(JobId, bool), Answer> {
+    ) -> Result<(JobId, bool), Unserved> {
         let (Enqueue { name, key }, argument, _) = argument::split(payload)?;
         let key = access::scoped(io, from, name, key);
+        let found = self.find_key(&key)?;
         let keyed = detached(io, key, &argument, &JobOptions::default())?;
-        let (id, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed)?;
+        let (id, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed, found)?;
         Ok((id, !existed))
     }
 
@@ -161,10 +173,11 @@ impl Hub {
         key: JobKey,
         argument: &Payload,
         options: &JobOptions,
-    ) -> Result<bool, Answer> {
+    ) -> Result<bool, Unserved> {
+        let found = self.find_key(&key)?;
         let mut keyed = detached(io, key, argument, options)?;
-        keyed.mode = self.catalog.find(&keyed.key).map(|_| Mode::Join);
-        let (_, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed)?;
+        keyed.mode = found.map(|_| Mode::Join);
+        let (_, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed, found)?;
         Ok(!existed)
     }
 
@@ -180,17 +193,20 @@ impl Hub {
             detached(io, key, argument, options)?,
             io.node.app_id().clone(),
         );
-        Ok(self.admit(io, &Origin::of(&keyed, &from, None), &keyed)?.0)
+        Ok(self
+            .admit(io, &Origin::of(&keyed, &from, None), &keyed, None)?
+            .0)
     }
 
-    /// Returns the job of a request, and whether it existed before.
+    /// Returns the job of a request, and whether it existed before. `found` is the job that has its key.
     fn admit(
         &mut self,
         io: &mut Io,
         origin: &Origin<'_>,
         keyed: &Keyed,
+        found: Option<JobId>,
     ) -> Result<(JobId, bool), Answer> {
-        let found = self.catalog.find(&keyed.key);
+        let found = found.and_then(|id| Some((id, self.catalog.get(id)?)));
         let allows = |action| {
             let owner = found.map(|(_, job)| &job.record.from);
             if origin.has_key {
@@ -339,53 +355,53 @@ impl Hub {
     /// Responds to `NApp.locate`.
     pub(crate) fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
         let (app, running) = (&request.from, &request.running);
-        if self.must_defer(app, || Some(self.needs_of_locate(io, app, &locate))) {
-            let task = Task::Locate(app.clone(), locate, running.clone());
-            return self.defer(io, Lane::App(app.clone()), task);
-        }
-        self.locate_now(io, app, locate, running);
+        let task = || Task::Locate(app.clone(), locate.clone(), running.clone());
+        self.serve_or_defer(
+            io,
+            app,
+            |hub, io| hub.locate_now(io, app, &locate, running),
+            task,
+        );
     }
 
     pub(super) fn locate_now(
         &self,
         io: &mut Io,
         app: &AppId,
-        Locate { name, keys }: Locate,
+        Locate { name, keys }: &Locate,
         request: &RunningId,
-    ) {
-        let holding = |key: Text| {
-            let key: JobKey = access::scoped(io, app, name.clone(), key);
-            let found = self.catalog.find(&key).filter(|(_, job)| {
-                access::allows_by_key(io, app, JobAction::Watch, &key, Some(&job.record.from))
-            });
-            // While reads fail, the hash must do: a key that seems unknown would run again elsewhere.
-            let unread = || {
-                let id = self
-                    .catalog
-                    .archived_with_key(&key)
-                    .find(|id| self.lacks_any(&[*id]))?;
-                let is_allowed = access::allows_by_key(io, app, JobAction::Watch, &key, None);
-                self.catalog
-                    .state(id)
-                    .filter(|_| is_allowed)
-                    .map(State::stage)
+    ) -> Result<(), Unread> {
+        let (mut jobs, mut unread) = (Vec::new(), Vec::new());
+        for key in keys.iter().take(wire::MAX_LOCATE) {
+            let key = access::scoped(io, app, name.clone(), key.clone());
+            let allows = |owner| access::allows_by_key(io, app, JobAction::Watch, &key, owner);
+            let id = match self.catalog.find(&key) {
+                Ok(found) => {
+                    found.and_then(|(id, job)| allows(Some(&job.record.from)).then_some(id))
+                }
+                // While reads fail, the hash must do: a key that seems unknown would run again elsewhere. A stub names no owner.
+                Err(Unread(ids)) if !self.can_fetch() && allows(None) => ids.first().copied(),
+                Err(Unread(ids)) => {
+                    unread.extend(ids);
+                    continue;
+                }
             };
-            match found.map(|(_, job)| job.stage()).or_else(unread) {
-                None => Holding::Unknown,
-                Some(JobStage::Succeeded) => Holding::Succeeded,
-                Some(stage) if stage.is_finished() => Holding::Ended,
-                Some(_) => Holding::Active,
-            }
-        };
-        let located = Located {
-            is_accepting: self.check_store().is_ok(),
-            jobs: keys
-                .into_iter()
-                .take(wire::MAX_LOCATE)
-                .map(holding)
-                .collect(),
-        };
-        io.respond(request, Answer::ok(wire::encode(&located)));
+            jobs.push(
+                match id.and_then(|id| self.catalog.state(id)).map(State::stage) {
+                    None => Holding::Unknown,
+                    Some(JobStage::Succeeded) => Holding::Succeeded,
+                    Some(stage) if stage.is_finished() => Holding::Ended,
+                    Some(_) => Holding::Active,
+                },
+            );
+        }
+        Unread::check(unread)?;
+        let is_accepting = self.check_store().is_ok();
+        io.respond(
+            request,
+            Answer::ok(wire::encode(&Located { is_accepting, jobs })),
+        );
+        Ok(())
     }
 }
 

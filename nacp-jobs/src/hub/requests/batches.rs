@@ -6,12 +6,13 @@ use std::ops::Range;
 use nacp_link::{Answer, JobAccess, JobAction};
 use nacp_proto::{AppId, Headers, Payload, Text};
 
+use super::Unserved;
 use super::control::may_manage;
 use crate::argument::decode;
 use crate::batch::{BatchInfo, JobResult, ResultPage};
 use crate::failure::{self, Failure};
 use crate::history::{JobQuery, JobRecord};
-use crate::hub::catalog::{Group, Job, MAX_PAGE, MAX_SCANNED, Order};
+use crate::hub::catalog::{Group, Job, MAX_PAGE, MAX_SCANNED, Order, Unread};
 use crate::hub::job::record::Field;
 use crate::hub::{Hub, Read};
 use crate::ids::JobId;
@@ -65,7 +66,7 @@ fn fit_deeper(mut record: JobRecord) -> JobRecord {
 }
 
 /// Returns the job numbers that a page of results may have, and its size.
-pub(super) fn results_window(query: &JobQuery) -> (Range<JobId>, usize) {
+fn results_window(query: &JobQuery) -> (Range<JobId>, usize) {
     let range = JobId(query.cursor.unwrap_or(0))..JobId(u64::MAX);
     (range, query.limit.unwrap_or(PAGE_JOBS).clamp(1, PAGE_JOBS))
 }
@@ -77,22 +78,28 @@ impl Hub {
         io: &mut Io,
         app: &AppId,
         (payload, headers): (&Payload, Option<&Headers>),
-    ) -> Result<Added, Answer> {
+    ) -> Result<Added, Unserved> {
         let mut items = payload.items();
         let Add { name, options } = decode(&items.next().unwrap_or_default())?;
         if !access::may_run(io, app, &name) {
-            return Err(failure::forbidden());
+            return Err(failure::forbidden().into());
         }
         self.check_options(io, (app, &name), &options)?;
         self.check_name(&name)?;
         let items: Vec<_> = items.take(2 * MAX_ADDED + 1).collect();
         let (jobs, []) = items.as_chunks() else {
             let expected = format!("expected up to {MAX_ADDED} keys, each with an argument");
-            return Err(failure::bad_argument(&expected));
+            return Err(failure::bad_argument(&expected).into());
         };
+        let keys = jobs
+            .iter()
+            .map_while(|[key, _]| decode::<AddedKey>(key).ok());
+        self.catalog
+            .require_keys(keys.map(|it| access::scoped(io, app, name.clone(), it.key().clone())))?;
         let mut added = Added::default();
         for (index, [key, argument]) in jobs.iter().enumerate() {
-            let is_created = decode(key).and_then(|keys: AddedKey| {
+            let keys = decode(key).map_err(Unserved::from);
+            let is_created = keys.and_then(|keys: AddedKey| {
                 let key = access::scoped(io, app, name.clone(), keys.key().clone());
                 let options = match keys {
                     AddedKey::Alone(_) => &options,
@@ -104,7 +111,9 @@ impl Hub {
             match is_created {
                 Ok(true) => added.created += 1,
                 Ok(false) => added.existing += 1,
-                Err(refusal) if refusal.why() == Some(KEY_IN_USE) => added.conflicts.push(index),
+                Err(Unserved::Refused(refusal)) if refusal.why() == Some(KEY_IN_USE) => {
+                    added.conflicts.push(index)
+                }
                 Err(refusal) if index == 0 => return Err(refusal),
                 Err(_) => break,
             }
@@ -182,23 +191,19 @@ impl Hub {
         app: &AppId,
         query: &JobQuery,
         operator: Operator,
-    ) {
-        let (range, limit) = results_window(query);
-        let now = self.clock.date(io.now);
+    ) -> Result<(), Unread> {
+        let (now, key) = (self.clock.date(io.now), query.key.as_deref());
+        let is_visible = |id| self.allows_with_key(io, app, JobAction::Watch, id, key);
+        let found = self.catalog.page(
+            query,
+            now,
+            results_window(query),
+            Order::OldestFirst,
+            is_visible,
+        )?;
         let (mut page, mut values, mut bytes) = (ResultPage::default(), Vec::new(), 0);
-        let jobs = self.catalog.scan(query, now, range, Order::OldestFirst);
-        for (scanned, (id, job)) in jobs.enumerate() {
-            if page.jobs.len() == limit || bytes >= PAGE_BYTES || scanned == MAX_SCANNED {
-                page.next = Some(id.0);
-                break;
-            }
-            let Some(job) = job else {
-                continue;
-            };
-            if !self.allows_with_key(io, app, JobAction::Watch, id, query.key.as_deref()) {
-                page.denied += u64::from(is_countable(io, app, query, job));
-                continue;
-            }
+        page.next = found.next.map(|id| id.0);
+        for (id, job) in found.visible {
             let (record, is_finished) = (&job.record, job.stage().is_finished());
             let has_argument = may_manage(io, app, record);
             let fields = [
@@ -224,6 +229,10 @@ impl Hub {
                 why: error.map(|error| error.why.to_string()),
             });
         }
+        let hidden = found.hidden.iter().filter(|(id, job)| {
+            page.next.is_none_or(|next| id.0 < next) && is_countable(io, app, query, job)
+        });
+        page.denied = hidden.count() as u64;
         // Also in a later page: a batch that has been evicted meanwhile has forgotten its losses.
         let is_empty = page.jobs.is_empty() && page.next.is_none();
         (page.is_unknown_name, page.is_unknown_batch) = self.unknowns(io, app, query, is_empty);
@@ -239,6 +248,7 @@ impl Hub {
             page,
         };
         self.store.read_many(values, Read::Page(Box::new(reader)));
+        Ok(())
     }
 }
 

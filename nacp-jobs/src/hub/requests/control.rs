@@ -233,12 +233,7 @@ impl Hub {
             .iter()
             .filter(|(_, reader)| reader.request == *job)
             .map(|(_, reader)| reader.job);
-        let mut found = self
-            .catalog
-            .find_id(job)
-            .map(|(id, _)| id)
-            .into_iter()
-            .chain(joined);
+        let mut found = self.catalog.find_unarchived(job).into_iter().chain(joined);
         found.find(|id| {
             self.catalog
                 .get(*id)

@@ -1,29 +1,54 @@
-//! Holds a request back until the archived records that it may look at are in memory. It then runs as if it had just arrived.
+//! Holds a request back until the archived records that its lookups need are in memory. It then runs as if it had just arrived.
 
 use nacp_link::{Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Signal};
 
+use super::admission::key_of;
 use crate::failure;
 use crate::hub::Hub;
+use crate::hub::catalog::Unread;
 use crate::hub::deferred::{Lane, Missed, Task, Waiting};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::mailbox::Mailbox;
+use crate::owner::access;
 use crate::owner::controls::Operator;
+use crate::owner::keyed::Keyed;
 use crate::wire::Control;
 
 /// Beyond so many records, only the first task of each lane fetches any.
 const MAX_PREFETCHED: usize = 8192;
 
 impl Hub {
-    /// Returns whether an app's request must be [deferred](Self::defer), given the archived jobs that it `needs`.
-    pub(super) fn must_defer(
-        &self,
+    /// Serves an app's request, or defers its `task` if it needs a read or follows one that does.
+    pub(super) fn serve_or_defer(
+        &mut self,
+        io: &mut Io,
         app: &AppId,
-        needs: impl FnOnce() -> Option<Vec<JobId>>,
-    ) -> bool {
-        (self.is_behind(app) && self.can_fetch())
-            || (self.catalog.has_archive() && needs().is_some_and(|jobs| self.lacks_any(&jobs)))
+        serve: impl FnOnce(&mut Self, &mut Io) -> Result<(), Unread>,
+        task: impl FnOnce() -> Task,
+    ) {
+        if self.is_behind(app) && self.can_fetch() {
+            let task = task();
+            let prefetched = self.prefetch(io, &task);
+            self.defer(io, Lane::App(app.clone()), task, prefetched);
+        } else if let Err(Unread(jobs)) = serve(self, io) {
+            self.defer(io, Lane::App(app.clone()), task(), jobs);
+        }
+    }
+
+    /// Lets the calls that an app has in flight for archived jobs share a read.
+    fn prefetch(&self, io: &Io, task: &Task) -> Vec<JobId> {
+        if let Task::Job(request) = task
+            && self.deferred.pinned() < MAX_PREFETCHED
+            && let Some(name) = Keyed::name_of(request)
+            && let Err(Unread(jobs)) =
+                self.catalog
+                    .find(&access::scoped(io, &request.from, name, key_of(request)))
+        {
+            return jobs;
+        }
+        Vec::new()
     }
 
     /// Returns whether an app's next request would overtake an earlier one.
@@ -39,29 +64,31 @@ impl Hub {
         signal: Signal,
         operator: Operator,
     ) {
-        let task = Task::Control(app.clone(), Box::new(control.clone()), signal, operator);
-        self.defer(io, Lane::App(app.clone()), task);
+        let serve = |hub: &mut Self, io: &mut Io| {
+            hub.run_control(io, app, control, &signal, &operator);
+            Ok(())
+        };
+        self.serve_or_defer(io, app, serve, || {
+            Task::Control(
+                app.clone(),
+                Box::new(control.clone()),
+                signal.clone(),
+                operator.clone(),
+            )
+        });
     }
 
-    pub(in crate::hub) fn lacks_any(&self, jobs: &[JobId]) -> bool {
-        jobs.iter().any(|id| self.catalog.unfetched(*id).is_some())
-    }
-
-    fn can_fetch(&self) -> bool {
+    pub(super) fn can_fetch(&self) -> bool {
         !(self.store.is_read_failing() || self.is_closed && self.store.is_write_failing())
     }
 
-    pub(super) fn defer_job(&mut self, io: &mut Io, request: &Requested) {
+    /// Notes that a job's request waits.
+    fn hold_request(&mut self, io: &mut Io, request: &RunningId) {
+        self.deferred.missed.entry(request.clone()).or_default();
         // As for a reader, the limit on jobs takes the place of that on open requests.
-        if self.deferred.missed.len() < self.config.max_jobs {
-            io.node.set_exempt(&request.running, true);
+        if self.deferred.missed.len() <= self.config.max_jobs {
+            io.node.set_exempt(request, true);
         }
-        self.deferred
-            .missed
-            .entry(request.running.clone())
-            .or_default();
-        let lane = Lane::App(request.from.clone());
-        self.defer(io, lane, Task::Job(Box::new(request.clone())));
     }
 
     /// Returns `false` if the request is not deferred.
@@ -80,41 +107,37 @@ impl Hub {
         true
     }
 
-    pub(in crate::hub) fn defer(&mut self, io: &mut Io, lane: Lane, task: Task) {
-        let Some(task) = self.unless_hopeless(io, task) else {
+    /// Runs a task after the lane's others, once the records of these jobs have been read.
+    pub(in crate::hub) fn defer(&mut self, io: &mut Io, lane: Lane, task: Task, jobs: Vec<JobId>) {
+        if self.refuse_hopeless(io, &task) {
             return;
+        }
+        if let Task::Job(request) = &task {
+            self.hold_request(io, &request.running);
+        }
+        jobs.iter().for_each(|id| self.deferred.pin(*id));
+        let waiting = Waiting {
+            task,
+            fetch: self.fetch(jobs.clone(), Some(lane.clone())),
+            pinned: jobs,
         };
-        let fetches = !self.deferred.is_busy(&lane) || self.deferred.pinned() < MAX_PREFETCHED;
-        let needs = if fetches {
-            self.needs(io, &task)
-        } else {
-            Vec::new()
-        };
-        let waiting = self.fetch_for(&lane, task, needs);
         self.deferred.lane(lane).push_back(waiting);
     }
 
-    fn fetch_for(&mut self, lane: &Lane, task: Task, pinned: Vec<JobId>) -> Waiting {
-        pinned.iter().for_each(|id| self.deferred.pin(*id));
-        let fetch = self.fetch(pinned.clone(), Some(lane.clone()));
-        Waiting {
-            task,
-            pinned,
-            fetch,
-        }
-    }
-
-    /// Runs the tasks of a lane that have their records. What one needs may have changed while it waited.
+    /// Runs the tasks of a lane that have their records. One may then turn out to need more.
     pub(in crate::hub) fn resume(&mut self, io: &mut Io, lane: &Lane) {
-        while let Some(Waiting { task, pinned, .. }) = self.deferred.pop_ready(lane) {
-            let needs = self.needs(io, &task);
-            if self.lacks_any(&needs) {
-                let waiting = self.fetch_for(lane, task, needs);
-                self.deferred.lane(lane.clone()).push_front(waiting);
-            } else {
-                self.run(io, task);
+        while let Some(mut waiting) = self.deferred.pop_ready(lane) {
+            // A fetch reads only so many.
+            if self.catalog.require(waiting.pinned.iter().copied()).is_ok() {
+                let Err(Unread(jobs)) = self.run(io, &waiting.task) else {
+                    self.unpin(waiting.pinned);
+                    continue;
+                };
+                jobs.iter().for_each(|id| self.deferred.pin(*id));
+                waiting.pinned.extend(jobs);
             }
-            self.unpin(pinned);
+            waiting.fetch = self.fetch(waiting.pinned.clone(), Some(lane.clone()));
+            self.deferred.lane(lane.clone()).push_front(waiting);
         }
     }
 
@@ -125,29 +148,21 @@ impl Hub {
         }
         for (lane, tasks) in self.deferred.take_all() {
             for waiting in tasks {
-                if !self.lacks_any(&self.needs(io, &waiting.task)) {
-                    self.run(io, waiting.task);
-                } else if let Some(task) = self.unless_hopeless(io, waiting.task) {
-                    self.deferred
-                        .lane(lane.clone())
-                        .push_back(Waiting { task, ..waiting });
-                    continue;
+                if self.run(io, &waiting.task).is_ok() || self.refuse_hopeless(io, &waiting.task) {
+                    self.unpin(waiting.pinned);
+                } else {
+                    self.deferred.lane(lane.clone()).push_back(waiting);
                 }
-                self.unpin(waiting.pinned);
             }
         }
     }
 
-    /// Ends a task that lacks records if reads are failing, and it is not one that waits for them. Otherwise returns it.
-    fn unless_hopeless(&mut self, io: &mut Io, task: Task) -> Option<Task> {
+    /// Ends a task that lacks records if reads are failing, and it is not one that waits for them. Returns whether it has.
+    fn refuse_hopeless(&mut self, io: &mut Io, task: &Task) -> bool {
         let has_left = |it: &Missed| it.is_abandoned || it.cancellation.is_some();
-        match task {
-            _ if self.can_fetch() => return Some(task),
-            Task::Ability { operator, .. } => self.refuse_unread(io, operator),
-            Task::Locate(ref app, ref locate, _) if self.needs_owners(io, app, locate) => {
-                return Some(task);
-            }
-            Task::Locate(..) | Task::Control(..) => self.run(io, task),
+        let operator = match task {
+            _ if self.can_fetch() => return false,
+            Task::Ability { operator, .. } => operator.clone(),
             Task::Job(request)
                 if self
                     .deferred
@@ -156,66 +171,71 @@ impl Hub {
                     .is_some_and(has_left) =>
             {
                 self.deferred.missed.remove(&request.running);
-                self.refuse_unread(io, Operator::Remote(request.running));
+                Operator::Remote(request.running.clone())
             }
-            Task::Job(_) | Task::Ticks | Task::Unarchive(_) => {
-                return Some(task);
-            }
-        }
-        None
+            Task::Job(_)
+            | Task::Locate(..)
+            | Task::Control(..)
+            | Task::Ticks
+            | Task::Unarchive(_) => return false,
+        };
+        self.refuse_unread(io, operator);
+        true
     }
 
-    /// Returns the archived jobs that a task may look at. An invalid request has none.
-    fn needs(&self, io: &Io, task: &Task) -> Vec<JobId> {
+    fn run(&mut self, io: &mut Io, task: &Task) -> Result<(), Unread> {
         match task {
-            Task::Job(request) => self.needs_of_job(io, request).unwrap_or_default(),
-            Task::Ability {
-                app,
-                name,
-                argument,
-                ..
-            } => self
-                .needs_of_ability(io, app, name, argument)
-                .unwrap_or_default(),
-            Task::Locate(app, locate, _) => self.needs_of_locate(io, app, locate),
-            Task::Control(..) => Vec::new(),
-            Task::Ticks => self.needs_of_ticks(io),
-            Task::Unarchive(jobs) => jobs.clone(),
-        }
-    }
-
-    fn run(&mut self, io: &mut Io, task: Task) {
-        match task {
-            Task::Job(request) => self.run_job(io, &request),
+            Task::Job(request) => self.run_job(io, request)?,
             Task::Ability {
                 app,
                 name,
                 argument,
                 headers,
                 operator,
-            } => self.serve_now(io, &app, &name, (&argument, headers.as_ref()), operator),
-            Task::Locate(app, locate, request) => self.locate_now(io, &app, locate, &request),
+            } => self.serve_now(
+                io,
+                app,
+                name,
+                (argument, headers.as_ref()),
+                operator.clone(),
+            )?,
+            Task::Locate(app, locate, request) => self.locate_now(io, app, locate, request)?,
             Task::Control(app, control, signal, operator) => {
-                match self.find_unfinished(io, &app, &control) {
-                    Some(id) => self.control(io, &app, (id, &control), signal, operator),
-                    // It may concern a request that still waits for a read.
-                    None if self.is_behind(&app) && !self.can_fetch() => {
-                        self.refuse_unread(io, operator)
-                    }
-                    None => operator.respond(io, failure::not_running(&control.job)),
-                }
+                self.run_control(io, app, control, signal, operator)
             }
             Task::Ticks | Task::Unarchive(_) if self.is_closed => {}
-            Task::Ticks => self.handle_ticks(io),
-            Task::Unarchive(jobs) => jobs.into_iter().for_each(|id| self.catalog.unarchive(id)),
+            Task::Ticks => self.make_ticks(io)?,
+            Task::Unarchive(jobs) => {
+                self.catalog.require(jobs.iter().copied())?;
+                jobs.iter().for_each(|id| self.catalog.unarchive(*id));
+            }
+        }
+        Ok(())
+    }
+
+    fn run_control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        control: &Control,
+        signal: &Signal,
+        operator: &Operator,
+    ) {
+        let operator = operator.clone();
+        match self.find_unfinished(io, app, control) {
+            Some(id) => self.control(io, app, (id, control), signal.clone(), operator),
+            // It may concern a request that still waits for a read.
+            None if self.is_behind(app) && !self.can_fetch() => self.refuse_unread(io, operator),
+            None => operator.respond(io, failure::not_running(&control.job)),
         }
     }
 
-    fn run_job(&mut self, io: &mut Io, request: &Requested) {
+    fn run_job(&mut self, io: &mut Io, request: &Requested) -> Result<(), Unread> {
         let running = &request.running;
-        let mut missed = self.deferred.missed.remove(running).unwrap_or_default();
         io.node.set_exempt(running, false);
-        self.serve_job(io, request);
+        self.serve_job(io, request)
+            .inspect_err(|_| self.hold_request(io, running))?;
+        let mut missed = self.deferred.missed.remove(running).unwrap_or_default();
         while let Some(signal) = missed.signals.pop() {
             self.handle_signal(io, running, &request.from, &signal);
         }
@@ -224,6 +244,7 @@ impl Hub {
         } else if missed.is_abandoned {
             self.handle_abandoned(io, running);
         }
+        Ok(())
     }
 
     /// Returns `false` if the request is not for one of the hub's jobs.

@@ -5,12 +5,13 @@ use std::time::Instant;
 use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Headers, Payload};
 
+use super::Unserved;
 use crate::argument::{self, decode};
 use crate::failure;
 use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
-use crate::hub::catalog::Job;
+use crate::hub::catalog::{Job, Order, Unread, history_window};
 use crate::hub::clock::millis;
-use crate::hub::deferred::{Lane, Task};
+use crate::hub::deferred::Task;
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::hub::transitions::ticks;
@@ -46,17 +47,16 @@ impl Hub {
         argument: (&Payload, Option<&Headers>),
         operator: Operator,
     ) {
-        if !self.must_defer(app, || self.needs_of_ability(io, app, ability, argument.0)) {
-            return self.serve_now(io, app, ability, argument, operator);
-        }
-        let task = Task::Ability {
+        let serve = |hub: &mut Self, io: &mut Io| {
+            hub.serve_now(io, app, ability, argument, operator.clone())
+        };
+        self.serve_or_defer(io, app, serve, || Task::Ability {
             app: app.clone(),
             name: ability.into(),
             argument: argument.0.clone(),
             headers: argument.1.cloned(),
-            operator,
-        };
-        self.defer(io, Lane::App(app.clone()), task);
+            operator: operator.clone(),
+        });
     }
 
     /// Refuses a request that needs records which the failing store cannot give.
@@ -73,16 +73,17 @@ impl Hub {
         ability: &str,
         argument: (&Payload, Option<&Headers>),
         operator: Operator,
-    ) {
+    ) -> Result<(), Unread> {
         match self.reply(io, app, ability, argument) {
-            Err(refusal) if wire::BATCH_ABILITIES.contains(&ability) => {
+            Err(Unserved::Unread(unread)) => return Err(unread),
+            Err(Unserved::Refused(refusal)) if wire::BATCH_ABILITIES.contains(&ability) => {
                 self.refuse(io, operator, failure::understood(refusal))
             }
-            Err(refusal) => self.refuse(io, operator, refusal),
+            Err(Unserved::Refused(refusal)) => self.refuse(io, operator, refusal),
             Ok(Reply::Committed(payload)) => self
                 .store
                 .after_commit(Commit::Respond(operator, Answer::ok(payload))),
-            Ok(Reply::Results(query)) => self.read_results(io, app, &query, operator),
+            Ok(Reply::Results(query)) => self.read_results(io, app, &query, operator)?,
             Ok(Reply::Now(payload)) => operator.respond(io, Answer::ok(payload)),
             Ok(Reply::Record(id, is_created)) => {
                 let record = self.catalog.get(id).map(|job| JobRecord {
@@ -94,6 +95,7 @@ impl Hub {
             }
             Ok(Reply::Log(id, offset)) => self.read_log(id, operator, offset),
         }
+        Ok(())
     }
 
     fn reply(
@@ -102,18 +104,18 @@ impl Hub {
         app: &AppId,
         ability: &str,
         (argument, headers): (&Payload, Option<&Headers>),
-    ) -> Result<Reply, Answer> {
+    ) -> Result<Reply, Unserved> {
         match ability {
             wire::HISTORY => Ok(Reply::Now(encode(&self.history(
                 io,
                 app,
                 &decode::<Option<_>>(argument)?.unwrap_or_default(),
-            )))),
+            )?))),
             wire::FIND => Ok(Reply::Now(encode(&self.history(
                 io,
                 app,
                 &argument::query(argument, true)?,
-            )))),
+            )?))),
             wire::RESULTS => {
                 self.check_store()?;
                 self.check_open_pages(app)?;
@@ -173,19 +175,24 @@ impl Hub {
                     selection.offset,
                 ))
             }
-            _ => Err(failure::not_found(format!(
-                "a hub has no ability `{ability}`"
-            ))),
+            _ => Err(failure::not_found(format!("a hub has no ability `{ability}`")).into()),
         }
     }
 
-    fn select(&self, io: &Io, app: &AppId, selection: &Selection) -> Result<(JobId, &Job), Answer> {
+    fn select(
+        &self,
+        io: &Io,
+        app: &AppId,
+        selection: &Selection,
+    ) -> Result<(JobId, &Job), Unserved> {
         self.catalog
-            .find_id(&selection.job)
+            .find_id(&selection.job)?
             .filter(|found| {
                 self.allows_with_key(io, app, JobAction::Watch, found.0, selection.key.as_deref())
             })
-            .ok_or_else(|| failure::not_found(format!("the hub has no job `{}`", selection.job)))
+            .ok_or_else(|| {
+                failure::not_found(format!("the hub has no job `{}`", selection.job)).into()
+            })
     }
 
     fn pause_queue(
@@ -218,12 +225,12 @@ impl Hub {
         io: &mut Io,
         app: &AppId,
         ScheduleControl { id, action }: ScheduleControl,
-    ) -> Result<Reply, Answer> {
+    ) -> Result<Reply, Unserved> {
         let name = self.schedules.get(&id).map(|it| &*it.schedule.job);
         let name = name.ok_or_else(|| ticks::unknown(&id))?;
         let starts = action == ScheduleAction::Start;
         if !access::may_steer(io, app, name) || (starts && !access::may_run(io, app, name)) {
-            return Err(failure::forbidden());
+            return Err(failure::forbidden().into());
         }
         self.check_store()?;
         let reply = if starts {
@@ -250,22 +257,29 @@ impl Hub {
             && self.catalog.get(id).is_some_and(may_start)
     }
 
-    fn retry(&mut self, io: &mut Io, app: &AppId, selection: &Selection) -> Result<JobId, Answer> {
+    fn retry(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        selection: &Selection,
+    ) -> Result<JobId, Unserved> {
         let (id, job) = self.select(io, app, selection)?;
         let record = &job.record;
         if !self.may_retry(io, app, id, selection.key.as_deref()) {
-            return Err(failure::forbidden());
+            return Err(failure::forbidden().into());
         }
         if !matches!(job.stage(), JobStage::Failed | JobStage::Aborted) {
             return Err(Answer::rejected(&format!(
                 "only a failed or aborted job can be retried; this one's stage is `{}`",
                 job.stage()
-            )));
+            ))
+            .into());
         }
         if record.size(Field::Argument) == 0 {
             return Err(Answer::rejected(
                 "the job's argument is no longer stored: submit the job again",
-            ));
+            )
+            .into());
         }
         self.check_capacity(
             &record.from,
@@ -277,14 +291,21 @@ impl Hub {
         Ok(id)
     }
 
-    fn history(&self, io: &Io, app: &AppId, query: &JobQuery) -> JobPage {
+    fn history(&self, io: &Io, app: &AppId, query: &JobQuery) -> Result<JobPage, Unread> {
         let now = self.clock.date(io.now);
         let key = query.key.as_deref();
         let is_visible = |id| self.allows_with_key(io, app, JobAction::Watch, id, key);
-        let (jobs, next) = self.catalog.page(query, now, is_visible);
+        let page = self.catalog.page(
+            query,
+            now,
+            history_window(query),
+            Order::NewestFirst,
+            is_visible,
+        )?;
+        let (jobs, next) = (page.visible, page.next.map(|id| id.0 + 1));
         let is_empty = jobs.is_empty() && query.cursor.or(next).is_none();
         let (is_unknown_name, is_unknown_batch) = self.unknowns(io, app, query, is_empty);
-        JobPage {
+        Ok(JobPage {
             jobs: jobs
                 .into_iter()
                 .map(|(id, job)| self.describe(io, id, job))
@@ -292,7 +313,7 @@ impl Hub {
             next,
             is_unknown_name,
             is_unknown_batch,
-        }
+        })
     }
 
     /// Responds to `NApp.jobs`.

@@ -3,6 +3,7 @@
 use nacp_link::{Answer, JobAction};
 use nacp_proto::AppId;
 
+use super::Unserved;
 use super::batches::is_countable;
 use super::control::may_manage;
 use super::options::check_priority;
@@ -70,11 +71,11 @@ impl Hub {
         io: &mut Io,
         app: &AppId,
         select: &Select,
-    ) -> Result<Selected, Answer> {
+    ) -> Result<Selected, Unserved> {
         let action = select.action;
         if select.priority.is_some() != (action == Action::Prioritize) {
             let error = "`priority` belongs to the action `prioritize`, which needs it";
-            return Err(failure::bad_argument(&error));
+            return Err(failure::bad_argument(&error).into());
         }
         // Deleting is how an operator makes room in a full store.
         if action != Action::Delete || self.is_closed {
@@ -88,29 +89,6 @@ impl Hub {
         let is_empty = step == Selected::default() && select.range.is_none();
         (step.is_unknown_name, step.is_unknown_batch) = self.unknowns(io, app, &query, is_empty);
         Ok(step)
-    }
-
-    /// Returns the archived jobs that a step begins with. It ends at the first whose record is not in memory.
-    pub(super) fn needs_of_selection(&self, io: &Io, select: &Select) -> Option<Vec<JobId>> {
-        let query = query_of(select).ok();
-        let query = query.filter(|it| it.stages.iter().any(|stage| stage.is_finished()))?;
-        let most = if self.is_limited(select) {
-            MAX_APPLIED as usize
-        } else {
-            MAX_SCANNED
-        };
-        let (_, jobs) = self.step_candidates(io, select, &query);
-        let jobs = jobs.filter_map(|(id, _, is_match)| is_match.then_some(id));
-        Some(
-            jobs.take(most)
-                .filter(|id| self.catalog.stub(*id).is_some())
-                .collect(),
-        )
-    }
-
-    /// The response waits for a write, so a step in a full store must free as much as it can.
-    fn is_limited(&self, select: &Select) -> bool {
-        !select.is_dry_run && !self.store.is_write_failing()
     }
 
     /// Returns a step's range, and its candidates with the offset of their pass and whether their outlines match.
@@ -148,22 +126,33 @@ impl Hub {
         app: &AppId,
         select: &Select,
         query: &JobQuery,
-    ) -> Result<Selected, Answer> {
+    ) -> Result<Selected, Unserved> {
         let (action, mut step) = (select.action, Selected::default());
-        let (order, is_limited) = (order_of(action), self.is_limited(select));
+        let order = order_of(action);
+        // The response waits for a write, so a step in a full store must free as much as it can.
+        let is_limited = !select.is_dry_run && !self.store.is_write_failing();
         let ([from, to], jobs) = self.step_candidates(io, select, query);
         let jobs: Vec<_> = jobs.collect();
+        // A step begins with these records, and ends at the first other that is not in memory.
+        let most = if is_limited {
+            MAX_APPLIED as usize
+        } else {
+            MAX_SCANNED
+        };
+        let matches = jobs
+            .iter()
+            .filter_map(|(id, _, is_match)| is_match.then_some(*id));
+        self.catalog.require(matches.take(most))?;
         for (scanned, (id, offset, is_match)) in jobs.into_iter().enumerate() {
             let is_full = step.applied == MAX_APPLIED && is_limited;
-            let is_unread = is_match && self.lacks_any(&[id]);
-            let is_done = match is_full || is_unread || scanned == MAX_SCANNED {
+            let is_done = match is_full || scanned == MAX_SCANNED {
                 false if is_match => self.select_job(io, app, id, (select, query), &mut step),
                 false => Ok(()),
                 true => Err(None),
             };
             match is_done {
                 Ok(()) => continue,
-                Err(Some(refusal)) if step == Selected::default() => return Err(refusal),
+                Err(Some(refusal)) if step == Selected::default() => return Err(refusal.into()),
                 Err(_) if order == Order::NewestFirst => step.range = Some([from, id.0 + 1]),
                 Err(_) => step.range = Some([id.0 + offset, to + offset]),
             }
@@ -184,7 +173,7 @@ impl Hub {
         (select, query): (&Select, &JobQuery),
         step: &mut Selected,
     ) -> Result<(), Option<Answer>> {
-        let Some(job) = self.catalog.matching(id, query) else {
+        let Some((_, job)) = self.catalog.matching(id, query).or(Err(None))? else {
             return Ok(());
         };
         let (record, key) = (&job.record, query.key.as_deref());

@@ -70,9 +70,9 @@ impl Hub {
             }
             if !self.deferred.is_busy(&Lane::Compaction)
                 && let Some(jobs) = self.catalog.sparsest_segment()
-                && self.lacks_any(&jobs)
+                && self.catalog.require(jobs.iter().copied()).is_err()
             {
-                self.defer(io, Lane::Compaction, Task::Unarchive(jobs));
+                self.defer(io, Lane::Compaction, Task::Unarchive(jobs.clone()), jobs);
             }
         }
         // In the same write as a job's change, or a restart would skip its record.

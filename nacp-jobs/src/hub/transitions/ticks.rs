@@ -8,8 +8,9 @@ use nacp_proto::Text;
 use crate::failure;
 use crate::hub::Hub;
 use crate::hub::attempts::Channel;
-use crate::hub::catalog::Job;
+use crate::hub::catalog::{Job, Unread};
 use crate::hub::deferred::{Lane, Task};
+use crate::hub::requests::Unserved;
 use crate::hub::schedules::{Cursor, Entry};
 use crate::ids::{JobId, JobKey};
 use crate::io::Io;
@@ -53,16 +54,17 @@ impl Hub {
         &mut self,
         io: &mut Io,
         id: &str,
-    ) -> Result<JobId, Answer> {
+    ) -> Result<JobId, Unserved> {
         let entry = self.schedules.get(id).ok_or_else(|| unknown(id))?;
         let schedule = entry.schedule.clone();
-        let key = self.extra_key(io, &schedule);
-        let same = || Some(self.catalog.find(&key)?.1);
-        if let Some(job) = self.unfinished_job(&entry.cursor).or_else(same) {
+        let key = job_key(&schedule, self.clock.date(io.now), "+extra");
+        let same = self.catalog.find(&key)?.map(|(_, job)| job);
+        if let Some(job) = self.unfinished_job(&entry.cursor).or(same) {
             return Err(Answer::rejected(&format!(
                 "the schedule's job `{}` has not finished: wait for it, or abort it",
                 job.record.key
-            )));
+            ))
+            .into());
         }
         let job = self.submit_own(io, key, &schedule.argument, &schedule.options)?;
         if let Some(cursor) = self.schedules.note_extra(id, job) {
@@ -89,34 +91,18 @@ impl Hub {
         }
     }
 
-    pub(in crate::hub) fn extra_key(&self, io: &Io, schedule: &HubSchedule) -> JobKey {
-        job_key(schedule, self.clock.date(io.now), "+extra")
-    }
-
-    /// Returns a tick's key, and the one that it gets if a caller has taken that.
-    fn tick_keys(&self, schedule: &HubSchedule, tick: u64) -> [JobKey; 2] {
-        ["", &format!("+{:012x}", self.store.run)].map(|suffix| job_key(schedule, tick, suffix))
-    }
-
-    /// Returns the archived jobs that may have the key of a tick that is due.
-    pub(in crate::hub) fn needs_of_ticks(&self, io: &Io) -> Vec<JobId> {
-        let now = self.clock.certain_date(io.now);
-        let due = self.schedules.due(now);
-        let keys = due.flat_map(|entry| self.tick_keys(&entry.schedule, entry.tick(now)));
-        keys.flat_map(|key| self.catalog.archived_with_key(&key))
-            .collect()
-    }
-
     pub(in crate::hub) fn handle_ticks(&mut self, io: &mut Io) {
+        if !self.deferred.is_busy(&Lane::Ticks)
+            && let Err(Unread(jobs)) = self.make_ticks(io)
+        {
+            self.defer(io, Lane::Ticks, Task::Ticks, jobs);
+        }
+    }
+
+    pub(in crate::hub) fn make_ticks(&mut self, io: &mut Io) -> Result<(), Unread> {
         let now = self.clock.certain_date(io.now);
         if self.schedules.note_date(now) {
             self.reload_schedules(io);
-        }
-        if self.deferred.is_busy(&Lane::Ticks) {
-            return;
-        }
-        if self.catalog.has_archive() && self.lacks_any(&self.needs_of_ticks(io)) {
-            return self.defer(io, Lane::Ticks, Task::Ticks);
         }
         while let Some(mut entry) = self.schedules.pop_due(now) {
             match self.tick(io, &mut entry, now) {
@@ -126,34 +112,43 @@ impl Hub {
                         .save_cursor(&entry.schedule.id, Some(&entry.cursor));
                     self.schedules.insert(entry.schedule, entry.cursor);
                 }
-                Err(error) => self.schedules.postpone(entry, now, &error),
+                Err(Unserved::Refused(refusal)) => {
+                    let error = super::lifecycle::error_text(&refusal).unwrap_or_default();
+                    self.schedules.postpone(entry, now, &error);
+                }
+                Err(Unserved::Unread(unread)) => {
+                    self.schedules.put_back(entry, now);
+                    return Err(unread);
+                }
             }
         }
+        Ok(())
     }
 
     /// Makes or skips the latest tick that is due, and moves the cursor to it.
-    fn tick(&mut self, io: &mut Io, entry: &mut Entry, now: u64) -> Result<(), String> {
+    fn tick(&mut self, io: &mut Io, entry: &mut Entry, now: u64) -> Result<(), Unserved> {
         let tick = entry.tick(now);
         let (schedule, cursor) = (&entry.schedule, &mut entry.cursor);
         let attempt = cursor.job().and_then(|job| self.attempts.get(job));
         if attempt
             .is_some_and(|it| !it.is_witnessed && !matches!(it.channel, Channel::Preparing { .. }))
         {
-            return Err("the previous job may have finished while no hub was running".to_owned());
+            let error = "the previous job may have finished while no hub was running";
+            return Err(Answer::rejected(error).into());
         }
-        let [mut key, spare] = self.tick_keys(schedule, tick);
+        let mut key = job_key(schedule, tick, "");
         // Keys are predictable, and a caller must not be able to cancel a tick by taking one.
         if self
             .catalog
-            .find(&key)
+            .find(&key)?
             .is_some_and(|(_, job)| job.record.from != *io.node.app_id())
         {
-            key = spare;
+            key = job_key(schedule, tick, &format!("+{:012x}", self.store.run));
         }
         let is_busy = self.unfinished_job(cursor).is_some();
         // A tick comes again only if the clock has been set back.
         let is_repeated = cursor.last.is_some_and(|(last, _)| last == tick);
-        if is_busy || is_repeated || self.catalog.find(&key).is_some() {
+        if is_busy || is_repeated || self.catalog.find(&key)?.is_some() {
             cursor.skipped += 1;
             if cursor.skipped.is_power_of_two() {
                 tracing::warn!(
@@ -164,9 +159,8 @@ impl Hub {
                 );
             }
         } else {
-            let job = self.submit_own(io, key, &schedule.argument, &schedule.options);
-            let job = job.map_err(|refusal| super::lifecycle::error_text(&refusal));
-            cursor.last = Some((tick, job.map_err(Option::unwrap_or_default)?.0));
+            let job = self.submit_own(io, key, &schedule.argument, &schedule.options)?;
+            cursor.last = Some((tick, job.0));
         }
         cursor.date = tick;
         Ok(())

@@ -1,0 +1,89 @@
+//! Finds a job by its key or its id. Only its record shows whether an archived job is the one, so a lookup may have to wait.
+
+use nacp_proto::MessageId;
+
+use super::{Catalog, Job};
+use crate::ids::{JobId, JobKey};
+
+/// The archived jobs whose records must be read before a lookup can be answered. There is at least one.
+#[derive(Debug)]
+pub(in crate::hub) struct Unread(pub(in crate::hub) Vec<JobId>);
+
+impl Unread {
+    /// Fails unless there are no such jobs.
+    pub(in crate::hub) fn check(jobs: Vec<JobId>) -> Result<(), Self> {
+        match jobs.is_empty() {
+            true => Ok(()),
+            false => Err(Self(jobs)),
+        }
+    }
+}
+
+/// A job is found, is absent, or must be read.
+pub(in crate::hub) type Lookup<'a> = Result<Option<(JobId, &'a Job)>, Unread>;
+
+impl Catalog {
+    pub(in crate::hub) fn find(&self, key: &JobKey) -> Lookup<'_> {
+        let key_of = |id| Some(self.get(id)?.record.job_key());
+        match self.by_key.find(key, key_of) {
+            Some(id) => Ok(self.get(id).map(|job| (id, job))),
+            None if self.archive.is_empty() => Ok(None),
+            None => self.find_among(self.archive.with_job_key(key), |job| {
+                job.record.job_key() == *key
+            }),
+        }
+    }
+
+    pub(in crate::hub) fn find_id(&self, id: &MessageId) -> Lookup<'_> {
+        let archived = self.archive.with_id(id);
+        let jobs = self.find_unarchived(id).into_iter().chain(archived);
+        self.find_among(jobs, |job| job.record.id == *id)
+    }
+
+    /// Searches the unfinished jobs and the recent outcomes, which needs no read.
+    pub(in crate::hub) fn find_unarchived(&self, id: &MessageId) -> Option<JobId> {
+        let has_id = |job| self.get(job).is_some_and(|job| job.record.id == *id);
+        self.by_id.find(id, has_id)
+    }
+
+    pub(in crate::hub) fn may_have_id(&self, id: &MessageId) -> bool {
+        self.find_unarchived(id).is_some()
+            || (!self.archive.is_empty() && self.archive.may_have_id(id))
+    }
+
+    /// Fails unless [`find`](Self::find) can answer for all these keys, so that they share one read.
+    pub(in crate::hub) fn require_keys(
+        &self,
+        keys: impl Iterator<Item = JobKey>,
+    ) -> Result<(), Unread> {
+        if self.archive.is_empty() {
+            return Ok(());
+        }
+        self.require(keys.flat_map(|key| self.archive.with_job_key(&key)))
+    }
+
+    /// Fails unless the records of those of these jobs that exist are in memory.
+    pub(in crate::hub) fn require(
+        &self,
+        jobs: impl IntoIterator<Item = JobId>,
+    ) -> Result<(), Unread> {
+        let unread = jobs.into_iter().filter(|id| self.unfetched(*id).is_some());
+        Unread::check(unread.collect())
+    }
+
+    pub(super) fn find_among(
+        &self,
+        jobs: impl IntoIterator<Item = JobId>,
+        is_wanted: impl Fn(&Job) -> bool,
+    ) -> Lookup<'_> {
+        let mut unread = Vec::new();
+        for id in jobs {
+            match self.get(id) {
+                Some(job) if is_wanted(job) => return Ok(Some((id, job))),
+                Some(_) => {}
+                None => unread.extend(self.stub(id).map(|_| id)),
+            }
+        }
+        Unread::check(unread).map(|()| None)
+    }
+}
