@@ -106,13 +106,7 @@ impl Attempts {
         if let Some((_, worker)) = self.with_worker(id).filter(|(_, it)| !it.is_reachable) {
             (worker.via_gateway, worker.was_unreachable) = (record.via_gateway, true);
         }
-        let worker = record.current_attempt().map(|it| &it.worker);
-        if record
-            .reservation
-            .as_ref()
-            .zip(worker)
-            .is_some_and(|(it, app)| it.candidate(app).is_some())
-        {
+        if record.is_unconfirmed() {
             self.unconfirmed.insert(id);
         }
         self.schedule(id);

@@ -282,6 +282,12 @@ impl Record {
         self.attempts.last().filter(|last| last.end.is_none())
     }
 
+    /// Returns whether the current attempt is a reservation that may never have been sent.
+    pub(in crate::hub) fn is_unconfirmed(&self) -> bool {
+        let reserved = self.reservation.as_ref().zip(self.current_attempt());
+        reserved.is_some_and(|(it, attempt)| it.candidate(&attempt.worker).is_some())
+    }
+
     /// Returns the attempts that were given up, and may still be running.
     pub(in crate::hub) fn orphans(&self) -> impl Iterator<Item = &AttemptInfo> {
         use AttemptEnd::{HandedOver, Lost, TimedOut};

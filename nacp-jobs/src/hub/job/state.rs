@@ -19,6 +19,8 @@ pub(in crate::hub) enum State {
     Held,
     /// Its attempt waits for the store, and has not been sent.
     Starting,
+    /// An earlier run of the hub has reserved its attempt, which no worker has confirmed. Only a restart leads here.
+    Unconfirmed,
     Running,
     Paused,
     /// Past its timeout, unless the worker's next response shows that an outage is to blame.
@@ -39,6 +41,7 @@ pub(in crate::hub) enum Input {
     Wait,
     Hold,
     Assign,
+    /// The attempt has been sent, or turns out to have been.
     Send,
     /// The worker has paused or resumed the attempt.
     Pause,
@@ -72,7 +75,9 @@ impl State {
             (S::Committing(..) | S::Finished(_), _) => return None,
 
             (S::Queued, I::Assign) => S::Starting,
-            (S::Starting, I::Send) | (S::Paused, I::Resume) | (S::Overdue, I::Excuse) => S::Running,
+            (S::Starting | S::Unconfirmed, I::Send)
+            | (S::Paused, I::Resume)
+            | (S::Overdue, I::Excuse) => S::Running,
             (S::Running | S::Overdue, I::Pause) => S::Paused,
             (S::Running, I::Expire) => S::Overdue,
             (S::Overdue, I::Stop) => S::Stopping,
@@ -98,6 +103,7 @@ impl State {
             JobStage::Aborted => Self::Finished(Verdict::Aborted),
             JobStage::Paused if has_attempt => Self::Paused,
             JobStage::Paused => Self::Held,
+            _ if record.is_unconfirmed() => Self::Unconfirmed,
             _ if has_attempt => Self::Running,
             _ if record.awaited_batch().is_some() => Self::Waiting,
             _ if record.plan.as_ref().is_some_and(|plan| plan.is_early) => Self::Scheduled,
@@ -109,7 +115,7 @@ impl State {
     /// Returns the stage that others see.
     pub(in crate::hub) const fn stage(self) -> JobStage {
         match self {
-            Self::Queued | Self::Blocked => JobStage::Queued,
+            Self::Queued | Self::Blocked | Self::Unconfirmed => JobStage::Queued,
             Self::Delayed | Self::Scheduled | Self::Waiting => JobStage::Delayed,
             Self::Held | Self::Paused => JobStage::Paused,
             Self::Starting | Self::Running | Self::Overdue | Self::Stopping => JobStage::Running,
@@ -130,7 +136,12 @@ impl State {
     pub(in crate::hub) const fn has_attempt(self) -> bool {
         matches!(
             self,
-            Self::Starting | Self::Running | Self::Paused | Self::Overdue | Self::Stopping
+            Self::Starting
+                | Self::Unconfirmed
+                | Self::Running
+                | Self::Paused
+                | Self::Overdue
+                | Self::Stopping
         )
     }
 }
@@ -148,7 +159,7 @@ mod tests {
         ];
         inputs.extend(verdicts.map(Finish));
         inputs.extend(verdicts.map(Committed));
-        let table = crate::table::render(State::Queued, &inputs, State::on);
+        let table = crate::table::render(State::Unconfirmed, &inputs, State::on);
         assert!(
             table == include_str!("state.table"),
             "state.table should be:\n{table}"

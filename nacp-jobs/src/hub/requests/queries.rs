@@ -8,7 +8,7 @@ use nacp_proto::{AppId, Headers, Payload};
 use super::Unserved;
 use crate::argument::{self, decode};
 use crate::failure;
-use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo};
+use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo, WorkerInfo};
 use crate::hub::catalog::{Job, Order, Unread, history_window};
 use crate::hub::clock::millis;
 use crate::hub::deferred::Task;
@@ -361,9 +361,7 @@ impl Hub {
                     failed,
                     aborted,
                     oldest_age_ms,
-                    workers: self
-                        .scheduler
-                        .describe(name, |app| self.attempts.workers.is_unreachable(app)),
+                    workers: self.workers_of(name),
                     is_paused: self.store.meta.paused.contains(name),
                     concurrency: policy.and_then(|policy| policy.concurrency),
                     concurrency_per_key: policy.and_then(|policy| policy.concurrency_per_key),
@@ -374,6 +372,25 @@ impl Hub {
                 }
             })
             .collect()
+    }
+
+    fn workers_of(&self, name: &str) -> Vec<WorkerInfo> {
+        let mut workers = self
+            .scheduler
+            .describe(name, |app| self.attempts.workers.is_unreachable(app));
+        // These take slots, but count as queued.
+        let unconfirmed = self
+            .attempts
+            .unconfirmed
+            .iter()
+            .filter_map(|id| self.catalog.get(*id));
+        let own = unconfirmed.filter(|job| job.record.name == name);
+        for attempt in own.filter_map(|job| job.record.current_attempt()) {
+            for worker in workers.iter_mut().filter(|it| it.app == attempt.worker) {
+                worker.running = worker.running.saturating_sub(1);
+            }
+        }
+        workers
     }
 
     /// Returns why an unfinished job makes no progress (specification, 16.4.8).
@@ -390,7 +407,12 @@ impl Hub {
             State::Blocked => Some("previous-attempt"),
             State::Delayed | State::Scheduled => Some("delay"),
             State::Waiting => Some("dependency"),
-            State::Starting | State::Running | State::Paused | State::Overdue | State::Stopping => {
+            State::Starting
+            | State::Unconfirmed
+            | State::Running
+            | State::Paused
+            | State::Overdue
+            | State::Stopping => {
                 let is_unreachable = self
                     .attempts
                     .workers
@@ -420,7 +442,12 @@ impl Hub {
                 .as_ref()
                 .filter(|_| stage.is_finished())
                 .map(|error| error.text.clone()),
-            attempts: record.attempts.to_vec(),
+            // Only a first attempt is ever reserved.
+            attempts: if record.is_unconfirmed() {
+                Vec::new()
+            } else {
+                record.attempts.to_vec()
+            },
             aborted_by: operators.aborted_by,
             retried_by: operators.retried_by,
             is_created: None,

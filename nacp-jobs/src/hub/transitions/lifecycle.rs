@@ -62,7 +62,7 @@ impl Hub {
                 let longest = blame::jittered(delay.unwrap_or_default(), u16::MAX);
                 Some(since(now).unwrap_or_default().min(longest))
             }
-            State::Running => policy
+            State::Running | State::Unconfirmed => policy
                 .and_then(|policy| policy.attempt_timeout)
                 .map(|whole| {
                     let left = self.store.meta.seen.and_then(since).unwrap_or(whole);
@@ -86,6 +86,7 @@ impl Hub {
             self.store.save(id, &job.record);
         }
         self.restore_attempt(io, id, &job.record, deadline);
+        let deadline = deadline.filter(|_| job.state() != State::Unconfirmed);
         self.insert(io, id, job, deadline);
     }
 
@@ -149,7 +150,9 @@ impl Hub {
         let (from, record) = (job.state(), &mut job.record);
         let stored = match to {
             State::Committing(verdict, _) => (verdict.stage(), Some(self.clock.date(io.now))),
-            State::Finished(_) | State::Overdue | State::Stopping => (record.stage, record.at),
+            State::Finished(_) | State::Unconfirmed | State::Overdue | State::Stopping => {
+                (record.stage, record.at)
+            }
             State::Scheduled => (to.stage(), record.start_at()),
             State::Running | State::Delayed => {
                 (to.stage(), deadline.map(|at| self.clock.date_of(at)))

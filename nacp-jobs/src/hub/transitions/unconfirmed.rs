@@ -1,7 +1,7 @@
 //! Finds out which worker, if any, an earlier run of the hub has sent a reserved job to (specification, 16.3.15).
 //!
 //! Until then the attempt counts as that of the first candidate that has not listed its attempts, so that leases, limits and
-//! signals apply as to any other. Such a worker is sent nothing.
+//! signals apply as to any other. Such a worker is sent nothing. Others see the job as queued.
 
 use nacp_link::Answer;
 use nacp_proto::AppId;
@@ -9,6 +9,7 @@ use nacp_proto::AppId;
 use crate::hub::Hub;
 use crate::hub::job::blame::Cause;
 use crate::hub::job::reservation::Candidate;
+use crate::hub::job::state::Input;
 use crate::hub::scheduler::Evidence;
 use crate::hub::storage::format::job_of_attempt;
 use crate::ids::JobId;
@@ -31,6 +32,7 @@ impl Hub {
         {
             record.reservation = None;
             self.move_attempt(io, id, worker);
+            self.apply(io, id, Input::Send);
         }
     }
 
