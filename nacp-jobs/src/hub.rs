@@ -412,11 +412,8 @@ impl Hub {
     }
 
     pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
-        let was_failing = self.store.is_write_failing();
         let commits = self.store.handle_written(io, result);
-        if was_failing && !self.store.is_write_failing() {
-            self.restart_timeouts(io);
-        }
+        self.excuse_store_failure(io);
         for commit in commits {
             match commit {
                 Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
@@ -452,11 +449,8 @@ impl Hub {
         io: &mut Io,
         result: Result<Vec<Option<Vec<u8>>>, String>,
     ) {
-        let was_failing = self.store.is_read_failing();
         self.store.handle_read(io, result);
-        if was_failing && !self.store.is_read_failing() {
-            self.restart_timeouts(io);
-        }
+        self.excuse_store_failure(io);
         self.abandon_store(io);
     }
 

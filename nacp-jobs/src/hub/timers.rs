@@ -1,4 +1,4 @@
-//! A hub's two standing timers, which also show when its process has been frozen.
+//! A hub's two standing timers, and for how long its process has been frozen or its store has failed.
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,7 @@ pub(super) struct Timers {
     ticks: u32,
     /// When the hub last acted, and when its next timer is due.
     idle: Option<(u64, u64)>,
+    store_failing_since: Option<u64>,
 }
 
 impl Timers {
@@ -39,6 +40,15 @@ impl Timers {
         io.set(&mut self.tick, Timer::Hub(HubTimer::Tick), None);
         self.ticks = (self.ticks + 1) % TICKS;
         self.ticks == 0
+    }
+
+    /// If the store has just recovered, returns for how many milliseconds it has failed.
+    pub(super) fn take_store_outage(&mut self, now: u64, is_failing: bool) -> Option<u64> {
+        if is_failing {
+            self.store_failing_since.get_or_insert(now);
+            return None;
+        }
+        Some(now - self.store_failing_since.take()?)
     }
 
     /// If a timer is late, returns the milliseconds since the hub last acted.

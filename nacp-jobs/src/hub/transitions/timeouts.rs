@@ -23,10 +23,20 @@ impl Hub {
         self.extend_timeout(io, id, u64::MAX);
     }
 
-    /// Call it when the store recovers. While reads or writes failed, no attempt could checkpoint.
-    pub(in crate::hub) fn restart_timeouts(&mut self, io: &mut Io) {
+    /// Call it after each read and write. While either fails, no attempt can checkpoint, so that time does not count.
+    pub(in crate::hub) fn excuse_store_failure(&mut self, io: &mut Io) {
+        let is_failing = self.store.error().is_some();
+        if let Some(outage) = self
+            .timers
+            .take_store_outage(self.clock.now(io), is_failing)
+        {
+            self.extend_timeouts(io, outage);
+        }
+    }
+
+    fn extend_timeouts(&mut self, io: &mut Io, outage: u64) {
         for id in self.attempts.jobs() {
-            self.restart_timeout(io, id);
+            self.extend_timeout(io, id, outage);
         }
     }
 
@@ -81,9 +91,7 @@ impl Hub {
     /// Call it before timers fire. While the hub was frozen, it could neither hear a result nor store a checkpoint.
     pub(in crate::hub) fn excuse_stall(&mut self, io: &mut Io) {
         if let Some(stall) = self.timers.take_stall(self.clock.now(io)) {
-            for id in self.attempts.jobs() {
-                self.extend_timeout(io, id, stall);
-            }
+            self.extend_timeouts(io, stall);
         }
     }
 
