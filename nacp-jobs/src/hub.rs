@@ -111,6 +111,26 @@ enum Read {
     Records(Vec<JobId>, Option<Lane>),
     /// The log that a report appends to.
     Report(JobId, u32, Box<Requested>),
+    /// Nothing waits for it any more.
+    Abandoned,
+}
+
+impl Read {
+    /// Abandons a read that an operator waits for.
+    fn take_operator(&mut self) -> Option<Operator> {
+        let operator = match self {
+            Self::Log(reader) => reader.operator.clone(),
+            Self::Page(reader) => reader.operator.clone(),
+            Self::Inputs { .. }
+            | Self::Reserved { .. }
+            | Self::Outcome { .. }
+            | Self::Records(..)
+            | Self::Report(..)
+            | Self::Abandoned => return None,
+        };
+        *self = Self::Abandoned;
+        Some(operator)
+    }
 }
 
 #[derive(Debug)]
@@ -277,7 +297,7 @@ impl Hub {
         if !self.is_closed || self.store.error().is_none() {
             return;
         }
-        let (commits, reads) = self.store.abandon();
+        let (commits, mut reads) = self.store.abandon();
         let commits = commits.into_iter().filter_map(|commit| {
             if let Commit::Respond(operator, _)
             | Commit::Control(_, PendingControl { operator, .. }) = commit
@@ -287,15 +307,7 @@ impl Hub {
                 None
             }
         });
-        let reads = reads.into_iter().filter_map(|read| match read {
-            Read::Log(reader) => Some(reader.operator),
-            Read::Page(reader) => Some(reader.operator),
-            Read::Inputs { .. }
-            | Read::Reserved { .. }
-            | Read::Outcome { .. }
-            | Read::Records(..)
-            | Read::Report(..) => None,
-        });
+        let reads = reads.iter_mut().filter_map(Read::take_operator);
         for operator in commits.chain(reads) {
             if let Operator::Local(token) = operator {
                 io.settle(token, Err(Undelivered::Terminated));
@@ -450,6 +462,7 @@ impl Hub {
         result: Result<Vec<Option<Vec<u8>>>, String>,
     ) {
         self.store.handle_read(io, result);
+        self.refuse_exports(io);
         self.excuse_store_failure(io);
         self.abandon_store(io);
     }
@@ -555,6 +568,7 @@ impl Hub {
                     self.resume(io, &lane);
                 }
             }
+            Read::Abandoned => {}
             Read::Log(reader) => reader.respond(io, format::log(values)),
             Read::Page(reader) => reader.respond(io, values),
             Read::Report(id, number, request) => {

@@ -379,6 +379,10 @@ impl<C, R> Store<C, R> {
         self.reads.waiting()
     }
 
+    pub(super) fn reads_mut(&mut self) -> impl Iterator<Item = &mut R> {
+        self.reads.waiting_mut()
+    }
+
     /// Reads the values that [`log`](format::log) joins.
     pub(super) fn read_log(&mut self, id: JobId, record: &Record, read: R) {
         let (count, bytes) = record.chunks.unwrap_or_default();

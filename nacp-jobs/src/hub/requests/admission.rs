@@ -352,6 +352,14 @@ impl Hub {
         Err(Failure::new(error).unavailable().rejected())
     }
 
+    /// As [`check_store`](Self::check_store), for a request that only reads. An operator exports from a full store before deleting.
+    pub(super) fn check_reads(&self) -> Result<(), Answer> {
+        match self.is_closed || self.store.is_read_failing() {
+            true => self.check_store(),
+            false => Ok(()),
+        }
+    }
+
     /// Responds to `NApp.locate`.
     pub(crate) fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
         let (app, running) = (&request.from, &request.running);

@@ -15,7 +15,7 @@ use crate::hub::deferred::Task;
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::hub::transitions::ticks;
-use crate::hub::{Commit, Hub};
+use crate::hub::{Commit, Hub, Read};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::owner::access;
@@ -63,6 +63,16 @@ impl Hub {
     pub(super) fn refuse_unread(&mut self, io: &mut Io, operator: Operator) {
         if let Err(unavailable) = self.check_store() {
             operator.respond(io, unavailable);
+        }
+    }
+
+    /// Refuses the pages and logs that wait for a store which can be neither read nor written, and so is not merely full.
+    pub(in crate::hub) fn refuse_exports(&mut self, io: &mut Io) {
+        if !self.is_closed && self.store.is_read_failing() && self.store.is_write_failing() {
+            let operators = self.store.reads_mut().filter_map(Read::take_operator);
+            for operator in operators.collect::<Vec<_>>() {
+                self.refuse_unread(io, operator);
+            }
         }
     }
 
@@ -117,7 +127,7 @@ impl Hub {
                 &argument::query(argument, true)?,
             )?))),
             wire::RESULTS => {
-                self.check_store()?;
+                self.check_reads()?;
                 self.check_open_pages(app)?;
                 Ok(Reply::Results(argument::query(argument, true)?))
             }
@@ -168,7 +178,7 @@ impl Hub {
                 None,
             )),
             wire::LOG => {
-                self.check_store()?;
+                self.check_reads()?;
                 let selection = decode(argument)?;
                 Ok(Reply::Log(
                     self.select(io, app, &selection)?.0,

@@ -112,6 +112,10 @@ impl<R> Reads<R> {
         self.queue.iter().map(|(read, _)| read)
     }
 
+    pub(super) fn waiting_mut(&mut self) -> impl Iterator<Item = &mut R> {
+        self.queue.iter_mut().map(|(read, _)| read)
+    }
+
     /// Notes that the next write changes a key.
     pub(super) fn note_change(&mut self, key: &[u8]) {
         if self.pinned.contains_key(key) {
