@@ -37,7 +37,8 @@ pub struct BatchInfo {
     pub aborted: u64,
     /// When the oldest of them was submitted, in milliseconds since 1970.
     pub submitted_at: u64,
-    /// Outcomes that have expired or been evicted, and are in none of the other counts. Hubs up to 0.2.2 do not count them.
+    /// Jobs that have expired, been evicted or left for later batches, and are in none of the other counts. Submitting them to
+    /// the batch again lowers it, if there are at most 4096. Hubs up to 0.2.2 do not count them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub lost: u64,
     /// How many of those were not successes.

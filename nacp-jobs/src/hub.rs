@@ -36,7 +36,7 @@ use crate::owner::keyed::Keyed;
 use crate::owner::readers::Readers;
 use crate::record::Verdict;
 use attempts::{Attempts, Mark};
-use catalog::{Catalog, Segment};
+use catalog::{Catalog, Segment, Vacancy};
 use clock::Clock;
 pub use config::{HubConfig, HubConfigError, HubJob};
 use deferred::{Deferred, Lane};
@@ -59,6 +59,9 @@ const MIN_OWN_REQUESTS: usize = 16_384;
 enum Commit {
     Accept(JobId),
     Abort(JobId),
+    /// An existing job has joined a batch that may have lost its key.
+    Rejoin(JobId),
+    Forget(Box<Vacancy>),
     /// The number of an attempt, or its reservation.
     Start(Mark),
     /// A start that counts against a rate, and when it was assigned.
@@ -200,7 +203,7 @@ impl Hub {
         hub.catalog
             .restore_archive(index.tuning, index.archived.segments);
         for (group, losses) in index.losses {
-            hub.catalog.batches_mut().restore_losses(group, losses);
+            hub.restore_losses(io, group, losses);
         }
         for name in &hub.store.meta.paused {
             tracing::warn!(job = %name, "this queue is paused");
@@ -211,7 +214,7 @@ impl Hub {
             Err(error) => tracing::error!(%error, "running no schedule"),
         }
         hub.save_run_time(io);
-        hub.evict(io);
+        hub.trim(io);
         if has_outcomes {
             hub.retention.schedule_save(io);
         }
@@ -241,7 +244,7 @@ impl Hub {
             self.change_timeout(io, id, before);
         }
         self.reload_schedules(io);
-        self.evict(io);
+        self.trim(io);
         self.serve_names(io);
         Ok(())
     }
@@ -428,7 +431,12 @@ impl Hub {
         self.excuse_store_failure(io);
         for commit in commits {
             match commit {
-                Commit::Accept(id) => self.confirm(id, |job| job.is_accepted = true),
+                Commit::Accept(id) => {
+                    self.catalog.regain(id);
+                    self.confirm(id, |job| job.is_accepted = true);
+                }
+                Commit::Rejoin(id) => self.catalog.regain(id),
+                Commit::Forget(vacancy) => self.catalog.batches_mut().forget(&vacancy),
                 Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
                 Commit::Start(mark) => self.handle_start_committed(io, mark),
                 Commit::Paced(limiter, at) => {
@@ -531,6 +539,7 @@ impl Hub {
         let unhandled = self.catalog.batches().has_changes().then_some(0);
         let deadlines = [
             self.catalog.next_deadline(),
+            self.next_trim(),
             self.scheduler.next_expiry(),
             self.attempts.reservations.next_review(),
             unhandled,

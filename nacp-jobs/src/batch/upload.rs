@@ -43,7 +43,8 @@ impl SubmitReport {
 /// Packs many jobs of one name into [`ADD`](crate::wire::ADD) requests, one at a time. Repeating a request is safe.
 #[derive(Debug)]
 pub struct Upload {
-    header: Payload,
+    /// It allows an empty batch only until a job is pushed, since an earlier hub refuses that.
+    header: Add,
     key_prefix: String,
     concurrency_key: Option<Text>,
     pending: VecDeque<(AddedKey, Payload)>,
@@ -60,7 +61,11 @@ impl Upload {
         let prefix = options.batch.as_ref().map(|batch| format!("{batch}/"));
         let name = name.into();
         Self {
-            header: encode(&Add { name, options }),
+            header: Add {
+                name,
+                options,
+                allow_empty: false,
+            },
             key_prefix: prefix.unwrap_or_default(),
             concurrency_key: None,
             pending: VecDeque::new(),
@@ -76,6 +81,11 @@ impl Upload {
         self.key_prefix = prefix;
     }
 
+    /// Has the next request make an empty batch, unless a job has been pushed by then. A hub up to 0.2.3 refuses that request.
+    pub fn allow_empty(&mut self) {
+        self.header.allow_empty = self.pending.is_empty() && self.report.total() == 0;
+    }
+
     /// Gives the jobs that are pushed from now on this concurrency key instead of that of the options.
     pub fn set_concurrency_key(&mut self, key: &str) {
         self.concurrency_key = Some(Text::new(key));
@@ -83,7 +93,8 @@ impl Upload {
 
     /// Returns whether the pending jobs must be sent before this argument is [pushed](Self::push).
     pub fn is_full(&self, argument: &Payload) -> bool {
-        self.pending.len() >= MAX_ADDED || self.bytes + argument.len() > MAX_BYTES
+        let is_full = self.pending.len() >= MAX_ADDED || self.bytes + argument.len() > MAX_BYTES;
+        is_full && !self.header.allow_empty
     }
 
     /// Adds a job, and returns its key. Without a key, it derives one from the argument and the number of equal arguments
@@ -98,6 +109,7 @@ impl Upload {
             None => self.derive_key(&argument)?,
         };
         check_key(&key)?;
+        self.header.allow_empty = false;
         self.bytes += argument.len();
         let keys = match self.concurrency_key.clone() {
             Some(concurrency_key) => AddedKey::Both(key.clone(), concurrency_key),
@@ -123,10 +135,12 @@ impl Upload {
 
     /// Returns the argument of the next request, or `None` if the hub has confirmed every job.
     pub fn next_request(&self) -> Option<Payload> {
-        self.pending.front()?;
+        if self.pending.is_empty() && !self.header.allow_empty {
+            return None;
+        }
         let jobs = self.pending.iter().take(MAX_ADDED);
         let jobs = jobs.flat_map(|(key, argument)| [encode(key), argument.clone()]);
-        let items: Vec<_> = std::iter::once(self.header.clone()).chain(jobs).collect();
+        let items: Vec<_> = std::iter::once(encode(&self.header)).chain(jobs).collect();
         Some(Payload::array(&items))
     }
 
@@ -136,6 +150,9 @@ impl Upload {
     ///
     /// Returns a refusal if the response does not account for some of the jobs that were sent.
     pub fn handle_response(&mut self, response: &Payload) -> Result<(), Answer> {
+        if std::mem::take(&mut self.header.allow_empty) {
+            return Ok(());
+        }
         let added: Added = response.decode().unwrap_or_default();
         let count =
             added.conflicts.len() + usize::from(added.created) + usize::from(added.existing);

@@ -6,6 +6,8 @@ mod batches;
 mod dates;
 mod ids;
 mod lookup;
+mod losses;
+mod membership;
 mod merge;
 mod segment;
 mod select;
@@ -33,10 +35,11 @@ use crate::wire::Status;
 use archive::Archive;
 pub(super) use archive::{SEGMENT_NUMBERS, Tuning};
 use batches::Batches;
-pub(super) use batches::{BatchEvent, Ending as BatchEnding, Group, Losses};
+pub(super) use batches::{BatchEvent, Departure, Ending as BatchEnding, Group, Vacancy, groups_of};
 use dates::Dates;
 use ids::IdIndex;
 pub(super) use lookup::{Lookup, Unread};
+pub(super) use losses::Losses;
 pub(super) use segment::Segment;
 pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order, history_window};
 pub(super) use stub::{Outline, Stub};
@@ -273,13 +276,14 @@ impl Catalog {
         self.outcomes.bytes()
     }
 
+    /// Returns the first deadline of an unfinished job.
     pub(super) fn next_deadline(&self) -> Option<u64> {
-        Some(self.first_deadline()?.0)
+        Some(self.deadlines.first()?.0)
     }
 
-    fn first_deadline(&self) -> Option<(u64, JobId)> {
-        let unfinished = self.deadlines.first().copied();
-        unfinished.into_iter().chain(self.outcomes.oldest()).min()
+    /// Returns the outcome that expires first, and when.
+    pub(super) fn next_expiry(&self) -> Option<(u64, JobId)> {
+        self.outcomes.oldest()
     }
 
     pub(super) fn next_start(&self) -> Option<u64> {
@@ -294,22 +298,13 @@ impl Catalog {
         &mut self.batches
     }
 
-    /// Counts an outcome as lost to its batches, and returns their new counts. The job must then be removed.
-    pub(super) fn lose(&mut self, id: JobId) -> Vec<(Group, Losses)> {
-        let Some((job, stage)) = outline(&self.jobs, &self.archive, id) else {
-            return Vec::new();
-        };
-        self.batches.lose(job, stage)
-    }
-
-    /// Returns a job whose deadline has come at `now`, or whose start time has at `date`. A finished one must then be removed.
+    /// Returns an unfinished job whose deadline has come at `now`, or whose start time has at `date`.
     pub(super) fn pop_due(&mut self, now: u64, date: u64) -> Option<JobId> {
         if self.next_start().is_some_and(|start| start <= date) {
             return self.starts.pop_first().map(|(_, (_, id))| id);
         }
-        let due = self.first_deadline().filter(|(at, _)| *at <= now)?;
-        self.deadlines.remove(&due);
-        Some(due.1)
+        self.next_deadline().filter(|at| *at <= now)?;
+        Some(self.deadlines.pop_first()?.1)
     }
 
     /// Refreshes the queue positions of one name, and returns the jobs concerned. `None` once all are up to date.
@@ -345,7 +340,8 @@ impl Catalog {
         self.shift(io, id, None, Some((state, deadline)));
     }
 
-    pub(super) fn remove(&mut self, io: &Io, id: JobId) -> Option<Box<Job>> {
+    pub(super) fn remove(&mut self, io: &Io, id: JobId, departure: Departure) -> Option<Box<Job>> {
+        self.leave(id, &[], departure);
         self.shift(io, id, Some(self.get(id)?.stage()), None);
         let job = self.jobs.remove(&id)?;
         self.dates.remove(id, job.record.since);

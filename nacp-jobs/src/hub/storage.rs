@@ -25,8 +25,8 @@ use crate::set::JobSet;
 use crate::wire::encode;
 use format::Meta;
 use keys::{
-    LOSSES, Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, job_of_value,
-    segment_key,
+    Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, job_of_value,
+    losses_key, segment_key,
 };
 use purge::Purge;
 use reads::{Entry, Reads};
@@ -43,6 +43,9 @@ const NEWEST: u64 = 256;
 
 /// How long no stubs are stored once they may have been too large for the store.
 const SEGMENT_PAUSE: Duration = Duration::from_secs(60);
+
+/// The most expired and evicted jobs in one write.
+const MAX_DELETIONS: usize = 1024;
 
 /// About the size of a record.
 const RECORD_BYTES: u64 = 512;
@@ -160,11 +163,9 @@ impl<C, R> Store<C, R> {
         self.journal.put(key, cursor.map(encode));
     }
 
-    pub(super) fn save_losses(&mut self, group: &Group, losses: Option<Losses>) {
+    pub(super) fn save_losses(&mut self, group: &Group, losses: Option<&Losses>) {
         self.require_format(4);
-        let key = encode(&(&group.batch, &group.name, &group.scope));
-        let key = [LOSSES, key.as_cbor()].concat();
-        self.journal.put(key, losses.as_ref().map(encode));
+        self.journal.put(losses_key(group), losses.map(encode));
     }
 
     pub(super) fn save_pace(&mut self, limiter: &Limiter, date: Option<u64>) {
@@ -333,9 +334,14 @@ impl<C, R> Store<C, R> {
         }
     }
 
-    /// Lets the [deletion](Self::delete) of a job be committed before earlier changes.
-    pub(super) fn purge(&mut self, location: Location) {
-        self.purge.push(location);
+    /// Lets the [deletion](Self::delete) of a job be committed before earlier changes. `groups` count it as lost.
+    pub(super) fn purge(&mut self, location: Location, groups: Vec<Group>) {
+        self.purge.push(location, groups);
+    }
+
+    /// Returns whether the next write has room for more deletions. A full store may need them all.
+    pub(super) fn takes_deletions(&self) -> bool {
+        self.purge.waiting() < MAX_DELETIONS || self.is_write_failing()
     }
 
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.

@@ -26,11 +26,13 @@ pub(crate) struct Submit {
 
 /// The first item of the argument of [`ADD`](super::ADD).
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Add {
     pub(crate) name: Text,
     #[serde(default)]
     pub(crate) options: JobOptions,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) allow_empty: bool,
 }
 
 /// A job's key, perhaps with a concurrency key of its own.

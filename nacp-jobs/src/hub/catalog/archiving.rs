@@ -7,7 +7,7 @@ use nacp_proto::{Payload, Text};
 use super::archive::{Archive, Tuning};
 use super::segment::{CAPACITY, Member, PastAttempts, Segment};
 use super::stub::{Outline, Stub, hash_id, hash_job_key};
-use super::{Catalog, Job};
+use super::{Catalog, Departure, Job};
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
 use crate::ids::JobId;
@@ -137,7 +137,13 @@ impl Catalog {
     }
 
     /// As [`remove`](Self::remove), for an archived job.
-    pub(in crate::hub) fn remove_archived(&mut self, id: JobId) -> Option<Stub> {
+    pub(in crate::hub) fn remove_archived(
+        &mut self,
+        id: JobId,
+        departure: Departure,
+    ) -> Option<Stub> {
+        self.stub(id)?;
+        self.leave(id, &[], departure);
         let member = self.archive.get(id)?;
         let (stub, outline, stage) = (
             member.stub(),

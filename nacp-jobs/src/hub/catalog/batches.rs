@@ -1,16 +1,19 @@
-//! The jobs of each batch, what it has lost, and the jobs that wait for it (specification, 16.8.1, 16.8.9 and 16.8.10).
+//! The jobs of each batch, and the jobs that wait for it (specification, 16.8.1 and 16.8.10).
+
+mod remembering;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use nacp_proto::Text;
-use serde::{Deserialize, Serialize};
 
+use super::losses::Losses;
 use super::merge::merge;
 use super::stub::Outline;
 use crate::history::JobStage;
 use crate::hub::job::record::Record;
 use crate::ids::JobId;
 use crate::set::JobSet;
+pub(in crate::hub) use remembering::{Departure, Vacancy};
 
 /// The part of a batch that has one job name and one key scope, and so one set of permissions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,21 +26,15 @@ pub(in crate::hub) struct Group {
 /// A batch and a key scope, which is what a job waits for.
 type Scoped = (Text, Option<Text>);
 
-/// The outcomes that a part of a batch no longer has.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(in crate::hub) struct Losses {
-    pub(in crate::hub) jobs: u64,
-    pub(in crate::hub) unsuccessful: u64,
-    /// The lowest [order](Record::order) of those.
-    pub(in crate::hub) first_unsuccessful: Option<u64>,
-}
-
 #[derive(Debug, Default)]
 pub(in crate::hub) struct Members {
     age: u64,
     pub(in crate::hub) stages: Stages,
     pub(in crate::hub) losses: Losses,
+    /// The number of its last loss among those of all batches.
+    last_loss: u64,
+    /// When it ends, if it was submitted without jobs.
+    expiry: Option<u64>,
     /// The stages and orders of those whose order is below their number.
     replacements: BTreeSet<(JobStage, u64)>,
     /// And of those whose order is above it.
@@ -56,15 +53,15 @@ pub(in crate::hub) enum Ending {
     Unknown,
     Succeeded,
     Unsuccessful,
-    /// One that has not succeeded is gone, so no retry can repair the batch.
+    /// One that has not succeeded is gone, so a retry alone cannot repair the batch.
     Lost,
 }
 
 #[derive(Debug)]
 pub(in crate::hub) enum BatchEvent {
     Ended(JobId, Ending),
-    /// Nothing is left of its batch, so its losses are forgotten too.
-    Forgotten(Group),
+    /// To be [forgotten](Batches::forget) after the next commit.
+    Vacant(Vacancy),
 }
 
 #[derive(Debug, Default)]
@@ -78,11 +75,22 @@ pub(in crate::hub) struct Batches {
     /// How many jobs wait, or would after a retry.
     dependents: BTreeMap<Scoped, u64>,
     changed: BTreeSet<Scoped>,
+    /// The jobs lost since the start, and the keys that are remembered.
+    losses: u64,
+    keys: usize,
+    /// Those whose losses are not as stored.
+    unsaved: BTreeSet<Group>,
+    /// Those submitted without jobs, by their expiry.
+    empty: BTreeSet<(u64, Group)>,
 }
 
 impl Members {
     fn is_empty(&self) -> bool {
         self.stages.iter().all(JobSet::is_empty)
+    }
+
+    fn is_unused(&self) -> bool {
+        self.is_empty() && self.losses.is_blank()
     }
 
     /// Returns whether a job in one of these stages has an order below `order`.
@@ -110,10 +118,14 @@ impl Members {
     }
 
     fn ending(&self, order: u64) -> Ending {
-        match self.losses.first_unsuccessful {
-            Some(first) if first < order => Ending::Lost,
-            _ if self.has_older(order, is_unsuccessful) => Ending::Unsuccessful,
-            _ => Ending::Succeeded,
+        let (has_lost, [_, missing]) =
+            (self.losses.has_failure_before(order), self.losses.missing());
+        if has_lost && missing > 0 {
+            Ending::Lost
+        } else if has_lost || self.has_older(order, is_unsuccessful) {
+            Ending::Unsuccessful
+        } else {
+            Ending::Succeeded
         }
     }
 }
@@ -122,7 +134,7 @@ const fn is_unsuccessful(stage: JobStage) -> bool {
     matches!(stage, JobStage::Failed | JobStage::Aborted)
 }
 
-fn groups_of(job: Outline<'_>) -> impl Iterator<Item = Group> {
+pub(in crate::hub) fn groups_of(job: Outline<'_>) -> impl Iterator<Item = Group> {
     job.batches.iter().map(move |batch| Group {
         batch: batch.clone(),
         name: job.name.clone(),
@@ -153,7 +165,10 @@ impl Batches {
                 (members.replacements).extend((order < id.0).then_some((stage, order)));
                 (members.renewed).extend((order > id.0).then_some((stage, order)));
                 (members.orders).extend((order != id.0).then_some((id, order)));
-            } else if members.is_empty() && members.losses.jobs == 0 {
+                if members.expiry.is_some() {
+                    self.end_empty(&group);
+                }
+            } else if members.is_unused() {
                 self.remove(&group);
             }
             let scoped = (group.batch, group.scope);
@@ -200,23 +215,6 @@ impl Batches {
         if jobs.is_empty() {
             self.waiting.remove(scoped);
         }
-    }
-
-    pub(super) fn lose(&mut self, job: Outline<'_>, stage: JobStage) -> Vec<(Group, Losses)> {
-        let failure = is_unsuccessful(stage).then_some(job.order);
-        let count = |group| {
-            let losses = &mut self.members(&group).losses;
-            losses.jobs = losses.jobs.saturating_add(1);
-            losses.unsuccessful = losses.unsuccessful.saturating_add(failure.is_some().into());
-            losses.first_unsuccessful = losses.first_unsuccessful.into_iter().chain(failure).min();
-            (group, *losses)
-        };
-        groups_of(job).map(count).collect()
-    }
-
-    pub(in crate::hub) fn restore_losses(&mut self, group: Group, losses: Losses) {
-        self.members(&group).losses = losses;
-        self.changed.insert((group.batch, group.scope));
     }
 
     /// Returns whether a job waits for one of this record's batches.
@@ -267,11 +265,12 @@ impl Batches {
         while let Some(scoped) = self.changed.pop_first() {
             let first = self.waiting.get(&scoped).and_then(BTreeSet::first).copied();
             let event = match first {
-                Some(job) => self.release(&scoped, job),
-                None => self.forget(&scoped),
+                Some(job) => self.release(&scoped, job).inspect(|_| {
+                    self.changed.insert(scoped);
+                }),
+                None => self.vacancy(scoped),
             };
             if event.is_some() {
-                self.changed.insert(scoped);
                 return event;
             }
         }
@@ -288,14 +287,6 @@ impl Batches {
         }
         self.set_waiting(scoped, (order, id), false);
         Some(BatchEvent::Ended(id, ending))
-    }
-
-    fn forget(&mut self, (batch, scope): &Scoped) -> Option<BatchEvent> {
-        let groups = || self.in_scope(batch, scope.as_ref());
-        let is_gone = groups().all(|(_, members)| members.is_empty());
-        let group = groups().next().filter(|_| is_gone)?.0.clone();
-        self.remove(&group);
-        Some(BatchEvent::Forgotten(group))
     }
 
     pub(in crate::hub) fn in_scope(

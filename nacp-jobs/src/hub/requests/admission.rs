@@ -251,8 +251,7 @@ impl Hub {
                 self.check_dependency(io, origin.from, keyed)?;
                 let mut inherited = Inherited::default();
                 if let Some((id, _)) = replaced {
-                    inherited = self.inherit(id, &keyed.options)?;
-                    self.delete(io, id);
+                    inherited = self.inherit(io, id, &keyed.options)?;
                 }
                 self.create(io, origin, keyed, inherited)
             }

@@ -80,7 +80,11 @@ impl Hub {
         (payload, headers): (&Payload, Option<&Headers>),
     ) -> Result<Added, Unserved> {
         let mut items = payload.items();
-        let Add { name, options } = decode(&items.next().unwrap_or_default())?;
+        let Add {
+            name,
+            options,
+            allow_empty,
+        } = decode(&items.next().unwrap_or_default())?;
         if !access::may_run(io, app, &name) {
             return Err(failure::forbidden().into());
         }
@@ -91,6 +95,22 @@ impl Hub {
             let expected = format!("expected up to {MAX_ADDED} keys, each with an argument");
             return Err(failure::bad_argument(&expected).into());
         };
+        if let Some(batch) = options
+            .batch
+            .as_ref()
+            .filter(|_| allow_empty && jobs.is_empty())
+        {
+            let group = Group {
+                batch: Text::new(batch),
+                scope: access::key_scope(io, app, &name),
+                name: name.clone(),
+            };
+            let (date, expiry) = (
+                self.clock.date(io.now),
+                self.clock.after(io, self.config.keep_results),
+            );
+            self.catalog.batches_mut().keep_empty(group, date, expiry);
+        }
         let keys = jobs
             .iter()
             .map_while(|[key, _]| decode::<AddedKey>(key).ok());
@@ -148,11 +168,13 @@ impl Hub {
             let oldest = oldest.and_then(|id| self.catalog.outline(id));
             info.add(
                 stages.each_ref().map(|jobs| jobs.len() as u64),
-                oldest.map(|(job, _)| job.since),
+                oldest
+                    .map(|(job, _)| job.since)
+                    .or(members.losses.empty_since),
             );
-            info.lost = info.lost.saturating_add(members.losses.jobs);
-            info.lost_unsuccessful =
-                (info.lost_unsuccessful).saturating_add(members.losses.unsuccessful);
+            let [lost, unsuccessful] = members.losses.missing();
+            info.lost = info.lost.saturating_add(lost);
+            info.lost_unsuccessful = (info.lost_unsuccessful).saturating_add(unsuccessful);
         }
         infos.truncate(MAX_PAGE);
         infos

@@ -8,10 +8,11 @@ use nacp_proto::{AppId, Payload, Text};
 
 use super::batches::may_see;
 use crate::failure::{self, Failure};
-use crate::hub::Hub;
+use crate::hub::catalog::Departure;
 use crate::hub::job::plan::{Dependency, Plan};
 use crate::hub::job::record::{Field, Record};
 use crate::hub::job::state::State;
+use crate::hub::{Commit, Hub};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::options::JobOptions;
@@ -49,7 +50,13 @@ pub(super) fn check_priority(
 }
 
 impl Hub {
-    pub(super) fn inherit(&self, id: JobId, options: &JobOptions) -> Result<Inherited, Answer> {
+    /// Deletes an outcome that a job with these options replaces.
+    pub(super) fn inherit(
+        &mut self,
+        io: &Io,
+        id: JobId,
+        options: &JobOptions,
+    ) -> Result<Inherited, Answer> {
         let Some(record) = self.catalog.get(id).map(|job| &job.record) else {
             return Ok(Inherited::default());
         };
@@ -58,15 +65,20 @@ impl Hub {
             Some((batch, _)) => self.keeps_age(record, batch),
             None => !record.batches().is_empty(),
         };
-        Ok(Inherited {
-            batches: record.batches().into(),
-            order: NonZeroU64::new(record.order(id)).filter(|_| keeps_age),
-        })
+        let order = NonZeroU64::new(record.order(id)).filter(|_| keeps_age);
+        let mut batches: Box<[Text]> = record.batches().into();
+        if let Some(batch) = &options.batch {
+            batches = self.with_batch(record, batch);
+            self.catalog.set_batches(io, id, batches.clone());
+        }
+        self.delete(io, id, Departure::Replaced);
+        Ok(Inherited { batches, order })
     }
 
     /// Returns a job's batches once it has joined another. It leaves the oldest, but those that a job depends on last.
-    fn with_batch(&self, record: &Record, batches: &[Text], batch: &str) -> Box<[Text]> {
-        let mut kept: Vec<_> = batches.iter().filter(|it| *it != batch).cloned().collect();
+    fn with_batch(&self, record: &Record, batch: &str) -> Box<[Text]> {
+        let others = record.batches().iter().filter(|it| *it != batch);
+        let mut kept: Vec<_> = others.cloned().collect();
         let (all, scope) = (self.catalog.batches(), record.scope.as_ref());
         let mut excess = kept.len().saturating_sub(MAX_BATCHES - 1);
         kept.retain(|old| {
@@ -142,9 +154,10 @@ impl Hub {
             is_early: delay.is_some() || options.start_at > Some(self.clock.certain_date(io.now)),
             due: due.and_then(NonZeroU64::new),
             concurrency_key: options.concurrency_key.as_deref().map(Text::new),
-            batches: options.batch.iter().fold(batches, |earlier, batch| {
-                self.with_batch(record, &earlier, batch)
-            }),
+            batches: match batches.is_empty() {
+                true => options.batch.iter().map(Text::new).collect(),
+                false => batches,
+            },
             after: options.dependency().map(|(batch, is_any)| {
                 Box::new(Dependency {
                     batch: Text::new(batch),
@@ -183,8 +196,12 @@ impl Hub {
         if let Some((batch, job)) = batch.zip(self.catalog.get(id))
             && !job.record.is_in(batch)
         {
-            let batches = self.with_batch(&job.record, job.record.batches(), batch);
-            self.change_plan(io, id, |plan| plan.batches = batches);
+            let batches = self.with_batch(&job.record, batch);
+            self.catalog.set_batches(io, id, batches);
+            self.save_plan(id);
+            if self.catalog.may_regain(id) {
+                self.store.after_commit(Commit::Rejoin(id));
+            }
         }
     }
 
@@ -239,6 +256,10 @@ impl Hub {
     ) {
         self.catalog
             .reindex(io, id, |record| change(record.plan.get_or_insert_default()));
+        self.save_plan(id);
+    }
+
+    fn save_plan(&mut self, id: JobId) {
         if let Some(job) = self.catalog.get(id) {
             self.store.save(id, &job.record);
         }

@@ -21,9 +21,10 @@
 
 use std::num::NonZeroU64;
 
-use crate::hub::catalog::{Catalog, Stub};
+use crate::hub::catalog::{Catalog, Group, Stub};
 use crate::hub::job::record::{Field, Record};
 use crate::ids::JobId;
+use crate::wire::encode;
 
 pub(super) const META: &[u8] = b"HM";
 pub(super) const MEMBERS: &[u8] = b"HNM";
@@ -125,6 +126,11 @@ pub(super) fn job_of_value(key: &[u8]) -> Option<JobId> {
 /// Chunks sort apart from the log that they follow, so that adding one does not rewrite its page.
 pub(super) fn chunk_key(job: JobId, index: u8) -> Vec<u8> {
     [b"HW", &job.0.to_be_bytes()[..], &[index]].concat()
+}
+
+pub(super) fn losses_key(group: &Group) -> Vec<u8> {
+    let key = encode(&(&group.batch, &group.name, &group.scope));
+    [LOSSES, key.as_cbor()].concat()
 }
 
 pub(super) fn segment_key(kind: &[u8], number: u32) -> Vec<u8> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use nacp_proto::Payload;
 
-use crate::hub::catalog::{Job, Segment};
+use crate::hub::catalog::{Departure, Job, Segment};
 use crate::hub::deferred::{Lane, Task};
 use crate::hub::storage::keys::Location;
 use crate::hub::{Hub, Read};
@@ -57,10 +57,13 @@ impl Hub {
         whole.for_each(|(id, job)| self.restore(io, id, job));
     }
 
-    /// Adds the changed records and segments to the write that can begin now.
+    /// Adds the changed records, losses and segments to the write that can begin now.
     pub(in crate::hub) fn prepare_write(&mut self, io: &mut Io) {
         self.store
             .encode_records(|id| Some(&self.catalog.get(id)?.record));
+        while let Some((group, losses)) = self.catalog.batches_mut().poll_unsaved() {
+            self.store.save_losses(&group, losses);
+        }
         if !self.is_closed && self.store.error().is_none() {
             let attempt_key =
                 |id, record: &_, number| self.store.meta.attempt_key(id, record, number);
@@ -122,12 +125,10 @@ impl Hub {
             _ if stub.is_fresh() => return self.store.handle_rewind(io),
             held => held.and_then(Result::err),
         };
-        if other.is_none() {
-            for (group, losses) in self.catalog.lose(id) {
-                self.store.save_losses(&group, Some(losses));
-            }
-        }
-        self.catalog.remove_archived(id);
+        let departure = other
+            .as_ref()
+            .map_or(Departure::Lost, |_| Departure::Replaced);
+        self.catalog.remove_archived(id, departure);
         if let Some(job) = other {
             tracing::error!(
                 number = id.0,

@@ -1,8 +1,8 @@
 //! Deletes outcomes: when they expire, when a limit evicts them, and for operators (specification, 16.1.7).
 
-use crate::history::JobStage;
+use super::lifecycle::DEADLINE_BATCH;
 use crate::hub::Hub;
-use crate::hub::job::state::State;
+use crate::hub::catalog::{Departure, groups_of};
 use crate::hub::storage::keys::Location;
 use crate::ids::JobId;
 use crate::io::Io;
@@ -14,45 +14,67 @@ impl Hub {
         self.retention.schedule_save(io);
     }
 
-    pub(in crate::hub) fn delete(&mut self, io: &Io, id: JobId) {
-        if let Some(stub) = self.catalog.remove_archived(id) {
+    pub(in crate::hub) fn delete(&mut self, io: &Io, id: JobId, departure: Departure) {
+        // A replaced outcome must not leave the store before its replacement is there.
+        if departure != Departure::Replaced
+            && let Some(location) = Location::find(&self.catalog, id)
+        {
+            let lost = self
+                .catalog
+                .outline(id)
+                .filter(|_| departure == Departure::Lost);
+            let groups = lost.into_iter().flat_map(|(job, _)| groups_of(job));
+            self.store.purge(location, groups.collect());
+        }
+        if let Some(stub) = self.catalog.remove_archived(id, departure) {
             self.store.delete_archived(&stub);
-        } else if let Some(mut job) = self.catalog.remove(io, id) {
+        } else if let Some(mut job) = self.catalog.remove(io, id, departure) {
             self.store.delete(id, &mut job.record);
         }
     }
 
     /// Deletes an outcome for an operator. That is a loss to its batches only while a job waits for one.
     pub(in crate::hub) fn discard(&mut self, io: &Io, id: JobId) {
-        let Some(job) = self.catalog.get(id) else {
-            return;
+        let job = self.catalog.get(id);
+        match job.is_some_and(|job| self.catalog.batches().is_awaited(&job.record)) {
+            true => self.delete(io, id, Departure::Lost),
+            false => self.delete(io, id, Departure::Withdrawn),
+        }
+    }
+
+    /// Evicts one outcome if a limit is exceeded, and returns whether it has.
+    pub(in crate::hub) fn evict(&mut self, io: &Io) -> bool {
+        let Some((id, limit)) = self.catalog.excess(&self.config) else {
+            return false;
         };
-        if self.catalog.batches().is_awaited(&job.record) {
-            return self.expire(io, id);
-        }
-        self.store.purge(Location::of(id, &job.record));
-        self.delete(io, id);
+        self.retention.note_eviction(limit);
+        self.delete(io, id, Departure::Lost);
+        true
     }
 
-    /// Deletes an outcome that no other change replaces, and counts it as lost to its batches.
-    pub(in crate::hub) fn expire(&mut self, io: &Io, id: JobId) {
-        let losses = self.catalog.lose(id);
-        // A failure must not leave the store ahead of its count, or a job that waits for its batch could run.
-        let may_go_first = losses.is_empty()
-            || self.catalog.state(id).map(State::stage) == Some(JobStage::Succeeded);
-        if let Some(location) = Location::find(&self.catalog, id).filter(|_| may_go_first) {
-            self.store.purge(location);
+    /// Deletes expired and excess outcomes, as many as one write takes. All jobs wait for that write.
+    pub(in crate::hub) fn trim(&mut self, io: &Io) {
+        let now = self.clock.now(io);
+        for _ in 0..DEADLINE_BATCH {
+            if !self.store.takes_deletions() {
+                return;
+            }
+            if let Some((_, id)) = self.catalog.next_expiry().filter(|(at, _)| *at <= now) {
+                self.delete(io, id, Departure::Lost);
+            } else if !self.evict(io) && !self.catalog.batches_mut().expire(now) {
+                return;
+            }
         }
-        for (group, losses) in losses {
-            self.store.save_losses(&group, Some(losses));
-        }
-        self.delete(io, id);
     }
 
-    pub(in crate::hub) fn evict(&mut self, io: &Io) {
-        while let Some((id, limit)) = self.catalog.excess(&self.config) {
-            self.retention.note_eviction(limit);
-            self.expire(io, id);
-        }
+    /// Returns when to [trim](Self::trim) next. While the next write is full, that is decided once it has begun.
+    pub(in crate::hub) fn next_trim(&self) -> Option<u64> {
+        let times = [
+            self.catalog.excess(&self.config).map(|_| 0),
+            self.catalog.next_expiry().map(|(at, _)| at),
+            self.catalog.batches().next_expiry(),
+        ];
+        let first = times.into_iter().flatten().min();
+        first.filter(|_| self.store.takes_deletions())
     }
 }

@@ -5,10 +5,10 @@ use std::num::NonZeroU64;
 use nacp_link::Answer;
 
 use crate::failure::Failure;
-use crate::hub::Hub;
-use crate::hub::catalog::{BatchEnding, BatchEvent};
+use crate::hub::catalog::{BatchEnding, BatchEvent, Group, Losses};
 use crate::hub::job::record::Record;
 use crate::hub::job::state::State;
+use crate::hub::{Commit, Hub};
 use crate::ids::JobId;
 use crate::io::Io;
 use crate::record::Verdict;
@@ -61,10 +61,30 @@ impl Hub {
         }
     }
 
+    /// Adds what a batch has stored. Call it once all jobs are restored.
+    pub(in crate::hub) fn restore_losses(&mut self, io: &Io, group: Group, losses: Losses) {
+        let (boot, date) = (self.retention.boot(), self.clock.date(io.now));
+        let left = losses
+            .empty_since
+            .map(|since| self.retention.remaining(boot, since, date));
+        let expiry = left.map(|left| self.clock.after(io, left));
+        // A full store is given losses ahead of its format.
+        self.store.require_format(4);
+        for id in self
+            .catalog
+            .batches_mut()
+            .restore_losses(group, losses, expiry)
+        {
+            self.catalog.regain(id);
+        }
+    }
+
     pub(in crate::hub) fn handle_batch_event(&mut self, io: &mut Io, event: BatchEvent) {
         match event {
             BatchEvent::Ended(id, ending) => self.end_wait(io, id, ending),
-            BatchEvent::Forgotten(group) => self.store.save_losses(&group, None),
+            BatchEvent::Vacant(vacancy) => {
+                self.store.after_commit(Commit::Forget(Box::new(vacancy)))
+            }
         }
     }
 
@@ -84,7 +104,7 @@ impl Hub {
                 Some(format!("a job of the batch `{batch}` has not succeeded"))
             }
             BatchEnding::Lost => Some(format!(
-                "the batch `{batch}` has lost a job that had not succeeded, so no retry helps: use a new batch"
+                "the batch `{batch}` has lost a job that had not succeeded: submit that job again before a retry, or use a new batch"
             )),
             BatchEnding::Unknown => Some(format!("the hub no longer has the batch `{batch}`")),
         };

@@ -243,7 +243,11 @@ impl Hub {
                 self.readers
                     .end(reader, ending(id, answer.clone(), job.record.total_parts));
             }
-            self.evict(io);
+            self.catalog.regain(id);
+            // One goes in any case, so that evictions keep up with a write that finishes many jobs.
+            if self.evict(io) {
+                self.trim(io);
+            }
         }
     }
 
@@ -305,6 +309,7 @@ impl Hub {
         self.attempts
             .reservations
             .handle_timeout(self.clock.now(io));
+        self.trim(io);
         let (now, date) = (self.clock.now(io), self.clock.certain_date(io.now));
         for _ in 0..DEADLINE_BATCH {
             let Some(id) = self.catalog.pop_due(now, date) else {
@@ -314,9 +319,6 @@ impl Hub {
                 Some((_, worker)) => {
                     worker.wants_list = true;
                     self.apply(io, id, Input::Expire);
-                }
-                None if matches!(self.catalog.state(id), Some(State::Finished(_))) => {
-                    self.expire(io, id)
                 }
                 None => self.requeue(io, id, None),
             }

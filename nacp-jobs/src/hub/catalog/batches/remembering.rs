@@ -1,0 +1,177 @@
+//! What a batch remembers beyond its jobs, and for how long (specification, 16.8.9 and 16.8.11).
+
+use nacp_proto::Text;
+
+use super::{BatchEvent, Batches, Group, Members, Scoped, groups_of};
+use crate::hub::catalog::losses::{Losses, Standing};
+use crate::hub::catalog::stub::Outline;
+use crate::ids::JobId;
+
+/// The most keys of lost jobs that all batches together remember.
+const MAX_KEYS: usize = 1 << 20;
+
+/// Beyond so many batches without jobs, the oldest expire early.
+const MAX_EMPTY: usize = 1 << 16;
+
+/// Why a job leaves a batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::hub) enum Departure {
+    /// The batch is incomplete without it.
+    Lost,
+    /// An operator has deleted it, while no job waited for the batch.
+    Withdrawn,
+    /// Another job with its key takes its place in the same commit.
+    Replaced,
+}
+
+/// A batch that has no job left, as it was after so many losses in all.
+#[derive(Debug)]
+pub(in crate::hub) struct Vacancy(Scoped, u64);
+
+impl Batches {
+    /// The only way for a job to leave a batch. It must then be [shifted](Self::shift) out.
+    pub(in crate::hub::catalog) fn leave(
+        &mut self,
+        group: Group,
+        standing: Standing,
+        departure: Departure,
+    ) {
+        match departure {
+            Departure::Lost => {
+                let has_room = self.keys < MAX_KEYS;
+                self.change_losses(&group, |it| it.add(standing, has_room));
+                self.losses += 1;
+                self.members(&group).last_loss = self.losses;
+                self.unsaved.insert(group);
+            }
+            Departure::Withdrawn => self.change_losses(&group, |it| {
+                it.remove(standing.key);
+            }),
+            Departure::Replaced => {}
+        }
+    }
+
+    pub(in crate::hub::catalog) fn regain(&mut self, job: Outline<'_>, standing: Standing) {
+        for group in groups_of(job) {
+            self.change_losses(&group, |it| it.regain(standing));
+        }
+    }
+
+    /// Returns whether one of a job's batches may have lost its key.
+    pub(in crate::hub::catalog) fn may_regain(&self, job: Outline<'_>) -> bool {
+        let has_keys = |group| {
+            self.groups
+                .get(&group)
+                .is_some_and(|it| it.losses.keys() > 0)
+        };
+        self.keys > 0 && groups_of(job).any(has_keys)
+    }
+
+    fn change_losses(&mut self, group: &Group, change: impl FnOnce(&mut Losses)) {
+        let losses = &mut self.members(group).losses;
+        let before = losses.keys();
+        change(losses);
+        let after = losses.keys();
+        if after != before {
+            self.keys = self.keys + after - before;
+            self.unsaved.insert(group.clone());
+        }
+    }
+
+    /// Returns the members that may have returned. `expiry` applies if the batch was submitted without jobs.
+    pub(in crate::hub) fn restore_losses(
+        &mut self,
+        group: Group,
+        losses: Losses,
+        expiry: Option<u64>,
+    ) -> Vec<JobId> {
+        self.keys += losses.keys();
+        self.empty.extend(expiry.map(|at| (at, group.clone())));
+        let members = self.members(&group);
+        let stages = members.stages.iter().filter(|_| losses.keys() > 0);
+        let jobs = stages.flat_map(|jobs| jobs.iter()).collect();
+        (members.losses, members.expiry) = (losses, expiry);
+        self.changed.insert((group.batch, group.scope));
+        jobs
+    }
+
+    /// Returns a group whose losses must be stored, or `None` for them if they must be deleted.
+    pub(in crate::hub) fn poll_unsaved(&mut self) -> Option<(Group, Option<&Losses>)> {
+        let group = self.unsaved.pop_first()?;
+        let losses = self.groups.get(&group).map(|it| &it.losses);
+        Some((group, losses.filter(|it| !it.is_blank())))
+    }
+
+    /// Lets a batch exist without jobs until `expiry`, unless it has some.
+    pub(in crate::hub) fn keep_empty(&mut self, group: Group, date: u64, expiry: u64) {
+        if !self.is_vacant(&group.batch, group.scope.as_ref()) {
+            return;
+        }
+        self.end_empty(&group);
+        let members = self.members(&group);
+        (members.losses.empty_since, members.expiry) = (Some(date), Some(expiry));
+        self.unsaved.insert(group.clone());
+        self.empty.insert((expiry, group));
+    }
+
+    pub(super) fn end_empty(&mut self, group: &Group) {
+        if let Some(members) = self.groups.get_mut(group)
+            && let Some(expiry) = members.expiry.take()
+        {
+            members.losses.empty_since = None;
+            self.empty.remove(&(expiry, group.clone()));
+            self.unsaved.insert(group.clone());
+        }
+    }
+
+    pub(in crate::hub) fn next_expiry(&self) -> Option<u64> {
+        let (expiry, _) = self.empty.first()?;
+        Some(if self.empty.len() > MAX_EMPTY {
+            0
+        } else {
+            *expiry
+        })
+    }
+
+    /// Ends the next empty batch if it is due, and returns whether it was.
+    pub(in crate::hub) fn expire(&mut self, now: u64) -> bool {
+        let is_due = self.next_expiry().is_some_and(|at| at <= now);
+        if is_due && let Some((_, group)) = self.empty.pop_first() {
+            self.end_empty(&group);
+            if self.groups.get(&group).is_some_and(Members::is_unused) {
+                self.remove(&group);
+            }
+        }
+        is_due
+    }
+
+    fn is_vacant(&self, batch: &str, scope: Option<&Text>) -> bool {
+        self.in_scope(batch, scope).all(|(_, it)| it.is_empty())
+    }
+
+    pub(super) fn vacancy(&self, scoped: Scoped) -> Option<BatchEvent> {
+        let (batch, scope) = (&scoped.0, scoped.1.as_ref());
+        let has_lost = self
+            .in_scope(batch, scope)
+            .any(|(_, it)| it.losses.missing() != [0, 0]);
+        (has_lost && self.is_vacant(batch, scope))
+            .then_some(BatchEvent::Vacant(Vacancy(scoped, self.losses)))
+    }
+
+    /// Forgets a batch whose last deletion is committed, unless it has been used since. A change of that kind leads here again.
+    pub(in crate::hub) fn forget(&mut self, Vacancy(scoped, losses): &Vacancy) {
+        let groups = || self.in_scope(&scoped.0, scoped.1.as_ref());
+        if self.waiting.contains_key(scoped)
+            || groups().any(|(_, it)| !it.is_empty() || it.last_loss > *losses)
+        {
+            return;
+        }
+        // An empty part must not outlast another's failure.
+        for group in groups().map(|(group, _)| group.clone()).collect::<Vec<_>>() {
+            self.end_empty(&group);
+            self.change_losses(&group, |it| *it = Losses::default());
+            self.remove(&group);
+            self.unsaved.insert(group);
+        }
+    }
+}

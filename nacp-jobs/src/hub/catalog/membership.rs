@@ -1,0 +1,57 @@
+//! Jobs that leave their batches, and return to them (specification, 16.8.9).
+
+use nacp_proto::Text;
+
+use super::losses::Standing;
+use super::stub::hash_job_key;
+use super::{Catalog, Departure, Outline, groups_of, outline};
+use crate::ids::JobId;
+use crate::io::Io;
+
+impl Catalog {
+    /// Replaces a job's batches. Those that it leaves have lost it.
+    pub(in crate::hub) fn set_batches(&mut self, io: &Io, id: JobId, batches: Box<[Text]>) {
+        self.leave(id, &batches, Departure::Lost);
+        self.reindex(io, id, |record| {
+            record.plan.get_or_insert_default().batches = batches
+        });
+    }
+
+    /// Call it before a job leaves all of its batches but the `kept` ones.
+    pub(super) fn leave(&mut self, id: JobId, kept: &[Text], departure: Departure) {
+        let Some((job, _)) = outline(&self.jobs, &self.archive, id) else {
+            return;
+        };
+        for group in groups_of(job).filter(|it| !kept.contains(&it.batch)) {
+            if let Some(standing) = self.standing(id) {
+                self.batches.leave(group, standing, departure);
+            }
+        }
+    }
+
+    /// Returns whether a job may make up for one that its batches have lost.
+    pub(in crate::hub) fn may_regain(&self, id: JobId) -> bool {
+        self.outline(id)
+            .is_some_and(|(job, _)| self.batches.may_regain(job))
+    }
+
+    /// Call it once a job's membership or its success is committed.
+    pub(in crate::hub) fn regain(&mut self, id: JobId) {
+        if let Some((job, _)) = outline(&self.jobs, &self.archive, id)
+            && self.batches.may_regain(job)
+            && let Some(standing) = self.standing(id)
+        {
+            self.batches.regain(job, standing);
+        }
+    }
+
+    fn standing(&self, id: JobId) -> Option<Standing> {
+        let (Outline { order, .. }, stage) = self.outline(id)?;
+        let [high, low] = match self.stub(id) {
+            Some(stub) => stub.key_hash,
+            None => hash_job_key(&self.get(id)?.record.job_key()),
+        };
+        let key = u64::from(high) << 32 | u64::from(low);
+        Some(Standing { key, order, stage })
+    }
+}
