@@ -9,7 +9,8 @@ mod requests;
 pub use nacp_jobs::{
     AttemptEnd, AttemptInfo, BatchInfo, BulkAction, HubConfig, HubConfigError, HubJob, HubSchedule,
     JobLog, JobOptions, JobPage, JobQuery, JobRecord, JobResult, JobSelection, JobStage, QueueInfo,
-    Rate, RateError, Recurrence, ResultPage, ScheduleError, ScheduleInfo, SubmitReport, WorkerInfo,
+    Rate, RateError, Recurrence, ResultPage, ScheduleError, ScheduleInfo, StoreFormat,
+    SubmitReport, WorkerInfo,
 };
 
 pub use batch::Submitter;

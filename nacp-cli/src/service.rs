@@ -28,6 +28,7 @@ use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
 use std::time::{Duration, SystemTime};
 
+use nacp::hub::StoreFormat;
 use nacp::{AppId, Builder, HubConfig, NApp, Sockets};
 use serde::Serialize;
 use tokio::sync::watch;
@@ -79,6 +80,8 @@ struct Reloaded {
 #[derive(Serialize)]
 struct Checked<'a> {
     listen: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    store_format: Option<u32>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     rates: Vec<JobRates<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -136,7 +139,11 @@ impl Service {
     }
 
     /// Prints the result of `--check`.
-    pub(crate) fn report_valid(&self, output: &mut Output) -> Result<(), Stop> {
+    pub(crate) fn report_valid(
+        &self,
+        format: Option<StoreFormat>,
+        output: &mut Output,
+    ) -> Result<(), Stop> {
         let listen = self.config.listen.iter().map(ToString::to_string).collect();
         let (now, sections) = (SystemTime::now(), self.config.hub.schedules.iter());
         let schedules: Vec<_> = sections.map(|(id, it)| it.preview(id, now)).collect();
@@ -145,9 +152,13 @@ impl Service {
         for line in schedules.iter().flat_map(Preview::lines) {
             output.word(line)?;
         }
+        if let Some(format) = format {
+            output.word(format_args!("the store has {format}"))?;
+        }
         output.word("the configuration is valid")?;
         let checked = Checked {
             listen,
+            store_format: format.map(StoreFormat::number),
             rates,
             schedules,
         };

@@ -46,6 +46,7 @@ use retention::Retention;
 use scheduler::{Limiter, Scheduler};
 use schedules::Schedules;
 use storage::Store;
+pub use storage::format::StoreFormat;
 use storage::format::{self, Meta};
 pub use storage::load::{HubIndex, HubPage, HubStoreError};
 use timers::Timers;
@@ -157,6 +158,9 @@ pub(crate) struct Hub {
 
 impl Hub {
     pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, mut index: HubIndex) -> Self {
+        if let Some(format) = index.format() {
+            tracing::info!("the store has {format}");
+        }
         let jobs = index.take_jobs();
         let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
         let finished = jobs.iter().filter(|(_, job)| job.stage().is_finished());

@@ -44,7 +44,7 @@ pub use history::{
     AttemptEnd, AttemptInfo, JobLog, JobPage, JobQuery, JobRecord, JobStage, QueueInfo,
     ScheduleInfo, WorkerInfo,
 };
-pub use hub::{HubConfig, HubConfigError, HubIndex, HubJob, HubPage, HubStoreError};
+pub use hub::{HubConfig, HubConfigError, HubIndex, HubJob, HubPage, HubStoreError, StoreFormat};
 pub use ids::{CallId, HandlerId, RunId, StreamOwner, is_key};
 pub use mailbox::{Interrupted, Mailbox};
 pub use options::JobOptions;

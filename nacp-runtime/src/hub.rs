@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nacp_jobs::{HubConfig, HubIndex, HubPage, HubStoreError, ScheduleError};
+use nacp_jobs::{HubConfig, HubIndex, HubPage, HubStoreError, ScheduleError, StoreFormat};
 use nacp_proto::{AppId, Entry};
 use nacp_store::{HubStorage, StorageError};
 use tokio::task::spawn_blocking;
@@ -125,6 +125,33 @@ impl Hub {
     /// Fails if the store cannot be read, belongs to another hub, or is not one that this release can use.
     pub async fn check_store(&self, name: &AppId) -> Result<(), StorageError> {
         Ok(self.verdict(name).await?.unwrap_or(Ok(()))?)
+    }
+
+    /// Reads what [`take_over_as`](Self::take_over_as) would, without disturbing an active hub. Returns the store's format, or
+    /// `None` if it is empty. Cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// As `take_over_as`.
+    pub async fn inspect_store(&self, name: &AppId) -> Result<Option<StoreFormat>, StorageError> {
+        let (storage, mut index, mut start) = (self.storage()?, HubIndex::default(), Vec::new());
+        let all = index.remaining();
+        while let Some((range, limit)) = index.next_scan(&start, PAGE) {
+            let entries = storage.peek_page(range.clone(), limit).await?;
+            let Some((last, _)) = entries.last() else {
+                start = range.end;
+                continue;
+            };
+            start = [last, &[0][..]].concat();
+            // The first entry bounds the numbers of the jobs, and an active hub keeps adding some.
+            index.extend(storage.peek_page(all.clone(), 1).await?)?;
+            index.extend(entries)?;
+            index.discard_jobs();
+        }
+        if storage.is_shared() {
+            index.claim(name, &self.config)?;
+        }
+        Ok(index.format())
     }
 
     /// Outlasts an outage, and an empty store that another hub is about to claim.

@@ -8,6 +8,7 @@ mod export;
 mod header;
 mod locked;
 mod open;
+mod overlay;
 mod read_ahead;
 mod space;
 mod tables;
@@ -50,10 +51,11 @@ use crate::storage::{Change, Entries, HubStorage, JobStorage, StorageError};
 pub struct JobStore {
     path: Arc<Path>,
     engine: Arc<Mutex<Engine>>,
-    /// `None` on a simulated disk.
+    /// `None` on a simulated disk, and if it is read-only.
     file: Option<Arc<LockedFile>>,
     /// Whether the last check has not found the file at its path.
     is_unlinked: Arc<AtomicBool>,
+    is_read_only: bool,
     /// Held for the duration of a backup.
     backup: Arc<Mutex<()>>,
 }
@@ -84,6 +86,20 @@ impl JobStore {
     pub fn verify(path: impl AsRef<Path>) -> Result<(), OpenError> {
         let path = path.as_ref();
         open::verify(path).map_err(|fault| OpenError::new(path, &fault))
+    }
+
+    /// As [`verify`](Self::verify), and returns a store whose writes fail. The file stays locked and unchanged.
+    ///
+    /// # Errors
+    ///
+    /// As `verify`, so the file must be writable.
+    pub fn inspect(path: impl AsRef<Path>) -> Result<Self, OpenError> {
+        let path = path.as_ref();
+        let engine = open::open_read_only(path).map_err(|fault| OpenError::new(path, &fault))?;
+        Ok(Self {
+            is_read_only: true,
+            ..Self::new(path, engine, None)
+        })
     }
 
     /// Writes a copy of the store to `path`, with mode 0600, while other calls continue. To restore it, copy it back.
@@ -130,6 +146,7 @@ impl JobStore {
             engine: Arc::new(Mutex::new(engine)),
             file,
             is_unlinked: Arc::default(),
+            is_read_only: false,
             backup: Arc::default(),
         }
     }
@@ -165,6 +182,9 @@ impl JobStorage for JobStore {
     }
 
     async fn write(&self, changes: Vec<Change>) -> Result<(), StorageError> {
+        if self.is_read_only {
+            return Err("the store was opened only for inspection".into());
+        }
         let is_unlinked = self.is_unlinked.clone();
         self.run(move |engine| {
             // A restart would not find this write.
@@ -188,6 +208,14 @@ impl HubStorage for JobStore {
             found
         })
         .await
+    }
+
+    async fn peek_page(
+        &self,
+        range: Range<Vec<u8>>,
+        limit: usize,
+    ) -> Result<Entries, StorageError> {
+        self.scan(range, limit).await
     }
 
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {

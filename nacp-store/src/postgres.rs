@@ -167,7 +167,15 @@ impl HubStorage for PostgresStore {
         &self,
         range: Range<Vec<u8>>,
     ) -> Result<Option<(Vec<u8>, Vec<u8>)>, StorageError> {
-        self.run(reader::peek(&self.0.state, range)).await
+        Ok(self.peek_page(range, 1).await?.pop())
+    }
+
+    async fn peek_page(
+        &self,
+        range: Range<Vec<u8>>,
+        limit: usize,
+    ) -> Result<Entries, StorageError> {
+        self.run(reader::peek(&self.0.state, range, limit)).await
     }
 
     async fn get(&self, keys: Vec<Vec<u8>>) -> Result<Vec<Option<Vec<u8>>>, StorageError> {

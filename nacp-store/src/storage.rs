@@ -96,6 +96,21 @@ pub trait HubStorage: JobStorage {
         Ok(None)
     }
 
+    /// As [`peek`](Self::peek), for up to `limit` entries in ascending order. Only an empty page means that the range has no more.
+    ///
+    /// With it, a whole store is checked without a hub. The default calls `peek` once.
+    ///
+    /// # Errors
+    ///
+    /// As for [`get`](Self::get).
+    async fn peek_page(
+        &self,
+        range: Range<Vec<u8>>,
+        limit: usize,
+    ) -> Result<Entries, StorageError> {
+        Ok(self.peek(range).await?.into_iter().take(limit).collect())
+    }
+
     /// Returns the value of each key, in the order of `keys`.
     ///
     /// # Errors

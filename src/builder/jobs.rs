@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Builder, StartError};
+use crate::hub::StoreFormat;
 use crate::{HubConfig, HubStorage, JobStorage};
 
 /// # Jobs and hubs
@@ -49,6 +50,16 @@ impl Builder {
         hub.check_store(config.app_id())
             .await
             .map_err(StartError::Jobs)
+    }
+
+    /// As [`check_hub_store`](Self::check_hub_store), but reads all that a start would, and from any storage that can be
+    /// [peeked at](HubStorage::peek_page). Returns the store's format, or `None` if it is empty. Cancel safe.
+    pub async fn inspect_hub_store(self) -> Result<Option<StoreFormat>, StartError> {
+        let (config, Some(hub)) = (self.config?, self.hub) else {
+            return Ok(None);
+        };
+        let inspected = hub.inspect_store(config.app_id()).await;
+        inspected.map_err(StartError::Jobs)
     }
 
     /// Sets how long the outcome of a keyed job is retained. Default 10 minutes.

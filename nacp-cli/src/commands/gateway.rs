@@ -80,7 +80,7 @@ pub(crate) async fn run(
         {
             output.notes().warning("NATS did not accept a connection");
         }
-        return service.report_valid(output);
+        return service.report_valid(None, output);
     }
     service.serve_metrics(nats).await?;
     let start = async { builder.start().await.map_err(Failure::from) };

@@ -39,8 +39,9 @@ Beyond loopback, a file must say which apps may work on which jobs:
 
 Options override the keys of the same name. With PostgreSQL, further hubs wait
 as standbys, and a hub that has been replaced exits with code 6. SIGHUP reloads
-credentials, permissions, jobs, limits and schedules. --check prints the rates
-and each schedule's next times. docs/guide/service.md describes each key."#;
+credentials, permissions, jobs, limits and schedules. --check prints the store's
+format, the rates and each schedule's next times. docs/guide/service.md
+describes each key."#;
 
 /// Run a hub, which stores jobs durably and assigns them to workers
 #[derive(Debug, Clone, Args)]
@@ -148,10 +149,10 @@ pub(crate) async fn run(
         backups.check(output.notes())?;
     }
     if only_checks {
-        store
+        let format = store
             .check(service.builder(), hub.to_config(), output.notes())
             .await?;
-        return service.report_valid(output);
+        return service.report_valid(format, output);
     }
     service.serve_metrics(None).await?;
     let standby_error = service.standby_error();

@@ -4,6 +4,7 @@
     reason = "the signatures are those of `postgres`"
 )]
 
+use nacp::hub::StoreFormat;
 use nacp::{Builder, HubConfig, NApp};
 use tokio::sync::watch;
 
@@ -19,7 +20,12 @@ impl Database {
         Err(missing("a PostgreSQL store", "postgres"))
     }
 
-    pub(crate) async fn check(&self, _: Builder, _: HubConfig, _: Notes) -> Result<(), Failure> {
+    pub(crate) async fn check(
+        &self,
+        _: Builder,
+        _: HubConfig,
+        _: Notes,
+    ) -> Result<Option<StoreFormat>, Failure> {
         match *self {}
     }
 

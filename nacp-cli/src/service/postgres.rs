@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use nacp::hub::StoreFormat;
 use nacp::{Builder, ConnectStoreErrorKind, HubConfig, HubStorage as _, NApp, PostgresStore};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -27,15 +28,15 @@ impl Database {
         builder: Builder,
         config: HubConfig,
         notes: Notes,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<StoreFormat>, Failure> {
         match PostgresStore::connect(&self.0).await {
             // A start would wait for the server.
             Err(error) if error.kind == ConnectStoreErrorKind::Unavailable => {
                 notes.warning(error);
-                Ok(())
+                Ok(None)
             }
             Err(error) => Err(failure(error)),
-            Ok(store) => Ok(builder.hub(store, config).check_hub_store().await?),
+            Ok(store) => Ok(builder.hub(store, config).inspect_hub_store().await?),
         }
     }
 

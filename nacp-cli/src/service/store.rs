@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use nacp::hub::StoreFormat;
 use nacp::{Builder, HubConfig, JobStore, NApp, OpenErrorKind};
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -31,28 +32,35 @@ impl Location {
         matches!(self, Self::Postgres(_))
     }
 
-    /// Checks the store without disturbing a hub that uses it.
+    /// Checks the store without disturbing a hub that uses it, and returns its format if that can be read.
     pub(crate) async fn check(
         &self,
         builder: Builder,
         config: HubConfig,
         notes: Notes,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<StoreFormat>, Failure> {
         match self {
-            Self::File(path) if path.exists() => match JobStore::verify(path) {
+            Self::File(path) if path.exists() => match JobStore::inspect(path) {
                 Err(error) if error.kind != OpenErrorKind::Locked => Err(failure(error)),
-                Ok(()) if !has_data(path) => {
+                Err(_) => {
+                    let path = path.display();
+                    notes.note(format_args!(
+                        "{path} is in use, so its contents are not checked"
+                    ));
+                    Ok(None)
+                }
+                Ok(_) if !has_data(path) => {
                     let path = path.display();
                     notes.warning(format_args!(
                         "{path} is empty, so the hub will start without jobs"
                     ));
-                    Ok(())
+                    Ok(None)
                 }
-                Ok(()) | Err(_) => Ok(()),
+                Ok(store) => Ok(builder.hub(store, config).inspect_hub_store().await?),
             },
             // The file is not created, because the check may run as another user than the hub.
             Self::File(path) => tempfile::tempfile_in(path.with_file_name("."))
-                .map(drop)
+                .map(|_| None)
                 .map_err(|error| {
                     failure(format!(
                         "cannot create {}: {}",

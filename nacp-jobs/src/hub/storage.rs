@@ -23,7 +23,7 @@ use crate::journal::Journal;
 use crate::log::{Log, MAX_BYTES};
 use crate::set::JobSet;
 use crate::wire::encode;
-use format::Meta;
+use format::{Meta, StoreFormat};
 use keys::{
     Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, job_of_value,
     losses_key, segment_key,
@@ -151,6 +151,11 @@ impl<C, R> Store<C, R> {
     /// Makes the releases that read only earlier formats refuse the store.
     pub(super) fn require_format(&mut self, format: u32) {
         if self.meta.format < format {
+            tracing::info!(
+                from = self.meta.format,
+                "raising the store to {}",
+                StoreFormat(format)
+            );
             self.meta.format = format;
             self.save_meta();
         }

@@ -58,6 +58,14 @@ impl Engine {
 
     /// Verifies and opens a store, upgrades it to format 3, and frees unused space.
     pub(super) fn open(disk: Disk) -> Result<Self, Fault> {
+        let mut engine = Self::open_uncompacted(disk)?;
+        if engine.disk.len()? > engine.used_bytes * COMPACTION_RATIO + COMPACTION_SLACK {
+            engine.compact()?;
+        }
+        Ok(engine)
+    }
+
+    pub(super) fn open_uncompacted(disk: Disk) -> Result<Self, Fault> {
         let watch = Arc::new(Watch::new(disk));
         let mut engine = Self {
             disk: Disk(watch.clone()),
@@ -71,9 +79,6 @@ impl Engine {
         };
         engine.session = contain_panic(|| engine.recover_quickly())?;
         engine.run(|_, session| Ok(session.database.upgrade()?))?;
-        if engine.disk.len()? > engine.used_bytes * COMPACTION_RATIO + COMPACTION_SLACK {
-            engine.compact()?;
-        }
         Ok(engine)
     }
 

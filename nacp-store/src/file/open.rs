@@ -11,6 +11,7 @@ use super::engine::{Engine, contain_panic};
 use super::error::Fault;
 use super::header::{HEADER_LEN, Header, UNUSED};
 use super::locked::{LockedFile, sync_directory};
+use super::overlay::Overlay;
 use super::verify::latest_commit;
 
 /// Stands in for the header until a new store is complete, so that an interrupted creation cannot be taken for damage.
@@ -51,6 +52,15 @@ pub(super) fn verify(path: &Path) -> Result<(), Fault> {
         return Ok(());
     }
     contain_panic(|| latest_commit(&disk).map(drop))
+}
+
+pub(super) fn open_read_only(path: &Path) -> Result<Engine, Fault> {
+    let file = Disk(LockedFile::open(path, &LockedFile::options())?);
+    let disk = Disk(Arc::new(Overlay::new(file)?));
+    if is_blank(&disk)? {
+        create(&disk)?;
+    }
+    Engine::open_uncompacted(disk)
 }
 
 pub(super) fn is_blank(disk: &Disk) -> Result<bool, Fault> {

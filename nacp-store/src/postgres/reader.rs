@@ -62,12 +62,7 @@ impl Reader {
         range: Range<Vec<u8>>,
         limit: usize,
     ) -> Result<Entries, Fault> {
-        let parameters = [
-            Parameter::Bytes(Some(&range.start)),
-            Parameter::Bytes(Some(&range.end)),
-            Parameter::Integer(i64::try_from(limit).unwrap_or(i64::MAX)),
-        ];
-        entries(self.query(state, SCAN, &parameters).await?)
+        entries(self.query(state, SCAN, &page(&range, limit)).await?)
     }
 
     async fn query(
@@ -92,21 +87,29 @@ impl Reader {
     }
 }
 
-/// Returns the first entry in `range`, whichever hub has written it.
+fn page(range: &Range<Vec<u8>>, limit: usize) -> [Parameter<'_>; 3] {
+    [
+        Parameter::Bytes(Some(&range.start)),
+        Parameter::Bytes(Some(&range.end)),
+        Parameter::Integer(i64::try_from(limit).unwrap_or(i64::MAX)),
+    ]
+}
+
+/// Returns the first entries in `range`, whichever hub has written them.
 pub(super) async fn peek(
     state: &State,
     range: Range<Vec<u8>>,
-) -> Result<Option<(Vec<u8>, Vec<u8>)>, Fault> {
+    limit: usize,
+) -> Result<Entries, Fault> {
     const FIRST: &str =
-        "SELECT key, value FROM nacp_entries WHERE key >= $1 AND key < $2 ORDER BY key LIMIT 1";
-    let bounds = [&range.start, &range.end].map(|key| Parameter::Bytes(Some(key)));
+        "SELECT key, value FROM nacp_entries WHERE key >= $1 AND key < $2 ORDER BY key LIMIT $3";
     let query = async {
         Session::open(&state.settings)
             .await?
-            .query(FIRST, &bounds)
+            .query(FIRST, &page(&range, limit))
             .await
     };
-    Ok(entries(timeout(state.settings.lease, query).await??)?.pop())
+    entries(timeout(state.settings.lease, query).await??)
 }
 
 async fn read(

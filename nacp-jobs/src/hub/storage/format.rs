@@ -5,6 +5,7 @@
 //! A segment of finished jobs needs format 5.
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use nacp_link::Answer;
 use nacp_proto::{AppId, Instance, Payload, Text};
@@ -17,6 +18,34 @@ use crate::log::Log;
 use crate::uptime::Ledger;
 
 pub(super) const FORMAT: u32 = 5;
+
+/// The format of a hub's store. It is displayed with the first release that opens it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoreFormat(pub(in crate::hub) u32);
+
+impl StoreFormat {
+    /// Returns its number, from 1.
+    pub const fn number(self) -> u32 {
+        self.0
+    }
+
+    /// Returns the version of the first release that opens it. All later ones do too.
+    pub const fn first_release(self) -> &'static str {
+        const RELEASES: [&str; FORMAT as usize] = ["0.2.1", "0.2.2", "0.2.2", "0.2.3", "0.2.3"];
+        RELEASES[self.0.saturating_sub(1) as usize]
+    }
+}
+
+impl fmt::Display for StoreFormat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "format {}, which release {} and later ones can open",
+            self.0,
+            self.first_release()
+        )
+    }
+}
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use super::archived::Archived;
-use super::format::{FORMAT, Meta};
+use super::format::{FORMAT, Meta, StoreFormat};
 use super::keys::{LOSSES, Location, MEMBERS, META, PACES, SCHEDULES, STUBS, VALUES, segment_of};
 use super::relocation::{Leftovers, Relocation};
 use crate::hub::catalog::{Group, Job, Losses, Tuning};
@@ -109,6 +109,11 @@ impl HubIndex {
         (start < VALUES).then(|| (self.archived.gap(start), limit))
     }
 
+    /// Returns the store's format, or `None` if no entry has been added.
+    pub fn format(&self) -> Option<StoreFormat> {
+        self.meta.as_ref().map(|meta| StoreFormat(meta.format))
+    }
+
     /// Returns `false` for the record of a finished job that the index already has. It can be left out of a page.
     pub fn needs(&self, key: &[u8]) -> bool {
         Location::parse(key).is_none_or(|location| !self.archived.covers(location))
@@ -164,6 +169,11 @@ impl HubIndex {
             }
         }
         Ok(())
+    }
+
+    /// Drops the jobs added so far, so that a store of any size can be checked. The index must not start a hub afterwards.
+    pub fn discard_jobs(&mut self) {
+        self.take_jobs();
     }
 
     /// Adds the entry of a segment, a schedule, a batch or a rate. Returns `false` for any other.
