@@ -41,6 +41,13 @@ impl Submitter {
         self
     }
 
+    /// Has a [`flush`](Self::flush) before any job make the batch exist, empty, so that the jobs [after](JobOptions::after) it can
+    /// run. It is retained as an outcome is. A hub up to 0.2.3 refuses that flush.
+    pub fn allow_empty(mut self) -> Self {
+        self.upload.allow_empty();
+        self
+    }
+
     /// Gives the jobs that are pushed from now on this [concurrency key](JobOptions::concurrency_key) instead of that of the
     /// options, so that one batch can cover many.
     pub fn set_concurrency_key(&mut self, key: &str) {

@@ -197,7 +197,7 @@ impl Totals {
                 jobs(self.evicted)
             );
             return Err(failure(OUTCOME_LOST, message).hint(
-                "raise the hub's keep-results, max-results or max-result-bytes, and submit the jobs to a new batch",
+                "submit the jobs again, to a new batch if over 4096 are lost; keep-results, max-results and max-result-bytes limit what the hub retains",
             ));
         }
         if self.lost > 0 {

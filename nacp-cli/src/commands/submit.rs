@@ -1,5 +1,6 @@
 //! Submits a batch of jobs to a hub.
 
+mod roster;
 mod source;
 mod tables;
 mod upload;
@@ -23,6 +24,7 @@ use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Output;
 use crate::value::items::Layout;
 use crate::value::label;
+use roster::Roster;
 use source::{Reading, Source};
 use upload::Tally;
 
@@ -44,7 +46,9 @@ A job that exists keeps its result and options, also if another batch has
 created it. --concurrency-key takes placeholders, as --job-key does.
 
 The exit code is 1 if a key is in use with another argument or, with --wait, if
-a job of this name in the batch has failed, was aborted or has disappeared.
+one of its jobs has disappeared, or any of this name in the batch has failed or
+was aborted.
+
 Ctrl-C leaves the jobs running. The command waits two minutes for a hub that
 restarts. --timeout replaces that, and limits the time between two outcomes.";
 
@@ -88,6 +92,12 @@ pub(crate) struct SubmitArgs {
     /// A file whose only line is an array is read as an array, unless this is jsonl.
     #[arg(long, value_name = "FORMAT", hide_short_help = true)]
     input: Option<Layout>,
+
+    /// Make an empty batch if the input has no jobs
+    ///
+    /// Such a batch has succeeded, so the jobs submitted with --after it run.
+    #[arg(long, hide_short_help = true)]
+    allow_empty: bool,
 
     /// Show the progress until the jobs have finished
     #[arg(long)]
@@ -152,24 +162,29 @@ pub(crate) async fn run(
             // The generated name changes with the file, and the keys must not.
             submitter = submitter.key_prefix("");
         }
-        let (distinct, tally) = (source.distinct_keys(), &mut submitted.tally);
-        upload::run(&history, submitter, source, tally, notes).await?;
+        if args.allow_empty {
+            submitter = submitter.allow_empty();
+        }
+        let (tally, mut roster) = (&mut submitted.tally, args.wait.then(Roster::new));
+        let uploading = upload::run(&history, submitter, source, tally, roster.as_mut(), notes);
+        uploading
+            .await
+            .map_err(|failure| match failure.message.contains("`allowEmpty`") {
+                true => failure.hint("an empty batch needs a hub of release 0.2.4 or later"),
+                false => failure,
+            })?;
         is_uploaded = true;
         output.word(format_args!("batch {}: {tally}", escaped(&batch)))?;
         if tally.existing > 0 {
             output.word(kept(&batch, args.scheduling.priority))?;
         }
         tally.check_conflicts(notes)?;
-        if tally.stored() == 0 {
+        if tally.stored() == 0 && !args.allow_empty {
             notes.warning(format_args!("{input} has no jobs; nothing was submitted"));
         }
-        if args.wait {
-            let expected = distinct.clamp(tally.created, tally.stored());
-            let mut awaited = wait::Awaited {
-                batch: &batch,
-                name: words.name,
-                expected,
-            };
+        if let Some(roster) = roster {
+            let own = (tally.stored() > 0).then(|| roster.review()).transpose()?;
+            let mut awaited = wait::Awaited::new(&batch, words.name, own);
             let counts = submitted.jobs.insert(Counts::default());
             awaited.wait(&history, counts, notes).await?;
             output.word(format_args!("batch {}: {counts}", escaped(&batch)))?;

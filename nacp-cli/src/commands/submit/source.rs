@@ -59,12 +59,8 @@ pub(super) struct Reading {
 pub(super) struct Source {
     reading: Reading,
     file: File,
-    checked: Option<Checked>,
-}
-
-struct Checked {
-    digest: Sha256,
-    distinct_keys: u64,
+    /// Of its jobs, if it has been checked.
+    digest: Option<Sha256>,
 }
 
 /// The entries of a source, which a thread reads ahead.
@@ -185,7 +181,7 @@ impl Reading {
     }
 
     /// Reads a whole file, and returns to where it began.
-    fn check(&self, mut file: &File) -> Result<Checked, Failure> {
+    fn check(&self, mut file: &File) -> Result<Sha256, Failure> {
         let unreadable = |error| self.unreadable(&error);
         let start = file.stream_position().map_err(unreadable)?;
         let mut items = Items::new(file, self.layout).map_err(unreadable)?;
@@ -206,7 +202,7 @@ impl Reading {
         file.seek(SeekFrom::Start(start)).map_err(unreadable)?;
         keys.sort_unstable();
         let groups = keys.chunk_by(|a, b| a.0 == b.0);
-        let conflicts = groups.clone().filter_map(|same| {
+        let conflicts = groups.filter_map(|same| {
             let other = same.iter().find(|it| it.2 != same[0].2)?;
             Some((same[0].1, other.1))
         });
@@ -221,11 +217,7 @@ impl Reading {
             ));
             return Err(failure.hint("add a field to --job-key that tells them apart"));
         }
-        let distinct_keys = groups.count() as u64;
-        Ok(Checked {
-            digest,
-            distinct_keys,
-        })
+        Ok(digest)
     }
 }
 
@@ -236,14 +228,14 @@ impl Source {
             let file = reading.open(notes);
             let file = file.map_err(|error| reading.unreadable(&error))?;
             let checked = is_regular(&file).then(|| reading.check(&file)).transpose();
-            let checked = checked.map_err(|mut failure| {
+            let digest = checked.map_err(|mut failure| {
                 failure.message += "; nothing was submitted";
                 failure
             })?;
             Ok(Self {
                 reading,
                 file,
-                checked,
+                digest,
             })
         });
         let opened = opening.await;
@@ -252,18 +244,10 @@ impl Source {
 
     /// Returns a name that is the same for the same jobs in a file, and random for a pipe.
     pub(super) fn batch_name(&self, job: &str) -> String {
-        let digits = self.checked.as_ref().map_or_else(job_key::generate, |it| {
-            hex::encode(&it.digest.clone().chain_update(job).finalize()[..8])
+        let digits = self.digest.as_ref().map_or_else(job_key::generate, |it| {
+            hex::encode(&it.clone().chain_update(job).finalize()[..8])
         });
         format!("batch-{digits}")
-    }
-
-    /// Returns a lower bound of the number of different keys. Derived keys all differ.
-    pub(super) fn distinct_keys(&self) -> u64 {
-        match self.reading.key {
-            Some(_) => self.checked.as_ref().map_or(0, |it| it.distinct_keys),
-            None => u64::MAX,
-        }
     }
 
     pub(super) fn feed(self, notes: Notes) -> Feed {

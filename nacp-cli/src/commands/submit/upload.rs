@@ -8,6 +8,7 @@ use nacp::{RequestError, Submitter};
 use serde::Serialize;
 use tokio::time::Instant;
 
+use super::roster::Roster;
 use super::source::{Entry, Source};
 use crate::client::dial::wait_until;
 use crate::client::jobs::batch::jobs;
@@ -77,6 +78,7 @@ pub(super) async fn run(
     submitter: Submitter,
     source: Source,
     tally: &mut Tally,
+    roster: Option<&mut Roster>,
     notes: Notes,
 ) -> Result<(), Failure> {
     let mut feed = source.feed(notes);
@@ -87,6 +89,7 @@ pub(super) async fn run(
         due: None,
         first_delay: Some(notes),
         tally,
+        roster,
     };
     loop {
         let entries = tokio::select! {
@@ -118,6 +121,7 @@ struct Upload<'a> {
     /// Where to say, once, that the hub makes the jobs wait.
     first_delay: Option<Notes>,
     tally: &'a mut Tally,
+    roster: Option<&'a mut Roster>,
 }
 
 impl Upload<'_> {
@@ -127,8 +131,12 @@ impl Upload<'_> {
             self.submitter.set_concurrency_key(key);
         }
         let (key, argument) = (entry.key.as_deref(), &entry.argument);
-        self.send(async |to| to.push_raw(key, argument.clone()).await.map(drop))
+        let key = self
+            .send(async |to| to.push_raw(key, argument.clone()).await)
             .await?;
+        if let Some(roster) = &mut self.roster {
+            roster.push(&key)?;
+        }
         self.due.get_or_insert_with(|| Instant::now() + LINGER);
         Ok(())
     }
@@ -138,14 +146,14 @@ impl Upload<'_> {
     }
 
     /// Repeats a step for as long as the hub accepts some jobs, however slowly its queue makes room.
-    async fn send(
+    async fn send<T>(
         &mut self,
-        step: impl AsyncFn(&mut Submitter) -> Result<(), RequestError>,
-    ) -> Result<(), Failure> {
+        step: impl AsyncFn(&mut Submitter) -> Result<T, RequestError>,
+    ) -> Result<T, Failure> {
         loop {
             let before = self.submitter.report().total();
             let attempt = async || match step(&mut self.submitter).await {
-                Err(_) if self.submitter.report().total() > before => Ok(false),
+                Err(_) if self.submitter.report().total() > before => Ok(None),
                 Err(error) => {
                     let refusal = error.rejection().map(|it| shown(&it.payload));
                     if refusal.is_some_and(|it| it["isUnavailable"] == true)
@@ -155,17 +163,17 @@ impl Upload<'_> {
                     }
                     Err(error)
                 }
-                Ok(()) => Ok(true),
+                Ok(value) => Ok(Some(value)),
             };
-            let is_done = self.history.persist(attempt).await;
-            if self.settle(is_done)? {
-                return Ok(());
+            let result = self.history.persist(attempt).await;
+            if let Some(value) = self.settle(result)? {
+                return Ok(value);
             }
         }
     }
 
     /// Takes over what the hub has confirmed, and names the line that it has refused.
-    fn settle(&mut self, result: Result<bool, Failure>) -> Result<bool, Failure> {
+    fn settle<T>(&mut self, result: Result<T, Failure>) -> Result<T, Failure> {
         let (report, tally) = (self.submitter.report(), &mut *self.tally);
         let first = tally.stored() + tally.conflicts;
         for (position, key) in &report.first_conflicts[tally.first_conflicts.len()..] {

@@ -7,6 +7,7 @@ use nacp::JobQuery;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::roster::Review;
 use crate::client::jobs::batch::{Counts, OUTCOME_LOST, jobs};
 use crate::client::jobs::history::{History, UNFINISHED};
 use crate::client::jobs::waiting::{self, BUSY_WORKERS, DELAY, NO_WORKER, PAUSED_QUEUE};
@@ -27,13 +28,27 @@ const LINE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The jobs of one name in a batch.
 pub(super) struct Awaited<'a> {
-    pub(super) batch: &'a str,
-    pub(super) name: &'a str,
-    /// How many the batch has had at least.
-    pub(super) expected: u64,
+    batch: &'a str,
+    name: &'a str,
+    /// `None` if the command has submitted nothing, and only waits.
+    own: Option<Review>,
+    /// The most jobs that the batch has had.
+    most: u64,
+    /// The failures that it has lost: the fewest during the wait, and now.
+    lost_errors: [u64; 2],
 }
 
-impl Awaited<'_> {
+impl<'a> Awaited<'a> {
+    pub(super) const fn new(batch: &'a str, name: &'a str, own: Option<Review>) -> Self {
+        Self {
+            batch,
+            name,
+            own,
+            most: 0,
+            lost_errors: [u64::MAX, 0],
+        }
+    }
+
     /// Keeps `counts` current until no job is unfinished.
     pub(super) async fn wait(
         &mut self,
@@ -45,10 +60,17 @@ impl Awaited<'_> {
         let (mut changed, mut asked, mut obstacle) = (Instant::now(), Instant::now(), None);
         loop {
             let batches = history.batches(Some(self.batch)).await?;
-            let own = batches.iter().find(|batch| batch.job == self.name);
-            let before = std::mem::replace(counts, own.map(Counts::from).unwrap_or_default());
-            self.expected = self.expected.max(counts.total());
-            if counts.unfinished() == 0 {
+            let part = batches.iter().find(|batch| batch.job == self.name);
+            let before = std::mem::replace(counts, part.map(Counts::from).unwrap_or_default());
+            let lost_errors = part.map_or(0, |batch| batch.lost_unsuccessful);
+            self.lost_errors = [self.lost_errors[0].min(lost_errors), lost_errors];
+            self.most = self.most.max(counts.total());
+            let is_done = match &mut self.own {
+                _ if counts.unfinished() > 0 => false,
+                Some(own) => own.advance(history, self.name).await?,
+                None => true,
+            };
+            if is_done {
                 return Ok(());
             }
             let now = Instant::now();
@@ -95,10 +117,20 @@ impl Awaited<'_> {
         (!has_slots).then_some(NO_WORKER)
     }
 
-    /// Fails unless every job is known to have succeeded.
+    /// Fails unless each of the command's jobs is known to have succeeded, and no other has failed.
     pub(super) fn check(&self, counts: &Counts) -> Result<(), Failure> {
         let batch = escaped(self.batch);
-        let (lost, errors) = (self.expected - counts.total(), counts.errors());
+        let (missing, unsuccessful) = match &self.own {
+            Some(own) => (own.missing, own.unsuccessful),
+            None => (self.most - counts.total(), 0),
+        };
+        let lost = missing.max(self.lost_errors[1].saturating_sub(self.lost_errors[0]));
+        // A key can be on several lines, so the batch's count is the better one unless the jobs have left it.
+        let errors = if counts.errors() > 0 {
+            counts.errors()
+        } else {
+            unsuccessful
+        };
         if lost > 0 {
             let message = format!(
                 "the hub no longer has {}: expired, deleted or lost in a restore",
@@ -110,7 +142,10 @@ impl Awaited<'_> {
         if errors == 0 {
             return Ok(());
         }
-        let message = format!("{errors} of {} did not succeed", jobs(counts.total()));
+        let message = format!(
+            "{errors} of {} did not succeed",
+            jobs(counts.total().max(errors))
+        );
         let failure = Failure::new(Exit::SaidNo, "submit", "processor-failed", message);
         Err(failure.hint(format!(
             "`nacp-cli results --batch {batch} --stage failed,aborted` shows the errors, and \

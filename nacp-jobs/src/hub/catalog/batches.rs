@@ -35,6 +35,8 @@ pub(in crate::hub) struct Members {
     last_loss: u64,
     /// When it ends, if it was submitted without jobs.
     expiry: Option<u64>,
+    /// The losses of all batches by then, unless that was before a restart.
+    empty_after: Option<u64>,
     /// The stages and orders of those whose order is below their number.
     replacements: BTreeSet<(JobStage, u64)>,
     /// And of those whose order is above it.
@@ -87,10 +89,6 @@ pub(in crate::hub) struct Batches {
 impl Members {
     fn is_empty(&self) -> bool {
         self.stages.iter().all(JobSet::is_empty)
-    }
-
-    fn is_unused(&self) -> bool {
-        self.is_empty() && self.losses.is_blank()
     }
 
     /// Returns whether a job in one of these stages has an order below `order`.
@@ -168,8 +166,8 @@ impl Batches {
                 if members.expiry.is_some() {
                     self.end_empty(&group);
                 }
-            } else if members.is_unused() {
-                self.remove(&group);
+            } else {
+                self.remove_if_unused(&group);
             }
             let scoped = (group.batch, group.scope);
             if to.is_none() || (has_ended && self.waiting.contains_key(&scoped)) {
@@ -200,8 +198,11 @@ impl Batches {
         })
     }
 
-    fn remove(&mut self, group: &Group) {
-        if let Some(members) = self.groups.remove(group) {
+    fn remove_if_unused(&mut self, group: &Group) {
+        let is_unused = |it: &Members| it.is_empty() && it.losses.is_blank();
+        if self.groups.get(group).is_some_and(is_unused)
+            && let Some(members) = self.groups.remove(group)
+        {
             self.by_age.remove(&(group.name.clone(), members.age));
         }
     }

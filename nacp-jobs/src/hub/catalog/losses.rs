@@ -97,6 +97,13 @@ impl Losses {
         }
     }
 
+    pub(super) fn clear(&mut self) {
+        *self = Self {
+            empty_since: self.empty_since,
+            ..Self::default()
+        };
+    }
+
     /// Stops counting a key. Returns its order if it had not succeeded.
     pub(super) fn remove(&mut self, key: u64) -> Option<u64> {
         let order = self.failures.remove(&key);

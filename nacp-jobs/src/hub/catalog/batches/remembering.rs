@@ -2,7 +2,7 @@
 
 use nacp_proto::Text;
 
-use super::{BatchEvent, Batches, Group, Members, Scoped, groups_of};
+use super::{BatchEvent, Batches, Group, Scoped, groups_of};
 use crate::hub::catalog::losses::{Losses, Standing};
 use crate::hub::catalog::stub::Outline;
 use crate::ids::JobId;
@@ -108,6 +108,7 @@ impl Batches {
             return;
         }
         self.end_empty(&group);
+        self.members(&group).empty_after = Some(self.losses);
         let members = self.members(&group);
         (members.losses.empty_since, members.expiry) = (Some(date), Some(expiry));
         self.unsaved.insert(group.clone());
@@ -138,9 +139,7 @@ impl Batches {
         let is_due = self.next_expiry().is_some_and(|at| at <= now);
         if is_due && let Some((_, group)) = self.empty.pop_first() {
             self.end_empty(&group);
-            if self.groups.get(&group).is_some_and(Members::is_unused) {
-                self.remove(&group);
-            }
+            self.remove_if_unused(&group);
         }
         is_due
     }
@@ -161,16 +160,20 @@ impl Batches {
     /// Forgets a batch whose last deletion is committed, unless it has been used since. A change of that kind leads here again.
     pub(in crate::hub) fn forget(&mut self, Vacancy(scoped, losses): &Vacancy) {
         let groups = || self.in_scope(&scoped.0, scoped.1.as_ref());
+        let last_loss = groups().map(|(_, it)| it.last_loss).max();
         if self.waiting.contains_key(scoped)
-            || groups().any(|(_, it)| !it.is_empty() || it.last_loss > *losses)
+            || last_loss > Some(*losses)
+            || groups().any(|(_, it)| !it.is_empty())
         {
             return;
         }
-        // An empty part must not outlast another's failure.
         for group in groups().map(|(group, _)| group.clone()).collect::<Vec<_>>() {
-            self.end_empty(&group);
-            self.change_losses(&group, |it| *it = Losses::default());
-            self.remove(&group);
+            // An empty part would make the batch look successful after another's failure.
+            if self.members(&group).empty_after < last_loss {
+                self.end_empty(&group);
+            }
+            self.change_losses(&group, Losses::clear);
+            self.remove_if_unused(&group);
             self.unsaved.insert(group);
         }
     }
