@@ -81,7 +81,7 @@ async fn connect(
     let mut delay = FIRST_RETRY;
     loop {
         match session.register(plan.deadline()).await {
-            Err(failure) if !is_permanent(&failure) => {
+            Err(failure) if !failure.is_permanent() && failure.reason != "dual-gateway" => {
                 if delay == FIRST_RETRY {
                     notes.note(format_args!(
                         "{}: {}; retrying",
@@ -98,18 +98,3 @@ async fn connect(
 
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 const LONGEST_RETRY: Duration = Duration::from_secs(2);
-
-fn is_permanent(failure: &Failure) -> bool {
-    const REASONS: [&str; 7] = [
-        "unauthorized",
-        "version-mismatch",
-        "dual-gateway",
-        "expect-mismatch",
-        "unknown-issuer",
-        "other-name",
-        "distrusted",
-    ];
-    failure.ends_everything()
-        || failure.is_proxy_denial
-        || REASONS.contains(&failure.reason.as_str())
-}

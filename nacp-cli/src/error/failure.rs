@@ -23,9 +23,9 @@ pub(crate) struct Details {
     /// Whether people have read it.
     #[serde(skip)]
     pub(crate) is_told: bool,
-    /// Whether a proxy has refused the credentials. Repeating them could lock the account.
+    /// Whether a connect must not be repeated, although its reason suggests an outage. A proxy could lock the account, for one.
     #[serde(skip)]
-    pub(crate) is_proxy_denial: bool,
+    pub(crate) needs_other_settings: bool,
     /// What was being done.
     pub(crate) stage: &'static str,
     /// The specification's word where there is one.
@@ -61,7 +61,7 @@ impl Failure {
         Self(Box::new(Details {
             exit,
             is_told: false,
-            is_proxy_denial: false,
+            needs_other_settings: false,
             stage,
             reason,
             message: masked(message.into()),
@@ -100,6 +100,13 @@ impl Failure {
     /// Whether it would be no use to try again.
     pub(crate) fn ends_everything(&self) -> bool {
         matches!(self.exit, Exit::Usage | Exit::Local | Exit::Interrupted)
+    }
+
+    /// Returns whether a first connect would fail in the same way again.
+    #[cfg(any(feature = "mcp", feature = "server"))]
+    pub(crate) fn is_permanent(&self) -> bool {
+        const REASONS: [&str; 6] = ["unauthorized", "version-mismatch", "expect-mismatch", "unknown-issuer", "other-name", "distrusted"];
+        self.ends_everything() || self.needs_other_settings || REASONS.contains(&self.reason.as_str())
     }
 
     /// What the user asked for cannot be.

@@ -88,7 +88,8 @@ async fn connect(
             Ok(app) => return Ok(app),
             Err(failure) => failure,
         };
-        if is_permanent(&failure) || deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+        let is_broken = failure.exit == Exit::Violation || failure.reason == "handshake-failed";
+if failure.is_permanent() || is_broken || deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(failure);
         }
         if failure.reason != last_reason {
@@ -100,22 +101,6 @@ async fn connect(
         }
         sleep(RETRY_DELAY).await;
     }
-}
-
-fn is_permanent(failure: &Failure) -> bool {
-    const REASONS: [&str; 7] = [
-        "unauthorized",
-        "version-mismatch",
-        "expect-mismatch",
-        "unknown-issuer",
-        "other-name",
-        "distrusted",
-        "handshake-failed",
-    ];
-    failure.ends_everything()
-        || failure.is_proxy_denial
-        || failure.exit == Exit::Violation
-        || REASONS.contains(&failure.reason.as_str())
 }
 
 /// Catches a mistyped name, with which the worker would wait forever. Apps other than hubs may ask for any job.

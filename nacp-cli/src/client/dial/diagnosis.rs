@@ -30,7 +30,7 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
     }
     match error {
         ConnectError::Transport(TransportError::Connect(error)) => unreachable(error),
-        ConnectError::Transport(TransportError::Proxy(error)) => not_tunnelled(error),
+        ConnectError::Transport(cause @ TransportError::Proxy(error)) => not_tunnelled(error, cause.is_permanent()),
         ConnectError::Transport(TransportError::Io(_)) if seen.connected.is_some() => closed(),
         ConnectError::Transport(error) => not_dialled(error, target),
         ConnectError::Fault { reason } => {
@@ -93,13 +93,14 @@ fn distrusted(error: &TlsError, target: &Target, stage: &'static str) -> Failure
 
 /// There is no connection that NACP could be spoken on.
 fn not_dialled(error: &TransportError, target: &Target) -> Failure {
-    let failure = cannot_connect("unreachable", error.to_string());
+    let mut failure = cannot_connect("unreachable", error.to_string());
     let TransportError::Io(error) = error else {
         return failure;
     };
     let upgrade = error.get_ref().and_then(|it| it.downcast_ref());
     if matches!(upgrade, Some(UpgradeError::StreamableHttp)) {
-        return failure.hint(OTHER_TRANSPORT);
+        failure.needs_other_settings = true;
+return failure.hint(OTHER_TRANSPORT);
     }
     if let Some(UpgradeError::Refused { status }) = upgrade
         && matches!(status.as_u16(), 401 | 403)
@@ -130,17 +131,10 @@ fn try_without(protocol: &str, address: &Address) -> String {
     format!("does it speak {protocol}? Without it, the address is {address}")
 }
 
-fn not_tunnelled(error: &ProxyError) -> Failure {
-    let is_denial = matches!(
-        error,
-        ProxyError::Refused {
-            status: 401 | 407,
-            ..
-        }
-    );
+fn not_tunnelled(error: &ProxyError, is_permanent: bool) -> Failure {
     let hint = match error {
         ProxyError::Invalid { .. } => return Failure::usage(error.to_string()),
-        ProxyError::Refused { .. } if is_denial => {
+        ProxyError::Refused { .. } if is_permanent => {
             "check the credentials in http://USER:PASSWORD@HOST:PORT; only Basic authentication is supported"
         }
         ProxyError::Refused { status: 500.., .. } => {
@@ -157,7 +151,7 @@ fn not_tunnelled(error: &ProxyError) -> Failure {
         "unreachable",
         error.to_string(),
     );
-    failure.is_proxy_denial = is_denial;
+    failure.needs_other_settings = is_permanent;
     failure.hint(hint)
 }
 
