@@ -51,6 +51,7 @@ fn refusal(path: &Path, contents: &[u8]) -> OpenErrorKind {
         "{error}"
     );
     assert_eq!(JobStore::verify(path).unwrap_err().kind, error.kind);
+    assert_eq!(JobStore::inspect(path).unwrap_err().kind, error.kind);
     assert!(fs::read(path).unwrap() == contents);
     error.kind
 }
@@ -222,6 +223,48 @@ async fn verifying_changes_nothing() {
         JobStore::verify(&path).unwrap();
         assert!(fs::read(&path).unwrap() == bytes);
     }
+}
+
+/// Inspects a file with these contents, which must refuse a write and stay unchanged.
+async fn inspected(contents: &[u8]) -> Entries {
+    let (_directory, path) = scratch();
+    fs::write(&path, contents).unwrap();
+    let store = JobStore::inspect(&path).unwrap();
+    let error = store
+        .write(vec![(b"key".to_vec(), None)])
+        .await
+        .unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "the store was opened only for inspection"
+    );
+    assert_eq!(
+        JobStore::open(&path).unwrap_err().kind,
+        OpenErrorKind::Locked
+    );
+    let entries = store.load().await.unwrap();
+    drop(store);
+    assert!(fs::read(&path).unwrap() == contents);
+    entries
+}
+
+#[tokio::test]
+async fn inspecting_reads_a_file_without_changing_upgrading_or_initializing_it() {
+    let (_directory, path) = scratch();
+    assert_eq!(inspected(&fill(&path).await).await, filled());
+    for bytes in [foreign(&["jobs"], false, false), vec![]] {
+        assert_eq!(inspected(&bytes).await, Entries::new());
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(windows, ignore = "reads a locked file")]
+async fn inspecting_reads_an_unclosed_file_without_repairing_it() {
+    let (_directory, path) = scratch();
+    let store = JobStore::open(&path).unwrap();
+    let changes = vec![(b"key".to_vec(), Some(b"pay 100".to_vec()))];
+    store.write(changes).await.unwrap();
+    assert_eq!(inspected(&fs::read(&path).unwrap()).await, filled());
 }
 
 #[tokio::test]

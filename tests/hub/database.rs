@@ -216,6 +216,16 @@ impl HubStorage for Handle {
         Ok(values)
     }
 
+    async fn peek_page(
+        &self,
+        range: Range<Vec<u8>>,
+        limit: usize,
+    ) -> Result<Entries, StorageError> {
+        let (database, epoch) = (self.database.clone(), *self.database.epoch.borrow());
+        let active = Self { database, epoch };
+        active.scan(range, limit).await
+    }
+
     async fn scan(&self, range: Range<Vec<u8>>, limit: usize) -> Result<Entries, StorageError> {
         let entries = self.entries()?;
         let found = entries

@@ -350,3 +350,33 @@ async fn a_retry_in_several_steps_takes_the_jobs_that_wait_last() -> Outcome {
     })
     .await
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_failure_that_is_submitted_again_remains_one_until_it_has_succeeded() -> Outcome {
+    Cluster::test(false, async |cluster| {
+        cluster.config.max_results = 1;
+        let caller = june(cluster).await;
+        let (a, b) = (cluster.attempt(1).await, cluster.attempt(1).await);
+        add(&caller, "slow", in_batch("june")).await?;
+        let slow = cluster.attempt(1).await;
+        add(&caller, "older", after("june")).await?;
+        a.fail("broken");
+        pass(1).await;
+        b.succeed("done");
+        pass(1).await;
+        let lost = async || caller.batches("hub", Some("june")).await.unwrap()[0].lost;
+        assert_eq!(lost().await, 1);
+
+        add(&caller, "a", in_batch("june")).await?;
+        let again = cluster.attempt(1).await;
+        assert_eq!(lost().await, 0);
+        add(&caller, "newer", after("june")).await?;
+        slow.succeed("done");
+        cluster.no_attempt(5).await;
+        assert_dependency_failed(&caller, "older").await;
+        again.succeed("done");
+        succeed(cluster, "newer").await;
+        Ok(())
+    })
+    .await
+}

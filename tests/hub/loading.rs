@@ -10,19 +10,19 @@ use crate::cluster::{Cluster, Outcome};
 /// More pages of 16,384 than are decoded at once, and part of another.
 const JOBS: u64 = 82_000;
 
-fn set(entry: &mut Value, field: &str, value: impl Into<Value>) {
+pub(crate) fn set(entry: &mut Value, field: &str, value: impl Into<Value>) {
     let mut fields = entry.as_map_mut().unwrap().iter_mut();
     let (_, old) = fields.find(|it| it.0.as_text() == Some(field)).unwrap();
     *old = value.into();
 }
 
-fn change(key: Vec<u8>, entry: &Value) -> nacp::Change {
+pub(crate) fn change(key: Vec<u8>, entry: &Value) -> nacp::Change {
     let mut bytes = Vec::new();
     ciborium::into_writer(entry, &mut bytes).unwrap();
     (key, Some(bytes))
 }
 
-fn record_key(number: u64) -> Vec<u8> {
+pub(crate) fn record_key(number: u64) -> Vec<u8> {
     [b"HR", &number.to_be_bytes()[..]].concat()
 }
 

@@ -18,6 +18,7 @@ mod dropped;
 mod embedded;
 mod format;
 mod history;
+mod inspection;
 mod isolation;
 mod leases;
 mod limits;

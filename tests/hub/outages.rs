@@ -1,6 +1,6 @@
 //! The hub, its store or its gateway is unavailable.
 
-use nacp::AttemptEnd;
+use nacp::{AttemptEnd, BulkAction, JobQuery, JobSelection, JobStage};
 
 use crate::cluster::{Cluster, Outcome, join, pass, result, secs, send, waits, within};
 use crate::database::Mode;
@@ -252,4 +252,110 @@ async fn a_terminated_hub_releases_its_store_while_a_handle_remains() -> Outcome
     hub.terminate().await;
     open()?;
     Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn results_and_logs_are_served_while_writes_fail_unless_reads_fail_too() -> Outcome {
+    Cluster::test(false, async |cluster| {
+        let (caller, job, attempt) = cluster.running().await;
+        attempt.log("line\n");
+        attempt.succeed("done");
+        result(job).await?;
+        let (record, mut query) = (cluster.record("k").await, JobQuery::default());
+        query.key = Some("k".to_owned());
+        cluster.database.set(Mode::Holds(0));
+        let unstored = send(&caller, "unstored").await;
+        waits(10, unstored.accepted()).await;
+        assert!(caller.health("hub").await?.store_error.is_some());
+        let page = within(1, caller.job_results("hub", &query)).await?;
+        let [exported] = page.jobs.try_into().unwrap();
+        assert_eq!(exported.record.stage, JobStage::Succeeded);
+        assert_eq!(exported.argument.unwrap().decode::<String>()?, "k");
+        let log = within(1, caller.job_log("hub", &record, 0)).await?;
+        assert_eq!(log.text, "line\n");
+
+        cluster.database.set(Mode::Down);
+        assert_fails!(within(6, caller.job_results("hub", &query)).await, Refused);
+        assert_fails!(within(6, caller.job_log("hub", &record, 0)).await, Refused);
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(start_paused = true)]
+async fn brief_failures_of_the_store_suspend_a_timeout_and_do_not_restart_it() -> Outcome {
+    for mode in [Mode::Unreadable, Mode::Holds(0)] {
+        Cluster::test(false, async |cluster| {
+            cluster.config.jobs[0].attempt_timeout = Some(secs(9));
+            let (caller, _job, attempt) = cluster.running().await;
+            for key in ["1", "2", "3", "4"] {
+                pass(2).await;
+                cluster.database.set(mode);
+                let mut write_and_read = Box::pin(async {
+                    caller.enqueue("hub", "other", key, key).await?;
+                    caller.job_results("hub", &JobQuery::default()).await
+                });
+                waits(1, &mut write_and_read).await;
+                cluster.database.set(Mode::Healthy);
+                within(5, write_and_read).await?;
+            }
+            // The store has worked for 8 s.
+            attempt.check()?;
+            within(2, attempt.interrupted()).await;
+            attempt.stop().await;
+            assert_fails!(join(&caller, "k").await, Failed);
+            assert_eq!(cluster.ends("k").await, [AttemptEnd::TimedOut]);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn reserved_jobs_are_queued_after_a_crash_and_can_be_aborted_as_such() -> Outcome {
+    Cluster::test(false, async |cluster| {
+        let caller = cluster.start().await;
+        for key in ["quick", "running", "x", "y"] {
+            caller.enqueue("hub", "work", key, key).await?;
+        }
+        // `Cluster::worker` lets time pass, which would make the first attempt a slow one.
+        caller.set_queue_paused("hub", "work", true).await?;
+        cluster.worker("a").await;
+        caller.set_queue_paused("hub", "work", false).await?;
+        cluster.attempt(1).await.succeed("done");
+        let running = cluster.attempt(1).await;
+        within(1, running.checkpoint(&1)).await?;
+        cluster.crash("hub").await;
+        cluster.crash("a").await;
+        let hub = cluster.hub().await;
+
+        let queues = hub.queues("hub").await?;
+        let work = queues.iter().find(|it| it.name == "work").unwrap();
+        assert_eq!([work.queued, work.running], [2, 1]);
+        let mut query = JobQuery::default();
+        query.stages = vec![JobStage::Queued];
+        let listed = hub.job_history("hub", &query).await?.jobs;
+        let listed: Vec<_> = listed
+            .iter()
+            .map(|it| (it.stage, it.attempts.len()))
+            .collect();
+        assert_eq!(listed, [(JobStage::Queued, 0); 2]);
+        let mut abort = JobSelection::new(&query, BulkAction::Abort);
+        within(1, hub.apply_selection("hub", &mut abort)).await?;
+        assert_eq!(abort.applied(), 2);
+        // A job that was not reserved would have ended at once.
+        assert!(!cluster.record("x").await.stage.is_finished());
+
+        cluster.worker("a").await;
+        let resumed = cluster.attempt(5).await;
+        assert_eq!(resumed.argument, "running");
+        resumed.succeed("done");
+        cluster.no_attempt(60).await;
+        for key in ["x", "y"] {
+            assert_eq!(cluster.record(key).await.stage, JobStage::Aborted);
+        }
+        Ok(())
+    })
+    .await
 }

@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::process::Child;
 
 use serde_json::json;
 
 use crate::support::farm::{Farm, eventually};
+use crate::support::finish;
 
 /// Submits the jobs `a`, `b` and `c` to the batch `june`.
 fn submit(farm: &Farm, options: &str) -> i32 {
@@ -165,4 +167,82 @@ fn an_export_fails_if_its_batch_has_lost_outcomes_that_it_selects() {
         );
     }
     assert_eq!(farm.ok("results --batch june --failed").lines().count(), 1);
+}
+
+/// The job `bad` fails, and `slow` waits for the gate `go`.
+const BY_KEY: &str = "case $NACP_JOB_KEY in bad) exit 1;; slow) gate go;; esac";
+
+/// Starts `submit --wait` for the batch `june`, with a key on each line.
+fn wait_for(farm: &Farm, keys: &str) -> Child {
+    fs::write(farm.path("in"), keys).unwrap();
+    let args = "submit train in --lines --job-key {line} --batch june --wait --json";
+    farm.command(args).spawn().unwrap()
+}
+
+fn newest_batch(farm: &Farm) -> serde_json::Value {
+    farm.run("queues --json").json()["batches"][0].take()
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs sh")]
+fn waiting_fails_if_another_job_has_taken_the_place_of_its_failure() {
+    for (max_results, is_deleted) in [(1, false), (100, true)] {
+        let farm = Farm::with_config(&format!(
+            "hub.max-results = {max_results}\n[hub.jobs.train]"
+        ));
+        let _worker = farm.worker("--at-most 2", BY_KEY);
+        let waiting = wait_for(&farm, "slow\nbad\n");
+        eventually(|| newest_batch(&farm)["failed"] == 1);
+        if is_deleted {
+            assert_eq!(farm.ok("delete --batch june -y"), "deleted 1 job\n");
+        }
+        farm.ok("call train {} --job-key other --batch june");
+        eventually(|| newest_batch(&farm)["failed"] == 0);
+        farm.open_gate("go");
+        let run = finish(waiting);
+        let message = json!("the hub no longer has 1 job: expired, deleted or lost in a restore");
+        assert_eq!((run.code, &run.json()["error"]["message"]), (1, &message));
+    }
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs sh")]
+fn waiting_succeeds_if_only_the_success_of_another_command_is_evicted() {
+    let farm = Farm::with_config("hub.max-results = 1\n[hub.jobs.train]");
+    let _worker = farm.worker("", BY_KEY);
+    farm.ok("call train {} --job-key other --batch june");
+    let waiting = wait_for(&farm, "slow\n");
+    eventually(|| newest_batch(&farm)["running"] == 1);
+    farm.open_gate("go");
+    let run = finish(waiting);
+    assert_eq!(run.code, 0, "{run:?}");
+    assert_eq!(newest_batch(&farm)["lost"], 1);
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs sh")]
+fn an_empty_batch_exists_only_on_request_and_has_succeeded() {
+    let mut farm = Farm::new();
+    fs::write(farm.path("in"), "").unwrap();
+    farm.ok("submit train in --batch june");
+    assert_eq!(newest_batch(&farm), json!(null));
+    let run = farm.run("submit train in --batch june --allow-empty --wait");
+    assert_eq!((run.code, &*run.stderr), (0, ""));
+    farm.restart();
+    assert_eq!(farm.ok("results --batch june"), "");
+    assert!(farm.ok("queues --batch june").contains("  0/0"));
+    let _worker = farm.worker("", "echo 7");
+    for option in ["--after", "--after-any"] {
+        assert_eq!(farm.ok(&format!("call train {option} june")), "7\n");
+    }
+}
+
+#[test]
+fn an_empty_batch_ignores_its_own_dependency() {
+    let farm = Farm::new();
+    assert_eq!(submit(&farm, "--allow-empty"), 0);
+    fs::write(farm.path("in"), "").unwrap();
+    farm.ok("submit train in --batch july --after june --allow-empty --wait");
+    farm.ok("call train {} --job-key merge --after july --detach");
+    assert_eq!(farm.job()["wait_reason"], "no-worker");
 }

@@ -118,7 +118,8 @@ async fn queued_jobs_survive_a_restart_and_are_counted() {
     submit(&hub.admit(app("caller")).await.unwrap(), "k", "done")
         .await
         .unwrap();
-    assert_eq!(folder.run("hub service.toml --check"), (0, String::new()));
+    let note = "jobs.redb is in use, so its contents are not checked\n";
+    folder.assert_run("hub service.toml --check", 0, note);
     folder.assert_run("hub service.toml", 8, "jobs.redb");
     hub.signal(UnixSignal::TERM);
     assert_eq!(hub.process.0.wait().unwrap().code(), Some(0));

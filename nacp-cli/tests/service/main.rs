@@ -6,6 +6,7 @@ mod access;
 mod backup;
 mod certificates;
 mod check;
+mod format;
 mod hub;
 mod nats;
 mod prometheus;
