@@ -59,11 +59,16 @@ export function copyNotes(page, notes) {
  * @param {AddOptions} options
  */
 export async function add(hub, name, jobs, options) {
-  checkFields("option", options, [...HUB_OPTIONS, "headers", "onprogress", ...SCHEDULING]);
+  checkFields("option", options, [...HUB_OPTIONS, "headers", "onprogress", "allowEmpty", ...SCHEDULING]);
+  const { allowEmpty = false } = options;
+  if (typeof allowEmpty !== "boolean") throw new TypeError("`allowEmpty` must be a boolean");
+  if (allowEmpty && options.batch === undefined) throw new TypeError("`allowEmpty` needs a `batch`");
   const header = { name, options: parseScheduling(options) ?? {} };
   /** @type {AddCounts} */
   const counts = { created: 0, existing: 0, conflicts: [] };
+  let isEmpty = true;
   for await (const chunk of chunks(jobs)) {
+    isEmpty = false;
     // A response may cover only the first jobs. The next one then gives the reason.
     while (chunk.length > 0) {
       const { created, existing, conflicts } = await askHub(hub, "NApp.add", [header, ...chunk.flat()], options);
@@ -75,6 +80,8 @@ export async function add(hub, name, jobs, options) {
       call(options.onprogress, { ...counts });
     }
   }
+  // Hubs up to 0.2.3 refuse the field, so it is sent only where it matters.
+  if (allowEmpty && isEmpty) await askHub(hub, "NApp.add", [{ ...header, allowEmpty }], options);
   return counts;
 }
 

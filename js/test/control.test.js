@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { add } from "../batches.js";
 import { never, pair } from "./apps.js";
 import { collect, configuredHub, crash, eventually, hub, member } from "./network.js";
 
@@ -96,4 +97,22 @@ test("the count of lost outcomes outlasts a page without it, and starts again wi
   const { link } = await pair({ abilities: { "NApp.results": () => ({ jobs: [], denied: 0, ...pages.shift() }) } });
   const results = link.results({ batch: "june" });
   for (const lost of [3, 0]) assert.deepEqual([await collect(results), results.lost], [[], lost]);
+});
+
+test("no jobs make a batch only with `allowEmpty`, and that batch has succeeded", async (t) => {
+  const { link, work } = await setUp(t);
+  await link.add("train", [], { batch: "june" });
+  assert.deepEqual(await link.batches(), []);
+  assert.deepEqual(await link.add("train", [], { batch: "june", allowEmpty: true }), { created: 0, existing: 0, conflicts: [] });
+  await work((key) => key);
+  assert.equal(await link.run("train", "merge", { after: "june" }).response(), "merge");
+});
+
+test("`allowEmpty` is checked, and sent only without jobs", async () => {
+  const sent = [];
+  const peer = { request: async (_, [header]) => (sent.push(header.allowEmpty), { created: 1, existing: 0, conflicts: [] }) };
+  for (const jobs of [keyed("k"), []]) await add(peer, "train", jobs, { batch: "june", allowEmpty: true });
+  await assert.rejects(add(peer, "train", [], { allowEmpty: true }), /`allowEmpty` needs a `batch`/);
+  await assert.rejects(add(peer, "train", [], { batch: "june", allowEmpty: "no" }), /must be a boolean/);
+  assert.deepEqual(sent, [undefined, true]);
 });

@@ -223,6 +223,7 @@ class Client(Peer):
         arguments: Iterable[A],
         *,
         key: Callable[[A], str] | None = None,
+        allow_empty: bool = False,
         timeout: Duration | None = None,
         **options: Unpack[JobOptions],
     ) -> Submitted:
@@ -230,9 +231,10 @@ class Client(Peer):
 
         Repeating it is safe while the hub retains the jobs: it duplicates none and replaces no failure. Without `key`, keys are
         derived from the batch and the arguments, as by `nacp-cli submit`. After an error, the earlier jobs may be stored.
+        With `allow_empty`, the `batch` is created even if there are no arguments, and then succeeds at once.
         """
         check_many(arguments, key)
-        upload = self._core.upload(name, key, timeout, options)
+        upload = self._core.upload(name, key, allow_empty, timeout, options)
         for argument in arguments:
             if request := upload.add(argument):
                 request.wait()

@@ -260,9 +260,13 @@ class Core:
         selection = self._hub().selection(encode(fields, "selection"), action, priority, dry_run)
         return Selection(ask, fields, self._peer(), selection, self._check_batch(selector, timeout), dry_run)
 
-    def upload(self, name: str, key: KeyOf | None, timeout: Duration | None, options: JobOptions) -> Upload:
-        submitter = self._hub().submitter(name, encode(job_options(options), "options"))
-        return Upload(functools.partial(self.ask, timeout=timeout), submitter, key)
+    def upload(
+        self, name: str, key: KeyOf | None, allow_empty: bool, timeout: Duration | None, options: JobOptions
+    ) -> Upload:
+        if allow_empty and options.get("batch") is None:
+            raise ValueError("`allow_empty` needs a `batch`")
+        submitter = self._hub().submitter(name, encode(job_options(options), "options"), allow_empty)
+        return Upload(functools.partial(self.ask, timeout=timeout), submitter, key, allow_empty)
 
     def stop(self) -> None:
         try:

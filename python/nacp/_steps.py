@@ -140,8 +140,8 @@ def key_of(key: KeyOf, argument: object) -> str:
 class Upload:
     """Collects jobs for the native submitter, so that Python waits once for each request."""
 
-    def __init__(self, ask: Ask, submitter: _native.Submitter, key: KeyOf | None) -> None:
-        self._ask, self._submitter, self._key = ask, submitter, key
+    def __init__(self, ask: Ask, submitter: _native.Submitter, key: KeyOf | None, allow_empty: bool) -> None:
+        self._ask, self._submitter, self._key, self._allow_empty = ask, submitter, key, allow_empty
         self._jobs: list[tuple[str | None, bytes]] = []
         self._bytes = self._count = 0
         self._counts: list[Any] = [0, 0, 0, []]
@@ -155,13 +155,14 @@ class Upload:
 
     def flush(self) -> Request[None] | None:
         jobs, self._jobs, self._bytes = self._jobs, [], 0
-        if not jobs:
+        if not jobs and (self._count or not self._allow_empty):
             return None
         earlier = self._count - len(jobs)
+        stored = f"{len(jobs)} {'more ' if earlier else ''}jobs" if jobs else "the empty batch"
         return self._ask(
             lambda: self._submitter.add(jobs),
             lambda cbor: setattr(self, "_counts", decode(cbor)),
-            effect=f"{len(jobs)} {'more ' if earlier else ''}jobs may have been stored",
+            effect=f"{stored} may have been stored",
             done=f"the first {earlier} jobs were submitted" if earlier else "",
         )
 

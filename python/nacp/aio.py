@@ -190,12 +190,13 @@ class Client(Peer):
         arguments: Iterable[A] | AsyncIterable[A],
         *,
         key: Callable[[A], str] | None = None,
+        allow_empty: bool = False,
         timeout: Duration | None = None,
         **options: Unpack[JobOptions],
     ) -> Submitted:
         """Stores a job for each argument at a hub, without waiting for them."""
         check_many(arguments, key)
-        upload = self._core.upload(name, key, timeout, options)
+        upload = self._core.upload(name, key, allow_empty, timeout, options)
         async for argument in _each(arguments):
             if request := upload.add(argument):
                 await request

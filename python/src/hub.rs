@@ -115,9 +115,12 @@ impl Hub {
         })
     }
 
-    fn submitter(&self, name: &str, options: &[u8]) -> PyResult<Submitter> {
+    fn submitter(&self, name: &str, options: &[u8], allow_empty: bool) -> PyResult<Submitter> {
         let (hub, host) = self.0.get()?;
-        let submitter = host.app()?.submitter(hub, name, read(options)?);
+        let mut submitter = host.app()?.submitter(hub, name, read(options)?);
+        if allow_empty {
+            submitter = submitter.allow_empty();
+        }
         Ok(Submitter(Local::new((
             Arc::new(Mutex::new(submitter)),
             Arc::clone(host),

@@ -108,3 +108,15 @@ def test_a_batch_counts_its_expired_outcomes_and_results_warns_of_them(api, stor
     ):
         complete(hub.results(batch="june", stage="aborted"))
     complete(hub.close())
+
+
+def test_no_jobs_make_a_batch_only_with_allow_empty_and_it_has_succeeded(hub, client, farm):
+    complete(client.submit("echo", [], batch="june"))
+    assert hub.batches() == []
+    with pytest.raises(ValueError, match="needs a `batch`"):
+        complete(client.submit("echo", [], allow_empty=True))
+    assert complete(client.submit("echo", [], batch="june", allow_empty=True)) == nacp.Submitted(0, 0)
+    submitted = complete(client.submit("echo", [2], key=str, batch="july", after="june", allow_empty=True))
+    assert submitted == nacp.Submitted(1, 0)
+    farm.worker(hub.target)
+    assert hub.join("echo", "2").result(PATIENCE) == 2
