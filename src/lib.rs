@@ -201,3 +201,23 @@ struct BrokenContractsOfHandlers;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/middleware.md")]
 struct MiddlewareGuide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/README.md")]
+struct Introduction;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/configuration.md")]
+struct ConfigurationGuide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/delivery.md")]
+struct DeliveryGuide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/http-proxy.md")]
+struct ProxyGuide;
+
+#[cfg(doctest)]
+#[doc = include_str!("../docs/guide/nasdk.md")]
+struct NasdkGuide;
