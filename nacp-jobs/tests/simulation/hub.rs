@@ -1,6 +1,7 @@
 //! The simulation with a hub between the callers and the workers (specification, section 16).
 
 pub(crate) mod archive;
+mod batches;
 mod bursts;
 mod controls;
 mod fairness;
@@ -8,8 +9,11 @@ mod format;
 mod generate;
 mod hardships;
 mod oracle;
+mod pipelines;
 mod plans;
+mod retention;
 mod rewinds;
+mod rig;
 mod scheduling;
 mod sharing;
 mod twins;

@@ -20,8 +20,8 @@ const KEY_INTERVAL: u64 = 900;
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Dependency {
-    batch: String,
-    is_any: bool,
+    pub(super) batch: String,
+    pub(super) is_any: bool,
     pub(super) is_met: bool,
 }
 

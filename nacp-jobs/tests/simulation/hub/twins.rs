@@ -1,75 +1,19 @@
 //! A hub with an archive gives the same answers as one without.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use nacp_jobs::{
-    BulkAction, Config, Effect, Endpoint, HubConfig, HubIndex, JobOptions, JobPage, JobQuery,
-    JobSelection, JobStage, wire,
-};
-use nacp_link::{Answer, Node, Token};
-use nacp_proto::{AppId, Payload};
-use serde::Serialize;
+use nacp_jobs::{BulkAction, HubConfig, JobOptions, JobPage, JobQuery, JobStage, wire};
+use nacp_link::{Answer, Token};
+use nacp_proto::Payload;
 
 use super::archive::members;
+use super::rig::{Hub, add, encode};
 use crate::rng::Rng;
-use crate::stored::Entries;
 
 const NAMES: [&str; 2] = ["render", "encode"];
 const BATCHES: [&str; 3] = ["may", "june", "july"];
 
-struct Hub {
-    endpoint: Endpoint,
-    config: HubConfig,
-    archive: Option<(usize, u64)>,
-    store: Entries,
-    now: Instant,
-    date: Duration,
-    boots: u8,
-    /// The records that the last start has scanned, and those read since.
-    scanned: usize,
-    fetched: usize,
-}
-
-fn endpoint(now: Instant, date: Duration, seed: u8) -> Endpoint {
-    let config = nacp_link::Config::new(AppId::new("hub").unwrap());
-    let node = Node::new(config, now, 0.0, [seed; 32]).unwrap();
-    Endpoint::new(node, Config::default(), now, date)
-}
-
-fn encode(value: &(impl Serialize + ?Sized)) -> Payload {
-    Payload::new(value).unwrap()
-}
-
-fn add(name: &str, options: JobOptions, keys: impl Iterator<Item = u64>) -> Payload {
-    #[derive(Serialize)]
-    struct Add<'a> {
-        name: &'a str,
-        options: JobOptions,
-    }
-    let mut items = vec![encode(&Add { name, options })];
-    items.extend(keys.flat_map(|key| [encode(&key.to_string()), encode(&0)]));
-    Payload::array(&items)
-}
-
 impl Hub {
-    #[expect(clippy::disallowed_methods, reason = "any instant will do")]
-    fn new(config: HubConfig, archive: Option<(usize, u64)>) -> Self {
-        let (now, date) = (Instant::now(), Duration::from_secs(1_800_000_000));
-        let mut hub = Self {
-            endpoint: endpoint(now, date, 0),
-            config,
-            archive,
-            store: Entries::new(),
-            now,
-            date,
-            boots: 0,
-            scanned: 0,
-            fetched: 0,
-        };
-        hub.restart();
-        hub
-    }
-
     /// Returns a hub with the aborted jobs 0 to 999, in segments of 100. Those whose key ends in 0 are in `may`.
     fn filled() -> Self {
         let mut hub = Self::new(HubConfig::new(NAMES), Some((100, u64::MAX)));
@@ -84,95 +28,6 @@ impl Hub {
         hub.apply(&JobQuery::default(), BulkAction::Abort);
         assert_eq!(members(&hub.store).len(), 1000);
         hub
-    }
-
-    fn restart(&mut self) {
-        let (mut index, mut start) = (HubIndex::default(), Vec::new());
-        (self.boots, self.scanned, self.fetched) = (self.boots + 1, 0, 0);
-        while let Some((range, limit)) = index.next_scan(&start, 7) {
-            let entries = self.store.range(range.clone()).take(limit);
-            let mut entries: Vec<_> = entries
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect();
-            start = entries
-                .last()
-                .map_or(range.end, |(key, _)| [key, &[0][..]].concat());
-            self.scanned += entries.iter().filter(|it| it.0.starts_with(b"HR")).count();
-            entries.retain(|(key, _)| index.needs(key));
-            index.extend(entries).unwrap();
-        }
-        if let Some((segment_jobs, hash_mask)) = self.archive {
-            index.archive_eagerly(segment_jobs, hash_mask);
-        }
-        self.endpoint = endpoint(self.now, self.date, self.boots);
-        self.endpoint
-            .start_hub(self.now, self.date, self.config.clone(), index);
-        self.run();
-    }
-
-    fn wait(&mut self, time: Duration, setback: Duration) {
-        (self.now, self.date) = (self.now + time, self.date + time - setback);
-        self.endpoint.set_hub_clock(self.now, self.date);
-        self.endpoint.handle_timeout(self.now);
-        self.run();
-    }
-
-    fn call(&mut self, ability: &str, argument: &Payload) -> Answer {
-        self.endpoint
-            .call_hub(self.now, ability, argument, Token(1));
-        self.run().unwrap()
-    }
-
-    fn apply(&mut self, query: &JobQuery, action: BulkAction) -> [u64; 2] {
-        let mut selection = JobSelection::new(query, action);
-        while let Some(request) = selection.next_request() {
-            let answer = self.call(wire::SELECT, &request);
-            selection.handle_response(answer.result().unwrap()).unwrap();
-        }
-        [selection.applied(), selection.skipped()]
-    }
-
-    fn history(&mut self) -> JobPage {
-        let mut query = JobQuery::default();
-        query.limit = Some(1000);
-        self.call(wire::FIND, &encode(&query))
-            .result()
-            .unwrap()
-            .decode()
-            .unwrap()
-    }
-
-    /// Executes all effects, and returns the answer to the last call.
-    fn run(&mut self) -> Option<Answer> {
-        let mut answered = None;
-        while let Some(effect) = self.endpoint.poll_effect(self.now) {
-            match effect {
-                Effect::HubWrite(changes) => {
-                    for (key, value) in changes {
-                        match value {
-                            Some(value) => self.store.insert(key, value.as_cbor().to_vec()),
-                            None => self.store.remove(&key),
-                        };
-                    }
-                    self.endpoint.handle_hub_written(self.now, Ok(()));
-                }
-                Effect::HubRead(keys) => {
-                    self.fetched += keys.iter().filter(|key| key.starts_with(b"HR")).count();
-                    let values = keys.iter().map(|key| self.store.get(key).cloned());
-                    self.endpoint
-                        .handle_hub_read(self.now, Ok(values.collect()));
-                }
-                Effect::HubRewound => return Some(Answer::rejected("rewound")),
-                Effect::Controlled { answer, .. } => answered = Some(answer),
-                _ => {}
-            }
-        }
-        answered
-    }
-
-    fn keys(&self, prefix: &[u8]) -> Vec<Vec<u8>> {
-        let keys = self.store.keys().filter(|key| key.starts_with(prefix));
-        keys.cloned().collect()
     }
 
     /// Does something random, and returns what an app sees of it.
