@@ -308,8 +308,8 @@ export interface BatchJob<A = unknown> {
 
 export interface AddOptions extends CallOptions, SchedulingOptions {
   /**
-   * Creates `batch` even if there are no jobs. An empty batch succeeds at once, and ignores its own `after`. Hubs up to 0.2.3 refuse
-   * to create one, with the kind `bad-argument`.
+   * Creates `batch` even if there are no jobs. An empty batch succeeds at once, or passes its own `after` on to the jobs that
+   * follow it. Hubs up to 0.2.3 refuse to create one, with the kind `bad-argument`.
    */
   allowEmpty?: boolean;
   /** Called with the totals after each commit, which shows how far a call got before it failed. */

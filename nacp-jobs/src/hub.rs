@@ -61,7 +61,7 @@ enum Commit {
     Accept(JobId),
     Abort(JobId),
     /// An existing job has joined a batch that may have lost its key.
-    Rejoin(JobId),
+    Rejoin(JobId, Text),
     Forget(Box<Vacancy>),
     /// The number of an attempt, or its reservation.
     Start(Mark),
@@ -158,9 +158,7 @@ pub(crate) struct Hub {
 
 impl Hub {
     pub(crate) fn new(io: &mut Io, unix: Duration, config: HubConfig, mut index: HubIndex) -> Self {
-        if let Some(format) = index.format() {
-            tracing::info!("the store has {format}");
-        }
+        index.meta.iter().for_each(Meta::log_format);
         let jobs = index.take_jobs();
         let meta = index.meta.unwrap_or_else(|| Meta::new(io.node.instance()));
         let finished = jobs.iter().filter(|(_, job)| job.stage().is_finished());
@@ -439,7 +437,10 @@ impl Hub {
                     self.catalog.regain(id);
                     self.confirm(id, |job| job.is_accepted = true);
                 }
-                Commit::Rejoin(id) => self.catalog.regain(id),
+                Commit::Rejoin(id, batch) => {
+                    self.catalog.batches_mut().set_joining(id, batch, false);
+                    self.catalog.regain(id);
+                }
                 Commit::Forget(vacancy) => self.catalog.batches_mut().forget(&vacancy),
                 Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
                 Commit::Start(mark) => self.handle_start_committed(io, mark),

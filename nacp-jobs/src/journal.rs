@@ -150,6 +150,16 @@ impl<W> Journal<W> {
         !self.next.changes.is_empty()
     }
 
+    /// Returns the entries of the next write whose keys have this prefix.
+    pub(crate) fn pending(&self, prefix: &'static [u8]) -> impl Iterator<Item = &Vec<u8>> {
+        let keys = self
+            .next
+            .changes
+            .range(prefix.to_vec()..)
+            .map(|(key, _)| key);
+        keys.take_while(move |key| key.starts_with(prefix))
+    }
+
     /// Returns the latest change to an entry that is not known to be committed.
     pub(crate) fn uncommitted(&self, key: &[u8]) -> Option<&Option<Payload>> {
         self.next.changes.get(key).or_else(|| match &self.phase {
@@ -206,15 +216,18 @@ impl<W> Journal<W> {
     }
 
     /// Like [`flush`](Self::flush), but leaves the changes to other entries, and what waits for them, to a later write.
+    /// `interim` has values for some of those entries, which stand until then.
     pub(crate) fn flush_only(
         &mut self,
         keys: impl Iterator<Item = Vec<u8>>,
+        interim: Vec<Change>,
     ) -> Option<Vec<Change>> {
         if !self.is_due() {
             return None;
         }
         let changes = keys
             .filter_map(|key| self.next.changes.remove_entry(&key))
+            .chain(interim)
             .collect();
         let is_partial = self.has_changes();
         let waiters = if is_partial {

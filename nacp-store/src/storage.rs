@@ -42,6 +42,9 @@ pub trait JobStorage: Send + Sync + 'static {
 ///
 /// After a failed write, the hub writes a batch that covers the same keys. A write that failed or was cancelled must
 /// therefore never take effect after a later one.
+///
+/// A storage that is full should still accept a write that deletes entries and stores no value of over 64 bytes. That is how a
+/// hub makes room.
 #[async_trait]
 pub trait HubStorage: JobStorage {
     /// Waits as a standby until this handle is the only writer. The hub calls it before it reads or writes.

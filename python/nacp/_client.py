@@ -231,7 +231,7 @@ class Client(Peer):
 
         Repeating it is safe while the hub retains the jobs: it duplicates none and replaces no failure. Without `key`, keys are
         derived from the batch and the arguments, as by `nacp-cli submit`. After an error, the earlier jobs may be stored.
-        With `allow_empty`, the `batch` is created even if there are no arguments, and then succeeds at once.
+        With `allow_empty`, the `batch` is created even if there are no arguments, so that the jobs after it can run.
         """
         check_many(arguments, key)
         upload = self._core.upload(name, key, allow_empty, timeout, options)

@@ -27,7 +27,8 @@ Examples:
 
 This needs a hub, and shows the job names that you may control. Finished jobs
 count while the hub retains them. SLOTS are those in use and those on offer.
-LIMITS has the rates too. A batch's lost jobs have expired or been evicted.
+LIMITS has the rates too. A batch's lost jobs have expired, been evicted or left
+for later batches.
 The table has the newest 20 batches and JSON 1000; CSV has only the queues.
 `nacp-cli pause --queue NAME` pauses a queue.";
 

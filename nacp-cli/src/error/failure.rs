@@ -105,8 +105,17 @@ impl Failure {
     /// Returns whether a first connect would fail in the same way again.
     #[cfg(any(feature = "mcp", feature = "server"))]
     pub(crate) fn is_permanent(&self) -> bool {
-        const REASONS: [&str; 6] = ["unauthorized", "version-mismatch", "expect-mismatch", "unknown-issuer", "other-name", "distrusted"];
-        self.ends_everything() || self.needs_other_settings || REASONS.contains(&self.reason.as_str())
+        const REASONS: [&str; 6] = [
+            "unauthorized",
+            "version-mismatch",
+            "expect-mismatch",
+            "unknown-issuer",
+            "other-name",
+            "distrusted",
+        ];
+        self.ends_everything()
+            || self.needs_other_settings
+            || REASONS.contains(&self.reason.as_str())
     }
 
     /// What the user asked for cannot be.

@@ -89,7 +89,10 @@ async fn connect(
             Err(failure) => failure,
         };
         let is_broken = failure.exit == Exit::Violation || failure.reason == "handshake-failed";
-if failure.is_permanent() || is_broken || deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+        if failure.is_permanent()
+            || is_broken
+            || deadline.is_some_and(|deadline| deadline <= Instant::now())
+        {
             return Err(failure);
         }
         if failure.reason != last_reason {

@@ -39,7 +39,7 @@ pub(super) use batches::{BatchEvent, Departure, Ending as BatchEnding, Group, Va
 use dates::Dates;
 use ids::IdIndex;
 pub(super) use lookup::{Lookup, Unread};
-pub(super) use losses::Losses;
+pub(super) use losses::{Empty, Losses};
 pub(super) use segment::Segment;
 pub(super) use select::{MAX_PAGE, MAX_SCANNED, Order, history_window};
 pub(super) use stub::{Outline, Stub};

@@ -175,8 +175,8 @@ pub struct HubJob {
     /// The delay before the first retry. It doubles with each further one, up to an hour, and jitter adds up to a quarter.
     /// Default 1 s.
     pub retry_delay: Duration,
-    /// How long one attempt may run. A pause stops the clock, and a resume restarts it from zero. Outages of the hub or the
-    /// worker do not count. Unlimited by default.
+    /// How long one attempt may run. A pause stops the clock, and a resume restarts it from zero. Outages of the hub, its
+    /// store or the worker do not count. Unlimited by default.
     pub attempt_timeout: Option<Duration>,
     /// The most attempts at a time, on all workers together; 0 counts as 1. Unlimited by default.
     pub concurrency: Option<u32>,

@@ -23,7 +23,7 @@ use crate::journal::Journal;
 use crate::log::{Log, MAX_BYTES};
 use crate::set::JobSet;
 use crate::wire::encode;
-use format::{Meta, StoreFormat};
+use format::Meta;
 use keys::{
     Location, MAX_CHUNKS, MEMBERS, META, PACES, SCHEDULES, STUBS, chunk_key, job_of_value,
     losses_key, segment_key,
@@ -151,12 +151,7 @@ impl<C, R> Store<C, R> {
     /// Makes the releases that read only earlier formats refuse the store.
     pub(super) fn require_format(&mut self, format: u32) {
         if self.meta.format < format {
-            tracing::info!(
-                from = self.meta.format,
-                "raising the store to {}",
-                StoreFormat(format)
-            );
-            self.meta.format = format;
+            self.meta.raise(format);
             self.save_meta();
         }
     }
@@ -344,9 +339,9 @@ impl<C, R> Store<C, R> {
         self.purge.push(location, groups);
     }
 
-    /// Returns whether the next write has room for more deletions. A full store may need them all.
+    /// Returns whether the next write has room for more deletions.
     pub(super) fn takes_deletions(&self) -> bool {
-        self.purge.waiting() < MAX_DELETIONS || self.is_write_failing()
+        self.purge.waiting() < MAX_DELETIONS
     }
 
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.

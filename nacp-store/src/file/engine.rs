@@ -18,6 +18,9 @@ use crate::storage::{Change, Entries};
 /// redb's default of 1 GiB would mostly duplicate the operating system's cache, in memory that cannot be reclaimed.
 const CACHE_BYTES: usize = 16 << 20;
 
+/// A count has at most so many bytes, and the record of any job has more.
+const COUNT_BYTES: usize = 64;
+
 /// Shorter runs of free pages are worth a system call only on a full volume.
 const LONG_GAP: u64 = 256 << 10;
 
@@ -139,12 +142,12 @@ impl Engine {
         if let Some(export) = &mut self.export {
             export.observe(changes);
         }
-        let only_deletes = changes.iter().all(|(_, value)| value.is_none());
+        let is_freeing = frees_space(changes);
         let was_full = self.is_full;
-        let mut result = self.commit(changes, only_deletes);
+        let mut result = self.commit(changes, is_freeing);
         // redb may have chosen a hole in the file over a free page that has blocks. Reopening releases those.
         if result.as_ref().is_err_and(Fault::is_full) && !was_full && self.rollback.is_none() {
-            result = self.commit(changes, only_deletes);
+            result = self.commit(changes, is_freeing);
         }
         result?;
         self.is_full = false;
@@ -153,17 +156,17 @@ impl Engine {
         Ok(())
     }
 
-    fn commit(&mut self, changes: &[Change], only_deletes: bool) -> Result<(), Fault> {
+    fn commit(&mut self, changes: &[Change], is_freeing: bool) -> Result<(), Fault> {
         self.run(|this, session| {
             let written = this.watch.written();
             session
                 .snapshot
                 .take_if(|snapshot| snapshot.is_expired(written));
-            let is_making_room = only_deletes && this.is_full;
+            let is_making_room = is_freeing && this.is_full;
             if is_making_room {
                 this.disk.0.release(UNUSED);
                 this.has_reserve = false;
-            } else if !only_deletes && !this.has_reserve {
+            } else if !is_freeing && !this.has_reserve {
                 this.disk.0.reserve(UNUSED)?;
                 this.has_reserve = true;
             }
@@ -311,16 +314,29 @@ pub(super) fn builder() -> redb::Builder {
     builder
 }
 
-/// Orders deletions so that they need little space: deleting a value copies the others in its page.
-fn largest_first(database: &Database, deletions: &[Change]) -> Result<Vec<Change>, Fault> {
+/// Returns whether a write may use the reserve: it deletes, and stores no more than counts of what it has deleted.
+fn frees_space(changes: &[Change]) -> bool {
+    let mut values = changes.iter().map(|(_, value)| value);
+    values
+        .clone()
+        .flatten()
+        .all(|value| value.len() <= COUNT_BYTES)
+        && (changes.is_empty() || values.any(Option::is_none))
+}
+
+/// Orders changes so that they need little space: deleting a value copies the others in its page. Those of one key keep their order.
+fn largest_first(database: &Database, changes: &[Change]) -> Result<Vec<Change>, Fault> {
     let table = database.begin_read()?.open_table(JOBS)?;
     let mut sized = Vec::new();
-    for (key, _) in deletions {
+    for (key, value) in changes {
         let size = table.get(key.as_slice())?.map(|value| value.value().len());
-        sized.push((Reverse(size), key.clone()));
+        sized.push((Reverse(size), key, value));
     }
-    sized.sort();
-    Ok(sized.into_iter().map(|(_, key)| (key, None)).collect())
+    sized.sort_by_key(|(size, key, _)| (*size, *key));
+    Ok(sized
+        .into_iter()
+        .map(|(_, key, value)| (key.clone(), value.clone()))
+        .collect())
 }
 
 pub(super) fn read_all(database: &Database) -> Result<Entries, Fault> {

@@ -30,7 +30,9 @@ pub(super) fn diagnose(error: &ConnectError, target: &Target, seen: &Seen) -> Fa
     }
     match error {
         ConnectError::Transport(TransportError::Connect(error)) => unreachable(error),
-        ConnectError::Transport(cause @ TransportError::Proxy(error)) => not_tunnelled(error, cause.is_permanent()),
+        ConnectError::Transport(cause @ TransportError::Proxy(error)) => {
+            not_tunnelled(error, cause.is_permanent())
+        }
         ConnectError::Transport(TransportError::Io(_)) if seen.connected.is_some() => closed(),
         ConnectError::Transport(error) => not_dialled(error, target),
         ConnectError::Fault { reason } => {
@@ -100,7 +102,7 @@ fn not_dialled(error: &TransportError, target: &Target) -> Failure {
     let upgrade = error.get_ref().and_then(|it| it.downcast_ref());
     if matches!(upgrade, Some(UpgradeError::StreamableHttp)) {
         failure.needs_other_settings = true;
-return failure.hint(OTHER_TRANSPORT);
+        return failure.hint(OTHER_TRANSPORT);
     }
     if let Some(UpgradeError::Refused { status }) = upgrade
         && matches!(status.as_u16(), 401 | 403)

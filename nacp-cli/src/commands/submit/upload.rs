@@ -106,6 +106,8 @@ pub(super) async fn run(
         for entry in entries {
             match entry {
                 Ok(entry) => upload.push(entry).await?,
+                // A flush without jobs could make an empty batch, which has succeeded.
+                Err(failure) if upload.unconfirmed.is_empty() => return Err(failure),
                 Err(failure) => return upload.flush().await.and(Err(failure)),
             }
         }

@@ -122,7 +122,7 @@ impl<'a> Awaited<'a> {
         let batch = escaped(self.batch);
         let (missing, unsuccessful) = match &self.own {
             Some(own) => (own.missing, own.unsuccessful),
-            None => (self.most - counts.total(), 0),
+            None => (self.lost_errors[1].max(self.most - counts.total()), 0),
         };
         let lost = missing.max(self.lost_errors[1].saturating_sub(self.lost_errors[0]));
         // A key can be on several lines, so the batch's count is the better one unless the jobs have left it.

@@ -80,6 +80,8 @@ pub(in crate::hub) struct Batches {
     /// The jobs lost since the start, and the keys that are remembered.
     losses: u64,
     keys: usize,
+    /// The existing jobs that have joined a batch with losses, until that is committed.
+    joining: BTreeSet<(JobId, Text)>,
     /// Those whose losses are not as stored.
     unsaved: BTreeSet<Group>,
     /// Those submitted without jobs, by their expiry.
@@ -249,10 +251,14 @@ impl Batches {
         let stages = stages.filter(|it| !it.is_finished() || (!is_any && is_unsuccessful(*it)));
         self.in_scope(batch, record.scope.as_ref())
             .any(|(_, members)| {
-                stages.clone().any(|stage| {
-                    members.has_renewed(stage, order)
-                        || (!is_own && members.has_younger(stage, order))
-                })
+                // If it has lost an older failure, the job fails anyway.
+                let has_lost = members.losses.has_failure_before(u64::MAX)
+                    && !members.losses.has_failure_before(order);
+                (has_lost && !is_any && !is_own)
+                    || stages.clone().any(|stage| {
+                        members.has_renewed(stage, order)
+                            || (!is_own && members.has_younger(stage, order))
+                    })
             })
     }
 

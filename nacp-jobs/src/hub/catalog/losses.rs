@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nacp_proto::Text;
 use serde::{Deserialize, Serialize};
 
 use crate::history::JobStage;
@@ -38,12 +39,41 @@ pub(in crate::hub) struct Losses {
     /// The failures whose keys are in the batch again.
     #[serde(skip)]
     returned: BTreeSet<u64>,
-    /// The date at which it was submitted without jobs. Release 0.2.3 forgets such a batch.
+    /// Set if it was submitted without jobs. Release 0.2.3 forgets such a batch.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(in crate::hub) empty_since: Option<u64>,
+    pub(in crate::hub) empty: Option<Box<Empty>>,
+}
+
+/// A submission without jobs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::hub) struct Empty {
+    /// Its date.
+    pub(in crate::hub) since: u64,
+    /// The batch that its jobs would have waited for, and whether that need not succeed.
+    pub(in crate::hub) after: Option<(Text, bool)>,
 }
 
 impl Losses {
+    /// Stands in for a damaged entry, which may have counted a failure.
+    pub(in crate::hub) fn damaged() -> Self {
+        Self {
+            jobs: 1,
+            unsuccessful: 1,
+            first_unsuccessful: Some(0),
+            ..Self::default()
+        }
+    }
+
+    /// Returns the counts without the keys, which take at most 64 bytes when encoded.
+    pub(in crate::hub) fn counts(&self) -> Self {
+        Self {
+            jobs: self.jobs,
+            unsuccessful: self.unsuccessful,
+            first_unsuccessful: self.first_unsuccessful,
+            ..Self::default()
+        }
+    }
+
     /// Returns how many jobs are missing, and how many of those had not succeeded.
     pub(in crate::hub) fn missing(&self) -> [u64; 2] {
         [self.jobs, self.unsuccessful].map(|it| it.saturating_sub(self.returned.len() as u64))
@@ -51,7 +81,7 @@ impl Losses {
 
     /// Returns whether there is nothing to store.
     pub(super) const fn is_blank(&self) -> bool {
-        self.jobs == 0 && self.empty_since.is_none()
+        self.jobs == 0 && self.empty.is_none()
     }
 
     pub(super) fn has_failure_before(&self, order: u64) -> bool {
@@ -99,7 +129,7 @@ impl Losses {
 
     pub(super) fn clear(&mut self) {
         *self = Self {
-            empty_since: self.empty_since,
+            empty: self.empty.take(),
             ..Self::default()
         };
     }

@@ -41,7 +41,7 @@ impl Catalog {
             && self.batches.may_regain(job)
             && let Some(standing) = self.standing(id)
         {
-            self.batches.regain(job, standing);
+            self.batches.regain(id, job, standing);
         }
     }
 

@@ -248,12 +248,13 @@ impl Hub {
                 id
             }
             replaced => {
-                self.check_dependency(io, origin.from, keyed)?;
+                let caller = (origin.from, keyed.key.scope.as_ref());
+                let options = self.resolve_dependency(io, caller, &keyed.options)?;
                 let mut inherited = Inherited::default();
                 if let Some((id, _)) = replaced {
-                    inherited = self.inherit(io, id, &keyed.options)?;
+                    inherited = self.inherit(io, id, &options)?;
                 }
-                self.create(io, origin, keyed, inherited)
+                self.create(io, origin, keyed, &options, inherited)
             }
         };
         Ok((id, false))
@@ -264,6 +265,7 @@ impl Hub {
         io: &mut Io,
         origin: &Origin<'_>,
         keyed: &Keyed,
+        options: &JobOptions,
         inherited: Inherited,
     ) -> JobId {
         // Callers choose their request ids, so two may use the same.
@@ -279,7 +281,7 @@ impl Hub {
             self.clock.date(io.now),
         );
         record.set_submission(keyed.submission.clone());
-        record.plan = self.plan(io, &record, &keyed.options, inherited);
+        record.plan = self.plan(io, &record, options, inherited);
         let early = record.plan.as_ref().filter(|plan| plan.is_early);
         let mut due = early.and_then(|plan| plan.due());
         if record.awaited_batch().is_some() {

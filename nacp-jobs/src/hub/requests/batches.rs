@@ -12,11 +12,12 @@ use crate::argument::decode;
 use crate::batch::{BatchInfo, JobResult, ResultPage};
 use crate::failure::{self, Failure};
 use crate::history::{JobQuery, JobRecord};
-use crate::hub::catalog::{Group, Job, MAX_PAGE, MAX_SCANNED, Order, Unread};
+use crate::hub::catalog::{Empty, Group, Job, MAX_PAGE, MAX_SCANNED, Order, Unread};
 use crate::hub::job::record::Field;
 use crate::hub::{Hub, Read};
 use crate::ids::JobId;
 use crate::io::Io;
+use crate::options::JobOptions;
 use crate::owner::access;
 use crate::owner::admission::KEY_IN_USE;
 use crate::owner::controls::Operator;
@@ -95,21 +96,8 @@ impl Hub {
             let expected = format!("expected up to {MAX_ADDED} keys, each with an argument");
             return Err(failure::bad_argument(&expected).into());
         };
-        if let Some(batch) = options
-            .batch
-            .as_ref()
-            .filter(|_| allow_empty && jobs.is_empty())
-        {
-            let group = Group {
-                batch: Text::new(batch),
-                scope: access::key_scope(io, app, &name),
-                name: name.clone(),
-            };
-            let (date, expiry) = (
-                self.clock.date(io.now),
-                self.clock.after(io, self.config.keep_results),
-            );
-            self.catalog.batches_mut().keep_empty(group, date, expiry);
+        if allow_empty && jobs.is_empty() {
+            self.add_empty(io, app, &name, &options)?;
         }
         let keys = jobs
             .iter()
@@ -141,6 +129,34 @@ impl Hub {
         Ok(added)
     }
 
+    fn add_empty(
+        &mut self,
+        io: &Io,
+        app: &AppId,
+        name: &Text,
+        options: &JobOptions,
+    ) -> Result<(), Answer> {
+        let Some(batch) = options.batch.as_deref().map(Text::new) else {
+            return Err(failure::bad_argument(&"an empty batch needs a name"));
+        };
+        if !access::may_start_unkeyed(io, app, name) {
+            return Err(failure::forbidden());
+        }
+        let (scope, name) = (access::key_scope(io, app, name), name.clone());
+        let options = self.resolve_dependency(io, (app, scope.as_ref()), options)?;
+        let empty = Empty {
+            since: self.clock.date(io.now),
+            after: options
+                .dependency()
+                .map(|(batch, is_any)| (batch.into(), is_any)),
+        };
+        let expiry = self.clock.after(io, self.config.keep_results);
+        self.catalog
+            .batches_mut()
+            .keep_empty(Group { batch, name, scope }, empty, expiry);
+        Ok(())
+    }
+
     /// Responds to `NApp.batches`.
     pub(in crate::hub) fn batches(
         &self,
@@ -168,9 +184,11 @@ impl Hub {
             let oldest = oldest.and_then(|id| self.catalog.outline(id));
             info.add(
                 stages.each_ref().map(|jobs| jobs.len() as u64),
-                oldest
-                    .map(|(job, _)| job.since)
-                    .or(members.losses.empty_since),
+                oldest.map(|(job, _)| job.since).or(members
+                    .losses
+                    .empty
+                    .as_ref()
+                    .map(|it| it.since)),
             );
             let [lost, unsuccessful] = members.losses.missing();
             info.lost = info.lost.saturating_add(lost);

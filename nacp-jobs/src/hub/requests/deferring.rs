@@ -4,7 +4,6 @@ use nacp_link::{Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Signal};
 
 use super::admission::key_of;
-use crate::failure;
 use crate::hub::Hub;
 use crate::hub::catalog::Unread;
 use crate::hub::deferred::{Lane, Missed, Task, Waiting};
@@ -14,7 +13,8 @@ use crate::mailbox::Mailbox;
 use crate::owner::access;
 use crate::owner::controls::Operator;
 use crate::owner::keyed::Keyed;
-use crate::wire::Control;
+use crate::wire::{self, Control, Enqueue};
+use crate::{argument, failure};
 
 /// Beyond so many records, only the first task of each lane fetches any.
 const MAX_PREFETCHED: usize = 8192;
@@ -30,25 +30,29 @@ impl Hub {
     ) {
         if self.is_behind(app) && self.can_fetch() {
             let task = task();
-            let prefetched = self.prefetch(io, &task);
+            let prefetched = self.prefetch(io, app, &task).map_or(Vec::new(), |it| it.0);
             self.defer(io, Lane::App(app.clone()), task, prefetched);
         } else if let Err(Unread(jobs)) = serve(self, io) {
             self.defer(io, Lane::App(app.clone()), task(), jobs);
         }
     }
 
-    /// Lets the calls that an app has in flight for archived jobs share a read.
-    fn prefetch(&self, io: &Io, task: &Task) -> Vec<JobId> {
-        if let Task::Job(request) = task
-            && self.deferred.pinned() < MAX_PREFETCHED
-            && let Some(name) = Keyed::name_of(request)
-            && let Err(Unread(jobs)) =
-                self.catalog
-                    .find(&access::scoped(io, &request.from, name, key_of(request)))
-        {
-            return jobs;
-        }
-        Vec::new()
+    /// Lets the submissions that an app has in flight for archived keys share a read. Only their speed depends on it.
+    fn prefetch(&self, io: &Io, app: &AppId, task: &Task) -> Option<Unread> {
+        let (name, key) = match task {
+            _ if self.deferred.pinned() >= MAX_PREFETCHED => return None,
+            Task::Job(request) => (Keyed::name_of(request)?, key_of(request)),
+            Task::Ability { name, argument, .. } if name == wire::ENQUEUE => {
+                let (Enqueue { name, key }, ..) = argument::split(argument).ok()?;
+                (name, key)
+            }
+            Task::Ability { .. }
+            | Task::Locate(..)
+            | Task::Control(..)
+            | Task::Ticks
+            | Task::Unarchive(_) => return None,
+        };
+        self.catalog.find(&access::scoped(io, app, name, key)).err()
     }
 
     /// Returns whether an app's next request would overtake an earlier one.

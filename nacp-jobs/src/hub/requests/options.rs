@@ -1,5 +1,6 @@
 //! Applies a job's options: its priority, its start time and its batches (specification, 16.7 and 16.8.1).
 
+use std::borrow::Cow;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -17,7 +18,6 @@ use crate::ids::JobId;
 use crate::io::Io;
 use crate::options::JobOptions;
 use crate::owner::access;
-use crate::owner::keyed::Keyed;
 use crate::record::Verdict;
 
 /// The most batches that one job is in, and the most while other jobs depend on them.
@@ -105,20 +105,36 @@ impl Hub {
             .map_or(Ok(()), |priority| check_priority(io, app, name, priority))
     }
 
-    /// Refuses a new job that would wait for a batch of which its caller cannot see everything.
-    pub(super) fn check_dependency(
+    /// Returns the options of a new job. In place of an empty batch, it waits for the one that this would have waited for.
+    pub(super) fn resolve_dependency<'a>(
         &self,
         io: &Io,
-        app: &AppId,
-        keyed: &Keyed,
+        (app, scope): (&AppId, Option<&Text>),
+        options: &'a JobOptions,
+    ) -> Result<Cow<'a, JobOptions>, Answer> {
+        let mut resolved = Cow::Borrowed(options);
+        if let Some((batch, is_any)) = options.dependency() {
+            self.check_awaited(io, (app, scope), batch)?;
+            if let Some((earlier, was_any)) = self.catalog.batches().awaited_by_empty(batch, scope)
+            {
+                self.check_awaited(io, (app, scope), earlier)?;
+                resolved = Cow::Owned(match is_any || *was_any {
+                    true => options.clone().after_any(earlier.as_str()),
+                    false => options.clone().after(earlier.as_str()),
+                });
+            }
+        }
+        Ok(resolved)
+    }
+
+    /// Refuses to wait for a batch of which the caller cannot see everything.
+    fn check_awaited(
+        &self,
+        io: &Io,
+        (app, scope): (&AppId, Option<&Text>),
+        batch: &str,
     ) -> Result<(), Answer> {
-        let Some((batch, _)) = keyed.options.dependency() else {
-            return Ok(());
-        };
-        let groups = self
-            .catalog
-            .batches()
-            .in_scope(batch, keyed.key.scope.as_ref());
+        let groups = self.catalog.batches().in_scope(batch, scope);
         let visible: Vec<_> = groups.map(|(group, _)| may_see(io, app, group)).collect();
         if !visible.contains(&true) {
             Err(failure::invalid(format!(
@@ -200,7 +216,10 @@ impl Hub {
             self.catalog.set_batches(io, id, batches);
             self.save_plan(id);
             if self.catalog.may_regain(id) {
-                self.store.after_commit(Commit::Rejoin(id));
+                self.catalog
+                    .batches_mut()
+                    .set_joining(id, batch.into(), true);
+                self.store.after_commit(Commit::Rejoin(id, batch.into()));
             }
         }
     }

@@ -83,6 +83,19 @@ impl Meta {
         }
     }
 
+    pub(in crate::hub) fn log_format(&self) {
+        tracing::info!("the store has {}", StoreFormat(self.format));
+    }
+
+    pub(super) fn raise(&mut self, format: u32) {
+        tracing::info!(
+            from = self.format,
+            "raising the store to {}",
+            StoreFormat(format)
+        );
+        self.format = format;
+    }
+
     pub(in crate::hub) fn attempt_key(&self, job: JobId, record: &Record, number: u32) -> Text {
         match record.run_of(number) {
             Some(run) => format!("{run:012x}-{}-{number}", job.0).into(),

@@ -194,11 +194,18 @@ impl HubIndex {
                 ),
             }
         } else if let Some(group) = key.strip_prefix(LOSSES) {
-            match decode_key(group).zip(decode(value)) {
-                Some(((batch, name, scope), losses)) => {
-                    self.losses.push((Group { batch, name, scope }, losses));
-                }
-                None => tracing::error!("skipping a damaged count of a batch's lost outcomes"),
+            let (group, losses) = (decode_key(group), decode(value));
+            if group.is_none() || losses.is_none() {
+                tracing::error!(
+                    ?group,
+                    "a batch's count of lost jobs is damaged; assuming one failure"
+                );
+            }
+            if let Some((batch, name, scope)) = group {
+                self.losses.push((
+                    Group { batch, name, scope },
+                    losses.unwrap_or_else(Losses::damaged),
+                ));
             }
         } else if let Some(limiter) = key.strip_prefix(PACES) {
             // A damaged date counts as now, which can only delay a start.

@@ -1,92 +1,47 @@
 //! Deletes outcomes ahead of a failing write. A full store gets their space only after a commit, which that write prevents.
 //!
-//! Between two tries of that write is a round, which takes each job one [`Step`] further.
+//! Between two tries of that write is a round of smaller ones. A full store takes only writes that delete, and otherwise store
+//! a few bytes. That is enough to count a job as lost while deleting it, so that no crash makes its batch look complete.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use super::keys::{Location, MAX_CHUNKS, chunk_key, losses_key};
+use super::keys::{Location, MAX_CHUNKS, MEMBERS, chunk_key, losses_key};
 use crate::effect::Change;
-use crate::hub::catalog::Group;
+use crate::hub::catalog::{Group, Losses};
 use crate::hub::job::record::Field;
 use crate::journal::Journal;
+use crate::wire::encode;
 
 /// The most jobs in one write of a round.
 const MAX_PURGE: usize = 256;
 
-/// A job must not leave the store before its batches count it as lost, or they would look complete after a crash. But a full
-/// store takes only writes that do nothing but delete, so the job's values make room for the counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Step {
-    DeleteValues,
-    CountLoss,
-    DeleteAll,
-}
-
-#[derive(Debug)]
-struct Deletion {
-    location: Location,
-    groups: Vec<Group>,
-    step: Step,
-}
-
-impl Deletion {
-    /// Returns the entries that its step writes.
-    fn keys(&self) -> Vec<Vec<u8>> {
-        if self.step == Step::CountLoss {
-            return self.groups.iter().map(losses_key).collect();
-        }
-        let job = self.location.job;
-        let mut keys: Vec<_> = (0..MAX_CHUNKS).map(|index| chunk_key(job, index)).collect();
-        // A job would return from its leftovers if they outlasted its record.
-        for location in [self.location, Location::original(job)] {
-            let fields = Field::INPUTS.into_iter().chain(Field::OUTPUTS);
-            keys.extend(fields.map(|field| location.value_key(field)));
-            keys.extend((self.step == Step::DeleteAll).then(|| location.record_key()));
-        }
-        keys
-    }
-
-    fn advance(self) -> Option<Self> {
-        let step = match self.step {
-            Step::DeleteValues => Step::CountLoss,
-            Step::CountLoss => Step::DeleteAll,
-            Step::DeleteAll => return None,
-        };
-        Some(Self { step, ..self })
-    }
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Round {
-    /// How many jobs have yet to take their step. Those that expire meanwhile must not hold the failing write back.
-    left: usize,
-    /// The most jobs in its next write. Deleting needs space too, so it starts with one.
-    limit: usize,
+#[derive(Debug, Default, Clone, Copy)]
+enum Phase {
+    /// All changes are written together.
+    #[default]
+    Whole,
+    /// That has failed.
+    Failed,
+    /// `left` jobs are still to be deleted, at most `limit` in one write. Those that expire meanwhile wait for the next round.
+    Deleting { left: usize, limit: usize },
+    /// The keys of the lost jobs are stored, for which there may be room now.
+    Remembering,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Purge {
-    /// The jobs whose deletion is not committed.
-    jobs: VecDeque<Deletion>,
-    /// How many of them are in the write in progress.
+    /// The jobs whose deletion is not committed, with the batches that have lost them.
+    jobs: VecDeque<(Location, Vec<Group>)>,
+    /// How many of them the write in progress deletes.
     writing: usize,
-    round: Option<Round>,
-    /// Whether the last write had all changes, and failed.
-    is_round_due: bool,
+    phase: Phase,
+    /// The entries of losses that have been stored without their keys.
+    abridged: BTreeSet<Vec<u8>>,
 }
 
 impl Purge {
     pub(super) fn push(&mut self, location: Location, groups: Vec<Group>) {
-        let step = if groups.is_empty() {
-            Step::DeleteAll
-        } else {
-            Step::DeleteValues
-        };
-        self.jobs.push_back(Deletion {
-            location,
-            groups,
-            step,
-        });
+        self.jobs.push_back((location, groups));
     }
 
     /// Returns how many deletions wait for a write.
@@ -99,43 +54,73 @@ impl Purge {
         if !journal.is_due() {
             return None;
         }
-        if std::mem::take(&mut self.is_round_due) && !self.jobs.is_empty() {
-            // A write that fails ends the round, and the counts are the likeliest to.
-            self.jobs
-                .make_contiguous()
-                .sort_by_key(|it| it.step == Step::CountLoss);
-            self.round = Some(Round {
-                left: self.jobs.len(),
-                limit: 1,
-            });
-        }
-        let Some(Round { left, limit }) = self.round else {
-            self.writing = self.jobs.len();
-            return journal.flush();
+        self.phase = match (self.phase, self.jobs.len()) {
+            (Phase::Failed, 0) => Phase::Whole,
+            // Deleting needs space too.
+            (Phase::Failed, left) => Phase::Deleting { left, limit: 1 },
+            (Phase::Remembering, _) if self.abridged.is_empty() => Phase::Whole,
+            (phase, _) => phase,
         };
-        let counts = |job: &Deletion| job.step == Step::CountLoss;
-        let jobs = self.jobs.range(..left.min(limit));
-        let jobs = jobs.take_while(|job| counts(job) == counts(&self.jobs[0]));
-        self.writing = jobs.clone().count();
-        journal.flush_only(jobs.flat_map(Deletion::keys))
+        match self.phase {
+            Phase::Whole | Phase::Failed => {
+                self.writing = self.jobs.len();
+                journal.flush()
+            }
+            Phase::Deleting { left, limit } => self.delete(journal, left.min(limit)),
+            Phase::Remembering => journal.flush_only(self.abridged.iter().cloned(), Vec::new()),
+        }
+    }
+
+    fn delete<C>(&mut self, journal: &mut Journal<C>, count: usize) -> Option<Vec<Change>> {
+        self.writing = count;
+        let jobs = self.jobs.range(..count);
+        // A stub would stand in for its job. Without its members, a start rebuilds a segment from the records.
+        let mut interim: Vec<Change> = journal
+            .pending(MEMBERS)
+            .map(|key| (key.clone(), None))
+            .collect();
+        let groups: BTreeSet<_> = jobs.clone().flat_map(|(_, groups)| groups).collect();
+        for key in groups.into_iter().map(losses_key) {
+            if let Some(Some(value)) = journal.uncommitted(&key)
+                && let Ok(losses) = value.decode::<Losses>()
+            {
+                interim.push((key.clone(), Some(encode(&losses.counts()))));
+                self.abridged.insert(key);
+            }
+        }
+        journal.flush_only(jobs.flat_map(|(location, _)| keys_of(*location)), interim)
     }
 
     pub(super) fn handle_written(&mut self, is_ok: bool) {
         let count = std::mem::take(&mut self.writing);
-        match (self.round.take(), is_ok) {
-            (None, true) => drop(self.jobs.drain(..count)),
-            (None, false) => self.is_round_due = true,
-            (Some(Round { left, limit }), true) => {
-                let unfinished = self.jobs.drain(..count).filter_map(Deletion::advance);
-                let unfinished: Vec<_> = unfinished.collect();
-                self.jobs.extend(unfinished);
-                self.round = (left > count).then(|| Round {
-                    left: left - count,
-                    limit: MAX_PURGE.min(2 * limit),
-                });
-            }
-            // Other deletions may need less space, and the failing write may fit by now.
-            (Some(_), false) => self.jobs.rotate_left(count),
+        if is_ok {
+            self.jobs.drain(..count);
         }
+        self.phase = match (self.phase, is_ok) {
+            (Phase::Deleting { left, .. }, true) if left == count => Phase::Remembering,
+            (Phase::Deleting { left, limit }, true) => Phase::Deleting {
+                left: left - count,
+                limit: MAX_PURGE.min(2 * limit),
+            },
+            (Phase::Whole | Phase::Failed | Phase::Remembering, true) => {
+                self.abridged.clear();
+                Phase::Whole
+            }
+            (Phase::Whole | Phase::Failed, false) => Phase::Failed,
+            // Other deletions may need less space, and all changes may fit by now.
+            (Phase::Deleting { .. } | Phase::Remembering, false) => {
+                self.jobs.rotate_left(count);
+                Phase::Whole
+            }
+        };
     }
+}
+
+fn keys_of(location: Location) -> impl Iterator<Item = Vec<u8>> {
+    let entries = |at: Location| at.keys(Field::INPUTS.into_iter().chain(Field::OUTPUTS));
+    let chunks = (0..MAX_CHUNKS).map(move |index| chunk_key(location.job, index));
+    // A job would return from its leftovers if they outlasted its record.
+    entries(location)
+        .chain(chunks)
+        .chain(entries(Location::original(location.job)))
 }

@@ -137,7 +137,7 @@ impl Hub {
             self.catalog.index_key(&job.record.job_key(), id);
             self.restore(io, id, job);
         } else {
-            // A full store also leads here: it deletes outcomes ahead of the write that removes their stubs.
+            // A full store of release 0.2.3 also leads here: it deleted outcomes ahead of the write that removed their stubs.
             tracing::error!(
                 number = id.0,
                 "skipping a finished job whose record is missing or damaged"

@@ -65,8 +65,9 @@ impl Hub {
     pub(in crate::hub) fn restore_losses(&mut self, io: &Io, group: Group, losses: Losses) {
         let (boot, date) = (self.retention.boot(), self.clock.date(io.now));
         let left = losses
-            .empty_since
-            .map(|since| self.retention.remaining(boot, since, date));
+            .empty
+            .as_ref()
+            .map(|it| self.retention.remaining(boot, it.since, date));
         let expiry = left.map(|left| self.clock.after(io, left));
         // A full store is given losses ahead of its format.
         self.store.require_format(4);

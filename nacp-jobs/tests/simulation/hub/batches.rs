@@ -34,6 +34,8 @@ pub(super) struct Oracle {
     store: Entries,
     jobs: BTreeMap<u64, Stored>,
     batches: BTreeMap<String, BTreeMap<String, Member>>,
+    /// The batches that may count more losses than the store has shown.
+    pub(super) overcounting: BTreeSet<&'static str>,
     pub(super) reached: BTreeSet<&'static str>,
 }
 
@@ -98,7 +100,9 @@ impl Oracle {
             self.reached.insert("a dependency is met");
         } else if job.stage == JobStage::Failed && before.is_none_or(|it| it.stage != job.stage) {
             assert!(
-                obstacles.next().is_some() || members.is_empty(),
+                obstacles.next().is_some()
+                    || members.is_empty()
+                    || self.overcounting.contains(&*after.batch),
                 "16.8.10 a dependency fails without a cause: {job:?} {members:?}"
             );
         }
@@ -115,6 +119,7 @@ impl Oracle {
         let members = self.batches.entry(batch.to_owned()).or_default();
         if !members.values().any(|it| it.is_present) {
             members.clear();
+            self.overcounting.remove(batch);
         }
         assert_eq!(
             report.is_none(),
@@ -141,7 +146,7 @@ impl Oracle {
                 "16.8.9 a batch hides a loss: {report:?} {members:?}"
             );
             assert!(
-                reported <= count(&is_gone),
+                reported <= count(&is_gone) || self.overcounting.contains(batch),
                 "16.8.9 a batch has not recovered: {report:?} {members:?}"
             );
         }

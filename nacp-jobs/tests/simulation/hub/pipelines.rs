@@ -1,15 +1,19 @@
 //! Batches that are submitted again and again, with dependencies, an archive, a store that fills up, and crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use nacp_jobs::{BulkAction, HubConfig, JobOptions, JobQuery, JobSelection, wire};
 use nacp_link::Answer;
 
 use super::batches::Oracle;
-use super::rig::{Hub, add_with, encode};
+use super::rig::{Hub, LINGER, add_with, encode};
 use crate::rng::Rng;
-use crate::{DEFAULT_SEEDS, report, rule, variable, violation_of};
+use crate::{report, rule, variable, violation_of};
+
+/// Fewer than elsewhere, because each checks the whole store a hundred times.
+const DEFAULT_SEEDS: u64 = 120;
 
 const BATCHES: [&str; 3] = ["may", "june", "july"];
 const RETENTION: u64 = 20;
@@ -70,16 +74,10 @@ impl Pipeline {
         let (key, batch) = (rng.range(0..=self.keys), rng.pick(&BATCHES));
         let (value, options) = (encode(&"x".repeat(self.value_bytes)), JobOptions::default());
         match rng.index(24) {
-            0..=6 => {
-                self.hub.try_call(
-                    wire::ADD,
-                    &add_with("render", options.batch(batch), key..key + 4, &value),
-                );
-            }
+            0..=6 => self.submit(batch, options, key..key + 4),
             7 | 8 => {
-                let options = options.batch(batch).after(rng.pick(&BATCHES));
-                self.hub
-                    .try_call(wire::ADD, &add_with("render", options, key..=key, &value));
+                let options = options.after(rng.pick(&BATCHES));
+                self.submit(batch, options, key..key + 1);
             }
             9..=15 => {
                 for _ in 0..4 {
@@ -112,6 +110,21 @@ impl Pipeline {
         }
     }
 
+    fn submit(&mut self, batch: &'static str, options: JobOptions, keys: Range<u64>) {
+        let request = add_with(
+            "render",
+            options.batch(batch),
+            keys,
+            &encode(&"x".repeat(self.value_bytes)),
+        );
+        let is_answered = self.hub.try_call(wire::ADD, &request).is_some();
+        self.hub.wait(LINGER, Duration::ZERO);
+        if !is_answered && self.is_full() {
+            // An existing job can join the batch and expire before either is committed.
+            self.oracle.overcounting.insert(batch);
+        }
+    }
+
     fn wait(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.hub.wait(Duration::from_secs(1), Duration::ZERO);
@@ -141,15 +154,17 @@ impl Pipeline {
     }
 
     fn check(&mut self) {
-        // Reading also makes the hub notice the stubs whose records were deleted ahead.
+        if std::mem::take(&mut self.hub.has_crashed_in_purge) {
+            self.oracle.overcounting.extend(BATCHES);
+            self.oracle.reached.insert("a crash in a full store");
+        }
         let crash_after = self.hub.crash_after.take();
         let export = self.hub.call(wire::RESULTS, &encode(&JobQuery::default()));
         assert!(
             export.result().is_some(),
             "16.1.2 a store cannot be exported: {export:?}"
         );
-        // A write that only accepts jobs lingers.
-        self.hub.wait(Duration::from_millis(2), Duration::ZERO);
+        self.hub.wait(LINGER, Duration::ZERO);
         self.hub.crash_after = crash_after;
         for changes in std::mem::take(&mut self.hub.commits) {
             self.oracle.handle_commit(&changes);
@@ -190,6 +205,7 @@ fn every_seed_keeps_the_batches_of_a_hub_truthful_and_frees_its_store() {
     }
     report(&failures);
     let all = [
+        "a crash in a full store",
         "a dependency is met",
         "a lost failure succeeds",
         "an unfinished job leaves",

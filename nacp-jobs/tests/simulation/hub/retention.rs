@@ -14,14 +14,14 @@ fn hub() -> Hub {
     Hub::new(config, None)
 }
 
+fn in_batch(batch: &str) -> JobOptions {
+    JobOptions::default().batch(batch)
+}
+
 impl Hub {
     fn submit(&mut self, batch: &str, keys: Range<u64>) {
         for first in keys.clone().step_by(1000) {
-            let request = add(
-                "render",
-                JobOptions::default().batch(batch),
-                first..keys.end.min(first + 1000),
-            );
+            let request = add("render", in_batch(batch), first..keys.end.min(first + 1000));
             assert_eq!(self.call(wire::ADD, &request).why(), None);
         }
     }
@@ -31,8 +31,8 @@ impl Hub {
         self.apply(&JobQuery::default(), BulkAction::Abort);
     }
 
-    fn submit_empty(&mut self, name: &str, batch: &str) {
-        let mut upload = Upload::new(name, JobOptions::default().batch(batch));
+    fn submit_empty(&mut self, name: &str, options: JobOptions) {
+        let mut upload = Upload::new(name, options);
         upload.allow_empty();
         let answer = self.call(wire::ADD, &upload.next_request().unwrap());
         upload.handle_response(answer.result().unwrap()).unwrap();
@@ -125,7 +125,7 @@ fn a_failure_that_leaves_for_later_batches_is_lost_to_its_first() {
 fn an_empty_batch_has_succeeded_until_it_expires() {
     let mut hub = hub();
     assert_eq!(hub.follow("june", 0), None);
-    hub.submit_empty("render", "june");
+    hub.submit_empty("render", in_batch("june"));
     hub.restart();
     hub.pass(19);
     assert_eq!(hub.follow("june", 0), Some(JobStage::Queued));
@@ -137,9 +137,9 @@ fn an_empty_batch_has_succeeded_until_it_expires() {
 fn an_empty_batch_hides_no_later_failure() {
     for name in ["render", "encode"] {
         let mut hub = hub();
-        hub.submit_empty(name, "june");
+        hub.submit_empty(name, in_batch("june"));
         hub.submit_aborted("june", 0..1);
-        hub.submit_empty(name, "june");
+        hub.submit_empty(name, in_batch("june"));
         assert_eq!(hub.follow("june", 0), Some(JobStage::Failed));
         hub.limit_results(0);
         assert_eq!(hub.follow("june", 1), None);
@@ -148,7 +148,8 @@ fn an_empty_batch_hides_no_later_failure() {
 
 #[test]
 fn a_store_that_is_full_of_small_failures_is_freed_and_no_crash_hides_one() {
-    for crash_after in 1..=16 {
+    // Five writes delete 1, 2, 4, 8 and 15 jobs. Those that a crash leaves are counted again.
+    for (crash_after, lost) in (1..).zip([59, 57, 53, 45, 30, 30, 30]) {
         let mut hub = hub();
         hub.submit_aborted("june", 0..30);
         hub.submit("june", 30..31);
@@ -168,6 +169,51 @@ fn a_store_that_is_full_of_small_failures_is_freed_and_no_crash_hides_one() {
             (hub.crash_after, hub.endpoint.health().store_error),
             (None, None)
         );
-        assert_eq!(hub.lost("june"), [30, 30]);
+        assert_eq!(hub.lost("june"), [lost; 2]);
     }
+}
+
+#[test]
+fn empty_batches_pass_on_what_they_would_have_waited_for() {
+    let mut hub = hub();
+    hub.submit("may", 0..1);
+    hub.submit_empty("render", in_batch("june").after("may"));
+    hub.submit_empty("render", in_batch("july").after("june"));
+    hub.submit_empty("render", in_batch("any").after_any("july"));
+    hub.restart();
+    assert_eq!(hub.follow("july", 0), Some(JobStage::Delayed));
+    hub.apply(&JobQuery::default(), BulkAction::Abort);
+    assert_eq!(hub.follow("july", 1), Some(JobStage::Failed));
+    assert_eq!(hub.follow("any", 2), Some(JobStage::Queued));
+}
+
+#[test]
+fn a_damaged_count_is_taken_for_a_lost_failure() {
+    let mut hub = hub();
+    hub.submit_aborted("june", 0..3);
+    hub.limit_results(1);
+    hub.store.insert(hub.keys(b"HO").remove(0), vec![0xff]);
+    hub.restart();
+    assert_eq!(hub.lost("june"), [1, 1]);
+}
+
+#[test]
+fn a_job_that_keeps_its_age_is_not_retried_past_a_younger_lost_failure() {
+    let mut hub = hub().with_worker();
+    hub.submit("june", 0..1);
+    hub.call(
+        wire::ADD,
+        &add("encode", in_batch("merged").after("june"), 10..12),
+    );
+    hub.follow("merged", 12);
+    hub.submit("june", 1..2);
+    hub.finish(1, Answer::failed("broken"));
+    hub.pass(20);
+    let mut query = JobQuery::default();
+    query.key = Some("10".to_owned());
+    assert_eq!(hub.apply(&query, BulkAction::Abort), [1, 0]);
+    assert_eq!(
+        (hub.lost("june"), hub.apply(&query, BulkAction::Retry)),
+        ([1, 1], [0, 1])
+    );
 }

@@ -12,6 +12,9 @@ use serde::Serialize;
 
 use crate::stored::Entries;
 
+/// How long a write that only accepts jobs may wait.
+pub(super) const LINGER: Duration = Duration::from_millis(2);
+
 pub(super) struct Hub {
     pub(super) endpoint: Endpoint,
     pub(super) config: HubConfig,
@@ -23,11 +26,13 @@ pub(super) struct Hub {
     /// The records that the last start has scanned, and those read since.
     pub(super) scanned: usize,
     pub(super) fetched: usize,
-    /// The store's bytes. It frees space only after a commit, and always takes a write that only deletes.
+    /// The store's bytes. It frees space only after a commit, and always takes a write that deletes and stores only counts.
     pub(super) capacity: Option<usize>,
     /// After how many more commits the hub crashes, and its worker with it.
     pub(super) crash_after: Option<u64>,
     pub(super) commits: Vec<Vec<Change>>,
+    /// Whether it has crashed between two tries of a failing write.
+    pub(super) has_crashed_in_purge: bool,
     worker: Option<Worker>,
 }
 
@@ -85,6 +90,7 @@ impl Hub {
             capacity: None,
             crash_after: None,
             commits: Vec::new(),
+            has_crashed_in_purge: false,
             worker: None,
         };
         hub.restart();
@@ -142,7 +148,10 @@ impl Hub {
     }
 
     pub(super) fn call(&mut self, ability: &str, argument: &Payload) -> Answer {
-        self.try_call(ability, argument).unwrap()
+        self.try_call(ability, argument).unwrap_or_else(|| {
+            (self.now, self.date) = (self.now + LINGER, self.date + LINGER);
+            self.run().unwrap()
+        })
     }
 
     /// Returns `None` if the answer waits for a full store, or the hub crashes.
@@ -184,6 +193,7 @@ impl Hub {
                     self.commits.push(changes);
                     self.crash_after = self.crash_after.map(|commits| commits - 1);
                     if self.crash_after.take_if(|commits| *commits == 0).is_some() {
+                        self.has_crashed_in_purge = self.endpoint.health().store_error.is_some();
                         self.restart();
                         return None;
                     }
@@ -231,7 +241,10 @@ impl Hub {
                 .iter()
                 .map(|(key, value)| key.len() + value.len()),
         );
-        new == 0
+        let mut values = changes.iter().map(|(_, value)| value);
+        let is_freeing =
+            values.clone().flatten().all(|it| it.len() <= 64) && values.any(Option::is_none);
+        is_freeing
             || self
                 .capacity
                 .is_none_or(|capacity| new + old.sum::<usize>() <= capacity)

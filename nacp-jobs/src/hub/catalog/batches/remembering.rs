@@ -3,7 +3,7 @@
 use nacp_proto::Text;
 
 use super::{BatchEvent, Batches, Group, Scoped, groups_of};
-use crate::hub::catalog::losses::{Losses, Standing};
+use crate::hub::catalog::losses::{Empty, Losses, Standing};
 use crate::hub::catalog::stub::Outline;
 use crate::ids::JobId;
 
@@ -51,10 +51,24 @@ impl Batches {
         }
     }
 
-    pub(in crate::hub::catalog) fn regain(&mut self, job: Outline<'_>, standing: Standing) {
+    pub(in crate::hub::catalog) fn regain(
+        &mut self,
+        id: JobId,
+        job: Outline<'_>,
+        standing: Standing,
+    ) {
         for group in groups_of(job) {
-            self.change_losses(&group, |it| it.regain(standing));
+            if !self.joining.contains(&(id, group.batch.clone())) {
+                self.change_losses(&group, |it| it.regain(standing));
+            }
         }
+    }
+
+    pub(in crate::hub) fn set_joining(&mut self, id: JobId, batch: Text, is_joining: bool) {
+        match is_joining {
+            true => self.joining.insert((id, batch)),
+            false => self.joining.remove(&(id, batch)),
+        };
     }
 
     /// Returns whether one of a job's batches may have lost its key.
@@ -103,23 +117,39 @@ impl Batches {
     }
 
     /// Lets a batch exist without jobs until `expiry`, unless it has some.
-    pub(in crate::hub) fn keep_empty(&mut self, group: Group, date: u64, expiry: u64) {
+    pub(in crate::hub) fn keep_empty(&mut self, group: Group, empty: Empty, expiry: u64) {
         if !self.is_vacant(&group.batch, group.scope.as_ref()) {
             return;
         }
         self.end_empty(&group);
         self.members(&group).empty_after = Some(self.losses);
         let members = self.members(&group);
-        (members.losses.empty_since, members.expiry) = (Some(date), Some(expiry));
+        (members.losses.empty, members.expiry) = (Some(Box::new(empty)), Some(expiry));
         self.unsaved.insert(group.clone());
         self.empty.insert((expiry, group));
+    }
+
+    /// Returns what a batch without jobs would have waited for.
+    pub(in crate::hub) fn awaited_by_empty(
+        &self,
+        batch: &str,
+        scope: Option<&Text>,
+    ) -> Option<&(Text, bool)> {
+        let parts = self
+            .in_scope(batch, scope)
+            .filter_map(|(_, it)| it.losses.empty.as_deref());
+        let newest = parts.max_by_key(|it| (it.after.is_some(), it.since))?;
+        let is_bare = self
+            .in_scope(batch, scope)
+            .all(|(_, it)| it.is_empty() && it.losses.missing() == [0, 0]);
+        newest.after.as_ref().filter(|_| is_bare)
     }
 
     pub(super) fn end_empty(&mut self, group: &Group) {
         if let Some(members) = self.groups.get_mut(group)
             && let Some(expiry) = members.expiry.take()
         {
-            members.losses.empty_since = None;
+            members.losses.empty = None;
             self.empty.remove(&(expiry, group.clone()));
             self.unsaved.insert(group.clone());
         }
