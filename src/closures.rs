@@ -1,3 +1,5 @@
+pub(crate) mod signature;
+
 use std::any::Any;
 use std::fmt;
 use std::future::Future;
@@ -11,6 +13,8 @@ use nacp_runtime::Invocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub use self::signature::With;
+use self::signature::{Function, Parameters};
 use crate::{AbilityContext, AbilityHandler, HandlerError, JobContext, JobHandler, TypedContext};
 
 /// An async closure that can handle an ability: `async |args: A| -> Result<R, E>` or
@@ -79,9 +83,10 @@ pub trait IntoJob<Shape>: Send + Sync + 'static {
     fn into_job(self) -> impl JobHandler;
 }
 
-impl<F, A, Fut, R, E> IntoAbility<(A,)> for F
+impl<F, Shape, P, A, Fut, R, E> IntoAbility<Shape> for F
 where
-    F: Fn(A) -> Fut + Send + Sync + 'static,
+    F: Function<fn(Shape), Output = Fut, Parameters = P> + Send + Sync + 'static,
+    Shape: Parameters<AbilityContext, Argument = A, Tuple = P> + 'static,
     Fut: Future<Output = Result<R, E>> + Send + 'static,
     A: DeserializeOwned + Send + 'static,
     R: Serialize + Send + 'static,
@@ -91,14 +96,14 @@ where
     type Output = R;
 
     fn into_ability(self) -> impl AbilityHandler {
-        let without_context = move |_: AbilityContext, args: A| self(args);
-        Typed::new(without_context)
+        Typed::new(move |ctx: AbilityContext, args: A| self.invoke(Shape::assemble(ctx, args)))
     }
 }
 
-impl<F, A, Fut, R, E> IntoAbility<(AbilityContext, A)> for F
+impl<F, Shape, P, A, Fut, R, E> IntoJob<Shape> for F
 where
-    F: Fn(AbilityContext, A) -> Fut + Send + Sync + 'static,
+    F: Function<fn(Shape), Output = Fut, Parameters = P> + Send + Sync + 'static,
+    Shape: Parameters<JobContext, Argument = A, Tuple = P> + 'static,
     Fut: Future<Output = Result<R, E>> + Send + 'static,
     A: DeserializeOwned + Send + 'static,
     R: Serialize + Send + 'static,
@@ -106,83 +111,10 @@ where
 {
     type Argument = A;
     type Output = R;
-
-    fn into_ability(self) -> impl AbilityHandler {
-        Typed::new(self)
-    }
-}
-
-/// Marks the signature of a wrapped closure, such as a `(state, closure)` pair, for type inference.
-#[derive(Debug)]
-pub struct With<Shape>(PhantomData<Shape>);
-
-impl<S, F, A, Fut, R, E> IntoAbility<With<(A,)>> for (S, F)
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(S, A) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<R, E>> + Send + 'static,
-    A: DeserializeOwned + Send + 'static,
-    R: Serialize + Send + 'static,
-    E: Into<HandlerError> + Send + 'static,
-{
-    type Argument = A;
-    type Output = R;
-
-    fn into_ability(self) -> impl AbilityHandler {
-        let (state, closure) = self;
-        Typed::new(move |_: AbilityContext, args: A| closure(state.clone(), args))
-    }
-}
-
-impl<S, F, A, Fut, R, E> IntoAbility<With<(AbilityContext, A)>> for (S, F)
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(S, AbilityContext, A) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<R, E>> + Send + 'static,
-    A: DeserializeOwned + Send + 'static,
-    R: Serialize + Send + 'static,
-    E: Into<HandlerError> + Send + 'static,
-{
-    type Argument = A;
-    type Output = R;
-
-    fn into_ability(self) -> impl AbilityHandler {
-        let (state, closure) = self;
-        Typed::new(move |ctx: AbilityContext, args: A| closure(state.clone(), ctx, args))
-    }
-}
-
-impl<S, F, A, Fut, R, E> IntoJob<With<(JobContext, A)>> for (S, F)
-where
-    S: Clone + Send + Sync + 'static,
-    F: Fn(S, JobContext, A) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<R, E>> + Send + 'static,
-    A: DeserializeOwned + Send + 'static,
-    R: Serialize + Send + 'static,
-    E: Into<HandlerError> + Send + 'static,
-{
-    type Argument = A;
-    type Output = R;
+    const STREAMING: Option<Streaming> = Shape::STREAMING;
 
     fn into_job(self) -> impl JobHandler {
-        let (state, closure) = self;
-        Typed::new(move |ctx: JobContext, args: A| closure(state.clone(), ctx, args))
-    }
-}
-
-impl<F, A, Fut, R, E> IntoJob<(JobContext, A)> for F
-where
-    F: Fn(JobContext, A) -> Fut + Send + Sync + 'static,
-    Fut: Future<Output = Result<R, E>> + Send + 'static,
-    A: DeserializeOwned + Send + 'static,
-    R: Serialize + Send + 'static,
-    E: Into<HandlerError> + Send + 'static,
-{
-    type Argument = A;
-    type Output = R;
-
-    fn into_job(self) -> impl JobHandler {
-        Typed::new(self)
+        Typed::new(move |ctx: JobContext, args: A| self.invoke(Shape::assemble(ctx, args)))
     }
 }
 
