@@ -110,7 +110,10 @@ export interface StreamHandlerOptions extends JobOptions {
 }
 
 export interface StreamOptions<I = unknown> extends RequestOptions {
-  /** Empty by default. It is first read when the handler has started. A string or a byte array by itself throws a `TypeError`. */
+  /**
+   * Required if the handler takes input: without it the job fails with a `TypeError`. It is first read when the handler has started.
+   * A string or a byte array by itself throws a `TypeError`.
+   */
   input?: StreamSource<I>;
 }
 

@@ -43,17 +43,16 @@ export class StreamJob {
   constructor(link, name, argument, { input, timeout, headers }) {
     this.name = name;
     this.#link = link;
-    this.#source = input === undefined ? undefined : new Source(input);
+    this.#source = new Source(input === undefined ? missingInput(name) : input);
     const pair = (this.#pair = link.multiplexer.open());
     this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], { timeout, headers, isAtMostOnce: true });
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
     pair.onfailure = (error) => link.dropCall(this.id, error);
-    pair.onstop = () => this.#source?.close();
+    pair.onstop = () => this.#source.close();
     this.#response = this.#follow();
     this.#response.catch(() => {});
-    if (this.#source) this.#sendInput(this.#source);
-    else pair.finish(END);
+    this.#sendInput(this.#source);
   }
 
   get id() {
@@ -125,7 +124,7 @@ export class StreamJob {
     this.#hasEnded = true;
     pair.close();
     pair.wake();
-    this.#source?.close();
+    this.#source.close();
     this.#checkEnd();
     return result;
   }
@@ -154,6 +153,15 @@ export class StreamJob {
     if (this.#hasEnded && this.#failure) throw this.#failure.error;
     return this.#hasEnded;
   }
+}
+
+/**
+ * A source that fails when it is read. That happens only if the handler takes input.
+ * @param {string} name
+ */
+function missingInput(name) {
+  const next = () => Promise.reject(new TypeError(`the job '${name}' reads a stream: pass the option \`input\`, or \`input: []\` for no items`));
+  return { [Symbol.asyncIterator]: () => ({ next }) };
 }
 
 /** @returns {RequestError} */

@@ -46,7 +46,7 @@ for (const scheme of ["", "ws://"]) {
     const output = await collect(cutting(link.stream("cat", {}, { input: CHUNKS }), link));
     assert.deepEqual(output.map(({ length }) => length), CHUNKS.map(({ length }) => length));
     assert.deepEqual([checksum(output), link.resumed], [checksum(CHUNKS), true]);
-    assert.deepEqual(await collect(link.stream("cat")), []);
+    assert.deepEqual(await collect(link.stream("cat", {}, { input: [] })), []);
   });
 }
 

@@ -88,13 +88,20 @@ async function wiredJob(options) {
   return { ...apps, job, request, say: (fields) => saySegment(apps.wire, { flags: WORKER, id: request.payload[0].id, ...fields }) };
 }
 
-test("any kind of iterable is an input, and an absent one is empty", async () => {
+test("any kind of iterable is an input", async () => {
   const { link } = await serving();
   const items = [1, "two", { three: Uint8Array.of(3) }];
   const sources = [items, items.map(async (item) => item), Readable.from(items), Readable.toWeb(Readable.from(items)), link.stream("cat", {}, { input: items })];
   for (const input of sources) assert.deepEqual(await collect(link.stream("cat", {}, { input })), items);
-  assert.deepEqual(await collect(link.stream("cat")), []);
+  assert.deepEqual(await collect(link.stream("cat", {}, { input: [] })), []);
   for (const input of ["text", Uint8Array.of(1), 5, null]) assert.throws(() => link.stream("cat", {}, { input }), TypeError);
+});
+
+test("17.6.5: a forgotten input fails both sides", async () => {
+  let seen;
+  const { link } = await serving(async (_, { input }) => void (seen = await truncated(input)), TAKES_INPUT);
+  await assert.rejects(link.stream("work").response(), { name: "TypeError", message: /'work' reads a stream: pass the option `input`/ });
+  assert.deepEqual(seen, ["reset"]);
 });
 
 test("output, progress and the result are separate", async () => {
@@ -191,7 +198,7 @@ test("17.1.6: a plain caller reads the output as parts, one at a time", async ()
   const { link } = await serving(() => output);
   const job = link.run("work");
   assert.equal((await job.next()).value, KIB_ITEM);
-  await collect(link.stream("cat"));
+  await collect(link.stream("cat", {}, { input: [] }));
   assert.equal(output.count, 2);
   await Promise.all([job.abort(), output.closed]);
   await assert.rejects(job.response(), { kind: "aborted" });
@@ -382,11 +389,11 @@ test("17.5.6: a waiting read or write is a pause point, and fails after an abort
   const input = new PassThrough({ objectMode: true });
   const [writing, reading] = [link.stream("work"), link.stream("cat", {}, { input })];
   await until(() => output.count === 64);
-  await collect(link.stream("cat"));
+  await collect(link.stream("cat", {}, { input: [] }));
   for (const job of [writing, reading]) await link.steer(job, "pause");
   input.end(1);
   const items = truncated(writing);
-  await collect(link.stream("cat"));
+  await collect(link.stream("cat", {}, { input: [] }));
   assert.deepEqual([writing.state.isPaused, reading.state.isPaused, output.count], [true, true, 64]);
   await Promise.all([writing.abort(), reading.resume(), output.closed]);
   assert.deepEqual([await items, await collect(reading)], [[...Array(64).fill(KIB_ITEM), "aborted"], [1]]);
