@@ -23,8 +23,10 @@ pub struct Request {
 }
 
 impl Request {
+    /// Rounds up, so that the handler does not give up while its caller still waits.
     pub(crate) fn limit_ms(&self) -> Option<u64> {
-        Some(u64::try_from(self.limit?.as_millis()).unwrap_or(u64::MAX))
+        let limit = self.limit?.saturating_add(Duration::from_nanos(999_999));
+        Some(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX))
     }
 
     pub(crate) fn options(&self) -> Option<Box<RequestOptions>> {

@@ -161,3 +161,13 @@ async fn a_closure_skips_abandoned_calls_only_on_request() {
     sleep(ms(1000)).await;
     assert_eq!(log.take().await, ["keeps", "skips", "keeps"]);
 }
+
+// grpc/grpc-java#10624
+#[tokio::test(start_paused = true)]
+async fn a_handler_does_not_give_up_before_its_caller() {
+    let log = Log::default();
+    let leaf = LeafClient::local(log.clone()).await.unwrap();
+    let result = leaf.call().timeout(ms(81) / 2).await;
+    assert_eq!(result, Err(RequestError::TimedOut.into()));
+    assert_eq!(log.take().await, ["Some(41ms)", "stopped"]);
+}
