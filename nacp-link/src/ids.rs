@@ -1,5 +1,5 @@
 use hashbrown::HashMap;
-use nacp_proto::{Instance, MessageId, Text};
+use nacp_proto::{MessageId, Text};
 
 slotmap::new_key_type! {
     /// One physical connection, named locally. Never used again after its end.
@@ -38,9 +38,9 @@ pub struct StreamId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Token(pub u64);
 
-/// Formats an instance as it appears on the wire.
-pub(crate) fn hex(instance: Instance) -> Text {
-    Text::format(format_args!("{:032x}", u128::from_be_bytes(instance.0)))
+/// Formats an instance or a link id as it appears on the wire.
+pub(crate) fn hex(id: [u8; 16]) -> Text {
+    Text::format(format_args!("{:032x}", u128::from_be_bytes(id)))
 }
 
 /// Returns the matching keys in order. The map's own order is random, and outputs must be reproducible.

@@ -42,7 +42,7 @@ impl LegacySession {
         extend(
             payload,
             &Keys {
-                instance: crate::ids::hex(own),
+                instance: crate::ids::hex(own.0),
                 session: &self.session,
                 resumed: true,
             },
@@ -69,7 +69,7 @@ pub(crate) fn is_legacy_register(message: Bytes) -> bool {
 }
 
 /// Concatenates two CBOR maps of fewer than 24 entries in total. Decoding them instead could alter a credential.
-fn extend(map: &Payload, keys: &impl Serialize) -> Option<Payload> {
+pub(crate) fn extend(map: &Payload, keys: &impl Serialize) -> Option<Payload> {
     const MAP: u8 = 0xa0;
     let keys = Payload::new(keys).ok()?;
     let (head, entries) = map.as_cbor().split_first()?;

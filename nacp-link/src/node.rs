@@ -4,6 +4,7 @@
 
 mod deadlines;
 mod ending;
+mod evicted;
 mod eviction;
 mod gateway;
 mod inspecting;
@@ -40,6 +41,7 @@ use crate::{
     NodeInfo, PeerId, Source, Token, Totals, Transmit, Wish,
 };
 use ending::Phase;
+use evicted::EvictedLinks;
 use gateway::{Fabric, Watchers};
 use memory::Memory;
 use registration::{Admission, Dials};
@@ -77,6 +79,7 @@ pub struct Node {
     links: Links,
     gateways: Gateways,
     memory: Memory,
+    evicted: EvictedLinks,
     /// The other gateways, if we share apps with them.
     fabric: Option<Box<Fabric>>,
     watchers: Watchers,
@@ -108,6 +111,7 @@ impl Node {
         out.sharing = memory.sharing();
         Ok(Self {
             memory,
+            evicted: EvictedLinks::default(),
             watchers: Watchers::new(config.memory_limit()),
             fabric: fabric.map(Box::new),
             instance: out.instance(),

@@ -63,7 +63,7 @@ pub enum Report {
     RegisterWarning {
         /// The remote app.
         app: AppId,
-        /// `takeover-probe` or `session-lost`.
+        /// `takeover-probe`, `session-lost`, or `memory-max` before a session loss that the app's memory limit has caused.
         reason: Reason,
     },
     /// A report about one message.

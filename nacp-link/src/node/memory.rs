@@ -187,6 +187,9 @@ impl Node {
     pub(super) fn expel_for_memory(&mut self, key: LinkKey, bytes: u64, why: &str) {
         if let Some(link) = self.links.get(key) {
             tracing::warn!(target: "nacp::refused", app = %link.app(), bytes, why, "disconnected to stay within memory_max");
+            if let Some(theirs) = link.session().native() {
+                self.evicted.insert(theirs.link, link.session().id());
+            }
         }
         self.expel(key);
     }

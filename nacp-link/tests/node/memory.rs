@@ -290,3 +290,32 @@ fn a_stalled_reader_is_disconnected_before_the_largest_consumer() {
         (true, false)
     );
 }
+
+#[test]
+fn a_dialler_learns_that_it_was_evicted_and_blames_no_later_loss_on_that() {
+    let mut world = World::with([small("b").reconnect_grace(secs(5)), quiet("a")]);
+    let wire = world.link(1, 0);
+    let call = world.request(1, "b", "r1");
+    world.advance(secs(1));
+    let (now, peer) = (world.now(), world.wires[wire].peer(1));
+    let held = world.node(0).account(peer).unwrap().charge(7 * MIB);
+    world.node(0).handle_progress(now, peer);
+    world.run();
+    drop(held);
+    let mut wire = world.link(1, 0);
+    assert_eq!(world.outcome(1, call), "session-lost");
+    // The first pause is within the grace period.
+    for pause in [1, 6] {
+        world.cut(wire);
+        world.advance(secs(pause));
+        wire = world.link(1, 0);
+    }
+    assert_eq!(
+        world.register_warnings(1),
+        [
+            (1000, "memory-max"),
+            (1000, "session-lost"),
+            (8000, "session-lost")
+        ]
+    );
+}

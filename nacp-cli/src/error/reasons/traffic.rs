@@ -250,7 +250,8 @@ pub(super) const TRAFFIC: &[Known] = &[
     Known {
         word: "memory-max",
         met: Met::Report,
-        meaning: "A message was dropped or evicted because the app reached `memory_max`, although its queue had capacity.",
+        meaning: "A message was dropped or evicted because the app reached `memory_max`, although its queue had capacity. \
+         As a register warning, it means that the peer dropped the link at its own `memory_max`.",
         heals: "When queued messages are delivered and their memory is released.",
         advice: "raise `memory_max`, or find the app that is offline or slow",
     },

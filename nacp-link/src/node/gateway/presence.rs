@@ -61,7 +61,7 @@ impl Node {
         Presence {
             app: app.clone(),
             is_online: found.is_some(),
-            instance: found.flatten().map(hex),
+            instance: found.flatten().map(|it| hex(it.0)),
         }
     }
 
@@ -120,7 +120,7 @@ impl Node {
             return;
         };
         if link.state() == LinkState::Online {
-            let known = link.session().native().map(|native| hex(native.instance));
+            let known = link.session().native().map(|native| hex(native.instance.0));
             let is_unchanged = known.is_some() && known == presence.instance;
             if link.gateway() != Some(gateway) || is_unchanged {
                 return;

@@ -267,20 +267,21 @@ impl Node {
             is_our_gateway,
             ..
         } = *applicant;
-        let is_native = register.info.native.is_some();
+        let native = register.info.native;
         self.bind(peer, key, register.info, false);
         if is_our_gateway {
             self.add_gateway(key);
         } else if !self.gateways.is_chosen(app) {
             self.gateways.remove(key);
         }
-        let link = self.links.get(key).filter(|_| is_native);
+        let link = self.links.get(key).filter(|_| native.is_some());
         let payload = self
             .own_info(link.map(|link| link.session().id()))
             .to_payload();
         let session = self.links.get(key).and_then(|link| link.legacy_session());
         let payload = session
             .and_then(|session| session.add_to_response(&payload, self.instance))
+            .or_else(|| self.evicted.add_to_response(&payload, native?.link))
             .unwrap_or(payload);
         if let Some(known) = self.peers.get_mut(peer) {
             if !is_acked {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Settlement;
+use crate::node::evicted::reports_eviction;
 use crate::report::Reason;
 use nacp_proto::{Body, EnvelopeRef, Outcome, Payload, Response, Version};
 
@@ -166,6 +167,7 @@ impl Node {
         }
         match self.open_link(app, true) {
             Some(key) => {
+                self.warn_if_evicted(app, payload);
                 self.bind(peer, key, info, true);
                 if let Some(link) = self.links.get_mut(key) {
                     link.session_mut().read_legacy(payload);
@@ -173,6 +175,13 @@ impl Node {
                 self.handle_kept(peer);
             }
             None => self.fail_dial(id, Reason::LimitReached.into()),
+        }
+    }
+
+    fn warn_if_evicted(&mut self, app: &AppId, response: &Payload) {
+        let known = self.links.of(app).and_then(|link| link.session().native());
+        if known.is_some_and(|known| reports_eviction(response, known.link)) {
+            self.out.register_warning(app, Reason::MemoryMax);
         }
     }
 
