@@ -1,7 +1,7 @@
 //! `proxy`: injected faults, and how other commands handle them.
 
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Shutdown, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
@@ -62,6 +62,22 @@ fn without_faults_everything_passes_and_is_counted() {
     }
     assert!(closed["sent"].as_u64().unwrap() > 100, "{closed}");
     assert!(closed["received"].as_u64().unwrap() > 100, "{closed}");
+}
+
+#[test]
+fn a_reset_by_the_target_ends_the_callers_connection() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = Proxy::start(&listener.local_addr().unwrap().to_string(), &[]);
+    let mut caller = TcpStream::connect(&proxy.address).unwrap();
+    caller
+        .set_read_timeout(Some(Duration::from_secs(20)))
+        .unwrap();
+    caller.write_all(b"unread").unwrap();
+    let (target, _) = listener.accept().unwrap();
+    // Closing a socket with unread data resets it, as a crash under load does.
+    target.peek(&mut [0]).unwrap();
+    drop(target);
+    assert_eq!(caller.peek(&mut [0]).unwrap(), 0);
 }
 
 #[test]

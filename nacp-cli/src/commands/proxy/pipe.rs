@@ -125,6 +125,8 @@ impl<'a> Way<'a> {
         mut to: impl AsyncWrite + Unpin,
     ) -> io::Result<()> {
         let mut is_open = true;
+        // A reset is passed on as an end. Otherwise the other side would wait for its own timeout.
+        let mut ending = Ok(());
         let mut buffer = vec![0; CHUNK];
         loop {
             let due = self.held.front().map(|(due, _)| *due);
@@ -138,12 +140,13 @@ impl<'a> Way<'a> {
                     }
                 }
                 read = from.read(&mut buffer), if is_open && self.held_bytes < MOST_HELD => {
-                    match read? {
-                        0 => is_open = false,
-                        read => self.hold(&buffer[..read]),
+                    match read {
+                        Ok(0) => is_open = false,
+                        Ok(read) => self.hold(&buffer[..read]),
+                        Err(error) => (is_open, ending) = (false, Err(error)),
                     }
                 }
-                else => return to.shutdown().await,
+                else => return ending.and(to.shutdown().await),
             }
         }
     }
