@@ -11,7 +11,7 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const MAX_PATH: usize = 100;
 
 /// Returns the details and the path of each tracked file. A source archive has none.
-fn tracked(details: &str) -> Vec<(String, String)> {
+pub(crate) fn tracked(details: &str) -> Vec<(String, String)> {
     if !Path::new(ROOT).join(".git").exists() {
         return Vec::new();
     }

@@ -5,6 +5,7 @@ mod checkout;
 mod commands;
 mod cycles;
 mod driver;
+mod front_page;
 mod hub;
 mod scheduling;
 mod source;

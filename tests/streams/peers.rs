@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use nacp::proto::{Body, Response};
+use nacp::proto::{Body, Outcome, Response};
 use nacp::stream::Receiver;
 use nacp::transport::Options;
 use nacp::{Channel, HandlerError, JobContext, NApp, Payload, RequestKind};
-use nacp_test_support::hand::Hand;
+use nacp_test_support::hand::{Hand, request, response_to};
 
-use crate::support::{Apps, Done, drain};
+use crate::support::{Apps, Done, count, drain};
 
 const UNREPEATABLE: &str = "refused: a job with streams runs at most once, so it cannot have a key, a retry, failover or a hub";
 
@@ -114,4 +114,27 @@ async fn the_success_of_a_foreign_app_is_not_an_empty_output() {
         drain(output).await.1,
         "refused: the app does not support streams, which need release 0.2.4 or later"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_foreign_caller_reads_the_output_as_progress() {
+    let server = NApp::builder("server").job("count", count);
+    let server = server.start().await.unwrap();
+    let (near, far) = tokio::io::duplex(1 << 16);
+    server.accept(Channel::from_io(near, &Options::default()));
+    let mut foreign = Hand::over("foreign", "server", far);
+    foreign.info.native = None;
+    foreign.register().await.unwrap();
+    let argument = Payload::new(&3000).unwrap();
+    let id = foreign.tell(request(RequestKind::Event, "count", argument));
+    let mut items = Vec::new();
+    let outcome = loop {
+        let message = foreign.hear().await;
+        if let Body::Notify { payload, .. } = &message.body {
+            items.push(payload.decode::<u32>().unwrap());
+        } else if let Some(response) = response_to(&message, &id) {
+            break response.outcome.clone();
+        }
+    };
+    assert_eq!((items, outcome), ((0..3000).collect(), Outcome::Ok));
 }

@@ -1,0 +1,37 @@
+//! What the API reference of the facade shows.
+
+use std::fs;
+
+use crate::checkout::tracked;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+
+/// Counts the modules and re-exports that are not hidden.
+fn visible_items(source: &str) -> usize {
+    let code: String = source.lines().filter(|it| !it.starts_with("//")).collect();
+    code.split(';')
+        .filter(|item| item.contains("pub ") && !item.contains("#[doc(hidden)]"))
+        .inspect(|item| assert!(!item.contains('*'), "cannot count {item}"))
+        .map(|item| item.replace(",}", "}").split(',').count())
+        .sum()
+}
+
+#[test]
+fn the_root_lists_at_most_50_items() {
+    let sample = "mod a; pub mod b; pub use a::{C, D,\n}; #[doc(hidden)] pub use a::E;";
+    assert_eq!(visible_items(sample), 3);
+    let items = visible_items(include_str!("../../src/lib.rs"));
+    assert!(items <= 50, "the root of nacp lists {items} items");
+}
+
+#[test]
+fn each_deprecation_names_its_release() {
+    let files = tracked("--stage").into_iter().map(|(_, path)| path);
+    for file in files.filter(|path| path.contains("src/") && path.ends_with(".rs")) {
+        let source = fs::read_to_string(format!("{ROOT}/{file}")).unwrap();
+        for rest in source.split("#[deprecated").skip(1) {
+            let attribute = rest.split(']').next().unwrap();
+            assert!(attribute.contains("since"), "{file}: {attribute}");
+        }
+    }
+}
