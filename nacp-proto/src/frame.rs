@@ -214,7 +214,7 @@ pub enum FrameError {
         /// `totalSize` of the later frame.
         now: u32,
     },
-    /// The message exceeds the size limit, or the lower limit for unregistered peers.
+    /// The message exceeds the size limit, or the lower limit for unregistered peers, which a transport's `Receiver::registered()` lifts.
     #[error("message larger than the limit of {limit} bytes{}", size_remedy(*.limit))]
     MessageTooLarge {
         /// The limit in bytes.
