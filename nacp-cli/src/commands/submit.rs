@@ -15,6 +15,7 @@ use crate::client::dial::Plan;
 use crate::client::jobs::batch::{Counts, jobs};
 use crate::client::jobs::history::History;
 use crate::client::jobs::options::SchedulingArgs;
+use crate::client::jobs::outdated;
 use crate::client::options::DialArgs;
 use crate::client::words::Words;
 use crate::error::exit::Exit;
@@ -166,13 +167,7 @@ pub(crate) async fn run(
             submitter = submitter.allow_empty();
         }
         let (tally, mut roster) = (&mut submitted.tally, args.wait.then(Roster::new));
-        let uploading = upload::run(&history, submitter, source, tally, roster.as_mut(), notes);
-        uploading
-            .await
-            .map_err(|failure| match failure.message.contains("`allowEmpty`") {
-                true => failure.hint("an empty batch needs a hub of release 0.2.4 or later"),
-                false => failure,
-            })?;
+        upload::run(&history, submitter, source, tally, roster.as_mut(), notes).await?;
         is_uploaded = true;
         output.word(format_args!("batch {}: {tally}", escaped(&batch)))?;
         if tally.existing > 0 {
@@ -197,6 +192,8 @@ pub(crate) async fn run(
         Ok(()) => None,
         Err(Stop::Failed(mut failure)) => {
             args.scheduling.explain(&mut failure);
+            let complaint = "unknown field `allowEmpty`";
+            outdated::explain(&mut failure, complaint, "an empty batch", "0.2.4");
             Some(submitted.explain(failure, is_uploaded))
         }
         Err(stop) => return Err(stop),

@@ -451,3 +451,12 @@ fn an_app_that_is_not_a_hub_refuses_a_batch() {
     let run = run(&["results", &served.target]);
     assert_eq!(error(&run), (1, "not found: this app is not a hub"));
 }
+
+#[test]
+fn an_invalid_pipe_makes_no_empty_batch() {
+    let farm = Farm::new();
+    let mut child = piped(&farm, "{bad\n", "--batch b --allow-empty");
+    drop(child.stdin.take());
+    assert_eq!(finish(child).code, 2);
+    assert_eq!(farm.run("queues --json").json()["batches"], json!([]));
+}

@@ -238,11 +238,11 @@ fn an_empty_batch_exists_only_on_request_and_has_succeeded() {
 }
 
 #[test]
-fn an_empty_batch_ignores_its_own_dependency() {
+fn an_empty_batch_passes_its_dependency_on() {
     let farm = Farm::new();
     assert_eq!(submit(&farm, "--allow-empty"), 0);
     fs::write(farm.path("in"), "").unwrap();
     farm.ok("submit train in --batch july --after june --allow-empty --wait");
     farm.ok("call train {} --job-key merge --after july --detach");
-    assert_eq!(farm.job()["wait_reason"], "no-worker");
+    assert_eq!(farm.job()["wait_reason"], "dependency");
 }

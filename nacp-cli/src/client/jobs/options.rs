@@ -75,9 +75,9 @@ impl SchedulingArgs {
     /// Rewords the hub's refusal of a dependency, which has the kind of an invalid argument.
     pub(crate) fn explain(&self, failure: &mut Failure) {
         if self.after.is_some() {
-            outdated::explain(failure, "unknown field `after`", "--after");
+            outdated::explain(failure, "unknown field `after`", "--after", "0.2.3");
         } else if self.after_any.is_some() {
-            outdated::explain(failure, "unknown field `afterAny`", "--after-any");
+            outdated::explain(failure, "unknown field `afterAny`", "--after-any", "0.2.3");
         }
         if self.has_dependency() && failure.message.contains("the hub has no batch") {
             failure.hint = Some("`nacp-cli queues` lists the batches".to_owned());

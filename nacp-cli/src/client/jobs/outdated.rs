@@ -1,11 +1,11 @@
-//! Recognises how a hub up to 0.2.2 refuses what it does not know.
+//! Recognises how an older hub refuses what it does not know.
 
 use crate::error::failure::Failure;
 
 /// Rewords a refusal in which the hub's decoder has `complaint`, since it would blame the job's argument.
-pub(crate) fn explain(failure: &mut Failure, complaint: &str, feature: &str) {
+pub(crate) fn explain(failure: &mut Failure, complaint: &str, feature: &str, release: &str) {
     if failure.kind() == Some("bad-argument") && failure.message.contains(complaint) {
-        failure.message = format!("{feature} needs a hub of release 0.2.3 or later");
+        failure.message = format!("{feature} needs a hub of release {release} or later");
         failure.hint = Some("upgrade the hub; nothing was done".to_owned());
     }
 }
@@ -22,7 +22,7 @@ mod tests {
         let explained = |message| {
             let mut failure = Failure::new(Exit::SaidNo, "call", "processor-rejected", message);
             failure.payload = Some(json!({"kind": "bad-argument"}));
-            explain(&mut failure, "unknown field `after`", "--after");
+            explain(&mut failure, "unknown field `after`", "--after", "0.2.3");
             failure.message.clone()
         };
         assert_eq!(

@@ -308,7 +308,7 @@ pub(crate) async fn run(
     });
     let mut ended = ended.await;
     if let Err(failure) = &mut ended {
-        outdated::explain(failure, "unknown variant `start`", "`start`");
+        outdated::explain(failure, "unknown variant `start`", "`start`", "0.2.3");
     }
     progress.report(&verb, args.dry_run, ended, output)
 }

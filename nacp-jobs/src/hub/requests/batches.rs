@@ -182,13 +182,10 @@ impl Hub {
             let (stages, info) = (&members.stages, &mut infos[position]);
             let oldest = stages.iter().filter_map(|jobs| jobs.first()).min();
             let oldest = oldest.and_then(|id| self.catalog.outline(id));
+            let empty_since = members.losses.empty.as_ref().map(|it| it.since);
             info.add(
                 stages.each_ref().map(|jobs| jobs.len() as u64),
-                oldest.map(|(job, _)| job.since).or(members
-                    .losses
-                    .empty
-                    .as_ref()
-                    .map(|it| it.since)),
+                oldest.map(|(job, _)| job.since).or(empty_since),
             );
             let [lost, unsuccessful] = members.losses.missing();
             info.lost = info.lost.saturating_add(lost);
