@@ -180,7 +180,7 @@ fn wait_for(farm: &Farm, keys: &str) -> Child {
 }
 
 fn newest_batch(farm: &Farm) -> serde_json::Value {
-    farm.run("queues --json").json()["batches"][0].take()
+    farm.run("queues --json").json()["batches"][0].clone()
 }
 
 #[test]

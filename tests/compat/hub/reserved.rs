@@ -9,7 +9,7 @@ async fn nothing_has_changed(apps: &Apps) -> Result<()> {
     let expected = [
         "quick 10 succeeded 0 june -",
         "running 20 running 0 june -",
-        "reserved 30 running 0 june -",
+        "reserved 30 queued 0 june -",
     ];
     assert_eq!(apps.summaries().await?, expected);
     assert_eq!(apps.run("quick", 10).await?, "10 frames");
