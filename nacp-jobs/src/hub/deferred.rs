@@ -3,13 +3,34 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use hashbrown::{HashMap, HashSet};
-use nacp_link::{Requested, RunningId, Undelivered};
+use nacp_link::{Answer, Requested, RunningId, Undelivered};
 use nacp_proto::{AppId, Headers, Payload, Signal, Text};
 
+use super::catalog::Unread;
 use crate::ids::JobId;
 use crate::mailbox::Mailbox;
 use crate::owner::controls::Operator;
 use crate::wire::{Control, Locate};
+
+/// Why a request has not been carried out.
+#[derive(Debug)]
+pub(super) enum Unserved {
+    Refused(Answer),
+    /// It must have changed nothing, because it is deferred and then runs again.
+    Unread(Unread),
+}
+
+impl From<Answer> for Unserved {
+    fn from(refusal: Answer) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Unread> for Unserved {
+    fn from(unread: Unread) -> Self {
+        Self::Unread(unread)
+    }
+}
 
 /// The tasks of one lane run in order, so that a request which needs no record does not overtake its app's earlier ones.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,6 @@
 use nacp_link::{Answer, JobAction, Requested, RunningId};
 use nacp_proto::{AppId, Headers, MessageId, Payload, Signal, Text};
 
-use super::Unserved;
 use super::control::may_wait;
 use super::options::Inherited;
 use crate::argument;
@@ -11,7 +10,7 @@ use crate::digest::Digest;
 use crate::failure::{self, Failure};
 use crate::history::JobStage;
 use crate::hub::catalog::{Job, Lookup, Unread};
-use crate::hub::deferred::Task;
+use crate::hub::deferred::{Task, Unserved};
 use crate::hub::job::record::{Field, Record};
 use crate::hub::job::state::State;
 use crate::hub::{Commit, Hub, Read};

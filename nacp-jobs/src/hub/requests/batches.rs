@@ -6,13 +6,13 @@ use std::ops::Range;
 use nacp_link::{Answer, JobAccess, JobAction};
 use nacp_proto::{AppId, Headers, Payload, Text};
 
-use super::Unserved;
 use super::control::may_manage;
 use crate::argument::decode;
 use crate::batch::{BatchInfo, JobResult, ResultPage};
 use crate::failure::{self, Failure};
 use crate::history::{JobQuery, JobRecord};
 use crate::hub::catalog::{Empty, Group, Job, MAX_PAGE, MAX_SCANNED, Order, Unread};
+use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
 use crate::hub::{Hub, Read};
 use crate::ids::JobId;

@@ -5,13 +5,12 @@ use std::time::Instant;
 use nacp_link::{Answer, JobAction};
 use nacp_proto::{AppId, Headers, Payload};
 
-use super::Unserved;
 use crate::argument::{self, decode};
 use crate::failure;
 use crate::history::{JobPage, JobQuery, JobRecord, JobStage, QueueInfo, WorkerInfo};
 use crate::hub::catalog::{Job, Order, Unread, history_window};
 use crate::hub::clock::millis;
-use crate::hub::deferred::Task;
+use crate::hub::deferred::{Task, Unserved};
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::hub::transitions::ticks;

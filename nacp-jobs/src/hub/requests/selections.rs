@@ -3,13 +3,13 @@
 use nacp_link::{Answer, JobAction};
 use nacp_proto::AppId;
 
-use super::Unserved;
 use super::batches::is_countable;
 use super::control::may_manage;
 use super::options::check_priority;
 use crate::history::{JobQuery, JobStage};
 use crate::hub::Hub;
 use crate::hub::catalog::{Job, MAX_SCANNED, Order, Outline};
+use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
 use crate::hub::job::state::State;
 use crate::ids::JobId;
