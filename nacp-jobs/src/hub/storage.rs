@@ -339,6 +339,11 @@ impl<C, R> Store<C, R> {
         self.purge.push(location, groups);
     }
 
+    /// Has a [purge](Self::purge) of this job count it as lost to a batch that it has just left.
+    pub(super) fn note_departure(&mut self, id: JobId, group: Group) {
+        self.purge.note_departure(id, group);
+    }
+
     /// Returns whether the next write has room for more deletions.
     pub(super) fn takes_deletions(&self) -> bool {
         self.purge.waiting() < MAX_DELETIONS

@@ -4,41 +4,54 @@ use nacp_proto::Text;
 
 use super::losses::Standing;
 use super::stub::hash_job_key;
-use super::{Catalog, Departure, Outline, groups_of, outline};
+use super::{Catalog, Departure, Group, Outline, groups_of, outline};
 use crate::ids::JobId;
 use crate::io::Io;
 
 impl Catalog {
-    /// Replaces a job's batches. Those that it leaves have lost it.
-    pub(in crate::hub) fn set_batches(&mut self, io: &Io, id: JobId, batches: Box<[Text]>) {
-        self.leave(id, &batches, Departure::Lost);
+    /// Replaces a job's batches. Returns those that it leaves, which have lost it.
+    pub(in crate::hub) fn set_batches(
+        &mut self,
+        io: &Io,
+        id: JobId,
+        batches: Box<[Text]>,
+    ) -> Vec<Group> {
+        let left = self.leave(id, &batches, Departure::Lost);
         self.reindex(io, id, |record| {
             record.plan.get_or_insert_default().batches = batches
         });
+        left
     }
 
-    /// Call it before a job leaves all of its batches but the `kept` ones.
-    pub(super) fn leave(&mut self, id: JobId, kept: &[Text], departure: Departure) {
-        let Some((job, _)) = outline(&self.jobs, &self.archive, id) else {
-            return;
-        };
-        for group in groups_of(job).filter(|it| !kept.contains(&it.batch)) {
-            if let Some(standing) = self.standing(id) {
-                self.batches.leave(group, standing, departure);
+    /// Call it before a job leaves all of its batches but the `kept` ones. Returns the others.
+    pub(super) fn leave(&mut self, id: JobId, kept: &[Text], departure: Departure) -> Vec<Group> {
+        let groups = self
+            .outline(id)
+            .into_iter()
+            .flat_map(|(job, _)| groups_of(job));
+        let left: Vec<_> = groups.filter(|it| !kept.contains(&it.batch)).collect();
+        if !left.is_empty()
+            && let Some(standing) = self.standing(id)
+        {
+            for group in &left {
+                self.batches.leave(group.clone(), standing, departure);
             }
         }
+        left
     }
 
     /// Returns whether a job may make up for one that its batches have lost.
     pub(in crate::hub) fn may_regain(&self, id: JobId) -> bool {
-        self.outline(id)
-            .is_some_and(|(job, _)| self.batches.may_regain(job))
+        self.batches.remembers_keys()
+            && self
+                .outline(id)
+                .is_some_and(|(job, _)| self.batches.may_regain(job))
     }
 
     /// Call it once a job's membership or its success is committed.
     pub(in crate::hub) fn regain(&mut self, id: JobId) {
-        if let Some((job, _)) = outline(&self.jobs, &self.archive, id)
-            && self.batches.may_regain(job)
+        if self.may_regain(id)
+            && let Some((job, _)) = outline(&self.jobs, &self.archive, id)
             && let Some(standing) = self.standing(id)
         {
             self.batches.regain(id, job, standing);

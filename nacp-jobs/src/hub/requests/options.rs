@@ -213,7 +213,9 @@ impl Hub {
             && !job.record.is_in(batch)
         {
             let batches = self.with_batch(&job.record, batch);
-            self.catalog.set_batches(io, id, batches);
+            for group in self.catalog.set_batches(io, id, batches) {
+                self.store.note_departure(id, group);
+            }
             self.save_plan(id);
             if self.catalog.may_regain(id) {
                 self.catalog

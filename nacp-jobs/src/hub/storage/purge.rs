@@ -9,6 +9,7 @@ use super::keys::{Location, MAX_CHUNKS, MEMBERS, chunk_key, losses_key};
 use crate::effect::Change;
 use crate::hub::catalog::{Group, Losses};
 use crate::hub::job::record::Field;
+use crate::ids::JobId;
 use crate::journal::Journal;
 use crate::wire::encode;
 
@@ -34,6 +35,10 @@ pub(super) struct Purge {
     jobs: VecDeque<(Location, Vec<Group>)>,
     /// How many of them the write in progress deletes.
     writing: usize,
+    /// The jobs that have left a batch for later ones, until that is committed. The store still has them as its members.
+    departures: Vec<(JobId, Group)>,
+    /// How many of them the write in progress commits.
+    departing: usize,
     phase: Phase,
     /// The entries of losses that have been stored without their keys.
     abridged: BTreeSet<Vec<u8>>,
@@ -42,6 +47,10 @@ pub(super) struct Purge {
 impl Purge {
     pub(super) fn push(&mut self, location: Location, groups: Vec<Group>) {
         self.jobs.push_back((location, groups));
+    }
+
+    pub(super) fn note_departure(&mut self, id: JobId, group: Group) {
+        self.departures.push((id, group));
     }
 
     /// Returns how many deletions wait for a write.
@@ -63,7 +72,7 @@ impl Purge {
         };
         match self.phase {
             Phase::Whole | Phase::Failed => {
-                self.writing = self.jobs.len();
+                (self.writing, self.departing) = (self.jobs.len(), self.departures.len());
                 journal.flush()
             }
             Phase::Deleting { left, limit } => self.delete(journal, left.min(limit)),
@@ -79,7 +88,10 @@ impl Purge {
             .pending(MEMBERS)
             .map(|key| (key.clone(), None))
             .collect();
-        let groups: BTreeSet<_> = jobs.clone().flat_map(|(_, groups)| groups).collect();
+        let ids: BTreeSet<_> = jobs.clone().map(|(location, _)| location.job).collect();
+        let departures = self.departures.iter().filter(|(id, _)| ids.contains(id));
+        let mut groups: BTreeSet<_> = departures.map(|(_, group)| group).collect();
+        groups.extend(jobs.clone().flat_map(|(_, groups)| groups));
         for key in groups.into_iter().map(losses_key) {
             if let Some(Some(value)) = journal.uncommitted(&key)
                 && let Ok(losses) = value.decode::<Losses>()
@@ -93,7 +105,9 @@ impl Purge {
 
     pub(super) fn handle_written(&mut self, is_ok: bool) {
         let count = std::mem::take(&mut self.writing);
+        let departed = std::mem::take(&mut self.departing);
         if is_ok {
+            self.departures.drain(..departed);
             self.jobs.drain(..count);
         }
         self.phase = match (self.phase, is_ok) {

@@ -60,6 +60,14 @@ impl Hub {
         self.run();
     }
 
+    fn fill_store(&mut self) {
+        let sizes = self
+            .store
+            .iter()
+            .map(|(key, value)| key.len() + value.len());
+        self.capacity = Some(sizes.sum());
+    }
+
     fn lost(&mut self, batch: &str) -> [u64; 2] {
         let batch = self.batch(batch).unwrap();
         [batch.lost, batch.lost_unsuccessful]
@@ -153,12 +161,7 @@ fn a_store_that_is_full_of_small_failures_is_freed_and_no_crash_hides_one() {
         let mut hub = hub();
         hub.submit_aborted("june", 0..30);
         hub.submit("june", 30..31);
-        hub.capacity = Some(
-            hub.store
-                .iter()
-                .map(|(key, value)| key.len() + value.len())
-                .sum(),
-        );
+        hub.fill_store();
         assert_eq!(
             hub.try_call(wire::ADD, &add("encode", JobOptions::default(), 0..20)),
             None
@@ -171,6 +174,27 @@ fn a_store_that_is_full_of_small_failures_is_freed_and_no_crash_hides_one() {
         );
         assert_eq!(hub.lost("june"), [lost; 2]);
     }
+}
+
+#[test]
+fn a_job_that_leaves_a_batch_in_a_failing_write_is_counted_when_it_is_purged() {
+    let mut hub = hub().with_worker();
+    hub.submit("first", 0..2);
+    for later in 1..16 {
+        hub.submit(&later.to_string(), 0..1);
+    }
+    hub.finish(0, Answer::ok(encode(&0)));
+    hub.fill_store();
+    assert_eq!(
+        hub.try_call(wire::ADD, &add("render", in_batch("16"), 0..1)),
+        None
+    );
+    hub.crash_after = Some(1);
+    hub.pass(30);
+    assert_eq!(
+        (hub.has_crashed_in_purge, hub.lost("first")),
+        (true, [1, 0])
+    );
 }
 
 #[test]

@@ -71,6 +71,10 @@ impl Batches {
         };
     }
 
+    pub(in crate::hub::catalog) const fn remembers_keys(&self) -> bool {
+        self.keys > 0
+    }
+
     /// Returns whether one of a job's batches may have lost its key.
     pub(in crate::hub::catalog) fn may_regain(&self, job: Outline<'_>) -> bool {
         let has_keys = |group| {
@@ -78,7 +82,7 @@ impl Batches {
                 .get(&group)
                 .is_some_and(|it| it.losses.keys() > 0)
         };
-        self.keys > 0 && groups_of(job).any(has_keys)
+        groups_of(job).any(has_keys)
     }
 
     fn change_losses(&mut self, group: &Group, change: impl FnOnce(&mut Losses)) {
@@ -193,7 +197,7 @@ impl Batches {
         let last_loss = groups().map(|(_, it)| it.last_loss).max();
         if self.waiting.contains_key(scoped)
             || last_loss > Some(*losses)
-            || groups().any(|(_, it)| !it.is_empty())
+            || !self.is_vacant(&scoped.0, scoped.1.as_ref())
         {
             return;
         }
