@@ -7,6 +7,7 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
 use super::{SimulatedDisk, batch, empty_store, entries};
 use crate::file::engine::Engine;
+use crate::file::header::UNUSED;
 use crate::storage::Change;
 
 /// Returns a long file that holds `entries(1)`, which were written during a burst.
@@ -119,5 +120,30 @@ fn a_store_that_has_filled_its_volume_can_be_reopened_emptied_and_filled_again()
         }
         assert_eq!(left, [0; 0], "seed {seed}");
         engine.write(&job(0, Some(2 * largest as usize))).unwrap();
+    }
+}
+
+#[test]
+fn a_deletion_may_use_the_reserve_together_with_a_count_of_up_to_64_bytes() {
+    for (bytes, keeps_reserve) in [(64, false), (65, true)] {
+        let disk = empty_store();
+        *disk.capacity.lock().unwrap() = Some(400);
+        let mut engine = disk.open().unwrap();
+        engine.write(&job(0, Some(30_000))).unwrap();
+        assert!(
+            engine
+                .write(&job(1, Some(2_000_000)))
+                .unwrap_err()
+                .is_full()
+        );
+        let mut changes = job(0, None);
+        changes.push((vec![b'O'], Some(vec![1; bytes])));
+        engine.write(&changes).unwrap();
+        let has_reserve = disk
+            .blocks
+            .lock()
+            .unwrap()
+            .contains(&(UNUSED.end / 4096 - 1));
+        assert_eq!(has_reserve, keeps_reserve);
     }
 }
