@@ -60,7 +60,13 @@ impl Location {
             },
             // The file is not created, because the check may run as another user than the hub.
             Self::File(path) => tempfile::tempfile_in(path.with_file_name("."))
-                .map(|_| None)
+                .map(|_| {
+                    let path = path.display();
+                    notes.note(format_args!(
+                        "{path} does not exist, so the hub will start without jobs"
+                    ));
+                    None
+                })
                 .map_err(|error| {
                     failure(format!(
                         "cannot create {}: {}",

@@ -521,7 +521,10 @@ fn the_deployment_example_is_valid() {
     folder.write("hub.toml", DEPLOYED);
     assert_eq!(
         folder.run("hub hub.toml --check --store jobs.redb"),
-        (0, String::new())
+        (
+            0,
+            "jobs.redb does not exist, so the hub will start without jobs\n".into()
+        )
     );
     assert!(!folder.path("jobs.redb").exists());
     folder.assert_run("gateway hub.toml --check", 2, "belongs to `nacp-cli hub`");
