@@ -286,21 +286,25 @@ impl<W> Journal<W> {
         batch.waiters
     }
 
-    /// Schedules a retry and returns all waiters. Those that keep waiting must be registered again.
-    pub(crate) fn failed(&mut self, io: &mut Io, error: &str, retry: Timer) -> Vec<W> {
+    /// Schedules a retry, which is due at once without a timer, and returns all waiters.
+    /// Those that keep waiting must be registered again.
+    pub(crate) fn failed(&mut self, io: &mut Io, error: &str, retry: Option<Timer>) -> Vec<W> {
         if let Phase::Writing(mut batch) = std::mem::replace(&mut self.phase, Phase::Backoff) {
             batch.changes.append(&mut self.next.changes);
             batch.waiters.append(&mut self.next.waiters);
             batch.is_partial = false;
             self.next = batch;
         }
-        let retry_in = backoff(&mut self.failures, RETRY);
+        let retry_in = backoff(&mut self.failures, RETRY) * u32::from(retry.is_some());
         tracing::error!(
             error,
             ?retry_in,
             "cannot write to the job store; refusing new keyed jobs"
         );
-        io.wake_after(retry_in, retry);
+        match retry {
+            Some(timer) => io.wake_after(retry_in, timer),
+            None => self.end_backoff(),
+        }
         self.error = Some(error.to_owned());
         self.take_waiters()
     }

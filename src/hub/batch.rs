@@ -42,7 +42,7 @@ impl Submitter {
     }
 
     /// Has a [`flush`](Self::flush) before any job make the batch exist, empty, so that the jobs [after](JobOptions::after) it can
-    /// run. It is retained as an outcome is. A hub up to 0.2.3 refuses that flush.
+    /// run. It waits and is retained as a job that does nothing would be. A hub up to 0.2.3 refuses that flush.
     pub fn allow_empty(mut self) -> Self {
         self.upload.allow_empty();
         self

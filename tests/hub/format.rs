@@ -8,8 +8,8 @@ use std::time::UNIX_EPOCH;
 
 use flate2::read::GzDecoder;
 use nacp::{
-    Allowed, AttemptEnd, BulkAction, Grants, Headers, HubSchedule, HubStorage as _, JobOptions,
-    JobQuery, JobStage, JobStorage, JobStore, NApp, Recurrence, Signal,
+    Allowed, AttemptEnd, BulkAction, Grants, Headers, HubJob, HubSchedule, HubStorage as _,
+    JobOptions, JobQuery, JobSelection, JobStage, JobStorage, JobStore, NApp, Recurrence, Signal,
 };
 use tempfile::TempDir;
 
@@ -94,6 +94,35 @@ async fn a_store_in_format_1_opens_whole_once_its_outcomes_are_archived() -> Out
         fs::copy(&path, fixture)?;
     }
     check_archived(&path).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_in_format_6_opens_whole() -> Outcome {
+    let (_folder, path) = unpack("6")?;
+    Cluster::test(false, async |cluster| {
+        cluster.config.jobs.push(HubJob::new("extract"));
+        let caller = open(cluster, &path).await?;
+        assert_eq!(cluster.format(), 6);
+        assert_eq!(caller.batches("hub", Some("june")).await?[0].delayed, 1);
+        let mut may = JobQuery::default();
+        may.batch = Some("may".to_owned());
+        caller
+            .apply_selection("hub", &mut JobSelection::new(&may, BulkAction::Abort))
+            .await?;
+        pass(1).await;
+        // An ordinary job would now be queued.
+        let [june] = caller
+            .batches("hub", Some("june"))
+            .await?
+            .try_into()
+            .unwrap();
+        assert_eq!(
+            [june.unfinished(), june.succeeded, june.failed, june.lost],
+            [0; 4]
+        );
+        Ok(())
+    })
+    .await
 }
 
 async fn check_archived(path: &Path) -> Outcome {

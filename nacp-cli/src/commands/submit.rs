@@ -96,7 +96,7 @@ pub(crate) struct SubmitArgs {
 
     /// Make an empty batch if the input has no jobs
     ///
-    /// Such a batch has succeeded, so the jobs submitted with --after it run.
+    /// Jobs can then be submitted with --after it. It succeeds at once, unless it has an --after of its own.
     #[arg(long, hide_short_help = true)]
     allow_empty: bool,
 
@@ -176,14 +176,17 @@ pub(crate) async fn run(
         tally.check_conflicts(notes)?;
         if tally.stored() == 0 && !args.allow_empty {
             notes.warning(format_args!("{input} has no jobs; nothing was submitted"));
+            if args.batch.is_some() && !args.wait {
+                notes.note("--allow-empty creates the batch, so that other jobs can wait for it");
+            }
         }
         if let Some(roster) = roster {
             let own = (tally.stored() > 0).then(|| roster.review()).transpose()?;
-            let mut awaited = wait::Awaited::new(&batch, words.name, own);
+            let mut awaited = wait::Awaited::new(&batch, words.name, own, &args);
             let counts = submitted.jobs.insert(Counts::default());
             awaited.wait(&history, counts, notes).await?;
             output.word(format_args!("batch {}: {counts}", escaped(&batch)))?;
-            awaited.check(counts)?;
+            awaited.check(counts, notes)?;
         }
         Ok(())
     })

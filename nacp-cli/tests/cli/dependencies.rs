@@ -238,11 +238,29 @@ fn an_empty_batch_exists_only_on_request_and_has_succeeded() {
 }
 
 #[test]
-fn an_empty_batch_passes_its_dependency_on() {
+#[cfg_attr(windows, ignore = "needs sh")]
+fn an_empty_batch_fails_and_recovers_with_the_batch_that_it_waits_for() {
     let farm = Farm::new();
+    let _worker = farm.worker("", "[ -e fixed ] && gate go");
     assert_eq!(submit(&farm, "--allow-empty"), 0);
     fs::write(farm.path("in"), "").unwrap();
-    farm.ok("submit train in --batch july --after june --allow-empty --wait");
-    farm.ok("call train {} --job-key merge --after july --detach");
-    assert_eq!(farm.job()["wait_reason"], "dependency");
+    let empty = "submit train in --batch july --after june --allow-empty --wait";
+    let failed = farm.run(empty);
+    assert_eq!(failed.code, 1);
+    assert!(
+        failed
+            .stderr
+            .ends_with("if batch june has failed, retry it first\n")
+    );
+    assert_eq!(
+        farm.run("call train {} --job-key merge --after july").code,
+        1
+    );
+
+    farm.open_gate("fixed");
+    assert_eq!(farm.run("retry --failed --yes").stdout, "queued 5 jobs\n");
+    farm.open_gate("go");
+    farm.ok(empty);
+    farm.ok("result merge");
+    assert_eq!(farm.ok("results --batch july"), "");
 }

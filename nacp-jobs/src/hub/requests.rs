@@ -4,6 +4,7 @@ mod admission;
 pub(super) mod batches;
 mod control;
 mod deferring;
+mod empty;
 mod options;
 mod queries;
 pub(super) mod reports;

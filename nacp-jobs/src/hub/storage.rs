@@ -44,9 +44,6 @@ const NEWEST: u64 = 256;
 /// How long no stubs are stored once they may have been too large for the store.
 const SEGMENT_PAUSE: Duration = Duration::from_secs(60);
 
-/// The most expired and evicted jobs in one write.
-const MAX_DELETIONS: usize = 1024;
-
 /// About the size of a record.
 const RECORD_BYTES: u64 = 512;
 
@@ -346,7 +343,7 @@ impl<C, R> Store<C, R> {
 
     /// Returns whether the next write has room for more deletions.
     pub(super) fn takes_deletions(&self) -> bool {
-        self.purge.waiting() < MAX_DELETIONS
+        self.purge.has_room(self.is_write_failing())
     }
 
     /// Waits for all changes so far. It always causes a write, so a fenced hub never gets past it.
@@ -459,10 +456,8 @@ impl<C, R> Store<C, R> {
             }
             return self.journal.committed();
         };
-        for commit in self
-            .journal
-            .failed(io, error, Timer::Hub(HubTimer::WriteRetry))
-        {
+        let retry = (!self.purge.is_advancing()).then_some(Timer::Hub(HubTimer::WriteRetry));
+        for commit in self.journal.failed(io, error, retry) {
             self.journal.after_commit(commit);
         }
         self.omit_blocking_stubs(io);

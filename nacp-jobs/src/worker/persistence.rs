@@ -247,7 +247,7 @@ impl Worker {
         let waiters = self
             .journal
             .as_mut()
-            .map(|journal| journal.failed(io, error, Timer::StoreRetry));
+            .map(|journal| journal.failed(io, error, Some(Timer::StoreRetry)));
         let waiters = waiters.unwrap_or_default();
         for &(id, waiter) in &waiters {
             let state = self.jobs.get(&id).map(|job| job.state);

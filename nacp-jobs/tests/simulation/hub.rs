@@ -4,6 +4,7 @@ pub(crate) mod archive;
 mod batches;
 mod bursts;
 mod controls;
+mod empty;
 mod fairness;
 mod format;
 mod generate;

@@ -44,6 +44,10 @@ pub(crate) struct SchedulingArgs {
 }
 
 impl SchedulingArgs {
+    pub(crate) fn awaited_batch(&self) -> Option<&str> {
+        self.after.as_deref().or(self.after_any.as_deref())
+    }
+
     /// Returns the options that were given, which equal the default if there are none.
     pub(crate) fn to_options(&self) -> JobOptions {
         let mut options = JobOptions::default();

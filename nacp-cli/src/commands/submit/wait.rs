@@ -7,6 +7,7 @@ use nacp::JobQuery;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::SubmitArgs;
 use super::roster::Review;
 use crate::client::jobs::batch::{Counts, OUTCOME_LOST, jobs};
 use crate::client::jobs::history::{History, UNFINISHED};
@@ -34,17 +35,33 @@ pub(super) struct Awaited<'a> {
     own: Option<Review>,
     /// The most jobs that the batch has had.
     most: u64,
+    /// The batch that the command's jobs wait for.
+    after: Option<&'a str>,
+    /// Whether the command has submitted an empty batch that waits. That has one job, until the wait ends in success.
+    has_placeholder: bool,
+    /// Whether the hub had the batch at the last poll.
+    exists: bool,
     /// The failures that it has lost: the fewest during the wait, and now.
     lost_errors: [u64; 2],
 }
 
 impl<'a> Awaited<'a> {
-    pub(super) const fn new(batch: &'a str, name: &'a str, own: Option<Review>) -> Self {
+    pub(super) fn new(
+        batch: &'a str,
+        name: &'a str,
+        own: Option<Review>,
+        args: &'a SubmitArgs,
+    ) -> Self {
+        let after = args.scheduling.awaited_batch();
+        let has_placeholder = args.allow_empty && own.is_none() && after.is_some();
         Self {
             batch,
             name,
             own,
             most: 0,
+            after,
+            has_placeholder,
+            exists: false,
             lost_errors: [u64::MAX, 0],
         }
     }
@@ -64,6 +81,7 @@ impl<'a> Awaited<'a> {
             let before = std::mem::replace(counts, part.map(Counts::from).unwrap_or_default());
             let lost_errors = part.map_or(0, |batch| batch.lost_unsuccessful);
             self.lost_errors = [self.lost_errors[0].min(lost_errors), lost_errors];
+            self.exists = part.is_some();
             self.most = self.most.max(counts.total());
             let is_done = match &mut self.own {
                 _ if counts.unfinished() > 0 => false,
@@ -118,10 +136,11 @@ impl<'a> Awaited<'a> {
     }
 
     /// Fails unless each of the command's jobs is known to have succeeded, and no other has failed.
-    pub(super) fn check(&self, counts: &Counts) -> Result<(), Failure> {
+    pub(super) fn check(&self, counts: &Counts, notes: Notes) -> Result<(), Failure> {
         let batch = escaped(self.batch);
         let (missing, unsuccessful) = match &self.own {
             Some(own) => (own.missing, own.unsuccessful),
+            None if self.has_placeholder => (self.lost_errors[1].max((!self.exists).into()), 0),
             None => (self.lost_errors[1].max(self.most - counts.total()), 0),
         };
         let lost = missing.max(self.lost_errors[1].saturating_sub(self.lost_errors[0]));
@@ -139,6 +158,9 @@ impl<'a> Awaited<'a> {
             return Err(Failure::new(Exit::SaidNo, "submit", OUTCOME_LOST, message)
                 .hint("repeating the command runs those jobs again"));
         }
+        if self.lost_errors[1] > 0 {
+            notes.warning(format_args!("batch {batch} has lost {} that had not succeeded, so --after it fails until those are submitted again", jobs(self.lost_errors[1])));
+        }
         if errors == 0 {
             return Ok(());
         }
@@ -147,9 +169,13 @@ impl<'a> Awaited<'a> {
             jobs(counts.total().max(errors))
         );
         let failure = Failure::new(Exit::SaidNo, "submit", "processor-failed", message);
+        let order = self
+            .after
+            .map(|after| format!("; if batch {} has failed, retry it first", escaped(after)));
         Err(failure.hint(format!(
             "`nacp-cli results --batch {batch} --stage failed,aborted` shows the errors, and \
-             `nacp-cli retry --batch {batch}` runs those jobs again"
+             `nacp-cli retry --batch {batch}` runs those jobs again{}",
+            order.unwrap_or_default()
         )))
     }
 }

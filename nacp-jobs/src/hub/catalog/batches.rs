@@ -35,8 +35,6 @@ pub(in crate::hub) struct Members {
     last_loss: u64,
     /// When it ends, if it was submitted without jobs.
     expiry: Option<u64>,
-    /// The losses of all batches by then, unless that was before a restart.
-    empty_after: Option<u64>,
     /// The stages and orders of those whose order is below their number.
     replacements: BTreeSet<(JobStage, u64)>,
     /// And of those whose order is above it.
@@ -74,6 +72,8 @@ pub(in crate::hub) struct Batches {
     last_age: u64,
     /// The unfinished jobs that wait, by their order. Only the first is ever looked at, so the others cost nothing.
     waiting: BTreeMap<Scoped, BTreeSet<(u64, JobId)>>,
+    /// The jobs whose wait has ended. One that fails stays here until that is committed.
+    released: BTreeSet<(Scoped, JobId)>,
     /// How many jobs wait, or would after a retry.
     dependents: BTreeMap<Scoped, u64>,
     changed: BTreeSet<Scoped>,
@@ -165,9 +165,6 @@ impl Batches {
                 (members.replacements).extend((order < id.0).then_some((stage, order)));
                 (members.renewed).extend((order > id.0).then_some((stage, order)));
                 (members.orders).extend((order != id.0).then_some((id, order)));
-                if members.expiry.is_some() {
-                    self.end_empty(&group);
-                }
             } else {
                 self.remove_if_unused(&group);
             }
@@ -179,6 +176,7 @@ impl Batches {
         if let Some(batch) = job.awaited_batch {
             let scoped = (batch.clone(), job.scope.cloned());
             self.set_waiting(&scoped, (order, id), !has_ended);
+            self.released.remove(&(scoped.clone(), id));
             let count = self.dependents.entry(scoped.clone()).or_default();
             *count = *count + u64::from(to.is_some()) - u64::from(from.is_some());
             if *count == 0 {
@@ -227,6 +225,15 @@ impl Batches {
             self.waiting
                 .contains_key(&(batch.clone(), record.scope.clone()))
         })
+    }
+
+    /// As [`is_awaited`](Self::is_awaited), or a job would wait again after a crash.
+    pub(in crate::hub) fn is_awaited_in_store(&self, record: &Record) -> bool {
+        let has_released = |batch: &Text| {
+            let at = |id| ((batch.clone(), record.scope.clone()), JobId(id));
+            self.released.range(at(0)..=at(u64::MAX)).next().is_some()
+        };
+        self.is_awaited(record) || record.batches().iter().any(has_released)
     }
 
     /// Returns whether a job waits for this batch, or would after a retry.
@@ -293,6 +300,7 @@ impl Batches {
             ending = ending.max(members.ending(order));
         }
         self.set_waiting(scoped, (order, id), false);
+        self.released.insert((scoped.clone(), id));
         Some(BatchEvent::Ended(id, ending))
     }
 

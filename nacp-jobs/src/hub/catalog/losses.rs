@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use nacp_proto::Text;
 use serde::{Deserialize, Serialize};
 
 use crate::history::JobStage;
@@ -41,7 +40,7 @@ pub(in crate::hub) struct Losses {
     returned: BTreeSet<u64>,
     /// Set if it was submitted without jobs. Release 0.2.3 forgets such a batch.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub(in crate::hub) empty: Option<Box<Empty>>,
+    pub(in crate::hub) empty: Option<Empty>,
 }
 
 /// A submission without jobs.
@@ -49,8 +48,6 @@ pub(in crate::hub) struct Losses {
 pub(in crate::hub) struct Empty {
     /// Its date.
     pub(in crate::hub) since: u64,
-    /// The batch that its jobs would have waited for, and whether that need not succeed.
-    pub(in crate::hub) after: Option<(Text, bool)>,
 }
 
 impl Losses {
@@ -125,13 +122,6 @@ impl Losses {
         } else {
             self.remove(job.key);
         }
-    }
-
-    pub(super) fn clear(&mut self) {
-        *self = Self {
-            empty: self.empty.take(),
-            ..Self::default()
-        };
     }
 
     /// Stops counting a key. Returns its order if it had not succeeded.

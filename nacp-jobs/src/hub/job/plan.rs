@@ -41,6 +41,9 @@ pub(in crate::hub) struct Plan {
     /// The [order](super::record::Record::order) of the member of a batch that it has replaced, or of its last retry.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::hub) order: Option<NonZeroU64>,
+    /// Whether the job only waits, in place of the jobs of an empty batch.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(in crate::hub) is_placeholder: bool,
 }
 
 impl Plan {

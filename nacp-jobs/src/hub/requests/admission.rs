@@ -164,7 +164,7 @@ impl Hub {
         Ok((id, !existed))
     }
 
-    /// Submits a job that replaces no outcome. Returns whether that has created it.
+    /// Submits a job that replaces no outcome. Returns it if that has created it.
     pub(super) fn submit_new(
         &mut self,
         io: &mut Io,
@@ -172,12 +172,12 @@ impl Hub {
         key: JobKey,
         argument: &Payload,
         options: &JobOptions,
-    ) -> Result<bool, Unserved> {
+    ) -> Result<Option<JobId>, Unserved> {
         let found = self.find_key(&key)?;
         let mut keyed = detached(io, key, argument, options)?;
         keyed.mode = found.map(|_| Mode::Join);
-        let (_, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed, found)?;
-        Ok(!existed)
+        let (id, existed) = self.admit(io, &Origin::of(&keyed, from, headers), &keyed, found)?;
+        Ok((!existed).then_some(id))
     }
 
     /// Submits a job of the hub's own app, under an unused key.
@@ -247,13 +247,14 @@ impl Hub {
                 id
             }
             replaced => {
-                let caller = (origin.from, keyed.key.scope.as_ref());
-                let options = self.resolve_dependency(io, caller, &keyed.options)?;
+                if let Some((batch, _)) = keyed.options.dependency() {
+                    self.check_awaited(io, (origin.from, keyed.key.scope.as_ref()), batch)?;
+                }
                 let mut inherited = Inherited::default();
                 if let Some((id, _)) = replaced {
-                    inherited = self.inherit(io, id, &options)?;
+                    inherited = self.inherit(io, id, &keyed.options)?;
                 }
-                self.create(io, origin, keyed, &options, inherited)
+                self.create(io, origin, keyed, inherited)
             }
         };
         Ok((id, false))
@@ -264,7 +265,6 @@ impl Hub {
         io: &mut Io,
         origin: &Origin<'_>,
         keyed: &Keyed,
-        options: &JobOptions,
         inherited: Inherited,
     ) -> JobId {
         // Callers choose their request ids, so two may use the same.
@@ -280,7 +280,7 @@ impl Hub {
             self.clock.date(io.now),
         );
         record.set_submission(keyed.submission.clone());
-        record.plan = self.plan(io, &record, options, inherited);
+        record.plan = self.plan(io, &record, &keyed.options, inherited);
         let early = record.plan.as_ref().filter(|plan| plan.is_early);
         let mut due = early.and_then(|plan| plan.due());
         if record.awaited_batch().is_some() {

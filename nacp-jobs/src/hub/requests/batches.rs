@@ -11,13 +11,12 @@ use crate::argument::decode;
 use crate::batch::{BatchInfo, JobResult, ResultPage};
 use crate::failure::{self, Failure};
 use crate::history::{JobQuery, JobRecord};
-use crate::hub::catalog::{Empty, Group, Job, MAX_PAGE, MAX_SCANNED, Order, Unread};
+use crate::hub::catalog::{Group, Job, MAX_PAGE, MAX_SCANNED, Order, Unread};
 use crate::hub::deferred::Unserved;
 use crate::hub::job::record::Field;
 use crate::hub::{Hub, Read};
 use crate::ids::JobId;
 use crate::io::Io;
-use crate::options::JobOptions;
 use crate::owner::access;
 use crate::owner::admission::KEY_IN_USE;
 use crate::owner::controls::Operator;
@@ -107,7 +106,7 @@ impl Hub {
         let mut added = Added::default();
         for (index, [key, argument]) in jobs.iter().enumerate() {
             let keys = decode(key).map_err(Unserved::from);
-            let is_created = keys.and_then(|keys: AddedKey| {
+            let created = keys.and_then(|keys: AddedKey| {
                 let key = access::scoped(io, app, name.clone(), keys.key().clone());
                 let options = match keys {
                     AddedKey::Alone(_) => &options,
@@ -116,9 +115,9 @@ impl Hub {
                 self.check_options(io, (app, &name), options)?;
                 self.submit_new(io, (app, headers), key, argument, options)
             });
-            match is_created {
-                Ok(true) => added.created += 1,
-                Ok(false) => added.existing += 1,
+            match created {
+                Ok(Some(_)) => added.created += 1,
+                Ok(None) => added.existing += 1,
                 Err(Unserved::Refused(refusal)) if refusal.why() == Some(KEY_IN_USE) => {
                     added.conflicts.push(index)
                 }
@@ -127,34 +126,6 @@ impl Hub {
             }
         }
         Ok(added)
-    }
-
-    fn add_empty(
-        &mut self,
-        io: &Io,
-        app: &AppId,
-        name: &Text,
-        options: &JobOptions,
-    ) -> Result<(), Answer> {
-        let Some(batch) = options.batch.as_deref().map(Text::new) else {
-            return Err(failure::bad_argument(&"an empty batch needs a name"));
-        };
-        if !access::may_start_unkeyed(io, app, name) {
-            return Err(failure::forbidden());
-        }
-        let (scope, name) = (access::key_scope(io, app, name), name.clone());
-        let options = self.resolve_dependency(io, (app, scope.as_ref()), options)?;
-        let empty = Empty {
-            since: self.clock.date(io.now),
-            after: options
-                .dependency()
-                .map(|(batch, is_any)| (batch.into(), is_any)),
-        };
-        let expiry = self.clock.after(io, self.config.keep_results);
-        self.catalog
-            .batches_mut()
-            .keep_empty(Group { batch, name, scope }, empty, expiry);
-        Ok(())
     }
 
     /// Responds to `NApp.batches`.

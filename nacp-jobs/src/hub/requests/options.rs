@@ -1,6 +1,5 @@
 //! Applies a job's options: its priority, its start time and its batches (specification, 16.7 and 16.8.1).
 
-use std::borrow::Cow;
 use std::num::NonZeroU64;
 use std::time::Duration;
 
@@ -105,30 +104,8 @@ impl Hub {
             .map_or(Ok(()), |priority| check_priority(io, app, name, priority))
     }
 
-    /// Returns the options of a new job. In place of an empty batch, it waits for the one that this would have waited for.
-    pub(super) fn resolve_dependency<'a>(
-        &self,
-        io: &Io,
-        (app, scope): (&AppId, Option<&Text>),
-        options: &'a JobOptions,
-    ) -> Result<Cow<'a, JobOptions>, Answer> {
-        let mut resolved = Cow::Borrowed(options);
-        if let Some((batch, is_any)) = options.dependency() {
-            self.check_awaited(io, (app, scope), batch)?;
-            if let Some((earlier, was_any)) = self.catalog.batches().awaited_by_empty(batch, scope)
-            {
-                self.check_awaited(io, (app, scope), earlier)?;
-                resolved = Cow::Owned(match is_any || *was_any {
-                    true => options.clone().after_any(earlier.as_str()),
-                    false => options.clone().after(earlier.as_str()),
-                });
-            }
-        }
-        Ok(resolved)
-    }
-
     /// Refuses to wait for a batch of which the caller cannot see everything.
-    fn check_awaited(
+    pub(super) fn check_awaited(
         &self,
         io: &Io,
         (app, scope): (&AppId, Option<&Text>),
@@ -182,6 +159,7 @@ impl Hub {
                 })
             }),
             order,
+            is_placeholder: false,
         };
         (plan != Plan::default()).then(|| Box::new(plan))
     }

@@ -78,8 +78,13 @@ impl Hub {
             return Err(failure::bad_argument(&error).into());
         }
         // Deleting is how an operator makes room in a full store.
-        if action != Action::Delete || self.is_closed {
-            self.check_store()?;
+        if (action != Action::Delete || self.is_closed)
+            && let Err(refusal) = self.check_store()
+        {
+            let step = self.abort_oversized(io, app, select).ok_or(refusal)?;
+            if !select.is_dry_run {
+                return Ok(step);
+            }
         }
         let query = query_of(select)?;
         let mut step = Selected::default();
@@ -89,6 +94,30 @@ impl Hub {
         let is_empty = step == Selected::default() && select.range.is_none();
         (step.is_unknown_name, step.is_unknown_batch) = self.unknowns(io, app, &query, is_empty);
         Ok(step)
+    }
+
+    /// Aborts the selected jobs whose values a failing store may have no room for, if there are any. The others follow once it
+    /// has recovered, since their outcomes need space.
+    fn abort_oversized(&mut self, io: &mut Io, app: &AppId, select: &Select) -> Option<Selected> {
+        let query = query_of(select)
+            .ok()
+            .filter(|it| select.action == Action::Abort && !it.stages.is_empty())?;
+        let [from, to] = select.range.unwrap_or([0, self.store.last_job() + 1]);
+        let (now, mut step) = (self.clock.date(io.now), Selected::default());
+        for id in self.store.blocking_jobs() {
+            let is_selected = (self.catalog)
+                .candidates(&query, now, id..JobId(id.0 + 1), Order::OldestFirst)
+                .any(|(_, job)| job.is_some());
+            if is_selected && (from..to).contains(&id.0) && self.has_oversized(id) {
+                self.select_job(io, app, id, (select, &query), &mut step)
+                    .ok()?;
+            }
+        }
+        (step.applied > 0).then(|| Selected {
+            applied: step.applied,
+            range: Some([from, to]),
+            ..Selected::default()
+        })
     }
 
     /// Returns a step's range, and its candidates with the offset of their pass and whether their outlines match.

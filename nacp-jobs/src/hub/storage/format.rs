@@ -2,7 +2,7 @@
 //!
 //! A store has format 1 until it first holds something that needs a later one, which an earlier release would ignore. A job's plan
 //! and a paused queue need format 3. A dependency, a schedule's pause or extra job, a rate and a batch's losses need format 4.
-//! A segment of finished jobs needs format 5.
+//! A segment of finished jobs needs format 5, and the placeholder of an empty batch format 6.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +17,7 @@ use crate::ids::JobId;
 use crate::log::Log;
 use crate::uptime::Ledger;
 
-pub(super) const FORMAT: u32 = 5;
+pub(super) const FORMAT: u32 = 6;
 
 /// The format of a hub's store. It is displayed with the first release that opens it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,7 +31,8 @@ impl StoreFormat {
 
     /// Returns the version of the first release that opens it. All later ones do too.
     pub const fn first_release(self) -> &'static str {
-        const RELEASES: [&str; FORMAT as usize] = ["0.2.1", "0.2.2", "0.2.2", "0.2.3", "0.2.3"];
+        const RELEASES: [&str; FORMAT as usize] =
+            ["0.2.1", "0.2.2", "0.2.2", "0.2.3", "0.2.3", "0.2.4"];
         RELEASES[self.0.saturating_sub(1) as usize]
     }
 }

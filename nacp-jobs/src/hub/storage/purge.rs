@@ -13,6 +13,9 @@ use crate::ids::JobId;
 use crate::journal::Journal;
 use crate::wire::encode;
 
+/// The most expired and evicted jobs in one write.
+const MAX_DELETIONS: usize = 1024;
+
 /// The most jobs in one write of a round.
 const MAX_PURGE: usize = 256;
 
@@ -40,6 +43,8 @@ pub(super) struct Purge {
     /// How many of them the write in progress commits.
     departing: usize,
     phase: Phase,
+    /// Whether the last write of deletions has succeeded, and the store has not recovered since.
+    has_deleted: bool,
     /// The entries of losses that have been stored without their keys.
     abridged: BTreeSet<Vec<u8>>,
 }
@@ -53,9 +58,14 @@ impl Purge {
         self.departures.push((id, group));
     }
 
-    /// Returns how many deletions wait for a write.
-    pub(super) fn waiting(&self) -> usize {
-        self.jobs.len() - self.writing
+    /// Returns whether the next write has room for more deletions. It will include those of a write that fails.
+    pub(super) fn has_room(&self, is_failing: bool) -> bool {
+        self.jobs.len() - if is_failing { 0 } else { self.writing } < MAX_DELETIONS
+    }
+
+    /// Returns whether the next round should follow at once, since the last has succeeded and more jobs wait.
+    pub(super) fn is_advancing(&self) -> bool {
+        self.has_deleted && !self.jobs.is_empty()
     }
 
     /// Returns the write that is due: all changes, or a part of a round.
@@ -109,6 +119,11 @@ impl Purge {
         if is_ok {
             self.departures.drain(..departed);
             self.jobs.drain(..count);
+        }
+        match self.phase {
+            Phase::Deleting { .. } => self.has_deleted = is_ok,
+            Phase::Whole | Phase::Failed => self.has_deleted &= !is_ok,
+            Phase::Remembering => {}
         }
         self.phase = match (self.phase, is_ok) {
             (Phase::Deleting { left, .. }, true) if left == count => Phase::Remembering,

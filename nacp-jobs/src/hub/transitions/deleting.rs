@@ -36,7 +36,7 @@ impl Hub {
     /// Deletes an outcome for an operator. That is a loss to its batches only while a job waits for one.
     pub(in crate::hub) fn discard(&mut self, io: &Io, id: JobId) {
         let job = self.catalog.get(id);
-        match job.is_some_and(|job| self.catalog.batches().is_awaited(&job.record)) {
+        match job.is_some_and(|job| self.catalog.batches().is_awaited_in_store(&job.record)) {
             true => self.delete(io, id, Departure::Lost),
             false => self.delete(io, id, Departure::Withdrawn),
         }

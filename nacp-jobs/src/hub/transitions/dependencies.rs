@@ -113,6 +113,9 @@ impl Hub {
             let answer = Failure::new(error).of_kind(Failure::DEPENDENCY_FAILED);
             return self.finish(io, id, Verdict::Failed, answer.failed());
         }
+        if job.record.plan.as_ref().is_some_and(|it| it.is_placeholder) {
+            return self.end_placeholder(io, id);
+        }
         self.change_plan(io, id, |plan| {
             plan.after.iter_mut().for_each(|after| after.is_met = true);
         });

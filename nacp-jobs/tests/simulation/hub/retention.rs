@@ -1,58 +1,51 @@
-//! The bounds on deleting outcomes, and on what a batch remembers (specification, 16.1.7, 16.8.9 and 16.8.11).
+//! The bounds on deleting outcomes, and on what a batch remembers (specification, 16.1.7 and 16.8.9).
 
 use std::ops::Range;
 use std::time::Duration;
 
-use nacp_jobs::{BulkAction, HubConfig, JobOptions, JobQuery, JobStage, Upload, wire};
+use nacp_jobs::{BulkAction, HubConfig, JobOptions, JobQuery, JobSelection, JobStage, wire};
 use nacp_link::Answer;
+use nacp_proto::Payload;
 
 use super::rig::{Hub, add, encode};
 
-fn hub() -> Hub {
+pub(super) fn hub() -> Hub {
     let mut config = HubConfig::new(["render", "encode"]);
     config.keep_results = Duration::from_secs(20);
     Hub::new(config, None)
 }
 
-fn in_batch(batch: &str) -> JobOptions {
+pub(super) fn in_batch(batch: &str) -> JobOptions {
     JobOptions::default().batch(batch)
 }
 
 impl Hub {
-    fn submit(&mut self, batch: &str, keys: Range<u64>) {
+    pub(super) fn submit(&mut self, batch: &str, keys: Range<u64>) {
         for first in keys.clone().step_by(1000) {
             let request = add("render", in_batch(batch), first..keys.end.min(first + 1000));
             assert_eq!(self.call(wire::ADD, &request).why(), None);
         }
     }
 
-    fn submit_aborted(&mut self, batch: &str, keys: Range<u64>) {
+    pub(super) fn submit_aborted(&mut self, batch: &str, keys: Range<u64>) {
         self.submit(batch, keys);
         self.apply(&JobQuery::default(), BulkAction::Abort);
     }
 
-    fn submit_empty(&mut self, name: &str, options: JobOptions) {
-        let mut upload = Upload::new(name, options);
-        upload.allow_empty();
-        let answer = self.call(wire::ADD, &upload.next_request().unwrap());
-        upload.handle_response(answer.result().unwrap()).unwrap();
-        assert_eq!(upload.next_request(), None);
-    }
-
     /// Returns the stage of a new job that waits for a batch, or `None` if it is refused.
-    fn follow(&mut self, batch: &str, key: u64) -> Option<JobStage> {
+    pub(super) fn follow(&mut self, batch: &str, key: u64) -> Option<JobStage> {
         let request = add("encode", JobOptions::default().after(batch), key..=key);
         self.call(wire::ADD, &request).result()?;
         Some(self.history().jobs[0].stage)
     }
 
-    fn pass(&mut self, seconds: u64) {
+    pub(super) fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.wait(Duration::from_secs(1), Duration::ZERO);
         }
     }
 
-    fn limit_results(&mut self, max_results: usize) {
+    pub(super) fn limit_results(&mut self, max_results: usize) {
         self.config.max_results = max_results;
         self.endpoint
             .reconfigure_hub(self.now, self.config.clone())
@@ -68,7 +61,7 @@ impl Hub {
         self.capacity = Some(sizes.sum());
     }
 
-    fn lost(&mut self, batch: &str) -> [u64; 2] {
+    pub(super) fn lost(&mut self, batch: &str) -> [u64; 2] {
         let batch = self.batch(batch).unwrap();
         [batch.lost, batch.lost_unsuccessful]
     }
@@ -130,31 +123,6 @@ fn a_failure_that_leaves_for_later_batches_is_lost_to_its_first() {
 }
 
 #[test]
-fn an_empty_batch_has_succeeded_until_it_expires() {
-    let mut hub = hub();
-    assert_eq!(hub.follow("june", 0), None);
-    hub.submit_empty("render", in_batch("june"));
-    hub.restart();
-    hub.pass(19);
-    assert_eq!(hub.follow("june", 0), Some(JobStage::Queued));
-    hub.pass(1);
-    assert_eq!((hub.follow("june", 1), hub.keys(b"HO").len()), (None, 0));
-}
-
-#[test]
-fn an_empty_batch_hides_no_later_failure() {
-    for name in ["render", "encode"] {
-        let mut hub = hub();
-        hub.submit_empty(name, in_batch("june"));
-        hub.submit_aborted("june", 0..1);
-        hub.submit_empty(name, in_batch("june"));
-        assert_eq!(hub.follow("june", 0), Some(JobStage::Failed));
-        hub.limit_results(0);
-        assert_eq!(hub.follow("june", 1), None);
-    }
-}
-
-#[test]
 fn a_store_that_is_full_of_small_failures_is_freed_and_no_crash_hides_one() {
     // Five writes delete 1, 2, 4, 8 and 15 jobs. Those that a crash leaves are counted again.
     for (crash_after, lost) in (1..).zip([59, 57, 53, 45, 30, 30, 30]) {
@@ -198,20 +166,6 @@ fn a_job_that_leaves_a_batch_in_a_failing_write_is_counted_when_it_is_purged() {
 }
 
 #[test]
-fn empty_batches_pass_on_what_they_would_have_waited_for() {
-    let mut hub = hub();
-    hub.submit("may", 0..1);
-    hub.submit_empty("render", in_batch("june").after("may"));
-    hub.submit_empty("render", in_batch("july").after("june"));
-    hub.submit_empty("render", in_batch("any").after_any("july"));
-    hub.restart();
-    assert_eq!(hub.follow("july", 0), Some(JobStage::Delayed));
-    hub.apply(&JobQuery::default(), BulkAction::Abort);
-    assert_eq!(hub.follow("july", 1), Some(JobStage::Failed));
-    assert_eq!(hub.follow("any", 2), Some(JobStage::Queued));
-}
-
-#[test]
 fn a_damaged_count_is_taken_for_a_lost_failure() {
     let mut hub = hub();
     hub.submit_aborted("june", 0..3);
@@ -240,4 +194,66 @@ fn a_job_that_keeps_its_age_is_not_retried_past_a_younger_lost_failure() {
         (hub.lost("june"), hub.apply(&query, BulkAction::Retry)),
         ([1, 1], [0, 1])
     );
+}
+
+#[test]
+fn a_full_store_deletes_its_whole_backlog_without_pauses_and_then_backs_off() {
+    let mut hub = hub();
+    hub.submit_aborted("june", 0..5000);
+    hub.capacity = Some(0);
+    hub.try_call(wire::ADD, &add("encode", JobOptions::default(), 0..1));
+    hub.limit_results(0);
+    hub.pass(1);
+    assert_eq!(hub.keys(b"HR").len(), 0);
+    hub.pass(10);
+    hub.failed_writes = 0;
+    hub.pass(60);
+    assert_eq!(hub.failed_writes, 12);
+}
+
+#[test]
+fn a_failure_is_lost_if_it_is_deleted_before_its_dependent_has_failed_in_the_store() {
+    let mut hub = hub().with_worker();
+    hub.submit("june", 0..2);
+    hub.finish(0, Answer::ok(encode(&0)));
+    hub.follow("june", 2);
+    // The store fills up between the two failures.
+    hub.full_after = Some(1);
+    hub.finish(0, Answer::failed("broken"));
+    let mut query = JobQuery::default();
+    query.key = Some("1".to_owned());
+    hub.try_call(
+        wire::SELECT,
+        &JobSelection::new(&query, BulkAction::Delete)
+            .next_request()
+            .unwrap(),
+    );
+    hub.pass(1);
+    hub.capacity = None;
+    hub.restart();
+    assert_eq!(
+        (hub.lost("june"), hub.history().jobs[0].stage),
+        ([1, 1], JobStage::Failed)
+    );
+}
+
+#[test]
+fn a_selection_aborts_the_jobs_whose_arguments_a_full_store_refuses() {
+    let mut hub = hub();
+    hub.submit("june", 0..2);
+    hub.capacity = Some(10_000);
+    let mut items: Vec<_> = add("render", in_batch("june"), 2..6).items().collect();
+    // The arguments of the first and the third job.
+    for index in [2, 6] {
+        items[index] = encode(&"x".repeat(10_000));
+    }
+    assert_eq!(hub.try_call(wire::ADD, &Payload::array(&items)), None);
+    hub.pass(5);
+    let all = JobQuery::default();
+    let abort = JobSelection::new(&all, BulkAction::Abort)
+        .next_request()
+        .unwrap();
+    assert_eq!(hub.try_call(wire::SELECT, &abort), None);
+    hub.pass(5);
+    assert_eq!(hub.apply(&all, BulkAction::Abort), [4, 0]);
 }

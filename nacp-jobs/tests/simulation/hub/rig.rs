@@ -28,8 +28,11 @@ pub(super) struct Hub {
     pub(super) fetched: usize,
     /// The store's bytes. It frees space only after a commit, and always takes a write that deletes and stores only counts.
     pub(super) capacity: Option<usize>,
+    /// After how many more commits it has no capacity left.
+    pub(super) full_after: Option<u64>,
     /// After how many more commits the hub crashes, and its worker with it.
     pub(super) crash_after: Option<u64>,
+    pub(super) failed_writes: usize,
     pub(super) commits: Vec<Vec<Change>>,
     /// Whether it has crashed between two tries of a failing write.
     pub(super) has_crashed_in_purge: bool,
@@ -88,7 +91,9 @@ impl Hub {
             scanned: 0,
             fetched: 0,
             capacity: None,
+            full_after: None,
             crash_after: None,
+            failed_writes: 0,
             commits: Vec::new(),
             has_crashed_in_purge: false,
             worker: None,
@@ -186,11 +191,16 @@ impl Hub {
         while let Some(effect) = self.poll_effect() {
             match effect {
                 Effect::HubWrite(changes) if !self.fits(&changes) => {
+                    self.failed_writes += 1;
                     self.endpoint.handle_hub_written(self.now, Err("disk full"))
                 }
                 Effect::HubWrite(changes) => {
                     commit(&mut self.store, &changes);
                     self.commits.push(changes);
+                    self.full_after = self.full_after.map(|commits| commits - 1);
+                    if self.full_after.take_if(|commits| *commits == 0).is_some() {
+                        self.capacity = Some(0);
+                    }
                     self.crash_after = self.crash_after.map(|commits| commits - 1);
                     if self.crash_after.take_if(|commits| *commits == 0).is_some() {
                         self.has_crashed_in_purge = self.endpoint.health().store_error.is_some();

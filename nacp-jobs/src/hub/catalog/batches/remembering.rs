@@ -18,7 +18,7 @@ const MAX_EMPTY: usize = 1 << 16;
 pub(in crate::hub) enum Departure {
     /// The batch is incomplete without it.
     Lost,
-    /// An operator has deleted it, while no job waited for the batch.
+    /// An operator has deleted it while no job waited for the batch, or it was a placeholder.
     Withdrawn,
     /// Another job with its key takes its place in the same commit.
     Replaced,
@@ -120,36 +120,16 @@ impl Batches {
         Some((group, losses.filter(|it| !it.is_blank())))
     }
 
-    /// Lets a batch exist without jobs until `expiry`, unless it has some.
+    /// Lets a batch exist until `expiry` at least, as a success in it would.
     pub(in crate::hub) fn keep_empty(&mut self, group: Group, empty: Empty, expiry: u64) {
-        if !self.is_vacant(&group.batch, group.scope.as_ref()) {
-            return;
-        }
         self.end_empty(&group);
-        self.members(&group).empty_after = Some(self.losses);
         let members = self.members(&group);
-        (members.losses.empty, members.expiry) = (Some(Box::new(empty)), Some(expiry));
+        (members.losses.empty, members.expiry) = (Some(empty), Some(expiry));
         self.unsaved.insert(group.clone());
         self.empty.insert((expiry, group));
     }
 
-    /// Returns what a batch without jobs would have waited for.
-    pub(in crate::hub) fn awaited_by_empty(
-        &self,
-        batch: &str,
-        scope: Option<&Text>,
-    ) -> Option<&(Text, bool)> {
-        let parts = self
-            .in_scope(batch, scope)
-            .filter_map(|(_, it)| it.losses.empty.as_deref());
-        let newest = parts.max_by_key(|it| (it.after.is_some(), it.since))?;
-        let is_bare = self
-            .in_scope(batch, scope)
-            .all(|(_, it)| it.is_empty() && it.losses.missing() == [0, 0]);
-        newest.after.as_ref().filter(|_| is_bare)
-    }
-
-    pub(super) fn end_empty(&mut self, group: &Group) {
+    fn end_empty(&mut self, group: &Group) {
         if let Some(members) = self.groups.get_mut(group)
             && let Some(expiry) = members.expiry.take()
         {
@@ -174,12 +154,14 @@ impl Batches {
         if is_due && let Some((_, group)) = self.empty.pop_first() {
             self.end_empty(&group);
             self.remove_if_unused(&group);
+            self.changed.insert((group.batch, group.scope));
         }
         is_due
     }
 
     fn is_vacant(&self, batch: &str, scope: Option<&Text>) -> bool {
-        self.in_scope(batch, scope).all(|(_, it)| it.is_empty())
+        self.in_scope(batch, scope)
+            .all(|(_, it)| it.is_empty() && it.expiry.is_none())
     }
 
     pub(super) fn vacancy(&self, scoped: Scoped) -> Option<BatchEvent> {
@@ -202,11 +184,7 @@ impl Batches {
             return;
         }
         for group in groups().map(|(group, _)| group.clone()).collect::<Vec<_>>() {
-            // An empty part would make the batch look successful after another's failure.
-            if self.members(&group).empty_after < last_loss {
-                self.end_empty(&group);
-            }
-            self.change_losses(&group, Losses::clear);
+            self.change_losses(&group, |it| *it = Losses::default());
             self.remove_if_unused(&group);
             self.unsaved.insert(group);
         }
