@@ -85,6 +85,10 @@ impl Losses {
         self.first_unsuccessful.is_some_and(|first| first < order)
     }
 
+    pub(super) fn contains(&self, key: u64) -> bool {
+        self.successes.contains(&key) || self.failures.contains_key(&key)
+    }
+
     /// Returns how many keys it remembers.
     pub(super) fn keys(&self) -> usize {
         self.successes.len() + self.failures.len()

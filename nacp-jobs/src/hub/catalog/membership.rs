@@ -34,7 +34,7 @@ impl Catalog {
             && let Some(standing) = self.standing(id)
         {
             for group in &left {
-                self.batches.leave(group.clone(), standing, departure);
+                self.batches.leave(id, group.clone(), standing, departure);
             }
         }
         left

@@ -184,6 +184,13 @@ impl Pipeline {
 }
 
 #[test]
+fn a_loss_stands_if_its_job_is_deleted_or_expires_before_its_return_is_committed() {
+    for seed in [537, 605, 1416] {
+        Pipeline::new(seed).run();
+    }
+}
+
+#[test]
 fn every_seed_keeps_the_batches_of_a_hub_truthful_and_frees_its_store() {
     let (first, count) = match variable("NACP_SIM_SEED") {
         Some(seed) => (seed, 1),

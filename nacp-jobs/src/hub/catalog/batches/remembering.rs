@@ -3,6 +3,7 @@
 use nacp_proto::Text;
 
 use super::{BatchEvent, Batches, Group, Scoped, groups_of};
+use crate::history::JobStage;
 use crate::hub::catalog::losses::{Empty, Losses, Standing};
 use crate::hub::catalog::stub::Outline;
 use crate::ids::JobId;
@@ -32,10 +33,18 @@ impl Batches {
     /// The only way for a job to leave a batch. It must then be [shifted](Self::shift) out.
     pub(in crate::hub::catalog) fn leave(
         &mut self,
+        id: JobId,
         group: Group,
         standing: Standing,
         departure: Departure,
     ) {
+        // A job whose return was never committed makes up for nothing.
+        if (departure == Departure::Withdrawn || standing.stage == JobStage::Succeeded)
+            && self.joining.contains(&(id, group.batch.clone()))
+            && self.members(&group).losses.contains(standing.key)
+        {
+            return;
+        }
         match departure {
             Departure::Lost => {
                 let has_room = self.keys < MAX_KEYS;
