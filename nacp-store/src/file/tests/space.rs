@@ -127,12 +127,12 @@ fn a_store_that_has_filled_its_volume_can_be_reopened_emptied_and_filled_again()
 fn a_deletion_may_use_the_reserve_together_with_a_count_of_up_to_64_bytes() {
     for (bytes, keeps_reserve) in [(64, false), (65, true)] {
         let disk = empty_store();
-        *disk.capacity.lock().unwrap() = Some(400);
+        *disk.capacity.lock().unwrap() = Some(800);
         let mut engine = disk.open().unwrap();
         engine.write(&job(0, Some(30_000))).unwrap();
         assert!(
             engine
-                .write(&job(1, Some(2_000_000)))
+                .write(&job(1, Some(4_000_000)))
                 .unwrap_err()
                 .is_full()
         );
