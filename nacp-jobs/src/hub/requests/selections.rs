@@ -102,7 +102,9 @@ impl Hub {
         let query = query_of(select)
             .ok()
             .filter(|it| select.action == Action::Abort && !it.stages.is_empty())?;
-        let [from, to] = select.range.unwrap_or([0, self.store.last_job() + 1]);
+        let [from, to] = select
+            .range
+            .unwrap_or_else(|| [0, self.store.last_job() + 1]);
         let (now, mut step) = (self.clock.date(io.now), Selected::default());
         for id in self.store.blocking_jobs() {
             let is_selected = (self.catalog)
