@@ -52,6 +52,7 @@ impl Stage {
         }
     }
 
+    #[cold]
     fn waiting(driver: Arc<Driver>, request: nacp_link::Request) -> Self {
         Self::Waiting(Mutex::new(Box::pin(async move {
             let to = request.to.clone();
@@ -59,12 +60,14 @@ impl Stage {
         })))
     }
 
+    #[cold]
     fn failed(error: RequestError) -> Self {
         Self::Waiting(Mutex::new(Box::pin(cooperate_on_error(Err(error)))))
     }
 }
 
 impl<R> Request<R> {
+    #[inline]
     pub(crate) fn new(
         driver: Arc<Driver>,
         to: Result<AppId, AppIdError>,
@@ -79,6 +82,7 @@ impl<R> Request<R> {
 
     /// Sets a timeout, counted from the first poll, which cancels the call as dropping it does. By default the request waits
     /// as long as its link exists.
+    #[inline]
     pub fn timeout(mut self, limit: Duration) -> Self {
         if let Stage::New(_, Ok(request)) = &mut self.stage {
             request.limit = Some(limit);
@@ -95,6 +99,7 @@ impl<R> Request<R> {
         self
     }
 
+    #[inline]
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<Payload, RequestError>> {
         if let Stage::New(driver, request) = &mut self.stage {
             self.stage = match request {
@@ -118,6 +123,7 @@ impl<R> Request<R> {
 impl<R: DeserializeOwned> Future for Request<R> {
     type Output = Result<R, RequestError>;
 
+    #[inline]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let payload = ready!(self.poll_answer(cx))?;
         Poll::Ready(Ok(payload.decode()?))
@@ -179,6 +185,7 @@ pub(crate) fn set_headers(
 }
 
 /// Builds a request, or returns the first error among its parts.
+#[inline]
 pub(crate) fn call(
     kind: RequestKind,
     to: Result<AppId, AppIdError>,

@@ -217,6 +217,7 @@ where
     }
 }
 
+#[inline]
 fn decode<A: DeserializeOwned + 'static>(
     invocation: &Invocation,
     payload: &Payload,
@@ -231,6 +232,7 @@ fn decode<A: DeserializeOwned + 'static>(
         .map_err(|error| HandlerError::bad_argument(&error))
 }
 
+#[inline]
 fn encode<R: Serialize + 'static, E: Into<HandlerError>>(
     form: Form,
     result: Result<R, E>,

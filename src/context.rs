@@ -104,6 +104,7 @@ macro_rules! common {
                 self.invocation.extension()
             }
 
+            #[inline]
             pub(crate) fn form(&self) -> Form {
                 match self.invocation.driver().form() {
                     Form::Binary => Form::requested_by(self.headers()),

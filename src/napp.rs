@@ -195,6 +195,7 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     #[doc(alias("call", "rpc"))]
+    #[inline]
     pub fn request<R>(
         &self,
         to: impl IntoAppId,

@@ -285,6 +285,7 @@ impl<P> EventBus<P> {
         }
     }
 
+    #[inline]
     fn read(&self) -> RwLockReadGuard<'_, Listeners<P>> {
         self.shared
             .listeners

@@ -17,6 +17,7 @@ pub struct Answer {
 
 impl Answer {
     /// Creates a successful response.
+    #[inline]
     pub const fn ok(payload: Payload) -> Self {
         Self {
             outcome: Outcome::Ok,
@@ -77,6 +78,7 @@ impl Answer {
     }
 
     /// Returns the `whyNotOk` of a failure.
+    #[inline]
     pub fn why(&self) -> Option<&str> {
         match &self.outcome {
             Outcome::Ok => None,

@@ -107,6 +107,7 @@ pub struct Times([u64; TIMES]);
 const TIMES: usize = 27;
 
 impl Times {
+    #[inline]
     pub(crate) fn add(&mut self, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         // What takes exactly 2^n µs counts with the shorter ones.
@@ -133,6 +134,7 @@ impl Default for Totals {
     }
 }
 
+#[inline]
 const fn index(message_type: Option<MessageType>) -> usize {
     match message_type {
         Some(known) => known as usize,

@@ -38,6 +38,7 @@ pub(crate) use send::{signal_body, subscribe_body};
 pub(crate) use session::Stamp;
 pub(crate) use state::Route;
 
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -137,7 +138,10 @@ impl Link {
     fn each_deadline(&self, mut visit: impl FnMut(Option<Instant>, Due)) {
         let Context { state, session, .. } = &self.cx;
         match *state {
-            State::Connecting { grace } | State::Offline { grace } => visit(grace, Due::Grace),
+            State::Connecting { grace } | State::Offline { grace } => {
+                cold_path();
+                visit(grace, Due::Grace)
+            }
             State::Leaving { deadline, .. } => visit(deadline, Due::Leaving),
             State::Online { .. } | State::Dropped => {}
         }
@@ -171,6 +175,7 @@ impl Link {
         next
     }
 
+    #[inline]
     pub(crate) fn set_alarm(&mut self, out: &mut Out) {
         // An alarm moves only to an earlier time, and most messages bring none.
         let mut is_late = false;
@@ -229,6 +234,7 @@ impl Link {
 
     // ---- memory
 
+    #[inline]
     fn charge(&mut self) {
         let other = self.inbound.cost() + self.cx.session.cost();
         self.cx.memory.charge(self.outbound.own_cost(), other);
@@ -314,6 +320,7 @@ impl Link {
     }
 
     /// Returns whether more messages are likely to follow. Responses that only await their ACK do not suggest that.
+    #[inline]
     pub(crate) fn is_busy(&self) -> bool {
         let own = self.outbound.len() - self.outbound.exempt();
         let unwritten = self.outbound.load(Part::InFlight).count + self.inbound.running();

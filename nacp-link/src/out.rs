@@ -104,6 +104,7 @@ impl Out {
     }
 
     /// Advances the clock, which never moves backwards.
+    #[inline]
     pub(crate) fn set_now(&mut self, now: Instant) {
         if now > self.now {
             self.now = now;
@@ -154,11 +155,13 @@ impl Out {
         self.transmits.push_back(transmit);
     }
 
+    #[inline]
     pub(crate) fn tell(&mut self, event: Event) {
         self.events.push_back(event);
     }
 
     /// Marks a link as changed, so that the node submits its records and re-arms its timer.
+    #[inline]
     pub(crate) fn touch(&mut self, link: LinkKey) {
         if self.touched.last() != Some(&link) {
             self.touched.push(link);

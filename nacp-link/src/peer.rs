@@ -4,6 +4,7 @@ mod acks;
 mod transfers;
 
 use std::collections::VecDeque;
+use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -481,6 +482,7 @@ impl Peer {
         }
     }
 
+    #[inline]
     pub(crate) fn has_room_for(&self, bytes: u64, limits: &Legacy) -> bool {
         let window = limits.submit_max_bytes.unwrap_or(WINDOW);
         let has_slot = limits
@@ -492,6 +494,7 @@ impl Peer {
     // ---- what the transport has taken
 
     /// The next message of the bulk lane that acceptance up to `total` covers.
+    #[inline]
     pub(crate) fn accept_bulk(&mut self, total: u64) -> Option<Submitter> {
         if self.accepted.bulk >= total {
             return None;
@@ -523,11 +526,13 @@ impl Peer {
     }
 
     /// The next link with a heartbeat among what is accepted of the control lane up to `total`.
+    #[inline]
     pub(crate) fn accept_control(&mut self, total: u64, out: &mut Out) -> Option<LinkKey> {
         self.accepted.control = self.accepted.control.max(total.min(self.sent.control));
         while let Some((sent, of)) = self.control.front().copied()
             && sent <= self.accepted.control
         {
+            cold_path();
             self.control.pop_front();
             match of {
                 Control::Heartbeat(link) => return Some(link),
@@ -539,6 +544,7 @@ impl Peer {
     }
 
     /// The link whose app has unregistered, once the answer to that is in the operating system's hands.
+    #[inline]
     pub(crate) fn farewell_accepted(&self) -> Option<LinkKey> {
         let Stage::Unregistered { link, control } = &self.stage else {
             return None;
@@ -556,13 +562,16 @@ impl Peer {
     }
 
     /// Pauses reading from a peer that does not read our control messages.
+    #[inline]
     fn turn_reading(&mut self, out: &mut Out) {
         let unaccepted = self.unaccepted_control();
         let peer = self.id;
         if !self.is_paused && unaccepted > MAX_CONTROL {
+            cold_path();
             self.is_paused = true;
             out.transmit(Transmit::Pause { peer });
         } else if self.is_paused && unaccepted <= MAX_CONTROL / 2 {
+            cold_path();
             self.is_paused = false;
             out.transmit(Transmit::Resume { peer });
         }

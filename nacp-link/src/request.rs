@@ -24,6 +24,7 @@ pub struct Request {
 
 impl Request {
     /// Rounds up, so that the handler does not give up while its caller still waits.
+    #[inline]
     pub(crate) fn limit_ms(&self) -> Option<u64> {
         let limit = self.limit?.saturating_add(Duration::from_nanos(999_999));
         Some(u64::try_from(limit.as_millis()).unwrap_or(u64::MAX))

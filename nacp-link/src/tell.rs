@@ -18,6 +18,7 @@ impl Tell {
     }
 
     /// Returns the kind that a request for this ability carries, if any.
+    #[inline]
     pub(crate) fn of(target: Option<&str>) -> Option<Self> {
         let target = target?;
         [Self::Part, Self::State]

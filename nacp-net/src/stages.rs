@@ -1,4 +1,5 @@
 use std::fmt;
+use std::hint::cold_path;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
@@ -115,6 +116,7 @@ impl Stages {
         if self.on_stage.is_none() && self.on_response.is_none() {
             return;
         }
+        cold_path();
         for inbound in messages {
             let Decoded::Message(message) = &inbound.decoded else {
                 continue;

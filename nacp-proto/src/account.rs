@@ -62,6 +62,7 @@ impl Account {
     }
 
     /// Returns the bytes remaining under the root's limit.
+    #[inline]
     pub fn free(&self) -> u64 {
         match &self.0.of {
             Of::Nothing(limit, _) => limit.saturating_sub(self.used()),
@@ -71,6 +72,7 @@ impl Account {
 
     /// Returns the parent account, unless that is the root.
     #[doc(alias = "parent")]
+    #[inline]
     pub fn payer(&self) -> Option<&Self> {
         match &self.0.of {
             Of::Account(of) if matches!(of.0.of, Of::Account(_)) => Some(of),
@@ -84,6 +86,7 @@ impl Account {
     }
 
     /// Charges `bytes` until the returned guard is dropped.
+    #[inline]
     pub fn charge(&self, bytes: u64) -> Charge {
         let mut charge = Charge {
             account: self.clone(),
@@ -93,6 +96,7 @@ impl Account {
         charge
     }
 
+    #[inline]
     fn add(&self, bytes: u64) {
         self.0.used.fetch_add(bytes, Ordering::Relaxed);
         if let Of::Account(of) = &self.0.of {
@@ -100,6 +104,7 @@ impl Account {
         }
     }
 
+    #[inline]
     fn subtract(&self, bytes: u64) {
         self.0.used.fetch_sub(bytes, Ordering::Relaxed);
         if let Of::Account(of) = &self.0.of {
@@ -124,6 +129,7 @@ pub struct Charge {
 
 impl Charge {
     /// Changes the charge to `bytes`.
+    #[inline]
     pub fn resize(&mut self, bytes: u64) {
         if bytes > self.bytes {
             self.account.add(bytes - self.bytes);
@@ -185,6 +191,7 @@ impl AsRef<[u8]> for Copied {
 const COPY_COST: u64 = 96;
 
 /// Copies bytes, and charges them until their last slice is dropped.
+#[inline]
 pub(crate) fn charged_copy(bytes: &[u8], account: &Account) -> Bytes {
     Bytes::from_owner(Copied {
         bytes: bytes.into(),

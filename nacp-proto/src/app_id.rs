@@ -54,6 +54,7 @@ impl AppId {
     /// # Errors
     ///
     /// Fails if `name` is empty, longer than [`MAX_BYTES`](Self::MAX_BYTES), or `*`.
+    #[inline]
     pub fn new(name: impl AsRef<str>) -> Result<Self, AppIdError> {
         let app = Self::from_wire(name.as_ref())?;
         if app.is_any() {
@@ -106,6 +107,7 @@ impl AppId {
     }
 
     /// Like [`new`](Self::new), but `*` passes: messages may carry it.
+    #[inline]
     pub(crate) fn from_wire(name: &str) -> Result<Self, AppIdError> {
         match name.len() {
             0 => Err(AppIdError::Empty),

@@ -159,6 +159,7 @@ impl Body {
     pub const MAX_JOINED: u64 = 1024;
 
     /// Returns the message type.
+    #[inline]
     pub const fn message_type(&self) -> MessageType {
         match self {
             Self::Register(_) => MessageType::Register,
@@ -230,6 +231,7 @@ impl Signal {
 
 impl Response {
     /// Creates a successful response with no optional fields.
+    #[inline]
     pub const fn ok(parent_id: MessageId, payload: Payload) -> Self {
         Self {
             parent_id,

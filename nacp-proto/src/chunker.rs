@@ -1,3 +1,4 @@
+use std::hint::cold_path;
 use std::iter::FusedIterator;
 
 use thiserror::Error;
@@ -109,6 +110,7 @@ impl Chunker {
     /// # Errors
     ///
     /// [`OversizedMessage`] if the message has more than 2^32-1 bytes.
+    #[inline]
     pub fn new(message: Encoded, msg_id: MsgId) -> Result<Self, OversizedMessage> {
         match u32::try_from(message.len()) {
             Ok(total_size) => Ok(Self {
@@ -131,7 +133,10 @@ impl Chunker {
         let body_len = left.min(chunk_size.max_body());
         self.offset = (body_len < left).then_some(offset + body_len);
         let body = match self.offset {
-            Some(_) => self.rest.split_to(body_len as usize),
+            Some(_) => {
+                cold_path();
+                self.rest.split_to(body_len as usize)
+            }
             None => std::mem::take(&mut self.rest),
         };
         let header = FrameHeader {

@@ -171,6 +171,7 @@ impl<'a> Compact<'a> {
     }
 
     /// Appends the encoded message to `out`.
+    #[inline]
     pub fn encode_into(&self, out: &mut BytesMut) {
         let mut head = [MARKER; HEAD_LEN];
         head[1] = self.form;
@@ -225,8 +226,8 @@ fn write_name(out: &mut BytesMut, name: &str) {
     out.extend_from_slice(name.as_bytes());
 }
 
+#[inline]
 pub(crate) fn decode(bytes: &Bytes, previous: Option<&Decoded>) -> Result<Decoded, DecodeError> {
-    let invalid = |field| DecodeError::Compact { field };
     let mut reader = Reader(bytes);
     let Some([MARKER, form @ REQUEST..=ACK]) = reader.array() else {
         return Err(invalid("form"));
@@ -289,10 +290,16 @@ pub(crate) fn decode(bytes: &Bytes, previous: Option<&Decoded>) -> Result<Decode
     }))
 }
 
+#[cold]
+const fn invalid(field: &'static str) -> DecodeError {
+    DecodeError::Compact { field }
+}
+
 /// The unread part of a message.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
+    #[inline]
     fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
         let (array, rest) = self.0.split_first_chunk()?;
         self.0 = rest;
@@ -309,6 +316,7 @@ impl<'a> Reader<'a> {
         self.0.split_off(..usize::from(len))
     }
 
+    #[inline]
     fn target(&mut self, likely: Option<&Text>) -> Option<Text> {
         let name = self.prefixed()?;
         match likely {
@@ -341,7 +349,7 @@ impl<'a> Reader<'a> {
         let mut scanner = Scanner::new(self.0);
         // The same depth as inside a map envelope, so that the message can be re-encoded.
         if scanner.skip_item(MAX_DEPTH - 1).is_err() || scanner.finish().is_err() {
-            return Err(DecodeError::Compact { field: "payload" });
+            return Err(invalid("payload"));
         }
         Ok(Payload::from_scanned(
             message.slice(message.len() - self.0.len()..),

@@ -60,6 +60,7 @@ pub struct Malformed {
 
 impl Decoded {
     /// Returns the envelope, which every variant has.
+    #[inline]
     pub const fn envelope(&self) -> EnvelopeRef<'_> {
         match self {
             Self::Message(Message {
@@ -82,6 +83,7 @@ impl Decoded {
     }
 
     /// Returns the message type, or `None` if it is unknown.
+    #[inline]
     pub const fn message_type(&self) -> Option<MessageType> {
         match self {
             Self::Message(message) => Some(message.message_type()),
@@ -91,6 +93,7 @@ impl Decoded {
     }
 
     /// Returns the body if the message is valid.
+    #[inline]
     pub const fn body(&self) -> Option<&Body> {
         match self {
             Self::Message(message) => Some(&message.body),

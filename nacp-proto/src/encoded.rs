@@ -28,6 +28,7 @@ impl Encoded {
     }
 
     /// Returns the buffers in order. Some may be empty.
+    #[inline]
     pub fn pieces(&self) -> &[Bytes] {
         match &self.0 {
             Pieces::One(piece) => std::slice::from_ref(piece),

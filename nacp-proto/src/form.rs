@@ -65,6 +65,7 @@ const READABLE: &str = "readable";
 
 impl Form {
     /// Returns the form in which a request wants its result, progress updates and parts.
+    #[inline]
     pub fn requested_by(headers: &Headers) -> Self {
         match headers.get(HEADER).map(String::as_str) {
             Some(READABLE) => Self::Readable,
@@ -85,6 +86,7 @@ impl Form {
     /// # Errors
     ///
     /// Fails like [`Payload::new`].
+    #[inline]
     pub fn encode<T: Serialize + ?Sized>(self, value: &T) -> Result<Payload, PayloadError> {
         let is_bytes = cast!(value, &Vec<u8>).is_ok() || cast!(value, &[u8]).is_ok();
         if self == Self::Binary || is_bytes {

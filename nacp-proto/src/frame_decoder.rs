@@ -1,3 +1,4 @@
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -100,6 +101,7 @@ impl FrameDecoder {
     }
 
     /// Copies bytes that were read elsewhere, in place of a read into [`read_buf`](Self::read_buf).
+    #[inline]
     pub fn handle_read(&mut self, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
@@ -120,6 +122,7 @@ impl FrameDecoder {
     pub fn rest(&mut self) {
         self.count_unfinished();
         if self.buf.is_empty() && self.read.is_empty() && self.buf_charge.bytes() > 0 {
+            cold_path();
             self.renew(0);
         }
     }
@@ -171,9 +174,11 @@ impl FrameDecoder {
         self.unfinished.account()
     }
 
+    #[inline]
     fn count_unfinished(&mut self) {
         let held = self.reassembler.held_bytes() as u64;
         if held != self.unfinished.bytes() {
+            cold_path();
             self.unfinished.resize(held);
             if self.account().free() < held {
                 self.reassembler.drop_spare();
@@ -245,6 +250,7 @@ impl FrameDecoder {
     /// # Errors
     ///
     /// A permanent [`FrameError`], from this call or an earlier one.
+    #[inline]
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), FrameError> {
         let result = self.reassembler.handle_timeout(now);
         self.count_unfinished();
@@ -335,6 +341,7 @@ impl Sizing {
         }
     }
 
+    #[inline]
     fn after_read(&mut self, held: usize) {
         let Some((before, offered)) = self.offered.take() else {
             return;

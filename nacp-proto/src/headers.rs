@@ -7,6 +7,7 @@ pub type Headers = HashMap<String, String>;
 pub const MAX_HEADERS: usize = 8 << 10;
 
 /// Returns the size of all names and values, plus 5 bytes for the length of each.
+#[inline]
 pub fn headers_len(headers: &Headers) -> usize {
     let text = |text: &String| 5 + text.len();
     let headers = headers.iter();

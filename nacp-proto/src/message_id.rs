@@ -94,6 +94,7 @@ impl MessageId {
     }
 
     /// Returns the 16 bytes if the id is a canonical UUID.
+    #[inline]
     pub const fn uuid_bytes(&self) -> Option<[u8; 16]> {
         match &self.0 {
             Repr::Uuid(Aligned(bytes)) => Some(*bytes),
@@ -108,6 +109,7 @@ impl MessageId {
     ///  0                48    52        62  64 66              128
     /// | sequence 57..10 | 0x8 | seq 9..0 | r | 10 | random 61..0 |    r: random 63..62
     /// ```
+    #[inline]
     pub const fn sequenced(sequence: u64, random: u64) -> Self {
         let sequence = sequence & ((1 << Self::SEQUENCE_BITS) - 1);
         let high = ((sequence >> 10) << 16) | 0x8000 | ((sequence & 0x3ff) << 2) | (random >> 62);
@@ -117,6 +119,7 @@ impl MessageId {
 
     /// Returns the sequence number if the id has the layout of [`sequenced`](Self::sequenced).
     /// A peer can forge one, so also compare the whole id with the one that was issued.
+    #[inline]
     pub const fn sequence(&self) -> Option<u64> {
         let Repr::Uuid(Aligned(bytes)) = &self.0 else {
             return None;
@@ -154,6 +157,7 @@ impl MessageId {
     }
 
     /// Returns the number of bytes allocated on the heap.
+    #[inline]
     pub fn heap_len(&self) -> usize {
         match &self.0 {
             Repr::Text(text) if text.is_heap_allocated() => text.len(),

@@ -9,6 +9,7 @@ mod wide_integer;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::hint::cold_path;
 use std::sync::Once;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -152,6 +153,7 @@ impl Payload {
     ///
     /// Fails if serialization fails, the value nests deeper than 126 levels, or a map key is a byte
     /// string, an array or a map in both forms.
+    #[inline]
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, PayloadError> {
         let bytes = cast!(value, &Vec<u8>).map(Vec::as_slice);
         if let Ok(bytes) = bytes.or_else(|value| cast!(value, &[u8])) {
@@ -185,19 +187,23 @@ impl Payload {
         cbor: &mut Buffer,
         written: Result<(), ciborium::ser::Error<std::io::Error>>,
     ) -> Result<Self, PayloadError> {
-        written.map_err(|error| PayloadError::Refused {
-            message: error.to_string().into(),
-        })?;
+        if let Err(error) = written {
+            cold_path();
+            let message = error.to_string().into();
+            return Err(PayloadError::Refused { message });
+        }
         let form = portable::check(cbor.filled())?;
         if form.has_bytes_as_numbers {
             warn_of_numbers();
         }
         for at in form.wide_integers {
+            cold_path();
             wide_integer::write_as_float(cbor.filled(), at);
         }
         if form.is_definite {
             Ok(Self::from_scanned(cbor.freeze()))
         } else {
+            cold_path();
             Ok(Self::from_scanned(
                 rewrite::rewrite(cbor.filled())?.freeze(),
             ))

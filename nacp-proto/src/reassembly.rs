@@ -1,4 +1,5 @@
 use std::collections::HashMap;
+use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use bytes::buf::Limit;
@@ -119,6 +120,7 @@ impl Reassembler {
         if self.is_idle() {
             return spare;
         }
+        cold_path();
         self.overdue().into_iter().chain(spare).min()
     }
 
@@ -134,9 +136,14 @@ impl Reassembler {
     /// # Errors
     ///
     /// A permanent [`FrameError`], from this call or an earlier one.
+    #[inline]
     pub fn handle_timeout(&mut self, now: Instant) -> Result<(), FrameError> {
         self.check()?;
         self.spare.take_if(|spare| spare.until <= now);
+        if self.is_idle() {
+            return Ok(());
+        }
+        cold_path();
         match self.overdue() {
             Some(due) if due <= now => self.fail(FrameError::ReassemblyTimeout),
             _ => Ok(()),
@@ -177,9 +184,11 @@ impl Reassembler {
     }
 
     /// Returns the body bytes received since the last call for messages that are still incomplete.
+    #[inline]
     pub fn take_progress(&mut self) -> u64 {
         let fresh = std::mem::take(&mut self.fresh);
         if fresh > 0 {
+            cold_path();
             self.unfinished_mut().for_each(|message| message.fresh = 0);
         }
         fresh
@@ -324,6 +333,7 @@ impl Reassembler {
         None
     }
 
+    #[inline]
     pub(crate) const fn check(&self) -> Result<(), FrameError> {
         match self.fault {
             Some(fault) => Err(fault),
@@ -342,6 +352,7 @@ impl Reassembler {
         Err(fault)
     }
 
+    #[inline]
     fn unfinished(&self) -> impl Iterator<Item = &Partial> {
         self.parked
             .values()

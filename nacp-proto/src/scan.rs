@@ -5,6 +5,7 @@
 mod head;
 
 use std::borrow::Cow;
+use std::hint::cold_path;
 
 pub(crate) use head::{Head, Major, half_to_double};
 
@@ -65,6 +66,7 @@ pub(crate) struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
+    #[inline]
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self {
             rest: bytes,
@@ -209,6 +211,7 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
+    #[inline]
     fn skip_any(&mut self, depth: usize) -> Result<(), ScanError> {
         let at = self.at();
         let head = self.head()?;
@@ -216,6 +219,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Goes past what belongs to a head that was read at `at`.
+    #[inline]
     pub(crate) fn skip_content(
         &mut self,
         head: Head,
@@ -296,10 +300,12 @@ impl<'a> Scanner<'a> {
     }
 
     /// Returns the content of the string that `head` opened, concatenating any chunks.
+    #[inline]
     pub(crate) fn string(&mut self, head: Head) -> Result<Cow<'a, [u8]>, ScanError> {
         if !head.is_indefinite() {
             return self.take(head.argument).map(Cow::Borrowed);
         }
+        cold_path();
         let mut joined = Vec::new();
         while let Some(chunk) = self.next_chunk(head.major)? {
             joined.extend_from_slice(chunk);
@@ -321,6 +327,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Demands that nothing is left.
+    #[inline]
     pub(crate) fn finish(&self) -> Result<(), ScanError> {
         if self.rest.is_empty() {
             return Ok(());

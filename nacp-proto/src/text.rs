@@ -1,5 +1,6 @@
 use std::borrow::Borrow;
 use std::fmt;
+use std::hint::cold_path;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use smol_str::SmolStr;
 /// `str`.
 ///
 /// Up to 23 bytes are stored inline; longer strings are reference-counted.
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Text(pub(crate) SmolStr);
 
@@ -36,6 +37,17 @@ impl Text {
 
     pub(crate) fn is_heap_allocated(&self) -> bool {
         self.0.is_heap_allocated()
+    }
+}
+
+// The hint keeps the copy of a short text in line. Ids and names are cloned for each message.
+impl Clone for Text {
+    #[inline]
+    fn clone(&self) -> Self {
+        if self.is_heap_allocated() {
+            cold_path();
+        }
+        Self(self.0.clone())
     }
 }
 

@@ -40,6 +40,7 @@ pub struct Accepted {
 
 impl Accepted {
     /// Increments a lane's count.
+    #[inline]
     pub const fn count(&mut self, lane: Lane) {
         match lane {
             Lane::Control => self.control += 1,

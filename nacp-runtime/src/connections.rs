@@ -44,6 +44,7 @@ impl Connections {
         Some(&mut self.peers.get_mut(peer)?.identity)
     }
 
+    #[inline]
     pub(crate) fn transmit(&mut self, now: Instant, node: &mut Node, writes: &mut Writes) {
         while let Some(transmit) = node.poll_transmit() {
             let Transmit::Send {
@@ -103,6 +104,7 @@ impl Connections {
     }
 
     /// Reports how many messages a transport has taken since the connection was made.
+    #[inline]
     pub(crate) fn accepted(&self, now: Instant, node: &mut Node, peer: PeerId, count: Accepted) {
         if let Some(known) = self.peers.get(peer) {
             node.handle_accepted(now, peer, known.with_refused(count));

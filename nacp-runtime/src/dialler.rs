@@ -3,6 +3,7 @@
 pub(crate) mod attempt;
 pub(crate) mod backoff;
 
+use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -57,11 +58,13 @@ impl Dialler {
         self.dials.values().filter_map(Weak::upgrade).collect()
     }
 
+    #[inline]
     pub(crate) fn settle(&mut self, token: Token) -> Option<Arc<Attempt>> {
         // Every response passes here, and `remove` hashes the key even if the map is empty.
         if self.attempts.is_empty() {
             return None;
         }
+        cold_path();
         self.attempts.remove(&token)
     }
 

@@ -244,6 +244,7 @@ impl Driver {
         self.scheduler.hand_off(|| self.feed(Flush::Soon, input))
     }
 
+    #[inline]
     fn unlock(self: &Arc<Self>, mut state: MutexGuard<'_, State>, now: Instant, flush: Flush<'_>) {
         // A caller outside the runtime must not depend on a task being scheduled.
         let is_task = || tokio::task::try_id().is_some();

@@ -13,6 +13,7 @@ pub(crate) mod start_order;
 pub(crate) mod watchdog;
 
 use std::future::poll_fn;
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -94,6 +95,7 @@ async fn run_to_end<H: Host>(host: Arc<H>, run: Arc<Run>, mut future: BoxFuture<
         if let Some(gathers) = poll_fn(poll).await {
             break gathers;
         }
+        cold_path();
         Box::pin(host.scheduler().yield_to_io()).await;
     };
     if gathers {

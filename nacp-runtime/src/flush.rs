@@ -1,5 +1,6 @@
 //! What the endpoint has yet to send, and when the timer task wakes.
 
+use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::AppId;
@@ -61,10 +62,12 @@ impl Flusher {
     }
 
     /// Notes that everything has been sent. Returns whether the timer task must be woken for the `next` deadline.
+    #[inline]
     pub(crate) fn handle_drained(&mut self, next: Option<Instant>) -> bool {
         self.unsent = 0;
         let is_sooner = next.is_some_and(|next| self.armed.is_none_or(|armed| next < armed));
         if is_sooner {
+            cold_path();
             self.arm(next);
         }
         is_sooner

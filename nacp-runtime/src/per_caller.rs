@@ -1,5 +1,6 @@
 //! Values that exist for each caller while they are in use.
 
+use std::hint::cold_path;
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -17,10 +18,12 @@ pub(crate) struct PerCaller<T> {
 
 impl<T: Default> PerCaller<T> {
     /// Returns the caller's value. It stays the same as long as a clone of it exists.
+    #[inline]
     pub(crate) fn get(&mut self, caller: &AppId) -> Arc<T> {
         if let Some(value) = self.values.get(caller) {
             return Arc::clone(value);
         }
+        cold_path();
         if self.values.len() >= MIN_KEPT.max(2 * self.in_use) {
             self.values.retain(|_, value| Arc::strong_count(value) > 1);
             self.in_use = self.values.len();

@@ -84,6 +84,7 @@ impl Input {
 
 impl Run {
     /// Returns the run of a request, and its argument.
+    #[inline]
     pub(crate) fn of_request(request: Requested, now: Instant) -> (Arc<Self>, Payload) {
         let limit = request
             .options
@@ -142,6 +143,7 @@ impl Run {
     }
 
     /// Polls this run's handler, which must not panic.
+    #[inline]
     pub(crate) fn enter<T>(&self, poll: impl FnOnce() -> T) -> T {
         let outer = POLLED.replace(self);
         let output = poll();
@@ -167,6 +169,7 @@ impl Run {
         self.wants_yield.load(Ordering::Relaxed) && self.wants_yield.swap(false, Ordering::Relaxed)
     }
 
+    #[inline]
     pub(crate) fn job(&self) -> Option<&Job> {
         match &self.owner {
             Owner::Worker(job) => Some(job),

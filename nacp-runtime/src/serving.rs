@@ -25,6 +25,7 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// Adds a request for an ability, or for a job that does not exist.
+    #[inline]
     pub(crate) fn add_request(&mut self, now: Instant, request: Requested) -> (Arc<Run>, Payload) {
         let (id, (run, argument)) = (request.running.clone(), Run::of_request(request, now));
         self.abilities.insert(id, Arc::clone(&run));
@@ -38,6 +39,7 @@ impl Serving {
     }
 
     /// Passes on what a handler has returned.
+    #[inline]
     pub(crate) fn finish(
         &mut self,
         now: Instant,
@@ -62,6 +64,7 @@ impl Serving {
     }
 
     /// Returns `false` if it has already been answered or cancelled.
+    #[inline]
     pub(crate) fn remove_request(&mut self, request: &RunningId) -> bool {
         self.abilities.remove(request).is_some()
     }

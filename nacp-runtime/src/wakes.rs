@@ -35,6 +35,7 @@ impl Wakes {
         self.congested.extend(pushed.tight);
     }
 
+    #[inline]
     pub(crate) fn run(&mut self) {
         if self.list.is_empty() {
             return;

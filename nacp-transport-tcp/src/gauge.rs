@@ -31,6 +31,7 @@ impl Gauge {
     }
 
     /// Follows a write that is pending, and so has registered its waker.
+    #[inline]
     pub(crate) fn poll_probe(
         &self,
         stream: &TcpStream,

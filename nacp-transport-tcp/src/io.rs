@@ -1,3 +1,4 @@
+use std::hint::cold_path;
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -76,6 +77,7 @@ impl Source {
     }
 
     /// Reads into a buffer that exists already.
+    #[inline]
     pub(crate) fn poll_read_into(
         &mut self,
         cx: &mut Context<'_>,
@@ -98,6 +100,7 @@ impl Source {
 
 impl Sink {
     /// Attempts a write. If it would block, registers the context's waker, if one is given.
+    #[inline]
     pub(crate) fn poll_write(
         &mut self,
         cx: Option<&mut Context<'_>>,
@@ -105,7 +108,10 @@ impl Sink {
     ) -> Poll<io::Result<usize>> {
         match (self, cx) {
             (Self::Tcp(stream, _), None) => match try_write(stream, bufs) {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    cold_path();
+                    Poll::Pending
+                }
                 result => Poll::Ready(result),
             },
             (Self::Tcp(stream, gauge), Some(cx)) => {
@@ -155,6 +161,7 @@ impl Sink {
 
 /// An interrupted call has done nothing and is no fault: the task makes it again when it is woken,
 /// which it is at once.
+#[inline]
 fn again_if_interrupted<T>(result: Poll<io::Result<T>>, cx: &Context<'_>) -> Poll<io::Result<T>> {
     let interrupted = io::ErrorKind::Interrupted;
     if matches!(&result, Poll::Ready(Err(error)) if error.kind() == interrupted) {
@@ -165,6 +172,7 @@ fn again_if_interrupted<T>(result: Poll<io::Result<T>>, cx: &Context<'_>) -> Pol
 }
 
 /// `send` takes a shorter path through the kernel than `writev`.
+#[inline]
 fn try_write(stream: &OwnedWriteHalf, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
     match bufs {
         [only] => stream.try_write(only),

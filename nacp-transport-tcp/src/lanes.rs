@@ -112,6 +112,7 @@ impl Lanes {
         self.control.is_empty() && self.bulk.is_empty()
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, lane: Lane, message: Encoded) -> Result<(), QueueError> {
         if self.closed {
             return Err(QueueError {
@@ -132,6 +133,7 @@ impl Lanes {
 
     /// Hands over what is queued: all of the control lane to `batch`, and all of the other lane to
     /// `bulk` if that is empty.
+    #[inline]
     pub(crate) fn hand_over(&mut self, batch: &mut WriteBatch, bulk: &mut VecDeque<Chunker>) {
         if !self.control.is_empty() {
             batch.push_control(&self.control, &self.control_ends);

@@ -18,6 +18,7 @@ impl MsgIds {
         }
     }
 
+    #[inline]
     pub(crate) fn next(&mut self) -> MsgId {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut low = self.state;

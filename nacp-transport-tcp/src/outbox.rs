@@ -34,6 +34,7 @@ impl Outbox {
     }
 
     /// The caller must hold the writer's lock, so that the totals never decrease.
+    #[inline]
     pub(crate) fn publish(&self, accepted: Accepted) {
         self.accepted_control
             .store(accepted.control, Ordering::Release);

@@ -1,5 +1,6 @@
 use std::fmt;
 use std::future::poll_fn;
+use std::hint::cold_path;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -111,9 +112,11 @@ impl Receiver {
         self.come_back();
         let received = poll_fn(|cx| self.poll_recv(cx)).await?;
         if !received {
+            cold_path();
             tokio::task::coop::consume_budget().await;
         }
         if self.decoder.unfinished_messages() > 0 {
+            cold_path();
             self.away_since = Some(Instant::now());
         }
         Ok(received.then_some(&mut self.batch))
@@ -141,15 +144,18 @@ impl Receiver {
     }
 
     /// The time between two calls is ours, not the peer's.
+    #[inline]
     fn come_back(&mut self) {
         self.batch.messages.clear();
         self.batch.progress = 0;
         if let Some(since) = self.away_since.take() {
+            cold_path();
             self.decoder.postpone(since.elapsed());
         }
     }
 
     /// Ready with whether the batch has something in it.
+    #[inline]
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, Fault>> {
         if self.has_more {
             self.decode();
@@ -178,6 +184,7 @@ impl Receiver {
     }
 
     /// Lets go of what is empty: most connections are idle most of the time.
+    #[inline]
     fn rest(&mut self) {
         if self.activity.busy_until().is_some() && self.decoder.poll_timeout().is_none() {
             return;
@@ -187,6 +194,7 @@ impl Receiver {
     }
 
     /// What can be handed on now, if it is worth it.
+    #[inline]
     fn take_outcome(&mut self) -> Option<Result<bool, Fault>> {
         self.batch.progress += self.decoder.take_progress();
         if !self.batch.messages.is_empty() || self.batch.progress >= MAX_PROGRESS {
@@ -196,10 +204,12 @@ impl Receiver {
     }
 
     /// Reads once, and decodes what came.
+    #[inline]
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let mut reader = self.shared.reader();
         let stopped = reader.stopped;
         let Some(source) = reader.source.as_mut().filter(|_| !stopped) else {
+            cold_path();
             drop(reader);
             self.end = Some(End::Clean);
             return Poll::Ready(());
@@ -215,12 +225,14 @@ impl Receiver {
             return Poll::Pending;
         };
         if self.quickack {
+            cold_path();
             source.acknowledge();
         }
         reader.ended = matches!(result, Ok(0) | Err(_));
         drop(reader);
         match result {
             Ok(0) => {
+                cold_path();
                 self.end = Some(
                     self.decoder
                         .handle_end()
@@ -228,13 +240,17 @@ impl Receiver {
                 )
             }
             Ok(_) => self.decode(),
-            Err(error) => self.end = Some(End::Fault(Fault::of_stream(error))),
+            Err(error) => {
+                cold_path();
+                self.end = Some(End::Fault(Fault::of_stream(error)))
+            }
         }
         Poll::Ready(())
     }
 
     /// Decodes what has been read, up to a full batch, and looks at the clock behind it: a peer
     /// that always has something to read must not hide a message that stays unfinished.
+    #[inline]
     fn decode(&mut self) {
         let now = Instant::now().into_std();
         if self.batch.messages.capacity() == 0 {
@@ -245,7 +261,10 @@ impl Receiver {
             match self.decoder.poll_message(now) {
                 Ok(Some(bytes)) => self.take_in(bytes),
                 Ok(None) => break,
-                Err(fault) => self.end = Some(fault.into()),
+                Err(fault) => {
+                    cold_path();
+                    self.end = Some(fault.into())
+                }
             }
             self.has_more = self.batch.messages.len() == MAX_BATCH;
         }
@@ -262,6 +281,7 @@ impl Receiver {
     }
 
     /// Returns the size of the reassembly buffers while a message is incomplete.
+    #[inline]
     pub(crate) fn reassembly_bytes(&self) -> usize {
         match self.decoder.unfinished_messages() {
             0 => 0,
@@ -269,6 +289,7 @@ impl Receiver {
         }
     }
 
+    #[inline]
     fn check_budget(&mut self) {
         let bytes = self.reassembly_bytes() as u64;
         if let Some(share) = &mut self.share
@@ -280,21 +301,28 @@ impl Receiver {
         }
     }
 
+    #[inline]
     fn check_timeout(&mut self, now: std::time::Instant) {
         if let Err(fault) = self.decoder.handle_timeout(now) {
+            cold_path();
             self.end = Some(fault.into());
         }
     }
 
+    #[inline]
     fn take_in(&mut self, bytes: Bytes) {
         let previous = self.batch.messages.last().map(|last| &last.decoded);
         match Message::decode_after(&bytes, previous.or(self.hint.as_deref())) {
             Ok(decoded) => self.batch.messages.push(Inbound { bytes, decoded }),
-            Err(error) => self.end = Some(End::Fault(Fault::Decode(error))),
+            Err(error) => {
+                cold_path();
+                self.end = Some(End::Fault(Fault::Decode(error)))
+            }
         }
     }
 
     /// Waits until a message has been unfinished for too long, or a buffer was kept for nothing.
+    #[inline]
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let due = self
             .decoder
@@ -338,6 +366,7 @@ impl Receiver {
 }
 
 /// Reads once. Copying a small read costs less than allocating a buffer with room for a larger one.
+#[inline]
 fn poll_fill(
     decoder: &mut FrameDecoder,
     source: &mut Source,

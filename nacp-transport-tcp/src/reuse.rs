@@ -12,6 +12,7 @@ pub(crate) trait Reuse {
 const KEPT: usize = 32;
 
 impl<T> Reuse for Vec<T> {
+    #[inline]
     fn relax(&mut self, needed: usize) {
         if is_loose(self.capacity(), needed) {
             std::hint::cold_path();
@@ -21,6 +22,7 @@ impl<T> Reuse for Vec<T> {
 }
 
 impl<T> Reuse for VecDeque<T> {
+    #[inline]
     fn relax(&mut self, needed: usize) {
         if is_loose(self.capacity(), needed) {
             std::hint::cold_path();

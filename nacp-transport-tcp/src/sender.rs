@@ -38,6 +38,7 @@ impl Sender {
     ///
     /// Returns the message with a [`Refusal`](crate::Refusal) if it is too large or the connection
     /// is closed.
+    #[inline]
     pub fn queue(&self, lane: Lane, message: Encoded) -> Result<(), QueueError> {
         self.handle.shared.lanes().push(lane, message)
     }
@@ -47,6 +48,7 @@ impl Sender {
     ///
     /// Returns the cumulative accepted counts. [`WriterTask::run`](crate::WriterTask::run) reports
     /// later progress. Threads can observe the counts out of order, so keep the maximum.
+    #[inline]
     pub fn flush(&self) -> Accepted {
         self.handle.shared.flush();
         self.accepted()

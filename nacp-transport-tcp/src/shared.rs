@@ -78,6 +78,7 @@ impl Shared {
     }
 
     /// Writes what is queued, unless someone else is writing already.
+    #[inline]
     pub(crate) fn flush(&self) {
         for _ in 0..MAX_TURNS {
             // Who holds the lock looks at the lanes again after letting go of it, so nothing that

@@ -16,6 +16,7 @@ thread_local! {
 }
 
 /// Lends the buffer for small reads. A stream that is layered over another connection may call this again meanwhile.
+#[inline]
 pub(crate) fn with_read_buffer<T>(read: impl FnOnce(&mut [u8]) -> T) -> T {
     let spare = READ_BUFFER.try_with(Cell::take).ok().flatten();
     let mut buffer = spare.unwrap_or_else(|| Box::new([0; FrameDecoder::SMALL_READ]));
@@ -29,6 +30,7 @@ pub(crate) fn take_messages() -> Vec<Inbound> {
 }
 
 /// Keeps an empty list for the next batch of any connection.
+#[inline]
 pub(crate) fn keep_messages(messages: Vec<Inbound>) {
     if (1..=MAX_KEPT).contains(&messages.capacity()) {
         let _ = MESSAGES.try_with(|spare| spare.set(messages));

@@ -1,4 +1,5 @@
 use std::collections::VecDeque;
+use std::hint::cold_path;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
@@ -67,12 +68,14 @@ impl WriteBatch {
     }
 
     /// Adds a frame of the bulk lane, the last of its message or not.
+    #[inline]
     pub(crate) fn push_frame(&mut self, frame: Frame, is_last: bool) {
         self.join(&frame.header.to_bytes());
         for piece in frame.body.pieces() {
             if piece.len() < Self::JOINED {
                 self.join(piece);
             } else {
+                cold_path();
                 self.filled += piece.len() as u64;
                 self.apart.push_back((self.joined.len(), piece.clone()));
             }
@@ -89,6 +92,7 @@ impl WriteBatch {
     }
 
     /// Returns what is left to be written, if all of it is joined.
+    #[inline]
     pub(crate) fn as_slice(&self) -> Option<&[u8]> {
         self.apart
             .is_empty()
@@ -114,6 +118,7 @@ impl WriteBatch {
     }
 
     /// Takes note that the next `count` bytes have been written.
+    #[inline]
     pub(crate) fn advance(&mut self, count: usize, accepted: &mut Accepted) {
         self.written += count as u64;
         self.joined_at += count;
@@ -136,6 +141,7 @@ impl WriteBatch {
         }
     }
 
+    #[inline]
     fn recycle(&mut self) {
         let joined = self.joined.len();
         self.joined.clear();

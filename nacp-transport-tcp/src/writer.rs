@@ -67,6 +67,7 @@ impl Writer {
 
     /// Writes queued data until the stream would block, and then registers the context's waker, if
     /// one is given.
+    #[inline]
     pub(crate) fn write(
         &mut self,
         outbox: &Outbox,
@@ -106,6 +107,7 @@ impl Writer {
         self.sink.take()
     }
 
+    #[inline]
     fn poll_write(&mut self, cx: Option<&mut Context<'_>>) -> io::Result<Poll<usize>> {
         // Most batches are one part, and clearing room for many takes longer than laying it out.
         if let Some(joined) = self.batch.as_slice() {
@@ -127,6 +129,7 @@ impl Writer {
         poll_write_to(&mut self.sink, cx, &slices[..count])
     }
 
+    #[inline]
     fn poll_flush(
         &mut self,
         outbox: &Outbox,
@@ -145,6 +148,7 @@ impl Writer {
     }
 
     /// Publishes the accepted counts, immediately if the stream is unbuffered.
+    #[inline]
     fn publish(&mut self, outbox: &Outbox) {
         if self.sink.as_ref().is_some_and(Sink::is_direct) {
             outbox.publish(self.accepted);
@@ -154,6 +158,7 @@ impl Writer {
     }
 
     /// Makes the next batch: the control lane, then frames of the other until it is full.
+    #[inline]
     fn fill(&mut self, outbox: &Outbox) {
         {
             let mut lanes = outbox.lanes();
@@ -176,6 +181,7 @@ impl Writer {
     }
 }
 
+#[inline]
 fn poll_write_to(
     sink: &mut Option<Sink>,
     cx: Option<&mut Context<'_>>,

@@ -24,6 +24,7 @@ pub(crate) struct Context {
 
 impl Context {
     /// Fails once we have unregistered.
+    #[inline]
     pub(super) const fn accepts_sends(&self) -> Result<(), Undelivered> {
         if self.state.is_leaving() {
             return Err(Undelivered::PeerGone);
@@ -37,6 +38,7 @@ impl Context {
     }
 
     /// Returns the largest message that both the app and its route accept.
+    #[inline]
     pub(super) fn max_message_bytes(&self) -> u64 {
         let (native, route) = (self.session.native(), self.state.route());
         let own = native.map_or(u64::MAX, |native| native.max_message_bytes);
@@ -44,6 +46,7 @@ impl Context {
     }
 
     /// Returns whether the present route carries compact messages.
+    #[inline]
     pub(super) fn is_compact(&self, out: &Out) -> bool {
         out.has_fast_path()
             && self.state.own_peer().is_some()
@@ -60,6 +63,7 @@ impl Context {
         StreamId { link, number }
     }
 
+    #[inline]
     pub(super) const fn running_id(&self, request: MessageId) -> RunningId {
         RunningId {
             link: self.key,

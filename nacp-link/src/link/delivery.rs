@@ -1,6 +1,8 @@
 //! The life of an outgoing message: queued, submitted, accepted, and then acknowledged or failed (specification, sections 5
 //! and 6).
 
+use std::hint::cold_path;
+
 use nacp_proto::{Body, MessageId, MessageType, Payload};
 use nacp_queue::{Place, Rank};
 
@@ -36,6 +38,7 @@ impl Undeliverable {
 
 impl Link {
     /// Encodes a message and appends it to the backlog.
+    #[inline]
     pub(super) fn enqueue(
         &mut self,
         body: impl Outgoing,
@@ -46,7 +49,10 @@ impl Link {
         self.flush_events(out);
         match outbound::evicting_rank(&self.cx, rank) {
             None => self.outbound.push(&self.cx, body, rank, token, out),
-            Some(rank) => self.enqueue_evicting(body.into_body(), rank, token, out),
+            Some(rank) => {
+                cold_path();
+                self.enqueue_evicting(body.into_body(), rank, token, out)
+            }
         }
     }
 
@@ -57,6 +63,7 @@ impl Link {
     }
 
     /// Hands the backlog to the transport, or only its oldest record if other links wait for their turn.
+    #[inline]
     pub(crate) fn submit(&mut self, peer: &mut Peer, out: &mut Out) -> Submission {
         let cx = &mut self.cx;
         if cx.session.is_sentinel_due() {
@@ -78,6 +85,7 @@ impl Link {
     }
 
     /// Starts the ACK timeout of a record that the transport has accepted.
+    #[inline]
     pub(crate) fn accepted(&mut self, place: Place, connection: u32, out: &mut Out) {
         match self.outbound.accept(&self.cx, place, connection, out) {
             Acceptance::Stale => {}
@@ -102,6 +110,7 @@ impl Link {
     }
 
     /// Returns `false` if nothing waited for the ACK.
+    #[inline]
     pub(crate) fn handle_ack(&mut self, id: &MessageId, out: &mut Out) -> bool {
         if out::is_aside(id) {
             self.liveness.handle_ack(id);

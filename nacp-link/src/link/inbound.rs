@@ -56,6 +56,7 @@ impl Inbound {
     }
 
     /// Records an id. Returns `false` for a duplicate.
+    #[inline]
     pub(super) fn is_new(&mut self, id: &MessageId) -> bool {
         self.longest_id = self.longest_id.max(id.heap_len() as u32);
         self.received.insert(id.clone())
@@ -98,6 +99,7 @@ impl Inbound {
     }
 
     /// Returns the bytes to charge.
+    #[inline]
     pub(super) fn cost(&self) -> u64 {
         self.running.len() as u64 * REQUEST_COST
             + self.subscriptions.len() as u64 * SUBSCRIPTION_COST

@@ -1,5 +1,7 @@
 //! What a link is charged for, and its share of the node's memory (specification, section 6.2).
 
+use std::hint::cold_path;
+
 use nacp_proto::{Account, Charge, Decl, RequestOptions, headers_len};
 
 use crate::Source;
@@ -53,6 +55,7 @@ impl Memory {
     }
 
     /// Updates the charge from the cost of the outbox and of the other parts, in bytes.
+    #[inline]
     pub(super) fn charge(&mut self, outbox: u64, other: u64) {
         if let Some(neighbours) = &mut self.neighbours {
             neighbours.outbox.resize(outbox / STEP * STEP);
@@ -85,6 +88,7 @@ impl Memory {
 
     /// Returns whether the app's account holds more than remains for all others. What its neighbours have not read is not
     /// held against it.
+    #[inline]
     pub(super) fn exceeds_share(&self) -> bool {
         let payer = self.account().payer().unwrap_or_else(|| self.account());
         let (used, free) = (payer.used(), payer.free());
@@ -92,12 +96,14 @@ impl Memory {
     }
 
     /// Returns whether the outbox may grow. `cost` returns its bytes with and without shared payloads.
+    #[inline]
     pub(super) fn allows_outbox(&self, cost: impl FnOnce() -> (u64, u64)) -> bool {
         let (free, reserve) = (self.account().free(), self.reserve);
         // Below an eighth of the limit, no link can have exceeded its share.
         if free > 2 * reserve + reserve / 2 {
             return true;
         }
+        cold_path();
         // The apps of one source divide what one link may hold in the same way.
         let ((total, own), others) = (cost(), self.queued_for_neighbours());
         let of_source = (reserve + reserve / 2).saturating_sub(others + others.min(own));
@@ -112,6 +118,7 @@ pub(super) fn cost_of_decl(decl: &Decl) -> u32 {
     u32::try_from(cost).unwrap_or(u32::MAX)
 }
 
+#[inline]
 pub(super) fn cost_of_headers(options: Option<&RequestOptions>) -> u64 {
     options.map_or(0, |options| {
         let headers = &options.headers;

@@ -61,6 +61,7 @@ impl Outbound {
     // ---- acknowledgement
 
     /// Settles a record on its ACK or response. Returns `false` if there is no such record.
+    #[inline]
     pub(super) fn acknowledge(&mut self, cx: &Context, id: &MessageId, out: &mut Out) -> bool {
         let Some(record) = &self.remove(id) else {
             return false;

@@ -1,5 +1,7 @@
 //! Routes the app's messages, once they have passed the source check (specification, section 8).
 
+use std::hint::cold_path;
+
 use nacp_proto::{
     Body, Malformed, Message, MessageId, MessageType, Payload, RequestKind, Response, Signal, Text,
 };
@@ -24,6 +26,7 @@ impl Link {
     }
 
     /// Handles a new message. Returns `true` if it is the response to our unregister.
+    #[inline]
     pub(crate) fn handle(&mut self, peer: PeerId, message: Message, out: &mut Out) -> bool {
         if let Body::Request {
             kind,
@@ -99,6 +102,7 @@ impl Link {
         }
     }
 
+    #[inline]
     fn handle_request(&mut self, requested: Requested, out: &mut Out) {
         let target = requested.target.as_deref();
         // It bypasses the limits, because it is what frees a caller that has reached them.
@@ -112,6 +116,7 @@ impl Link {
                 None => out.tell(Event::Request(requested)),
             },
             Err(rejection) => {
+                cold_path();
                 if let Some(response) = rejection.respond(&requested, out) {
                     self.reply(response, out);
                 }
@@ -163,6 +168,7 @@ impl Link {
         }
     }
 
+    #[inline]
     fn handle_response(&mut self, peer: PeerId, message: Message, out: &mut Out) -> bool {
         let Body::Response(response) = message.body else {
             return false;
@@ -174,6 +180,7 @@ impl Link {
         }
         self.outbound.acknowledge(&self.cx, parent, out);
         let Some(call) = self.calls.remove(parent) else {
+            cold_path();
             if !self.handle_unawaited(&response, out) {
                 let (body, reason) = (Body::Response(response), Reason::HasNoConsumer);
                 let message = Message { body, ..message };

@@ -1,5 +1,7 @@
 //! What we ask of the app: requests, signals and subscriptions, and their cancellation (specification, section 8).
 
+use std::hint::cold_path;
+
 use nacp_proto::{Body, MessageId, RequestKind, Signal, Text};
 use nacp_queue::Rank;
 
@@ -13,6 +15,7 @@ use crate::{Refused, Request, StreamEnd, Token, Undelivered};
 
 impl Link {
     /// Queues a message, and registers the waiter for its response.
+    #[inline]
     pub(super) fn call(
         &mut self,
         body: impl Outgoing,
@@ -25,6 +28,7 @@ impl Link {
         Ok(id)
     }
 
+    #[inline]
     pub(crate) fn request(
         &mut self,
         request: &Request,
@@ -41,6 +45,7 @@ impl Link {
             deadline: request.limit.and_then(|timeout| out.after(timeout)),
         };
         if opens_streams(request.kind, &request.target) && self.exempts_opening() {
+            cold_path();
             let id = self.enqueue_sparing(request.to_body(), Rank::Exempt, None, out)?;
             self.calls.insert(id.clone(), call);
             return Ok(id);
@@ -48,6 +53,7 @@ impl Link {
         if !self.cx.session.is_foreign() {
             return self.call(request, Rank::Usual, call, out);
         }
+        cold_path();
         let mut body = request.to_body();
         if let Body::Request { options, .. } = &mut body {
             *options = None;

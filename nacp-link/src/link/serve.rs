@@ -1,5 +1,7 @@
 //! What our handlers and our bus send to the app: responses, progress and events (specification, sections 8 and 15).
 
+use std::hint::cold_path;
+
 use nacp_proto::{Body, MessageId, Outcome, Payload, RequestKind, RequestOptions, Response, Text};
 use nacp_queue::Rank;
 
@@ -15,6 +17,7 @@ use crate::{Answer, Refused, Tell, Token, Undelivered};
 impl Link {
     // ---- responses
 
+    #[inline]
     pub(crate) fn respond(
         &mut self,
         request: &MessageId,
@@ -23,6 +26,7 @@ impl Link {
         out: &mut Out,
     ) {
         let Some(running) = self.inbound.finish(request) else {
+            cold_path();
             return out.undelivered(token, Undelivered::Discarded);
         };
         if let Some(progress) = running.progress() {
@@ -47,6 +51,7 @@ impl Link {
             false => self.enqueue(body, Rank::Exempt, token, out),
         };
         if let Err(Refused::Undelivered(reason)) = sent {
+            cold_path();
             out.undelivered(token, reason);
             let text = "the answer is larger than the asking side takes";
             self.replace_response(response(Outcome::Ok, Payload::empty()), text, out);

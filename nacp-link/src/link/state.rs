@@ -95,6 +95,7 @@ impl State {
         }
     }
 
+    #[inline]
     pub(super) const fn route(&self) -> Option<&Route> {
         match self {
             Self::Online { route } | Self::Leaving { route, .. } => Some(route),

@@ -84,6 +84,7 @@ impl Node {
         self.link_at(peer).is_some_and(Link::is_busy)
     }
 
+    #[inline]
     pub(super) fn link_at(&self, peer: PeerId) -> Option<&Link> {
         let Stage::Bound(key) = self.peers.get(peer)?.stage() else {
             return None;

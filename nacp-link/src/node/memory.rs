@@ -107,6 +107,7 @@ impl Memory {
     }
 
     /// Returns whether an eviction is due.
+    #[inline]
     pub(super) fn runs_short(&mut self) -> bool {
         let used = self.all.used();
         let is_short = used > self.next_look;

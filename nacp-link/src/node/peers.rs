@@ -100,6 +100,7 @@ impl Node {
     ///
     /// Reports may be delayed or repeated; only a higher total counts. Make the last one before
     /// [`handle_disconnected`](Self::handle_disconnected).
+    #[inline]
     pub fn handle_accepted(&mut self, now: Instant, peer: PeerId, accepted: Accepted) {
         self.out.set_now(now);
         let Some(known) = self.peers.get_mut(peer) else {

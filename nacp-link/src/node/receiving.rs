@@ -1,5 +1,7 @@
 //! The receive path (specification, section 8).
 
+use std::hint::cold_path;
+
 use super::gateway::lane_of;
 use super::*;
 use crate::link::{HEARTBEAT, SEGMENT};
@@ -16,6 +18,7 @@ impl Node {
     /// Handles a complete message from a peer.
     ///
     /// An invalid message affects at most that peer. Messages from unknown peers are ignored.
+    #[inline]
     pub fn handle_message(&mut self, now: Instant, peer: PeerId, inbound: Inbound) {
         self.out.set_now(now);
         if let Some(known) = self.peers.get_mut(peer) {
@@ -44,6 +47,7 @@ impl Node {
     }
 
     /// Returns whether a message is from the link's own app, for this node, and no register.
+    #[inline]
     fn is_direct(&self, link: LinkKey, decoded: &Decoded) -> bool {
         let Decoded::Message(Message { from, to, body, .. }) = decoded else {
             return false;
@@ -183,6 +187,7 @@ impl Node {
     }
 
     /// Does the node's part. Returns whether the message is valid, new, and left for its link.
+    #[inline]
     fn screen(
         &mut self,
         peer: PeerId,
@@ -197,11 +202,13 @@ impl Node {
         match decoded {
             Decoded::Message(message) => return !self.intercept(peer, bound, key, message),
             Decoded::Malformed(malformed) => {
+                cold_path();
                 if let Some(link) = self.links.get_mut(key) {
                     link.handle_malformed(peer, malformed.clone(), &mut self.out);
                 }
             }
             Decoded::Unknown { .. } => {
+                cold_path();
                 let (kind, reason) = (MessageReport::MessageError, Reason::UnknownType);
                 self.out.report_message(kind, Some(peer), reason, decoded);
             }
@@ -210,6 +217,7 @@ impl Node {
     }
 
     /// Handles an ACK, or acknowledges and deduplicates another message. Returns whether its body is still to be handled.
+    #[inline]
     fn acknowledge(
         &mut self,
         peer: PeerId,
@@ -223,6 +231,7 @@ impl Node {
         link.liveness_mut().count_message();
         if let Some(Body::Ack { parent_id, more }) = decoded.body() {
             if *parent_id == RECEIPT {
+                cold_path();
                 self.handle_receipt(peer, key);
                 return false;
             }
@@ -231,6 +240,7 @@ impl Node {
                 is_known &= link.handle_ack(id, &mut self.out);
             }
             if !is_known {
+                cold_path();
                 let (kind, reason) = (MessageReport::AckError, Reason::HasNoConsumer);
                 self.out.report_message(kind, Some(peer), reason, decoded);
             }
@@ -267,6 +277,7 @@ impl Node {
             let id = decoded.envelope().id;
             known.acknowledge(link.app(), id.clone(), when, &mut self.out);
             if let Some(is_challenge) = heartbeat {
+                cold_path();
                 // Nothing to remember: a repeat finds no heartbeat that waits for it.
                 if is_challenge {
                     self.refuse_claims(key);
@@ -284,6 +295,7 @@ impl Node {
     }
 
     /// Handles what concerns more than one link. Returns `false` if the message is the link's.
+    #[inline]
     fn intercept(&mut self, peer: PeerId, bound: LinkKey, key: LinkKey, message: &Message) -> bool {
         match &message.body {
             Body::Request {

@@ -56,6 +56,7 @@ impl Node {
     }
 
     /// Returns an app's link. Behind a gateway, the first message in either direction creates it.
+    #[inline]
     pub(super) fn find_or_open_link(&mut self, app: &AppId) -> Result<LinkKey, Undelivered> {
         if *app == self.config.app_id {
             return Err(Undelivered::SelfAddressed);

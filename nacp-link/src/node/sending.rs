@@ -1,5 +1,7 @@
 //! The application's send commands.
 
+use std::hint::cold_path;
+
 use nacp_proto::{Body, Payload, Signal, Text};
 
 use super::*;
@@ -9,11 +11,13 @@ use crate::{Answer, Refused, Request, RunningId, StreamId, SubscriptionId, Tell,
 
 impl Node {
     /// The link to an app that something is sent to.
+    #[inline]
     fn route(&mut self, to: &AppId, body: impl FnOnce() -> Body) -> Result<LinkKey, Undelivered> {
         if !self.is_running() {
             return Err(Undelivered::Terminated);
         }
         self.find_or_open_link(to).inspect_err(|reason| {
+            cold_path();
             let reason = if *reason == Undelivered::SelfAddressed {
                 Reason::SelfAddressed
             } else {
@@ -26,6 +30,7 @@ impl Node {
     }
 
     /// Lets a link send something, and lets it go out.
+    #[inline]
     fn send<T, E: From<Undelivered>>(
         &mut self,
         link: LinkKey,
@@ -63,6 +68,7 @@ impl Node {
     ///
     /// # Errors
     /// [`Refused`] if it was not queued. Its token then never settles.
+    #[inline]
     pub fn request(
         &mut self,
         now: Instant,
@@ -193,6 +199,7 @@ impl Node {
     ///
     /// A response that exceeds the peer's size limit is replaced by `processor-rejected`, and
     /// settles as `too-large`.
+    #[inline]
     pub fn respond(
         &mut self,
         now: Instant,
@@ -203,6 +210,7 @@ impl Node {
         self.out.set_now(now);
         let link = self.links.get_mut(running.link);
         let Some(link) = link.filter(|link| link.session().is_current(running)) else {
+            cold_path();
             return self.out.undelivered(token, Undelivered::Discarded);
         };
         link.respond(&running.request, answer, token, &mut self.out);

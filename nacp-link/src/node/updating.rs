@@ -26,6 +26,7 @@ impl Node {
     }
 
     /// Leaves the update to `poll_transmit` if the input was small, so that it runs once per batch.
+    #[inline]
     pub(super) fn update_or_defer(&mut self, is_small: bool) {
         self.deferred_updates += 1;
         if !(is_small && self.out.has_fast_path()) || self.deferred_updates >= MAX_DEFERRED_UPDATES
@@ -34,6 +35,7 @@ impl Node {
         }
     }
 
+    #[inline]
     pub(super) fn update_links(&mut self) {
         while let Some(key) = self.out.next_touched() {
             let Some(link) = self.links.get_mut(key) else {

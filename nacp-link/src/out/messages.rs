@@ -11,6 +11,7 @@ pub(crate) const NO_PLACE: u64 = (1 << MessageId::SEQUENCE_BITS) - 1;
 
 impl Out {
     /// Generates a record's id. It encodes the position, so an ACK finds the record without hashing.
+    #[inline]
     pub(crate) fn id_at(&mut self, place: Place) -> MessageId {
         MessageId::sequenced(place.to_bits(), self.random.next_u64())
     }

@@ -1,5 +1,6 @@
 //! Counters, log events and reports. A report is built only if the application has enabled it.
 
+use std::hint::cold_path;
 use std::time::Instant;
 
 use nacp_proto::{AppId, Decoded, Encoded, Envelope, Message, MessageId, MessageType, Text};
@@ -42,11 +43,13 @@ impl Out {
         self.report_peer(Report::PeerError { peer, reason });
     }
 
+    #[inline]
     pub(crate) fn inbound(&mut self, peer: PeerId, decoded: &Decoded) {
         let message_type = decoded.message_type();
         tracing::debug!(target: LOG, ?peer, ?message_type, id = %decoded.envelope().id, from = %decoded.envelope().from, "inbound");
         self.totals.received(message_type);
         if self.interest.contains(Interest::inbound(message_type)) {
+            cold_path();
             let subject = Box::new(decoded.into());
             self.report(Report::Inbound { peer, subject });
         }

@@ -4,6 +4,7 @@ use super::Out;
 use crate::{Event, RunningId, Settlement, StreamEnd, StreamId, Token, Undelivered};
 
 impl Out {
+    #[inline]
     pub(crate) fn settle(&mut self, token: Option<Token>, settlement: Settlement) {
         if let Some(token) = token {
             self.tell(Event::Settled { token, settlement });

@@ -64,6 +64,7 @@ pub(super) struct Acks {
 }
 
 impl Peer {
+    #[inline]
     pub(crate) fn acknowledge(&mut self, to: &AppId, id: MessageId, mut when: Ack, out: &mut Out) {
         let responses = u16::from(matches!(when, Ack::CompactResponse | Ack::Patient));
         let joins = |acks: &&mut Acks| {
@@ -102,6 +103,7 @@ impl Peer {
         }
     }
 
+    #[inline]
     fn schedule_acks(&mut self, when: Ack, since: Instant, out: &mut Out) {
         let due = || since.checked_add(when.delay());
         if when == Ack::Patient {
@@ -119,6 +121,7 @@ impl Peer {
         }
     }
 
+    #[inline]
     fn overtake_or_flush(&mut self, next: &Encoded, out: &mut Out) {
         let Some(acks) = &mut self.acks else { return };
         let is_prompt = self.own_bytes <= MAX_BYTES_AHEAD && self.relayed.is_empty();

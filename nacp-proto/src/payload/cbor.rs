@@ -25,6 +25,7 @@ pub(super) struct ByteString {
 const _: () = assert!(size_of::<Cbor>() == size_of::<Bytes>());
 
 impl Cbor {
+    #[inline]
     pub(super) fn byte_string(prefix: &[u8], bytes: Bytes) -> Self {
         let is_joined = bytes.len() <= JOINED_PAYLOAD;
         let room = if is_joined { bytes.len() } else { 0 };

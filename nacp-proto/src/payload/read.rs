@@ -17,6 +17,7 @@ mod typed_array;
 
 use std::any::type_name;
 use std::borrow::Cow;
+use std::hint::cold_path;
 use std::str::FromStr;
 
 use serde::de::{self, DeserializeOwned, Visitor};
@@ -53,7 +54,10 @@ pub(super) fn read<T: DeserializeOwned>(cbor: &[u8], method: Method) -> Result<T
         Ok(value) => Ok(read_signed(cbor, before)
             .or_else(|| read_with_addresses(cbor, before))
             .unwrap_or(value)),
-        Err(error) => read_again(cbor, method, Failure::new(error, &binary)),
+        Err(error) => {
+            cold_path();
+            read_again(cbor, method, Failure::new(error, &binary))
+        }
     }
 }
 
@@ -118,6 +122,7 @@ struct Reader<'de> {
 }
 
 impl<'de> Reader<'de> {
+    #[inline]
     const fn new(scanner: Scanner<'de>, pass: Pass) -> Self {
         Self {
             scanner,
@@ -130,6 +135,7 @@ impl<'de> Reader<'de> {
         }
     }
 
+    #[inline]
     fn read_all<T: DeserializeOwned>(&mut self) -> Result<T> {
         let value = T::deserialize(&mut *self)?;
         self.scanner.finish()?;
@@ -167,6 +173,7 @@ impl<'de> Reader<'de> {
     }
 
     /// The next head that is no tag.
+    #[inline]
     fn head(&mut self) -> Result<Head> {
         loop {
             let head = self.scanner.head()?;
@@ -261,6 +268,7 @@ impl<'de> Reader<'de> {
         text.ok_or(PayloadReadError::NotUtf8)
     }
 
+    #[inline]
     fn bytes<V: Visitor<'de>>(&mut self, head: Head, visitor: V) -> Result<V::Value> {
         match self.scanner.string(head)? {
             Cow::Borrowed(bytes) => visitor.visit_borrowed_bytes(bytes),
@@ -454,6 +462,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         self.deserialize_str(visitor)
     }
 
+    #[inline]
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         let head = self.head()?;
         if head.is(Major::Bytes) || self.takes_text_as_bytes(head, &visitor) {
@@ -463,6 +472,7 @@ impl<'de> de::Deserializer<'de> for &mut Reader<'de> {
         }
     }
 
+    #[inline]
     fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         self.deserialize_bytes(visitor)
     }

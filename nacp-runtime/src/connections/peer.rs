@@ -73,6 +73,7 @@ impl Peer {
     }
 
     /// Fails with the message's place in its lane if it can never be sent.
+    #[inline]
     pub(crate) fn queue(&mut self, lane: Lane, encoded: Encoded) -> Result<(), u64> {
         let index = self.sent;
         self.sent += u64::from(lane == Lane::Bulk);
@@ -117,6 +118,7 @@ impl PeerIo {
         commands.reader.wake_by_ref();
     }
 
+    #[inline]
     pub(crate) fn poll_command(&self, cx: &Context<'_>) -> Poll<Command> {
         let mut commands = self.commands.lock();
         commands.reader.clone_from(cx.waker());
@@ -127,6 +129,7 @@ impl PeerIo {
     }
 
     /// Writes what is queued, and returns what has been accepted; `None` if another task writes it.
+    #[inline]
     pub(crate) fn flush(&self, may_batch: bool) -> Option<Accepted> {
         if may_batch {
             self.sender.flush_soon()

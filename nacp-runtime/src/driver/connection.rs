@@ -1,6 +1,7 @@
 //! The reader and writer tasks of a connection.
 
 use std::future::poll_fn;
+use std::hint::cold_path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::vec::Drain;
@@ -128,6 +129,7 @@ struct Reader {
 impl Reader {
     async fn run(&mut self, receiver: &mut Receiver) {
         let fault = self.read(receiver).await.err();
+        cold_path();
         let close = match fault {
             None => Close::Flush,
             Some(_) => Close::Abort,
@@ -199,6 +201,7 @@ impl Reader {
             let congested = std::mem::take(&mut deferred.wakes.congested);
             deferred.finish(driver);
             if !congested.is_empty() {
+                cold_path();
                 self.wait_for_readers(&congested).await;
             }
             if messages.len() == 0 {
@@ -208,6 +211,7 @@ impl Reader {
     }
 
     /// Feeds the next messages to the node. If they wake several tasks, starts gathering their sends and returns `true`.
+    #[inline]
     fn feed(
         &self,
         messages: &mut Drain<'_, Inbound>,
@@ -220,6 +224,7 @@ impl Reader {
             .map(|first| first.decoded.envelope().from.clone());
         self.driver.feed(Flush::Into(deferred), |state, now| {
             if is_progress {
+                cold_path();
                 state.node().handle_progress(now, self.peer);
             }
             for message in messages.take(MAX_BATCH) {

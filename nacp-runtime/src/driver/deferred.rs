@@ -1,6 +1,7 @@
 //! The work that waits until the lock is released.
 
 use std::cell::Cell;
+use std::hint::cold_path;
 use std::mem::take;
 use std::sync::Arc;
 
@@ -36,14 +37,19 @@ pub(super) struct Deferred {
 
 impl Deferred {
     /// Returns empty buffers, already allocated if this thread has used some before.
+    #[inline]
     pub(super) fn new(may_batch: bool) -> Box<Self> {
         let spare = SPARE.try_with(Cell::take).ok().flatten();
-        let mut deferred = spare.unwrap_or_default();
+        let mut deferred = spare.unwrap_or_else(|| {
+            cold_path();
+            Box::default()
+        });
         deferred.may_batch = may_batch;
         deferred
     }
 
     /// Does the work, and any that results from it.
+    #[inline]
     pub(super) fn finish(mut self: Box<Self>, driver: &Arc<Driver>) {
         for _ in 0..MAX_ROUNDS {
             self.wakes.run();
@@ -55,11 +61,13 @@ impl Deferred {
                 return self.recycle();
             }
         }
+        cold_path();
         let owner = Arc::clone(driver);
         driver.scheduler.spawn(async move { self.finish(&owner) });
     }
 
     /// Writes what is queued, and reports to the node what the transports have accepted.
+    #[inline]
     fn write(&mut self, driver: &Arc<Driver>) {
         if !self.writes.carried.is_empty() {
             self.carry(driver);
@@ -71,6 +79,7 @@ impl Deferred {
         }
         self.writes.flushes.clear();
         for (io, how) in &self.writes.closes {
+            cold_path();
             io.sender.close(*how);
         }
         self.writes.closes.clear();
@@ -97,6 +106,7 @@ impl Deferred {
         }
     }
 
+    #[inline]
     fn is_empty(&self) -> bool {
         self.writes.flushes.is_empty()
             && self.writes.closes.is_empty()
@@ -105,6 +115,7 @@ impl Deferred {
             && self.wakes.list.is_empty()
     }
 
+    #[inline]
     fn recycle(mut self: Box<Self>) {
         self.wakes.congested.clear();
         let capacities = [

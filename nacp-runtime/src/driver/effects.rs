@@ -1,5 +1,6 @@
 //! Routes each of the endpoint's effects to its part, under the lock.
 
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -13,6 +14,7 @@ use crate::observers::notices::Notice;
 use crate::pending::streams::Half;
 
 impl State {
+    #[inline]
     pub(super) fn drain(&mut self, now: Instant, driver: &Arc<Driver>, out: &mut Deferred) {
         if driver.options.hub.is_some() {
             self.endpoint.set_hub_clock(now, wall_clock_at(now));
@@ -32,6 +34,7 @@ impl State {
             }
         }
         if self.serving.is_draining() {
+            cold_path();
             driver.calls_changed.notify_waiters();
         }
         let is_busy = |(peer, _): &(PeerId, _)| self.endpoint.node().is_busy(*peer);
@@ -41,12 +44,18 @@ impl State {
         }
     }
 
+    #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let deadlines = self.endpoint.poll_timeout().into_iter();
-        deadlines.chain(self.start_order.poll_timeout()).min()
+        let next = self.endpoint.poll_timeout();
+        match self.start_order.poll_timeout() {
+            Some(reserved) => Some(next.map_or(reserved, |next| next.min(reserved))),
+            None => next,
+        }
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the endpoint handles them")]
+    /// Routes the events that come with each message.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "they are rare")]
+    #[inline]
     fn route_event(
         &mut self,
         now: Instant,
@@ -67,18 +76,6 @@ impl State {
                 let request = self.serving.add_request(now, request);
                 self.start_order.push(handler, request, &mut out.queues);
             }
-            Event::Abandoned { running, .. } => self.serving.abandon(&running, wakes),
-            Event::Cancelled { running, reason } => self.serving.cancel(&running, reason, wakes),
-            Event::Dial(id) => {
-                if let Some(attempt) = self.dialler.attempt(id) {
-                    dial::spawn_dial(driver, id, &attempt);
-                }
-            }
-            Event::Room(app) => wakes.wake(pending.senders.waker(&app)),
-            Event::Authorize(authorize) => {
-                let identity = self.connections.identity(authorize.peer);
-                accept::ask_policy(driver, *authorize, identity);
-            }
             Event::Notified {
                 stream,
                 from,
@@ -90,6 +87,27 @@ impl State {
                     let event = (from, hit_sub_name, payload);
                     wakes.pushed(subscription.push(event, missed, &mut observers.notices));
                 }
+            }
+            event => self.route_rare_event(event, driver, out),
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the endpoint handles them")]
+    #[cold]
+    fn route_rare_event(&mut self, event: Event, driver: &Arc<Driver>, out: &mut Deferred) {
+        let (pending, observers, wakes) = (&mut self.pending, &mut self.observers, &mut out.wakes);
+        match event {
+            Event::Abandoned { running, .. } => self.serving.abandon(&running, wakes),
+            Event::Cancelled { running, reason } => self.serving.cancel(&running, reason, wakes),
+            Event::Dial(id) => {
+                if let Some(attempt) = self.dialler.attempt(id) {
+                    dial::spawn_dial(driver, id, &attempt);
+                }
+            }
+            Event::Room(app) => wakes.wake(pending.senders.waker(&app)),
+            Event::Authorize(authorize) => {
+                let identity = self.connections.identity(authorize.peer);
+                accept::ask_policy(driver, *authorize, identity);
             }
             Event::StreamEnded { stream, reason } => {
                 let ended = pending.subscriptions.remove(&stream);

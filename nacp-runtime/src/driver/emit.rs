@@ -1,5 +1,6 @@
 //! Events for local listeners and remote subscribers.
 
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -115,6 +116,7 @@ impl Driver {
         result.map(|()| hits)
     }
 
+    #[inline]
     pub(super) fn emit_of_request(
         self: &Arc<Self>,
         id: &MessageId,
@@ -125,6 +127,7 @@ impl Driver {
         if !self.has_audience() {
             return;
         }
+        cold_path();
         let name = format!("nacp:{kind}:{}:{what}", escape_segment(&id.to_text()));
         // Building the payload takes many times the memory of a structured result.
         if self.has_remotes() || self.bus.has_listener(&name) {
@@ -133,6 +136,7 @@ impl Driver {
     }
 }
 
+#[inline]
 pub(super) fn emit_response(
     driver: &Arc<Driver>,
     id: &MessageId,

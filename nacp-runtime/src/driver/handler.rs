@@ -53,6 +53,7 @@ impl<H> Timed<H> {
     }
 
     /// Runs one poll. `began` is given for the first.
+    #[inline]
     fn poll(
         &self,
         run: &Run,
@@ -79,6 +80,7 @@ fn guarded<T>(run: &Run, code: impl FnOnce() -> T) -> std::thread::Result<T> {
 }
 
 impl<H: Handler> DynHandler<Driver> for Timed<H> {
+    #[inline]
     fn start(
         self: Arc<Self>,
         driver: &Arc<Driver>,
@@ -109,6 +111,7 @@ impl<H: Handler> DynHandler<Driver> for Timed<H> {
         })
     }
 
+    #[inline]
     fn pace(&self) -> Pace {
         self.polls.pace()
     }
@@ -205,6 +208,7 @@ impl DynHandler<Driver> for Sequential {
     }
 }
 
+#[cold]
 pub(super) fn panicked(panic: &(dyn Any + Send)) -> Answer {
     let owned = || panic.downcast_ref::<String>().map(String::as_str);
     let text = panic

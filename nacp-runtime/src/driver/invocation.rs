@@ -1,5 +1,6 @@
 //! A handler's view of its request.
 
+use std::hint::cold_path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
@@ -27,6 +28,7 @@ pub struct Invocation {
 }
 
 impl Invocation {
+    #[inline]
     pub(super) fn new(driver: &Arc<Driver>, run: &Arc<Run>) -> Self {
         Self {
             driver: Arc::clone(driver),
@@ -65,10 +67,12 @@ impl Invocation {
     }
 
     /// Returns an argument that is one large byte string, without a copy and no longer charged to the caller.
+    #[inline]
     pub fn detach_bytes(&self, argument: &Payload) -> Option<Bytes> {
         if argument.len() < Account::MIN_DETACHED {
             return None;
         }
+        cold_path();
         let bytes = argument.as_byte_string()?;
         self.driver
             .lock()

@@ -1,5 +1,6 @@
 //! Ability calls that find capacity at once, and so need no boxed future.
 
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -24,6 +25,7 @@ impl Driver {
     /// # Errors
     ///
     /// Returns [`Refused::Full`] where [`request`](Self::request) would wait, and otherwise why the call failed.
+    #[inline]
     pub fn try_request(self: &Arc<Self>, request: &Request) -> Result<QueuedRequest, Refused> {
         let send = |state: &mut State, now| {
             if state.pending.senders.len(&request.to) > 0 {
@@ -31,6 +33,7 @@ impl Driver {
             }
             let sent = state.send_awaited(|node, token| node.request(now, request, token));
             sent.map_err(|refused| {
+                cold_path();
                 state
                     .failure(state.unless_redialling(refused, &request.to, now))
                     .map_or(Refused::Full, Refused::Undelivered)
@@ -65,6 +68,7 @@ impl QueuedRequest {
 }
 
 impl Drop for QueuedRequest {
+    #[inline]
     fn drop(&mut self) {
         self.driver
             .cancel_unsettled(&self.pending, |endpoint, now, _| {

@@ -1,5 +1,6 @@
 //! Sends with backpressure, and the futures that wait for their outcome.
 
+use std::hint::cold_path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -154,12 +155,14 @@ impl Driver {
         guard.pending.settled().await
     }
 
+    #[inline]
     pub(super) fn cancel_unsettled(
         self: &Arc<Self>,
         pending: &Completion,
         cancel: impl FnOnce(&mut Endpoint, Instant, Token),
     ) {
         if !pending.is_settled() {
+            cold_path();
             self.drive(|state, now| {
                 let waiter = state.pending.tokens.remove(pending.token);
                 waiter.inspect(|_| cancel(&mut state.endpoint, now, pending.token))

@@ -21,6 +21,7 @@ impl Host for Driver {
         respond_all(self, flush, answers);
     }
 
+    #[inline]
     fn respond_or_gather(self: &Arc<Self>, run: &Run, answer: Answer) -> bool {
         claim_response(self, run, &answer);
         let flush = match run.job() {
@@ -61,6 +62,7 @@ pub(super) fn respond_all(driver: &Arc<Driver>, flush: Flush<'_>, mut answers: A
 }
 
 /// Publishes a run's first response on the bus. Returns `false` for a later one.
+#[inline]
 pub(super) fn claim_response(driver: &Arc<Driver>, run: &Run, answer: &Answer) -> bool {
     let is_first = run.claim_response();
     if is_first {

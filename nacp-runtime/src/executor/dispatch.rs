@@ -52,6 +52,7 @@ pub(crate) fn spawn<H: Host>(host: &Arc<H>, queues: Queues<H>) {
     });
 }
 
+#[inline]
 fn poll_all<H: Host>(host: &Arc<H>, queues: &Queues<H>) -> bool {
     let poll = |queue: &Arc<Queue<H>>| poll_short(host, queue, queue.lock());
     // The next caller's handlers follow on this thread.
@@ -62,6 +63,7 @@ fn poll_all<H: Host>(host: &Arc<H>, queues: &Queues<H>) -> bool {
 }
 
 /// Polls the short handlers at the front. Returns whether a start task will continue.
+#[inline]
 fn poll_short<'a, H: Host>(
     host: &Arc<H>,
     queue: &'a Arc<Queue<H>>,
@@ -81,6 +83,7 @@ fn poll_short<'a, H: Host>(
 }
 
 /// Gives tasks to the handlers that are pending after their first poll, and returns the results of the others.
+#[inline]
 fn collect<H: Host>(host: &Arc<H>, queues: &mut Queues<H>) -> Answers {
     let mut answers = Vec::new();
     for queue in queues.drain(..) {

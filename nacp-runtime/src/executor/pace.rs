@@ -45,6 +45,7 @@ impl Polls {
         }
     }
 
+    #[inline]
     pub(crate) fn pace(&self) -> Pace {
         match self.slow.load(Relaxed) {
             0 | 1 => Pace::Short,
@@ -60,6 +61,7 @@ impl Polls {
         self.heavy_requests.load(Relaxed) == 0
     }
 
+    #[inline]
     pub(crate) fn note_first(&self, took: Duration) {
         let before = self.slow.load(Relaxed);
         let missing = (before >> u32::BITS).saturating_sub(1) << u32::BITS;
@@ -69,6 +71,7 @@ impl Polls {
         }
     }
 
+    #[inline]
     pub(crate) fn note_later(&self, took: Duration, is_last: bool) {
         if took > HEAVY_POLL {
             self.heavy_requests.store(HEAVY_REQUESTS, Relaxed);

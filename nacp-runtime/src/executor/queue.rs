@@ -64,6 +64,7 @@ impl<H: Host> Queue<H> {
     }
 
     /// Appends a request, or with `None` reserves a place.
+    #[inline]
     pub(super) fn push(&self, request: Option<Request<H>>) {
         self.lock().waiting.push_back(request);
     }
@@ -79,6 +80,7 @@ impl<H: Host> Queue<H> {
     }
 
     /// Polls the front once. The lock is released meanwhile, but the next request may not start.
+    #[inline]
     pub(super) fn poll_front<'a>(
         &'a self,
         host: &Arc<H>,
@@ -137,6 +139,7 @@ impl<H: Host> State<H> {
 
     /// Takes the front, and returns whether it may share a task. Its future is made under the queue's lock, where a sequential
     /// handler takes its turn.
+    #[inline]
     pub(super) fn pop(&mut self, host: &Arc<H>) -> Option<(Running, bool)> {
         let request = self.waiting.pop_front()??;
         if self.waiting.is_empty() {

@@ -47,6 +47,7 @@ impl Scheduler {
         self.watchdog.as_ref()
     }
 
+    #[inline]
     pub(crate) fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,

@@ -30,6 +30,7 @@ impl<H: Host> StartOrder<H> {
         }
     }
 
+    #[inline]
     pub(crate) fn push(
         &mut self,
         handler: SharedHandler<H>,

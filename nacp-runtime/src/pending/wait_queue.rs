@@ -1,5 +1,6 @@
 //! The senders that wait for capacity on each link.
 
+use std::hint::cold_path;
 use std::sync::Arc;
 use std::task::{Wake, Waker};
 
@@ -24,7 +25,12 @@ impl Wake for WaitQueue {
 pub(crate) struct WaitQueues(HashMap<AppId, (Arc<WaitQueue>, usize)>);
 
 impl WaitQueues {
+    #[inline]
     pub(crate) fn len(&self, app: &AppId) -> usize {
+        if self.0.is_empty() {
+            return 0;
+        }
+        cold_path();
         self.0.get(app).map_or(0, |(_, len)| *len)
     }
 

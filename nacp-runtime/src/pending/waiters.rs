@@ -28,6 +28,7 @@ pub(crate) struct Completion {
 }
 
 impl Waiters {
+    #[inline]
     pub(crate) fn insert(&mut self) -> Completion {
         let (sender, receiver) = oneshot::channel();
         let key = self.0.insert(Waiter {
@@ -42,6 +43,7 @@ impl Waiters {
     }
 
     /// Gives a command a token, which settles only if the command is accepted.
+    #[inline]
     pub(crate) fn track<T, E>(
         &mut self,
         command: impl FnOnce(Token) -> Result<T, E>,
@@ -56,6 +58,7 @@ impl Waiters {
         self.0.remove(key(token))
     }
 
+    #[inline]
     pub(crate) fn settle(&mut self, token: Token, settlement: Settlement, wakes: &mut Wakes) {
         if let Some(waiter) = self.remove(token) {
             wakes.list.push(Wake::Settled(waiter.sender, settlement));

@@ -74,6 +74,7 @@ impl<H> Handlers<H> {
         }
     }
 
+    #[inline]
     pub(crate) fn of_request(&self, request: &Requested) -> SharedHandler<H> {
         let (kind, name) = (request.kind, request.target.as_deref());
         let ability = name.filter(|_| kind == RequestKind::Ability);

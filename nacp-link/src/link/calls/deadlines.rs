@@ -1,6 +1,7 @@
 //! The response timeouts of a link's calls.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::hint::cold_path;
 use std::time::Instant;
 
 use nacp_proto::MessageId;
@@ -25,6 +26,7 @@ impl Deadlines {
         if self.queue.len() < MAX_QUEUED && self.queue.back().is_none_or(|(last, _)| *last <= at) {
             self.queue.push_back((at, id));
         } else {
+            cold_path();
             self.tree.insert((at, id));
         }
     }
@@ -47,6 +49,7 @@ impl Deadlines {
         }
     }
 
+    #[inline]
     pub(super) fn first(&self) -> Option<Instant> {
         match (self.queue.front(), self.tree.first()) {
             (Some((queued, _)), Some((other, _))) => Some(*queued.min(other)),

@@ -1,5 +1,7 @@
 //! The app's requests, from their admission to their response (specification, section 8).
 
+use std::hint::cold_path;
+
 use hashbrown::hash_map::Entry;
 use nacp_proto::{Envelope, MessageId, MessageType, RequestKind, Response, Signal, Text};
 
@@ -98,14 +100,17 @@ impl Inbound {
             requested.target.as_deref().unwrap_or_default(),
         );
         if let Some(error) = self.unavailability(cx, kind, target, unread, out) {
+            cold_path();
             return Err(Rejection::Unavailable(error));
         }
         let Entry::Vacant(entry) = self.running.entry(requested.id.clone()) else {
+            cold_path();
             return Err(Rejection::Duplicate);
         };
         if cx.config.permissions().is_some()
             && Wish::of(kind, target).is_some_and(|action| !cx.may(action))
         {
+            cold_path();
             return Err(Rejection::Forbidden);
         }
         let mut retained = cost_of_headers(requested.options.as_deref());
@@ -131,6 +136,7 @@ impl Inbound {
     }
 
     /// Returns why a request cannot be served now.
+    #[inline]
     fn unavailability(
         &self,
         cx: &Context,

@@ -97,6 +97,7 @@ impl Liveness {
     }
 
     /// Handles a response. Returns `None` unless it answers the pending heartbeat, and then whether that was a challenge.
+    #[inline]
     pub(crate) fn heartbeat_answered(&mut self, id: &MessageId, out: &Out) -> Option<bool> {
         let heartbeat = &mut self.heartbeat;
         let pending = heartbeat.pending.take_if(|pending| pending.id == *id)?;

@@ -1,5 +1,6 @@
 //! The caps of the backlog and of ack-pending: backpressure and eviction (specification, section 6).
 
+use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::{Account, MessageId, MessageType, Payload};
@@ -44,6 +45,7 @@ pub(crate) enum Unread {
 }
 
 /// Applies the overflow policy. Returns the rank with which a message evicts older ones, or `None` if it evicts nothing.
+#[inline]
 pub(crate) fn evicting_rank(cx: &Context, rank: Rank) -> Option<Rank> {
     if rank == Rank::Exempt && !cx.config.is_strict() {
         return None;
@@ -173,6 +175,7 @@ impl Outbound {
     }
 
     /// Emits [`Event::Room`] if a refused send now fits.
+    #[inline]
     pub(crate) fn announce_room(&mut self, cx: &Context, out: &mut Out) {
         self.backpressure.next_check = None;
         self.backpressure.is_congested =
@@ -180,6 +183,7 @@ impl Outbound {
         let Some(bytes) = self.backpressure.wanted else {
             return;
         };
+        cold_path();
         if self.has_room_for(cx, bytes) {
             self.backpressure.wanted = None;
             out.tell(Event::Room(cx.app.clone()));
@@ -189,6 +193,7 @@ impl Outbound {
     }
 
     /// An empty outbox needs no spare memory, since nothing that it could send would release any.
+    #[inline]
     pub(crate) fn has_room_for(&self, cx: &Context, bytes: u64) -> bool {
         self.outbox.has_room_for(bytes) && (self.outbox.is_empty() || self.has_memory(cx))
     }
@@ -205,6 +210,7 @@ impl Outbound {
     }
 
     /// Returns whether the backlog is so short that submitting it can wait for the end of the batch.
+    #[inline]
     pub(crate) fn may_defer_update(&self, config: &Config) -> bool {
         let backlog = self.outbox.load(Part::Backlog);
         backlog.count < config.queue_max_count / 2
@@ -226,6 +232,7 @@ impl Outbound {
     // ---- memory
 
     /// Returns whether there is memory for local sends, which must never cause an eviction on their own.
+    #[inline]
     pub(crate) fn has_memory(&self, cx: &Context) -> bool {
         cx.memory.allows_outbox(|| (self.cost(), self.own_cost()))
     }

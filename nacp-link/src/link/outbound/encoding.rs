@@ -1,5 +1,7 @@
 //! Encodes each message once, in the compact or the map envelope (specification, section 3.3).
 
+use std::hint::cold_path;
+
 use nacp_proto::{
     Body, Compact, Encoded, EnvelopeRef, MessageId, MessageType, Payload, RequestKind,
 };
@@ -49,6 +51,7 @@ impl Outgoing for &Request {
         Some(&self.payload)
     }
 
+    #[inline]
     fn compact<'a>(&'a self, envelope: EnvelopeRef<'a>) -> Option<Compact<'a>> {
         if self.kind != RequestKind::Ability || self.key.is_some() || !self.headers.is_empty() {
             return None;
@@ -108,6 +111,7 @@ impl Outbound {
     }
 
     /// Deferred ACKs must not exhaust a small window or the memory. The app defers no more than one ACK message holds.
+    #[inline]
     fn tolerates_deferred_ack(&self, cx: &Context) -> bool {
         let largest = Compact::MAX_PAYLOAD as u64;
         self.outbox.len().min(MAX_JOINED_ACKS) < cx.config.queue_max_count / 2
@@ -116,6 +120,7 @@ impl Outbound {
     }
 
     /// Returns a record's bytes for the present route. The record keeps its own, by which the outbox accounts for it.
+    #[inline]
     pub(super) fn for_route(&self, cx: &Context, record: &Record, out: &Out) -> Encoded {
         let encoded = &record.encoded;
         // All other records wait for the ACK of one that is sent alone.
@@ -124,6 +129,7 @@ impl Outbound {
             && is_compact(encoded)
             && let Some(message) = out::read(encoded)
         {
+            cold_path();
             return message.encode();
         }
         encoded.clone()
@@ -148,6 +154,7 @@ fn encode_map(
 }
 
 /// Returns whether the app may hold back this record's ACK for long, which then says nothing about the connection.
+#[inline]
 pub(super) fn has_patient_ack(cx: &Context, record: &Record, out: &Out) -> bool {
     record.message_type == MessageType::Response
         && is_compact(&record.encoded)

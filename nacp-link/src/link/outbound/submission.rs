@@ -1,5 +1,6 @@
 //! Submission to the transport, acceptance, and rewinding after a disconnect (specification, section 5).
 
+use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::Encoded;
@@ -63,6 +64,7 @@ impl Outbound {
         while let Some(next) = self.outbox.peek() {
             let place = next.place;
             if next.record.is_cancelled {
+                cold_path();
                 self.outbox.remove(place);
                 continue;
             }
@@ -85,6 +87,7 @@ impl Outbound {
     }
 
     /// Returns whether ack-pending, the app's deduplication window and its gateway have room for one more record.
+    #[inline]
     fn may_submit(&self, cx: &Context, rank: Rank, bytes: u64, span: Load) -> bool {
         let (in_flight, pending) = (self.outbox.in_flight(), self.outbox.ack_pending());
         if self.poison.is_isolating() {
@@ -108,6 +111,7 @@ impl Outbound {
         fits_gateway && fits_window
     }
 
+    #[inline]
     fn hand_over(
         &mut self,
         cx: &Context,
@@ -123,6 +127,7 @@ impl Outbound {
         let is_replay = record.submitted_at.replace(out.now()).is_some();
         out.totals.sent(Some(record.message_type));
         if is_replay {
+            cold_path();
             out.totals.replay();
             self.replayed += 1;
         }
@@ -161,6 +166,7 @@ impl Outbound {
         Acceptance::Delivered
     }
 
+    #[inline]
     fn ack_timeout(&self, cx: &Context, place: Place) -> Duration {
         let timeout = cx.config.ack_timeout;
         if cx.state.gateway().is_none() {

@@ -1,6 +1,7 @@
 //! Finds an app through our gateways, where an introduction replaces the register (specification, section 9).
 
 use std::collections::VecDeque;
+use std::hint::cold_path;
 use std::time::{Duration, Instant};
 
 use nacp_proto::{Instance, MessageId};
@@ -100,6 +101,7 @@ impl Introduction {
         let Some((_, latest)) = self.sent.back() else {
             return false;
         };
+        cold_path();
         let mut same_route = self.sent.iter().rev().take_while(|(_, by)| by == latest);
         same_route.any(|(id, _)| id == introduction)
     }

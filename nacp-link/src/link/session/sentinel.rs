@@ -121,6 +121,7 @@ impl Session {
     }
 
     /// Returns whether the sentinel has a message to send.
+    #[inline]
     pub(crate) const fn is_sentinel_due(&self) -> bool {
         match &self.sentinel {
             Sentinel::None => self.is_foreign(),
@@ -158,6 +159,7 @@ impl Session {
     }
 
     /// Returns whether the sentinel awaits the response to this message.
+    #[inline]
     pub(crate) fn is_sentinel(&self, id: &MessageId) -> bool {
         self.sentinel.pending().is_some_and(|(own, _)| own == id)
     }
@@ -203,6 +205,7 @@ impl Session {
     }
 
     /// Returns when silence counts as a lost session. Silence during a periodic check may only mean that the app is offline.
+    #[inline]
     pub(crate) fn sentinel_deadline(&self) -> Option<Instant> {
         let Sentinel::Checking(check) = &self.sentinel else {
             return None;

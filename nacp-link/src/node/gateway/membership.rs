@@ -98,6 +98,7 @@ impl Node {
     }
 
     /// Broadcasts membership changes, unless the batching window is still open.
+    #[inline]
     pub(crate) fn broadcast_if_due(&mut self) {
         let fabric = self.fabric.as_ref();
         if fabric.is_some_and(|fabric| fabric.may_broadcast(self.out.now())) {

@@ -1,5 +1,7 @@
 //! Introductions, which replace the register between apps that reach each other through a gateway.
 
+use std::hint::cold_path;
+
 use super::*;
 use nacp_proto::{Decoded, RequestKind, Response, Text};
 
@@ -150,6 +152,7 @@ impl Node {
 
     /// Returns `true` if it has consumed the response: one to our introduction, or a gateway's `no-route`. That fails no
     /// other call, because the app may return within the grace period.
+    #[inline]
     pub(crate) fn introduction_answered(
         &mut self,
         gateway: LinkKey,
@@ -166,6 +169,7 @@ impl Node {
                 && link.outbound().is_unacknowledged(&response.parent_id)
                 && !link.is_unregister(&response.parent_id);
         }
+        cold_path();
         link.session_mut().introduction_mut().answered();
         let is_online = link.state() == LinkState::Online;
         if is_no_route(&response.outcome) && !is_online {

@@ -55,6 +55,7 @@ impl Links {
         self.by_key.get_mut(key).map(Box::as_mut)
     }
 
+    #[inline]
     pub(crate) fn key(&self, app: &AppId) -> Option<LinkKey> {
         if self.get(self.recent).is_some_and(|link| link.app() == app) {
             return Some(self.recent);
