@@ -123,6 +123,19 @@ fn a_failure_that_leaves_for_later_batches_is_lost_to_its_first() {
 }
 
 #[test]
+fn a_lost_failure_that_has_returned_but_not_succeeded_still_fails_an_older_dependent() {
+    let mut hub = hub().with_worker();
+    hub.submit("june", 0..2);
+    assert_eq!(hub.follow("june", 10), Some(JobStage::Delayed));
+    hub.finish(0, Answer::failed("broken"));
+    hub.pass(20);
+    assert_eq!(hub.lost("june"), [1, 1]);
+    hub.submit("june", 0..1);
+    hub.finish(0, Answer::ok(encode(&0)));
+    assert_eq!(hub.history().jobs[1].stage, JobStage::Failed);
+}
+
+#[test]
 fn a_store_that_is_full_of_small_failures_is_freed_and_no_crash_hides_one() {
     // Five writes delete 1, 2, 4, 8 and 15 jobs. Those that a crash leaves are counted again.
     for (crash_after, lost) in (1..).zip([59, 57, 53, 45, 30, 30, 30]) {
