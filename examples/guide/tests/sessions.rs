@@ -132,7 +132,11 @@ struct Running {
 
 impl Running {
     fn start(command: &str, folder: &Path, default_target: &str) -> Self {
-        let command = command.replace("cargo run --bin ", "").replace(" -- ", " ");
+        let command = if command.starts_with("cargo run") {
+            command.replace("cargo run --bin ", "").replace(" -- ", " ")
+        } else {
+            command.to_owned()
+        };
         let programs = Path::new(env!("CARGO_BIN_EXE_greeter")).parent().unwrap();
         let path = format!("{}:{}", programs.display(), env::var("PATH").unwrap());
         let (output, input) = pipe().unwrap();
