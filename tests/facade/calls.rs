@@ -43,6 +43,11 @@ over_both! {
         let error = app.request::<()>("math", "fail", &()).await.unwrap_err();
         assert!(matches!(&error, RequestError::Failed(told) if told.why.as_deref() == Some("processor-failed")));
         assert_eq!(error.to_string(), "failed: out of luck");
+        // `unwrap` prints this form.
+        assert_eq!(
+            format!("{error:?}"),
+            r#"Failed(Rejection { why: Some("processor-failed"), error: "out of luck", payload: Payload(19 bytes) })"#
+        );
 
         let error = app.request::<u64>("math", "question", "x").await.unwrap_err();
         assert_eq!(error.remote_error().as_deref(), Some("invalid digit found in string"));

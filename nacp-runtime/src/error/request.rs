@@ -64,7 +64,7 @@ pub enum RequestError {
 }
 
 /// An error response. It displays as its message, or as its reason code if it has no message.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Rejection {
     /// The reason code (`whyNotOk`), such as `processor-failed` or `key-in-use`.
@@ -75,7 +75,7 @@ pub struct Rejection {
 
 fn told_gone(reason: Undelivered) -> &'static str {
     if reason == Undelivered::SessionLost {
-        "the app has dropped the link: it reached its memory_max, the grace period ended, or it restarted (session-lost)"
+        "the app has restarted, or dropped the link after the grace period or at its memory_max (session-lost)"
     } else {
         "the app has left, or was unreachable for too long (peer-gone)"
     }
@@ -193,6 +193,18 @@ impl Rejection {
 }
 
 impl std::error::Error for Rejection {}
+
+/// Includes the message, because `unwrap` and a `main` that returns the error print this form.
+impl fmt::Debug for Rejection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Rejection");
+        fields.field("why", &self.why);
+        if let Some(told) = self.failure() {
+            fields.field("error", &told.error);
+        }
+        fields.field("payload", &self.payload).finish()
+    }
+}
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
