@@ -309,11 +309,7 @@ async fn carry_out(
 /// Checks an argument against its schema. Only native apps have schemas, and if the app withholds them, any argument passes.
 #[cfg_attr(
     not(feature = "validation"),
-    expect(
-        unused_variables,
-        clippy::unused_async,
-        reason = "only the handler checks"
-    )
+    expect(unused_variables, reason = "only the handler checks")
 )]
 async fn check_argument(
     session: &Session,
