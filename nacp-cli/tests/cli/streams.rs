@@ -273,10 +273,8 @@ fn a_restart_of_the_worker_is_a_lost_link() {
     relay.redirect(new.address().to_owned());
     drop(old);
     let run = finish(child);
-    assert_eq!(
-        (run.code, run.stderr.lines().next()),
-        (6, Some("error: undelivered: session-lost"))
-    );
+    let error = "error: the app has restarted, or dropped the link after the grace period or at its memory_max (session-lost)";
+    assert_eq!((run.code, run.stderr.lines().next()), (6, Some(error)));
 }
 
 #[test]

@@ -109,7 +109,7 @@ pub(super) const TRAFFIC: &[Known] = &[
         met: Met::Send,
         meaning: "The link was dropped: its grace period expired, or one side unregistered.",
         heals: "At the next connection; queued messages are lost.",
-        advice: "connect again and repeat the call",
+        advice: "connect again; a call may have run, so repeat it only if that is safe",
     },
     Known {
         word: "terminated",
