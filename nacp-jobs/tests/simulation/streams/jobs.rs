@@ -88,8 +88,9 @@ impl Host {
         let (job, owner) = (start.argument.decode::<usize>().unwrap(), Run(start.run));
         let record = &mut env.jobs[job];
         let is_repeat = std::mem::replace(&mut record.seen.has_started, true);
-        // A plain request is replayed to a new instance, like any other.
-        if record.plan.is_plain && is_repeat && record.seen.has_lost_link {
+        // A plain request is replayed to a new instance, like any other. The deduplication window ends with its session (6.1.9).
+        let may_return = record.plan.is_plain || record.seen.has_late_copy;
+        if may_return && is_repeat && record.seen.has_lost_link {
             return self.endpoint.handle_returned(
                 env.now(),
                 start.run,

@@ -1,8 +1,8 @@
 //! Connections that are slow and break, and a gateway that loses, repeats and reorders what it relays.
 
 use bytes::Bytes;
-use nacp_link::{DialId, Origin, PeerId, Source, Transmit};
-use nacp_proto::{Accepted, Decoded, Inbound, Message};
+use nacp_link::{DialId, Node, Origin, PeerId, Reason, Source, Transmit};
+use nacp_proto::{Accepted, Body, Decoded, Inbound, Message, MessageId};
 
 use super::host::{Host, Input, app_id};
 use super::scenario::{GATEWAY, NAMES};
@@ -59,12 +59,18 @@ impl Env {
             .mishaps
             .filter(|_| is_exposed)
             .map(|n| self.rng.index(n));
-        let delays: &[u64] = match mishap {
-            Some(0) if is_relayed(bytes) => &[],
-            Some(1) if is_relayed(bytes) => &[delay, late],
-            Some(2) if is_relayed(bytes) => &[late],
+        let victim = mishap.filter(|n| *n < 3).and_then(|_| relayed_id(bytes));
+        let delays: &[u64] = match (mishap, &victim) {
+            (Some(0), Some(_)) => &[],
+            (Some(1), Some(_)) => &[delay, late],
+            (Some(2), Some(_)) => &[late],
             _ => &[delay],
         };
+        if delays.contains(&late) {
+            for job in &mut self.jobs {
+                job.seen.has_late_copy |= job.seen.request == victim;
+            }
+        }
         for delay in delays {
             let to = from ^ 1;
             self.wake(
@@ -76,8 +82,25 @@ impl Env {
     }
 }
 
-fn is_relayed(bytes: &Bytes) -> bool {
-    matches!(Message::decode(bytes), Ok(Decoded::Message(it)) if it.from.as_str() != NAMES[GATEWAY])
+fn relayed_id(bytes: &Bytes) -> Option<MessageId> {
+    match Message::decode(bytes) {
+        Ok(Decoded::Message(it)) if it.from.as_str() != NAMES[GATEWAY] => Some(it.id.clone()),
+        _ => None,
+    }
+}
+
+/// Returns the id of a request, or that of its job if it is a part.
+fn request_of(message: &Message) -> Option<MessageId> {
+    let Body::Request {
+        target, options, ..
+    } = &message.body
+    else {
+        return None;
+    };
+    match target.as_deref() {
+        Some("NApp.part") => options.as_ref()?.parent_id.clone(),
+        _ => Some(message.id.clone()),
+    }
 }
 
 impl Host {
@@ -187,12 +210,23 @@ impl Host {
         let peer = *socket.peer.get_or_insert_with(accept);
         self.sockets.insert(peer, index);
         let decoded = Message::decode(&bytes).unwrap();
+        let mut request = None;
         if let Decoded::Message(it) = &decoded {
+            request = request_of(it);
             env.trace(
                 self.index,
                 format_args!("{} from {}: {:?}", it.id, it.from, it.body),
             );
         }
+        let refusals = |node: &Node| node.totals().count_of(Reason::ProcessorRejected);
+        // Only a link's one item under rule 17.3.4 may take the usage this far.
+        let is_full = node.memory_used() > node.memory_max() / 8 * 3;
+        let before = refusals(node);
         node.handle_message(now, peer, Inbound { bytes, decoded });
+        if is_full && refusals(node) > before {
+            for job in &mut env.jobs {
+                job.seen.lacked_memory |= request.is_some() && job.seen.request == request;
+            }
+        }
     }
 }

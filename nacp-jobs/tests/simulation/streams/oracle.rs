@@ -79,7 +79,8 @@ pub(super) fn check_job(job: &Record) {
         !(must_fail && job.has_succeeded()),
         "17.5.3 a failed job succeeds: {job:?}"
     );
-    if job.seen.has_lost_link || job.seen.is_given_up || job.seen.is_poisoned {
+    let seen = &job.seen;
+    if seen.has_lost_link || seen.is_given_up || seen.is_poisoned || seen.lacked_memory {
         return;
     }
     match &job.seen.outcome {

@@ -243,8 +243,13 @@ impl Script {
             5..14 => rng.index(scale / 2),
             _ => rng.index(30),
         };
+        // Parts need no credit. Like the calls, they must fit in the eighth of the memory that streams leave free.
+        let largest = match plan.is_plain {
+            true => setup.memory_max as usize / 8 / setup.jobs,
+            false => usize::MAX,
+        };
         Self {
-            sizes: (0..count).map(|_| size(rng)).collect(),
+            sizes: (0..count).map(|_| size(rng).min(largest)).collect(),
             write_time: rng.pick(&[0, 0, 0, 1, 20]),
             read_time: rng.pick(&[0, 0, 0, 3, 60]),
             ending: match rng.index(12) {
