@@ -199,8 +199,8 @@ impl fmt::Debug for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("Rejection");
         fields.field("why", &self.why);
-        if let Some(told) = self.failure() {
-            fields.field("error", &told.error);
+        if let Some(failure) = self.failure() {
+            fields.field("error", &failure.error);
         }
         fields.field("payload", &self.payload).finish()
     }
