@@ -59,18 +59,16 @@ impl Env {
             .mishaps
             .filter(|_| is_exposed)
             .map(|n| self.rng.index(n));
-        let victim = mishap.filter(|n| *n < 3).and_then(|_| relayed_id(bytes));
-        let delays: &[u64] = match (mishap, &victim) {
-            (Some(0), Some(_)) => &[],
-            (Some(1), Some(_)) => &[delay, late],
-            (Some(2), Some(_)) => &[late],
+        let delays: &[u64] = match mishap {
+            Some(0) if relayed_id(bytes).is_some() => &[],
+            Some(n @ (1 | 2)) if let victim @ Some(_) = relayed_id(bytes) => {
+                for job in &mut self.jobs {
+                    job.seen.has_late_copy |= job.seen.request == victim;
+                }
+                if n == 1 { &[delay, late] } else { &[late] }
+            }
             _ => &[delay],
         };
-        if delays.contains(&late) {
-            for job in &mut self.jobs {
-                job.seen.has_late_copy |= job.seen.request == victim;
-            }
-        }
         for delay in delays {
             let to = from ^ 1;
             self.wake(
