@@ -1,5 +1,6 @@
 //! The options that follow a handler: `sequential` and `at_most`.
 
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -33,6 +34,41 @@ async fn a_sequential_handler_delays_neither_other_callers_nor_other_handlers() 
         call.await.map(|()| clock.ms() / 1000)
     });
     assert_eq!(try_join_all(seconds).await?, [1, 2, 1, 1]);
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_callers_order_holds_through_a_gateway_and_a_disconnect() -> Outcome {
+    let network = MemoryTransport::new();
+    let net = Net::Memory(network.clone());
+    let written = Arc::new(Mutex::new(Vec::new()));
+    // Later requests take less time, so they would overtake earlier ones that ran concurrently.
+    let write = async |written: Arc<Mutex<Vec<(char, u64)>>>, (caller, n): (char, u64)| {
+        sleep(Duration::from_secs(4 - n)).await;
+        written.lock().unwrap().push((caller, n));
+        Ok::<_, HandlerError>(())
+    };
+    let gateway = net.server("gateway").gateway().start().await?;
+    let server = net
+        .node("server")
+        .ability("write", (written.clone(), write));
+    let server = server.sequential().start().await?;
+    server.connect(target(&gateway)).await?;
+    let a = caller_of(&net, "a", &gateway).await;
+    let b = caller_of(&net, "b", &gateway).await;
+    let calls = (0..4).flat_map(|n| [(&a, 'a', n), (&b, 'b', n)]);
+    let calls = calls.map(async |(caller, name, n)| {
+        if (name, n) == ('a', 2) {
+            network.cut();
+        }
+        caller.request::<()>("server", "write", &(name, n)).await
+    });
+    try_join_all(calls).await?;
+    let written = written.lock().unwrap();
+    for caller in ['a', 'b'] {
+        let order = written.iter().filter(|it| it.0 == caller).map(|it| it.1);
+        assert_eq!(order.collect::<Vec<_>>(), [0, 1, 2, 3]);
+    }
     Ok(())
 }
 
