@@ -296,6 +296,15 @@ fn who_calls_a_gateway_for_what_an_app_at_it_offers_is_told_how() {
 }
 
 #[test]
+fn a_call_to_an_app_that_the_gateway_lacks_names_the_reason_code() {
+    let gateway = Served::gateway("gateway");
+    let target = format!("absent@{}", gateway.address());
+    let run = run(&["call", "-t", &target, "echo", "5"]);
+    let error = "error: introduce: undelivered: no-route";
+    assert_eq!((run.code, run.stderr.lines().next()), (6, Some(error)));
+}
+
+#[test]
 fn probe_goes_further_when_it_is_asked_to() {
     let served = Served::start();
     let args = [

@@ -459,7 +459,13 @@ fn unanswered(stage: &'static str, error: &RequestError) -> Failure {
         } else {
             Exit::LinkLost
         };
-        return Failure::new(exit, stage, reason.as_str(), escaped(error.to_string()));
+        // In these cases the request may have run, which "undelivered" would deny.
+        let message = if matches!(error, RequestError::Gone(_) | RequestError::TimedOut) {
+            error.to_string()
+        } else {
+            format!("undelivered: {reason}")
+        };
+        return Failure::new(exit, stage, reason.as_str(), message);
     }
     if let RequestError::Decode(error) = error {
         let message = format!("cannot decode the response: {error}");
