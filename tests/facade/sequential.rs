@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use nacp::{HandlerError, Handlers, JobContext, MemoryTransport, NApp};
+use nacp::{HandlerError, Handlers, JobContext, LinkState, MemoryTransport, NApp};
 use tokio::time::sleep;
 
 use crate::isolation::passed_in_own_process;
-use crate::support::{Clock, Net, Outcome, capture_warnings, target};
+use crate::support::{Clock, Net, Outcome, capture_warnings, sees, target};
 
 async fn caller_of(net: &Net, name: &str, server: &NApp) -> NApp {
     let caller = net.node(name).start().await.unwrap();
@@ -38,7 +38,7 @@ async fn a_sequential_handler_delays_neither_other_callers_nor_other_handlers() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_callers_order_holds_through_a_gateway_and_a_disconnect() -> Outcome {
+async fn each_callers_order_holds_through_a_gateway_and_disconnects() -> Outcome {
     let network = MemoryTransport::new();
     let net = Net::Memory(network.clone());
     let written = Arc::new(Mutex::new(Vec::new()));
@@ -63,12 +63,44 @@ async fn each_callers_order_holds_through_a_gateway_and_a_disconnect() -> Outcom
         }
         caller.request::<()>("server", "write", &(name, n)).await
     });
-    try_join_all(calls).await?;
+    let cut_during_the_second_handler = async {
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!(written.lock().unwrap().len(), 2);
+        network.cut();
+        Ok(())
+    };
+    tokio::try_join!(try_join_all(calls), cut_during_the_second_handler)?;
     let written = written.lock().unwrap();
     for caller in ['a', 'b'] {
         let order = written.iter().filter(|it| it.0 == caller).map(|it| it.1);
         assert_eq!(order.collect::<Vec<_>>(), [0, 1, 2, 3]);
     }
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_waited_for_a_restart_are_handled_in_order() -> Outcome {
+    let net = Net::Memory(MemoryTransport::new());
+    let written = Arc::new(Mutex::new(Vec::new()));
+    let write = async |written: Arc<Mutex<Vec<u64>>>, n: u64| {
+        sleep(Duration::from_secs(4 - n)).await;
+        written.lock().unwrap().push(n);
+        Ok::<_, HandlerError>(())
+    };
+    let start = || {
+        let server = net.server("server");
+        let server = server.ability("write", (written.clone(), write));
+        server.sequential().start()
+    };
+    let server = start().await?;
+    let caller = caller_of(&net, "caller", &server).await;
+    server.terminate_now();
+    sees(&caller, "server", LinkState::Offline).await;
+    let calls = (0..4).map(async |n| caller.request::<()>("server", "write", &n).await);
+    let (answered, restarted) = tokio::join!(try_join_all(calls), start());
+    restarted?;
+    answered?;
+    assert_eq!(*written.lock().unwrap(), [0, 1, 2, 3]);
     Ok(())
 }
 

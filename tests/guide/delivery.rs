@@ -36,6 +36,15 @@ async fn send(future: impl Future<Output = Result<(), SendError>> + Send + 'stat
     sent
 }
 
+async fn call(caller: &NApp, name: &str) -> Sent {
+    let call = caller.request::<()>("worker", name, &()).into_future();
+    send(async {
+        call.await
+            .map_err(|error| error.undelivered().unwrap().into())
+    })
+    .await
+}
+
 #[track_caller]
 fn outcomes<const N: usize>(sends: [Sent; N]) -> [Result<(), Undelivered>; N] {
     sends.map(|sent| sent.now_or_never().expect("still pending").unwrap())
@@ -131,12 +140,7 @@ impl Pair {
     }
 
     async fn call(&self, name: &str) -> Sent {
-        let call = self.caller.request::<()>("worker", name, &()).into_future();
-        send(async {
-            call.await
-                .map_err(|error| error.undelivered().unwrap().into())
-        })
-        .await
+        call(&self.caller, name).await
     }
 
     async fn signal(&self) -> Sent {
@@ -310,6 +314,47 @@ async fn an_unacknowledged_call_runs_again_on_a_restarted_worker() {
     pair.restart_worker().await;
     assert_eq!(pair.handled(), (2, 0));
     assert_eq!(outcomes([call]), [Ok(())]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn through_a_gateway_only_a_restart_repeats_the_calls_of_two_callers() {
+    for (restarts, runs) in [(false, 2), (true, 4)] {
+        let (wire, calls) = (Wire::default(), Arc::default());
+        let app = |name| NApp::builder(name).transport(wire.clone());
+        let gateway = app("gateway").gateway().listen("gateway");
+        let _gateway = gateway.start().await.unwrap();
+        let (address, faults) = wire.line_to("gateway");
+        let mut worker = start_worker(&wire, 16, &calls).await.0;
+        worker.connect(address).await.unwrap();
+        let mut callers = Vec::new();
+        for name in ["a", "b"] {
+            let caller = app(name).start().await.unwrap();
+            caller.connect("gateway").await.unwrap();
+            // The first message establishes the link.
+            drop(caller.subscribe("worker", "event").await.unwrap());
+            callers.push(caller);
+        }
+        settle().await;
+
+        faults.up(Flow::Swallow);
+        let sends = [
+            call(&callers[0], "count").await,
+            call(&callers[1], "count").await,
+        ];
+        assert_eq!(calls.load(Ordering::Relaxed), 2);
+
+        if restarts {
+            worker.terminate_now();
+            settle().await;
+            worker = start_worker(&wire, 16, &calls).await.0;
+        }
+        faults.cut();
+        settle().await;
+        worker.connect("gateway").await.unwrap();
+        settle().await;
+        assert_eq!(calls.load(Ordering::Relaxed), runs);
+        assert_eq!(outcomes(sends), [Ok(()); 2]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,7 +6,7 @@ use crate::support::{NEVER_SLOW, Served, command, finish, run, run_with_input, s
 
 use insta::{assert_snapshot, with_settings};
 use nacp::HandlerError;
-use nacp::proto::{Outcome, Payload};
+use nacp::proto::{Body, MessageType, Outcome, Payload};
 use std::io::{BufRead, BufReader};
 
 /// What differs from run to run, made alike.
@@ -302,6 +302,23 @@ fn a_call_to_an_app_that_the_gateway_lacks_names_the_reason_code() {
     let run = run(&["call", "-t", &target, "echo", "5"]);
     let error = "error: introduce: undelivered: no-route";
     assert_eq!((run.code, run.stderr.lines().next()), (6, Some(error)));
+}
+
+#[test]
+fn a_call_whose_peer_leaves_is_not_reported_as_undelivered() {
+    let (address, next) = FakePeer::listen("fake");
+    let target = format!("fake@{address}");
+    let call = command().args(["call", "-t", &target, "charge"]).spawn();
+    let mut peer = next();
+    let caller = peer.accept().unwrap();
+    let is_call =
+        |body| matches!(body, Body::Request { target: Some(name), .. } if name == "charge");
+    while !is_call(peer.expect(MessageType::Request).body) {}
+    peer.send(&caller, Body::Unregister);
+    let run = finish(call.unwrap());
+    let told = "error: the app has left, or was unreachable for too long (peer-gone)\n\
+                hint: connect again; a call may have run, so repeat it only if that is safe\n";
+    assert_eq!((run.code, &*run.stderr), (6, told));
 }
 
 #[test]
