@@ -506,6 +506,20 @@ async fn who_has_joined_an_attempt_elsewhere_makes_his_own_when_that_has_failed(
 }
 
 #[tokio::test(start_paused = true)]
+async fn connecting_by_address_alone_does_not_fail_with_an_attempt_elsewhere() -> Outcome {
+    let net = Net::Wire(Wire::default());
+    let _server = net.server("server").start().await?;
+    let client = net.node("client").start().await?;
+    let clock = Clock::start();
+    let elsewhere = under_way(client.connect(format!("server@{VOID}")).into_future());
+    assert_eq!(client.connect("server.memory").await?, app("server"));
+    assert!(clock.is_at(10.0), "{clock:?}");
+    let error = elsewhere.await?.unwrap_err();
+    assert_eq!(error.to_string(), "cannot register: response-timeout");
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
 async fn who_waits_for_an_app_sees_it_come_however_much_else_changes() -> Outcome {
     let net = Net::Memory(nacp::MemoryTransport::new());
     let (server, other) = (net.server("server"), net.server("other"));

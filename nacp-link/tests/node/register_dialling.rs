@@ -1,6 +1,6 @@
 //! Registering, the dialling side (specification, section 4.1).
 
-use nacp_link::{DialError, LinkState, MessageReport, Settlement};
+use nacp_link::{DialError, LinkState, MessageReport, Settlement, Token};
 use nacp_proto::{AppId, Body, Close, Entry, Register, Response, Version};
 use nacp_test_support::link::{ACCEPTOR, DIALLER, Hand, World, app, ms, payload, quiet, secs};
 
@@ -220,6 +220,64 @@ fn whoever_answers_is_asked_for_its_name_and_dialled_again_by_it() {
     assert_eq!((&unnamed.auth, &unnamed.info.native), (&None, &None));
     assert_eq!(named.auth, auth);
     assert!(named.info.native.is_some());
+}
+
+/// Starts an attempt at `b`, and a second later two unnamed ones that both find `b`. Returns the first's peer and all tokens.
+fn two_unnamed_behind_a_named_attempt(world: &mut World) -> (Hand, [Token; 3]) {
+    let (elsewhere, named) = world.dialled_by(0, "b");
+    world.advance_to(secs(1));
+    let [first, second] = [(); 2].map(|()| {
+        let (hand, token) = world.dialled_unnamed(0, "b");
+        world.run();
+        hand.refuse(world, "expect-mismatch");
+        world.run();
+        token
+    });
+    assert_eq!(world.next_dial(0), None);
+    (elsewhere, [named, first, second])
+}
+
+#[test]
+fn unnamed_attempts_share_one_of_their_own_after_the_named_one_has_failed() {
+    for (answers, outcome) in [(true, "connected b"), (false, "response-timeout")] {
+        let mut world = World::with([quiet("a")]);
+        let (_, tokens) = two_unnamed_behind_a_named_attempt(&mut world);
+        world.advance_to(secs(10));
+        let dial = world.next_dial(0).unwrap();
+        let hand = world.dialled_for(0, dial, "b");
+        world.advance_to(ms(19_999));
+        assert_eq!(
+            world.outcomes(0, &tokens),
+            ["response-timeout", "pending", "pending"]
+        );
+        if answers {
+            hand.admit(&mut world);
+            world.run();
+        }
+        world.advance_to(secs(20));
+        assert_eq!(world.outcomes(0, &tokens[1..]), [outcome; 2]);
+        assert_eq!(world.next_dial(0), None);
+    }
+}
+
+#[test]
+fn unnamed_attempts_share_the_success_of_the_named_one() {
+    let mut world = World::with([quiet("a")]);
+    let (elsewhere, tokens) = two_unnamed_behind_a_named_attempt(&mut world);
+    elsewhere.admit(&mut world);
+    world.run();
+    assert_eq!(world.outcomes(0, &tokens), ["connected b"; 3]);
+    assert_eq!(world.next_dial(0), None);
+}
+
+#[test]
+fn a_disconnect_also_ends_the_unnamed_attempts_that_have_found_the_app() {
+    let mut world = World::with([quiet("a")]);
+    let (_, tokens) = two_unnamed_behind_a_named_attempt(&mut world);
+    world.disconnect(0, "b");
+    world.run();
+    assert_eq!(world.outcomes(0, &tokens), ["terminated"; 3]);
+    assert_eq!(world.next_dial(0), None);
 }
 
 #[test]

@@ -214,6 +214,11 @@ impl Plan {
         }
     }
 
+    /// Whether each connect has a second caller, who knows only the address.
+    pub(crate) const fn connects_unnamed(&self) -> bool {
+        self.seed % 16 == 9
+    }
+
     /// From here on nothing breaks any more.
     pub(crate) fn healed(&self) -> Duration {
         let is_poison = |(_, step): &(Duration, Step)| matches!(step, Step::Poison { .. });

@@ -72,6 +72,8 @@ pub(crate) struct Run {
     seen: Vec<[usize; 3]>,
     attempts: HashMap<(Host, DialId), Host>,
     connects: HashMap<Token, (Host, Host)>,
+    /// The unnamed connects that have not settled.
+    pub(super) unnamed: HashMap<Token, Host>,
     /// Processes that do not run, and are to be started or woken.
     down: HashSet<Host>,
     weather: HashMap<(Host, Host), Weather>,
@@ -101,6 +103,7 @@ impl Run {
             seen: vec![[0; 3]; hosts],
             attempts: HashMap::new(),
             connects: HashMap::new(),
+            unnamed: HashMap::new(),
             down: HashSet::new(),
             weather: HashMap::new(),
             dead: HashSet::new(),
@@ -322,6 +325,7 @@ impl Run {
 
     fn settled(&mut self, host: Host, token: Token) {
         let (_, settlement) = self.world.sites[host].settled[&token].clone();
+        self.unnamed.remove(&token);
         if let (Settlement::DialFailed(error), Some((host, to))) =
             (&settlement, self.connects.get(&token).copied())
         {
@@ -372,6 +376,7 @@ impl Run {
         self.lives[host] = usize::try_from(self.count).unwrap();
         let (hosts, at) = (self.lives.len(), self.world.at());
         self.checks.started(host, hosts, at);
+        self.unnamed.retain(|_, owner| *owner != host);
         let wanted = Interest::message(MessageReport::SignalError)
             .union(Interest::message(MessageReport::BacklogWarning));
         self.world.node(host).set_interest(wanted);
@@ -407,8 +412,15 @@ impl Run {
         let auth = Some(secret(&app(name(host))));
         self.connects.insert(token, (host, to));
         let node = self.world.node(host);
-        if let Some(dial) = node.connect(now, Some(target), auth, Some(token)) {
+        if let Some(dial) = node.connect(now, Some(target), auth.clone(), Some(token)) {
             self.attempts.insert((host, dial), to);
+        }
+        if self.plan.connects_unnamed() {
+            let token = self.world.token();
+            self.unnamed.insert(token, host);
+            if let Some(dial) = self.world.node(host).connect(now, None, auth, Some(token)) {
+                self.attempts.insert((host, dial), to);
+            }
         }
     }
 

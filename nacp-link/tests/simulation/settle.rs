@@ -41,6 +41,9 @@ impl Run {
         if let Some(text) = self.checks.unsettled() {
             self.checks.fail("never settled", &text);
         }
+        if let Some(host) = self.unnamed.values().min() {
+            self.checks.fail("a connect never settles", name(*host));
+        }
     }
 
     /// Whatever became of earlier notices, a handler learns that its call was dropped.

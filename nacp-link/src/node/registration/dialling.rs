@@ -143,11 +143,8 @@ impl Node {
                 self.choose_gateway(key);
             }
             self.end_dial(id, None, &Settlement::Connected(app));
-        } else if let Some(named) = self.dials.of(&app) {
-            let waiters = self.dials.remove(id, &mut self.out);
-            self.dials.add_waiters(named, waiters);
         } else {
-            self.dials.start(id, Some(app), &mut self.out);
+            self.dials.reveal(id, app, &mut self.out);
         }
     }
 
@@ -198,8 +195,22 @@ impl Node {
         if let Some(peer) = unused {
             self.close_peer(peer, Close::Flush);
         }
+        let Some(dial) = self.dials.get_mut(id) else {
+            return;
+        };
+        let (target, followers) = (dial.target().cloned(), dial.take_followers());
         for token in self.dials.remove(id, &mut self.out) {
             self.out.settle(Some(token), settlement.clone());
+        }
+        let has_failed =
+            matches!(settlement, Settlement::DialFailed(error) if *error != DialError::Terminated);
+        for follower in followers {
+            if has_failed && let Some(app) = target.clone() {
+                let deadline = self.out.after(self.config.connect_timeout);
+                self.dials.resume(follower, app, deadline, &mut self.out);
+            } else {
+                self.end_dial(follower, None, settlement);
+            }
         }
     }
 

@@ -27,7 +27,9 @@ impl Dials {
             id,
             target: None,
             auth,
+            is_revealed: false,
             waiters: Vec::new(),
+            followers: Vec::new(),
             peer: None,
             deadline,
             retry_at: None,
@@ -42,6 +44,47 @@ impl Dials {
             self.by_app.extend(target.clone().map(|app| (app, id)));
             dial.target = target;
             dial.dial(out);
+        }
+    }
+
+    /// Continues an unnamed attempt that has found `app`. If a named attempt is under way, this one is suspended until that ends,
+    /// because the other's address may be dead.
+    pub(super) fn reveal(&mut self, id: DialId, app: AppId, out: &mut Out) {
+        let other = self.of(&app).and_then(|other| self.by_id.get_mut(other));
+        match other {
+            None => {
+                if let Some(dial) = self.by_id.get_mut(id) {
+                    dial.is_revealed = true;
+                }
+                self.start(id, Some(app), out);
+            }
+            // Its address has answered too. Taking turns would make the last of many callers wait for all the others.
+            Some(other) if other.is_revealed => {
+                let other = other.id;
+                let waiters = self.remove(id, out);
+                self.add_waiters(other, waiters);
+            }
+            Some(other) => {
+                other.followers.push(id);
+                if let Some(dial) = self.by_id.get_mut(id) {
+                    (dial.peer, dial.deadline) = (None, None);
+                    dial.set_alarm(out);
+                }
+            }
+        }
+    }
+
+    /// Continues an attempt that [`reveal`](Self::reveal) has suspended.
+    pub(super) fn resume(
+        &mut self,
+        id: DialId,
+        app: AppId,
+        deadline: Option<Instant>,
+        out: &mut Out,
+    ) {
+        if let Some(dial) = self.by_id.get_mut(id) {
+            dial.deadline = deadline;
+            self.reveal(id, app, out);
         }
     }
 
@@ -108,7 +151,11 @@ pub(super) struct Dial {
     id: DialId,
     target: Option<AppId>,
     auth: Option<Payload>,
+    /// Whether the target's name came from its address, and not from the caller.
+    is_revealed: bool,
     waiters: Vec<Token>,
+    /// The unnamed attempts that are suspended until this one ends.
+    followers: Vec<DialId>,
     /// The connection that carries our register.
     peer: Option<PeerId>,
     deadline: Option<Instant>,
@@ -136,6 +183,10 @@ impl Dial {
     fn set_alarm(&mut self, out: &mut Out) {
         let next = self.deadline.into_iter().chain(self.retry_at).min();
         out.timers.set(&mut self.alarm, next);
+    }
+
+    pub(super) fn take_followers(&mut self) -> Vec<DialId> {
+        std::mem::take(&mut self.followers)
     }
 
     pub(super) const fn set_peer(&mut self, peer: PeerId) {
