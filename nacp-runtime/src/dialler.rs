@@ -29,6 +29,7 @@ pub(crate) struct Reconnector {
     pub(crate) link_changed: Arc<Notify>,
     pub(crate) is_gateway: bool,
     pub(crate) holds_requests: bool,
+    pub(crate) has_credential: bool,
     /// When the last attempt that has ended began.
     pub(crate) last_attempt: Option<Instant>,
     pub(crate) _task: AbortOnDropHandle<()>,
@@ -70,6 +71,11 @@ impl Dialler {
 
     pub(crate) fn keep_online(&mut self, app: AppId, reconnector: Reconnector) {
         self.reconnectors.insert(app, reconnector);
+    }
+
+    pub(crate) fn has_credential(&self, app: &AppId) -> bool {
+        let reconnector = self.reconnectors.get(app);
+        reconnector.is_some_and(|reconnector| reconnector.has_credential)
     }
 
     pub(crate) fn stop(&mut self, app: &AppId) {

@@ -271,6 +271,24 @@ fn unnamed_attempts_share_the_success_of_the_named_one() {
 }
 
 #[test]
+fn a_suspended_attempt_takes_no_connection_and_no_report_of_a_failed_one() {
+    let mut world = World::with([quiet("a")]);
+    let (_, named) = world.dialled_by(0, "b");
+    let (dial, unnamed) = world.connect(0, None);
+    let hand = world.dialled_for(0, dial, "b");
+    world.run();
+    hand.refuse(&mut world, "expect-mismatch");
+    world.run();
+    let late = world.dialled_for(0, dial, "b");
+    let now = world.now();
+    world.node(0).handle_dial_failed(now, dial);
+    world.run();
+    assert!(!late.is_open(&world));
+    world.foreign(0, "b");
+    assert_eq!(world.outcomes(0, &[named, unnamed]), ["connected b"; 2]);
+}
+
+#[test]
 fn a_disconnect_also_ends_the_unnamed_attempts_that_have_found_the_app() {
     let mut world = World::with([quiet("a")]);
     let (_, tokens) = two_unnamed_behind_a_named_attempt(&mut world);

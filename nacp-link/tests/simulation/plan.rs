@@ -216,7 +216,7 @@ impl Plan {
 
     /// Whether each connect has a second caller, who knows only the address.
     pub(crate) const fn connects_unnamed(&self) -> bool {
-        self.seed % 16 == 9
+        self.seed % 17 == 6
     }
 
     /// From here on nothing breaks any more.

@@ -1,6 +1,7 @@
 //! One attempt to bring an app online.
 
 use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nacp_link::DialError;
 use nacp_net::{Channel, Stages, Target};
@@ -48,6 +49,7 @@ pub(crate) struct Attempt {
     pub(crate) reconnect: Reconnect,
     pub(crate) stages: Stages,
     channel: Mutex<Option<Box<Channel>>>,
+    dials: AtomicUsize,
     /// Why the last connection failed, if that is known.
     fault: Mutex<Option<ConnectError>>,
     pub(crate) settled: CancellationToken,
@@ -64,6 +66,7 @@ impl Attempt {
             reconnect: dial.reconnect,
             stages: dial.stages.for_attempt(),
             channel: Mutex::new(dial.channel.lock().take()),
+            dials: AtomicUsize::new(0),
             fault: Mutex::default(),
             _settle: settled.clone().drop_guard(),
             settled,
@@ -77,6 +80,15 @@ impl Attempt {
             reconnect: Reconnect::OFF,
             ..Dial::default()
         }
+    }
+
+    pub(crate) fn count_dial(&self) {
+        self.dials.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns whether the attempt has done no more than ask for the app's name, which takes its first connection.
+    pub(crate) fn has_only_asked(&self) -> bool {
+        self.target.app().is_none() && self.dials.load(Ordering::Relaxed) <= 1
     }
 
     pub(crate) fn take_channel(&self) -> Option<Channel> {

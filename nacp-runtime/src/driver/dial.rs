@@ -127,6 +127,10 @@ pub(super) fn handle_settled(
 }
 
 fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &Attempt) {
+    // It has no credential, and has not shown that the app admits us without one.
+    if attempt.has_only_asked() && state.dialler.has_credential(app) {
+        return;
+    }
     let redial = Box::new(Redial {
         app: app.clone(),
         target: attempt.target.clone().expect(app.clone()),
@@ -139,6 +143,7 @@ fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &A
         link_changed,
         is_gateway: state.node().here(app).is_some_and(|info| info.is_gateway),
         holds_requests: attempt.reconnect.holds_requests,
+        has_credential: attempt.auth.is_some(),
         last_attempt: None,
         _task: AbortOnDropHandle::new(driver.scheduler.spawn(driver.tasks.track_future(task))),
     };
@@ -250,6 +255,7 @@ fn is_tried(driver: &Driver, attempt: &Attempt) -> bool {
 pub(super) fn spawn_dial(owner: &Arc<Driver>, dial: DialId, attempt: &Arc<Attempt>) {
     let (driver, settled) = (Arc::clone(owner), attempt.settled.clone());
     let (target, stages) = (attempt.target.clone(), attempt.stages.clone());
+    attempt.count_dial();
     let established = attempt.take_channel();
     let attempt = Arc::downgrade(attempt);
     owner.spawn(async move {

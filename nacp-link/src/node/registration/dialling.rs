@@ -56,10 +56,17 @@ impl Node {
             .is_some_and(|link| link.own_peer().is_some() && !link.is_leaving())
     }
 
-    /// Reports that the connection for an attempt could not be established.
+    /// Reports that the connection for an attempt could not be established. This has no effect on an unnamed attempt
+    /// whose address has answered, and which is waiting for another attempt at the same app.
     pub fn handle_dial_failed(&mut self, now: Instant, dial: DialId) {
         self.out.set_now(now);
-        self.fail_dial(dial, DialError::TransportClosed);
+        if self
+            .dials
+            .get_mut(dial)
+            .is_some_and(|dial| !dial.is_suspended())
+        {
+            self.fail_dial(dial, DialError::TransportClosed);
+        }
         self.update_touched();
     }
 
@@ -71,7 +78,7 @@ impl Node {
 
     pub(crate) fn send_register(&mut self, peer: PeerId, id: DialId) {
         let dial = self.dials.get_mut(id);
-        let Some(dial) = dial.filter(|dial| dial.peer().is_none()) else {
+        let Some(dial) = dial.filter(|dial| dial.peer().is_none() && !dial.is_suspended()) else {
             return self.close_peer(peer, Close::Abort);
         };
         let (target, auth) = (dial.target().cloned(), dial.auth());

@@ -28,6 +28,7 @@ impl Dials {
             target: None,
             auth,
             is_revealed: false,
+            is_suspended: false,
             waiters: Vec::new(),
             followers: Vec::new(),
             peer: None,
@@ -67,7 +68,7 @@ impl Dials {
             Some(other) => {
                 other.followers.push(id);
                 if let Some(dial) = self.by_id.get_mut(id) {
-                    (dial.peer, dial.deadline) = (None, None);
+                    (dial.is_suspended, dial.peer, dial.deadline) = (true, None, None);
                     dial.set_alarm(out);
                 }
             }
@@ -83,7 +84,7 @@ impl Dials {
         out: &mut Out,
     ) {
         if let Some(dial) = self.by_id.get_mut(id) {
-            dial.deadline = deadline;
+            (dial.is_suspended, dial.deadline) = (false, deadline);
             self.reveal(id, app, out);
         }
     }
@@ -153,6 +154,8 @@ pub(super) struct Dial {
     auth: Option<Payload>,
     /// Whether the target's name came from its address, and not from the caller.
     is_revealed: bool,
+    /// Whether it is among another attempt's `followers`.
+    is_suspended: bool,
     waiters: Vec<Token>,
     /// The unnamed attempts that are suspended until this one ends.
     followers: Vec<DialId>,
@@ -191,6 +194,10 @@ impl Dial {
 
     pub(super) const fn set_peer(&mut self, peer: PeerId) {
         self.peer = Some(peer);
+    }
+
+    pub(super) const fn is_suspended(&self) -> bool {
+        self.is_suspended
     }
 
     pub(super) const fn peer(&self) -> Option<PeerId> {
