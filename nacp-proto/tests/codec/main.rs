@@ -7,6 +7,7 @@
 mod compact;
 mod decoding;
 mod encoding;
+mod forms;
 mod limits;
 mod names;
 mod numbers;
@@ -14,3 +15,4 @@ mod payloads;
 mod properties;
 mod registering;
 mod support;
+mod values;

@@ -1,5 +1,4 @@
 //! A value arrives, or the error says where it failed and what to do.
-#![cfg(test)]
 
 macro_rules! data {
     ($($item:item)+) => {

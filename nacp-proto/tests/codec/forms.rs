@@ -1,5 +1,4 @@
 //! The binary and the readable form, with serde_json as the reference for the latter.
-#![cfg(test)]
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
