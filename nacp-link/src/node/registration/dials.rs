@@ -27,8 +27,7 @@ impl Dials {
             id,
             target: None,
             auth,
-            is_revealed: false,
-            is_suspended: false,
+            naming: Naming::AsGiven,
             waiters: Vec::new(),
             followers: Vec::new(),
             peer: None,
@@ -55,12 +54,12 @@ impl Dials {
         match other {
             None => {
                 if let Some(dial) = self.by_id.get_mut(id) {
-                    dial.is_revealed = true;
+                    dial.naming = Naming::Revealed;
                 }
                 self.start(id, Some(app), out);
             }
             // Its address has answered too. Taking turns would make the last of many callers wait for all the others.
-            Some(other) if other.is_revealed => {
+            Some(other) if other.naming == Naming::Revealed => {
                 let other = other.id;
                 let waiters = self.remove(id, out);
                 self.add_waiters(other, waiters);
@@ -68,7 +67,7 @@ impl Dials {
             Some(other) => {
                 other.followers.push(id);
                 if let Some(dial) = self.by_id.get_mut(id) {
-                    (dial.is_suspended, dial.peer, dial.deadline) = (true, None, None);
+                    (dial.naming, dial.peer, dial.deadline) = (Naming::Suspended, None, None);
                     dial.set_alarm(out);
                 }
             }
@@ -84,7 +83,7 @@ impl Dials {
         out: &mut Out,
     ) {
         if let Some(dial) = self.by_id.get_mut(id) {
-            (dial.is_suspended, dial.deadline) = (false, deadline);
+            dial.deadline = deadline;
             self.reveal(id, app, out);
         }
     }
@@ -147,15 +146,23 @@ impl Dials {
     }
 }
 
+/// How an attempt came by its target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Naming {
+    /// The caller named the app, or its address has not answered yet.
+    AsGiven,
+    /// The name came from the address.
+    Revealed,
+    /// The address has named an app that another attempt is dialling. This one is among that attempt's `followers`.
+    Suspended,
+}
+
 #[derive(Debug)]
 pub(super) struct Dial {
     id: DialId,
     target: Option<AppId>,
     auth: Option<Payload>,
-    /// Whether the target's name came from its address, and not from the caller.
-    is_revealed: bool,
-    /// Whether it is among another attempt's `followers`.
-    is_suspended: bool,
+    naming: Naming,
     waiters: Vec<Token>,
     /// The unnamed attempts that are suspended until this one ends.
     followers: Vec<DialId>,
@@ -197,7 +204,7 @@ impl Dial {
     }
 
     pub(super) const fn is_suspended(&self) -> bool {
-        self.is_suspended
+        matches!(self.naming, Naming::Suspended)
     }
 
     pub(super) const fn peer(&self) -> Option<PeerId> {
