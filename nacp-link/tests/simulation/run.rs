@@ -27,6 +27,7 @@ enum Due {
     Connect(Host, Host),
     /// An operating system makes a connection.
     Dial(Host, Host, Life, DialId),
+    Unreachable(Host, Life, DialId),
     Cut(usize),
     /// The way between two hosts may be open again.
     Open(Host, Host),
@@ -70,7 +71,8 @@ pub(crate) struct Run {
     count: u64,
     /// How much of what each node told has been looked at: events, what was handled, settlements.
     seen: Vec<[usize; 3]>,
-    attempts: HashMap<(Host, DialId), Host>,
+    /// Where each attempt dials. `None` is an address that its app has left.
+    attempts: HashMap<(Host, DialId), Option<Host>>,
     connects: HashMap<Token, (Host, Host)>,
     /// The unnamed connects that have not settled.
     pub(super) unnamed: HashMap<Token, Host>,
@@ -200,10 +202,10 @@ impl Run {
     fn react(&mut self, host: Host, event: Event) {
         let life = self.lives[host];
         match event {
-            Event::Dial(dial) => {
-                let to = self.attempts[&(host, dial)];
-                self.after(self.plan.line.delay, Due::Dial(host, to, life, dial));
-            }
+            Event::Dial(dial) => match self.attempts[&(host, dial)] {
+                Some(to) => self.after(self.plan.line.delay, Due::Dial(host, to, life, dial)),
+                None => self.after(self.random(host, 1000), Due::Unreachable(host, life, dial)),
+            },
             Event::Authorize(asked) => {
                 let now = self.world.now();
                 let verdict = self.verdict(&asked);
@@ -364,6 +366,12 @@ impl Run {
             }
             Due::Connect(host, to) => self.connect(host, to),
             Due::Dial(host, to, life, dial) => self.dial(host, to, life, dial),
+            Due::Unreachable(host, life, dial) => {
+                if self.lives[host] == life {
+                    let now = self.world.now();
+                    self.world.node(host).handle_dial_failed(now, dial);
+                }
+            }
             Due::Cut(wire) => self.world.sever(wire),
             Due::Open(from, to) => self.open(from, to),
             Due::Work(work) => self.work(work),
@@ -413,13 +421,16 @@ impl Run {
         self.connects.insert(token, (host, to));
         let node = self.world.node(host);
         if let Some(dial) = node.connect(now, Some(target), auth.clone(), Some(token)) {
-            self.attempts.insert((host, dial), to);
+            // The unnamed attempt below must also settle if it has waited for a named one that fails.
+            let is_stale = self.plan.connects_unnamed() && self.random(host * 8 + to, 2).is_zero();
+            self.attempts
+                .insert((host, dial), (!is_stale).then_some(to));
         }
         if self.plan.connects_unnamed() {
             let token = self.world.token();
             self.unnamed.insert(token, host);
             if let Some(dial) = self.world.node(host).connect(now, None, auth, Some(token)) {
-                self.attempts.insert((host, dial), to);
+                self.attempts.insert((host, dial), Some(to));
             }
         }
     }
