@@ -316,9 +316,9 @@ fn a_call_whose_peer_leaves_is_not_reported_as_undelivered() {
     while !is_call(peer.expect(MessageType::Request).body) {}
     peer.send(&caller, Body::Unregister);
     let run = finish(call.unwrap());
-    let told = "error: the app has left, or was unreachable for too long (peer-gone)\n\
+    let expected = "error: the app has left, or was unreachable for too long (peer-gone)\n\
                 hint: connect again; a call may have run, so repeat it only if that is safe\n";
-    assert_eq!((run.code, &*run.stderr), (6, told));
+    assert_eq!((run.code, &*run.stderr), (6, expected));
 }
 
 #[test]
