@@ -97,7 +97,7 @@ export class Dialler {
     try {
       const isThere = await this.#try(until, wish.sleeper, (limit) => this.#attempt(wish, place, limit));
       const isFirst = !wish.place;
-      if (isThere || isFirst) wish.place = place;
+      if (!wish.place || isThere || addsCredentials(place, wish.place)) wish.place = place;
       if (isFirst) this.#napp.keep(wish);
       // A gateway that has dialled this app is trusted from now on.
       if (!isThere) this.#napp.router.update(wish.link);
@@ -372,4 +372,15 @@ function canHeal(error) {
 /** @param {string} address */
 function isPrivate(address) {
   return /^(wss|tls):\/\//.test(address) || isLocal(address);
+}
+
+/**
+ * Whether `next` has each kind of credential that `previous` has, and one more.
+ * @param {Place} next
+ * @param {Place} previous
+ */
+function addsCredentials(next, previous) {
+  /** @type {(place: Place, other: Place) => boolean} */
+  const lacks = (place, other) => (place.auth === undefined && other.auth !== undefined) || (!place.headers && Boolean(other.headers));
+  return lacks(previous, next) && !lacks(next, previous);
 }

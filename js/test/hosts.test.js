@@ -41,6 +41,20 @@ test("HTTP headers are sent with every handshake, including the one that asks fo
   await caller.close();
 });
 
+test("a connect to an app that is online adds HTTP headers to reconnects, and does not remove them", async (t) => {
+  const { address, handshakes, server } = await host(t);
+  const caller = made(NApp, "caller", { auth: "secret" });
+  const link = await caller.connect(address);
+  await caller.connect(address, { httpHeaders: { Authorization: "Bearer sesame" } });
+  await caller.connect(`host@${address}`);
+  handshakes.length = 0;
+  for (const socket of server.clients) socket.terminate();
+  await once(server, "connection");
+  assert.equal(await link.request("echo", 7), 7);
+  assert.deepEqual(handshakes.map((headers) => headers.authorization), ["Bearer sesame"]);
+  await caller.close();
+});
+
 test("invalid and reserved HTTP headers are refused before dialling, without their values", async () => {
   const caller = made(NApp, "caller");
   caller.open = () => assert.fail("dialled");

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Wire, WireApp, dialled, made, native, never } from "./apps.js";
+import { CutApp, Wire, WireApp, dialled, made, native, never, until } from "./apps.js";
 import { settled, virtualTime, watch } from "./scenario.js";
 
 const refusal = (name, whyNotOk) => (wire) => Object.assign(wire, { name }).answer(wire.heard[0], {}, { isOk: false, whyNotOk });
@@ -31,6 +31,21 @@ for (const [cause, respond, reason, isFinal] of [
     await caller.close();
   });
 }
+
+test("a connect to an app that is online adds the credential to reconnects, and does not remove it", async () => {
+  const credentials = [];
+  const worker = made(CutApp, "worker", { admit: (_, auth) => credentials.push(auth) });
+  const address = await worker.listen("127.0.0.1:0");
+  const caller = made(CutApp, "caller", { auth: "secret" });
+  await caller.connect(address);
+  const { channel } = caller;
+  await caller.connect(`worker@${address}`);
+  await caller.connect(address);
+  channel.close();
+  await until(() => credentials.length === 2);
+  assert.deepEqual(credentials, [undefined, "secret"]);
+  await Promise.all([caller.close(), worker.close()]);
+});
 
 test("connect passes over a listed address at which another app answers", async () => {
   const caller = made(WireApp, "caller");

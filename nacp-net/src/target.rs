@@ -98,6 +98,15 @@ impl Target {
         self
     }
 
+    /// Returns whether any HTTP header is set, which needs the feature `ws`.
+    pub const fn has_http_headers(&self) -> bool {
+        #[cfg(feature = "ws")]
+        if !self.http_headers.is_empty() {
+            return true;
+        }
+        false
+    }
+
     /// Allows sending the HTTP headers unencrypted to another machine. `nacp::Builder::expose_auth` does this for every target.
     #[must_use]
     pub const fn expose_http_headers(mut self) -> Self {

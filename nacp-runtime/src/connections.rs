@@ -82,6 +82,9 @@ impl Connections {
                 let (io, account) = (io(peer)?, node.account(peer).cloned());
                 io.sender.suggest_chunk_size(size);
                 io.command(Command::Registered { native, account });
+                if let Some(attempt) = self.peers.get(peer)?.attempt.upgrade() {
+                    attempt.handle_registered();
+                }
             }
             Transmit::Pause { peer } => io(peer)?.command(Command::Pause),
             Transmit::Resume { peer } => io(peer)?.command(Command::Resume),

@@ -29,7 +29,8 @@ pub(crate) struct Reconnector {
     pub(crate) link_changed: Arc<Notify>,
     pub(crate) is_gateway: bool,
     pub(crate) holds_requests: bool,
-    pub(crate) has_credential: bool,
+    pub(crate) has_auth: bool,
+    pub(crate) has_http_headers: bool,
     /// When the last attempt that has ended began.
     pub(crate) last_attempt: Option<Instant>,
     pub(crate) _task: AbortOnDropHandle<()>,
@@ -73,9 +74,12 @@ impl Dialler {
         self.reconnectors.insert(app, reconnector);
     }
 
-    pub(crate) fn has_credential(&self, app: &AppId) -> bool {
-        let reconnector = self.reconnectors.get(app);
-        reconnector.is_some_and(|reconnector| reconnector.has_credential)
+    /// Returns whether reconnects to `app` send a kind of credential that `attempt` does not.
+    pub(crate) fn would_lose_credential(&self, app: &AppId, attempt: &Attempt) -> bool {
+        self.reconnectors.get(app).is_some_and(|reconnector| {
+            (reconnector.has_auth && attempt.auth.is_none())
+                || (reconnector.has_http_headers && !attempt.target.has_http_headers())
+        })
     }
 
     pub(crate) fn stop(&mut self, app: &AppId) {

@@ -75,6 +75,29 @@ async fn headers_go_only_to_their_own_target() -> Outcome {
     Ok(())
 }
 
+#[tokio::test]
+async fn an_unnamed_connect_to_an_online_app_replaces_headers_but_does_not_remove_them() -> Outcome
+{
+    for (headers, expected) in [
+        (bearer("new"), "Bearer new"),
+        (RequestHeaders::new(), "Bearer old"),
+    ] {
+        let (server, mut seen) =
+            reporting(NApp::builder("server").listen("ws://127.0.0.1:0")).await;
+        let line = Net::Tcp.line_to(&server).await;
+        let address = line.target().replace("server@", "ws://");
+        let client = NApp::builder("client").reconnect(quick()).start().await?;
+        client.connect(&address).http_headers(bearer("old")).await?;
+        client.connect(&address).http_headers(headers).await?;
+        line.cut();
+        for expected in ["Bearer old", expected] {
+            let header = within("a register", seen.recv()).await.flatten();
+            assert_eq!(header.as_deref(), Some(expected));
+        }
+    }
+    Ok(())
+}
+
 /// Refuses handshakes with 401 until one has this token. Returns a handle that ends that connection.
 async fn admit(listener: &TcpListener, server: &NApp, token: &str) -> tokio::task::AbortHandle {
     loop {

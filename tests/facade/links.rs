@@ -506,59 +506,6 @@ async fn who_has_joined_an_attempt_elsewhere_makes_his_own_when_that_has_failed(
 }
 
 #[tokio::test(start_paused = true)]
-async fn connecting_by_address_alone_does_not_fail_with_an_attempt_elsewhere() -> Outcome {
-    // An address that has answered is not given up for the next one after 4 s.
-    for addresses in ["server.memory", "server.memory,closed.memory"] {
-        let net = Net::Wire(Wire::default());
-        let _server = net.server("server").start().await?;
-        let client = net.node("client").start().await?;
-        let clock = Clock::start();
-        let elsewhere = under_way(client.connect(format!("server@{VOID}")).into_future());
-        assert_eq!(client.connect(addresses).await?, app("server"));
-        assert!(clock.is_at(10.0), "{clock:?}");
-        let error = elsewhere.await?.unwrap_err();
-        assert_eq!(error.to_string(), "cannot register: response-timeout");
-    }
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn connecting_again_by_address_alone_keeps_the_credential_for_reconnects() -> Outcome {
-    let network = nacp::MemoryTransport::new();
-    let net = Net::Memory(network.clone());
-    let policy = nacp::Secrets::new([(app("client"), "sesame")]);
-    let server = net.server("server").policy(policy).start().await?;
-    let client = net.node("client").auth("sesame").start().await?;
-    client.connect(target(&server)).await?;
-    client.connect("server.memory").await?;
-    let mut changes = client.watch_links();
-    network.cut();
-    for state in [LinkState::Offline, LinkState::Online] {
-        assert_eq!(changes.next().await.unwrap().state, state);
-    }
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
-async fn reconnects_follow_an_app_that_was_found_at_a_new_address() -> Outcome {
-    let network = nacp::MemoryTransport::new();
-    let net = Net::Memory(network.clone());
-    let old = net.server("server").start().await?;
-    let client = net.node("client").auth("sesame").start().await?;
-    client.connect(target(&old)).await?;
-    old.terminate_now();
-    sees(&client, "server", LinkState::Offline).await;
-    let _moved = net.node("server").listen("new.memory").start().await?;
-    client.connect("new.memory").await?;
-    let mut changes = client.watch_links();
-    network.cut();
-    for state in [LinkState::Offline, LinkState::Online] {
-        assert_eq!(changes.next().await.unwrap().state, state);
-    }
-    Ok(())
-}
-
-#[tokio::test(start_paused = true)]
 async fn who_waits_for_an_app_sees_it_come_however_much_else_changes() -> Outcome {
     let net = Net::Memory(nacp::MemoryTransport::new());
     let (server, other) = (net.server("server"), net.server("other"));

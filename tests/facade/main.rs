@@ -58,5 +58,6 @@ mod survival;
 mod timed;
 mod transfers;
 mod turns;
+mod unnamed;
 mod waiting;
 mod web;

@@ -1,7 +1,7 @@
 //! One attempt to bring an app online.
 
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nacp_link::DialError;
 use nacp_net::{Channel, Stages, Target};
@@ -49,7 +49,7 @@ pub(crate) struct Attempt {
     pub(crate) reconnect: Reconnect,
     pub(crate) stages: Stages,
     channel: Mutex<Option<Box<Channel>>>,
-    dials: AtomicUsize,
+    has_registered: AtomicBool,
     /// Why the last connection failed, if that is known.
     fault: Mutex<Option<ConnectError>>,
     pub(crate) settled: CancellationToken,
@@ -66,7 +66,7 @@ impl Attempt {
             reconnect: dial.reconnect,
             stages: dial.stages.for_attempt(),
             channel: Mutex::new(dial.channel.lock().take()),
-            dials: AtomicUsize::new(0),
+            has_registered: AtomicBool::new(false),
             fault: Mutex::default(),
             _settle: settled.clone().drop_guard(),
             settled,
@@ -82,13 +82,14 @@ impl Attempt {
         }
     }
 
-    pub(crate) fn count_dial(&self) {
-        self.dials.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn handle_registered(&self) {
+        self.has_registered.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether the attempt has done no more than ask for the app's name, which takes its first connection.
-    pub(crate) fn has_only_asked(&self) -> bool {
-        self.target.app().is_none() && self.dials.load(Ordering::Relaxed) <= 1
+    /// Returns whether the app has accepted this attempt's own register. An attempt also succeeds if the app comes online on
+    /// another connection.
+    pub(crate) fn has_registered(&self) -> bool {
+        self.has_registered.load(Ordering::Relaxed)
     }
 
     pub(crate) fn take_channel(&self) -> Option<Channel> {

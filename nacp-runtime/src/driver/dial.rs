@@ -127,8 +127,11 @@ pub(super) fn handle_settled(
 }
 
 fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &Attempt) {
-    // It has no credential, and has not shown that the app admits us without one.
-    if attempt.has_only_asked() && state.dialler.has_credential(app) {
+    // Only the attempt's own register shows that the app admits us without the credential (specification, 4.1.7).
+    if attempt.target.app().is_none()
+        && !attempt.has_registered()
+        && state.dialler.would_lose_credential(app, attempt)
+    {
         return;
     }
     let redial = Box::new(Redial {
@@ -143,7 +146,8 @@ fn keep_online(driver: &Arc<Driver>, state: &mut State, app: &AppId, attempt: &A
         link_changed,
         is_gateway: state.node().here(app).is_some_and(|info| info.is_gateway),
         holds_requests: attempt.reconnect.holds_requests,
-        has_credential: attempt.auth.is_some(),
+        has_auth: attempt.auth.is_some(),
+        has_http_headers: attempt.target.has_http_headers(),
         last_attempt: None,
         _task: AbortOnDropHandle::new(driver.scheduler.spawn(driver.tasks.track_future(task))),
     };
@@ -255,7 +259,6 @@ fn is_tried(driver: &Driver, attempt: &Attempt) -> bool {
 pub(super) fn spawn_dial(owner: &Arc<Driver>, dial: DialId, attempt: &Arc<Attempt>) {
     let (driver, settled) = (Arc::clone(owner), attempt.settled.clone());
     let (target, stages) = (attempt.target.clone(), attempt.stages.clone());
-    attempt.count_dial();
     let established = attempt.take_channel();
     let attempt = Arc::downgrade(attempt);
     owner.spawn(async move {
