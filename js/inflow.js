@@ -52,6 +52,7 @@ export class Inflow {
     if (this.ending) return undefined;
     const [end, flag] = [offset + data.length, flags & RESET || flags & END];
     if (data.length > 0 && end > credit) return "data beyond the credit";
+    if (flag && end > credit) return "an end beyond the credit";
     if (flag && this.#end && (this.#end.offset !== end || this.#end.flag !== flag)) return "two different ends";
     if (flag) this.#end = { offset: end, flag };
     if (this.#end && Math.max(this.#bytes.end, data.length > 0 ? end : 0) > this.#end.offset) return "data beyond the end";

@@ -70,6 +70,13 @@ test("17.2: reset overrides end, and may fall within an item", () => {
   assert.deepEqual([inflow.poll(), inflow.poll(), inflow.ending], [hex("05"), undefined, RESET]);
 });
 
+test("17.3.5: an end or a reset may lie at the credit, but not beyond it", () => {
+  for (const flag of [END, RESET]) {
+    const violations = [10, 11].map((offset) => new Inflow(10).handleContent(content(offset, "", flag), 10));
+    assert.deepEqual(violations, [undefined, "an end beyond the credit"]);
+  }
+});
+
 test("17.3.1: neither data nor the end passes the highest credit", () => {
   const outflow = outflowOf([hex("05")], 3);
   outflow.handleCredit(1);
