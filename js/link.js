@@ -245,8 +245,13 @@ export class Link extends Queries {
 
   /** Like `probe`, but also if the last heartbeat is unanswered. */
   showLife() {
-    if (this.#heartbeat.isUnanswered) this.control(...this.#heartbeat.request);
+    if (this.#heartbeat.isUnanswered) this.solicit();
     else this.probe();
+  }
+
+  /** Makes the peer send a message, with a heartbeat that is not timed. */
+  solicit() {
+    this.control(...this.#heartbeat.request);
   }
 
   isAlive(limit) {

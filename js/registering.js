@@ -222,6 +222,7 @@ export function bind(napp, channel, link, theirs, early, greet) {
     if (reason === "ack-timeout" || reason === "heartbeat-timeout") channel.demote?.();
     link.lose(reason);
   };
+  channel.solicit = () => link.solicit();
   channel.limit = napp.limits.maxMessageBytes;
   // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
   const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);
