@@ -23,6 +23,7 @@ const IMPATIENT_WAIT = 1000;
 
 /** @typedef {import("./link.js").Link} Link */
 /** @typedef {{ addresses: string[], auth?: unknown, headers?: Record<string, string> }} Place */
+/** @typedef {Map<string, RequestError>} Denials The addresses for which a proxy has rejected the credentials during one `connect`. */
 
 /**
  * An app that is to be online.
@@ -85,8 +86,10 @@ export class Dialler {
     const auth = named === undefined ? undefined : this.#napp.auth;
     if (auth !== undefined) this.#checkPrivate(addresses);
     const until = performance.now() + this.#napp.options.connectTimeout;
+    /** @type {Denials} */
+    const denials = new Map();
     /** @param {number} limit */
-    const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share));
+    const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share), { denials });
     const app = named ?? (await this.#try(until, this.#sleeper, ask));
     if (this.#napp.links.get(app)?.isLeaving) await this.#awaitGoodbye(app, until);
     this.#checkWanted(this.#sleeper);
@@ -95,7 +98,7 @@ export class Dialler {
     this.#wishes.set(app, wish);
     wish.calls += 1;
     try {
-      const isThere = await this.#try(until, wish.sleeper, (limit) => this.#attempt(wish, place, limit));
+      const isThere = await this.#try(until, wish.sleeper, (limit) => this.#attempt(wish, place, limit, denials));
       const isFirst = !wish.place;
       if (!wish.place || isThere || addsCredentials(place, wish.place)) wish.place = place;
       if (isFirst) this.#napp.keep(wish);
@@ -252,11 +255,12 @@ export class Dialler {
    * @param {Wish} wish
    * @param {Place} place
    * @param {number} limit
+   * @param {Denials} [denials]
    */
-  #attempt(wish, { addresses, auth, headers }, limit) {
+  #attempt(wish, { addresses, auth, headers }, limit, denials) {
     /** @param {RequestError} error */
-    const warn = (error) => wish.sleeper.isClosed || this.#warn(wish.link, error);
-    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share), warn);
+    const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish.link, error);
+    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share), { onskipped, denials });
   }
 
   /**
@@ -340,18 +344,23 @@ function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
  * @param {string[]} addresses
  * @param {number} limit
  * @param {(address: string, share: number) => Promise<T>} attempt
- * @param {(error: RequestError) => void} [onskipped] Receives each failure that cannot heal and is not thrown.
+ * @param {object} options
+ * @param {Denials} [options.denials] These fail again without a dial, because repeating a password can lock the account.
+ * @param {(error: RequestError) => void} [options.onskipped] Receives each failure that cannot heal and is not thrown.
  */
-async function tryEach(addresses, limit, attempt, onskipped) {
+async function tryEach(addresses, limit, attempt, { denials, onskipped }) {
   const until = performance.now() + limit;
   let transient;
   for (let left = addresses.length; ; left--) {
     const time = until - performance.now();
+    const [address] = addresses;
     try {
-      return await attempt(addresses[0], left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
+      if (denials?.has(address)) throw denials.get(address);
+      return await attempt(address, left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
     } catch (error) {
       rotate(addresses);
       if (error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
+      if (error.cause instanceof ProxyDenial) denials?.set(address, error);
       if (canHeal(error)) transient = error;
       else if (left > 1 || transient) onskipped?.(error);
       if (left === 1) throw transient ?? error;

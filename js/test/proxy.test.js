@@ -174,6 +174,23 @@ test("a refused tunnel is retried, but rejected credentials end a first connect"
   assertNoSecret(error);
 });
 
+for (const prefix of ["svc@", ""]) {
+  test(`a connect ${prefix ? "with" : "without"} an app id does not repeat rejected credentials while it retries another address`, async (t) => {
+    const { port } = new URL(await (await member(t, undefined, "svc")).listen("ws://127.0.0.1:0"));
+    const tries = { "denied.test:80": 0, "late.test:80": 0 };
+    const proxy = http.createServer().on("connect", ({ url }, socket) => {
+      tries[url] += 1;
+      socket.on("error", () => {});
+      if (url === "denied.test:80") return socket.end("HTTP/1.1 407\r\n\r\n");
+      if (tries[url] === 1) return socket.end("HTTP/1.1 502\r\n\r\n");
+      socket.write(OK);
+      forward(socket, port);
+    });
+    await member(t, `${prefix}ws://denied.test,ws://late.test`, "a", { proxy: `ali:sesame@127.0.0.1:${await listen(t, proxy)}` });
+    assert.equal(tries["denied.test:80"], 1);
+  });
+}
+
 test("the timeout and close each end the connection to a silent proxy", async (t) => {
   const { proxy, address, next, advance } = await setUp(t);
   const app = await caller(t, { proxy });
