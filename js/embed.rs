@@ -38,6 +38,7 @@ modules! {
     "ids.js",
     "inflow.js",
     "introduction.js",
+    "iterators.js",
     "job.js",
     "keyed.js",
     "limits.js",

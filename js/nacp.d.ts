@@ -111,7 +111,8 @@ export interface StreamHandlerOptions extends JobOptions {
 
 export interface StreamOptions<I = unknown> extends RequestOptions {
   /**
-   * Required if the handler takes input: without it the job fails with a `TypeError`. It is first read when the handler has started.
+   * Required if the handler takes input: without it the job fails with a `TypeError`. It is first read when the handler has started,
+   * except that a Node stream fills its buffer at once. A source that is known to have lost data fails the job with the kind `incomplete`.
    * A string or a byte array by itself throws a `TypeError`.
    */
   input?: StreamSource<I>;
@@ -446,7 +447,7 @@ export class NApp<Api = unknown> {
   reach<Peer = unknown>(app: string, options?: { timeout?: number }): Promise<LinkTo<Peer>>;
   /** Node only. Listens on `HOST:PORT`, `tls://HOST:PORT` or `ws://HOST:PORT`, and resolves with the address. Port 0 picks a free port. */
   listen(address: string): Promise<string>;
-  /** Sends an event to the apps that have subscribed to its name. */
+  /** Sends an event to the apps that have subscribed to its name. It confirms nothing: a full queue drops it, with the warning `notify-dropped`. */
   emit(name: string, payload?: unknown): void;
   /**
    * Shuts down gracefully: refuses new work, interrupts a hub's jobs and hands them back, waits for all other handlers, and calls
@@ -852,7 +853,7 @@ export class StreamError extends Error {
   private constructor();
   /**
    * `reset` (the caller cut the input short), `too-large` (an item exceeds the receiver's `maxMessageBytes`), `undecodable`, `stopped`
-   * (a read after the loop was left) or `violation` (the peer broke the protocol).
+   * (a read after the loop was left), `incomplete` (the source has lost data) or `violation` (the peer broke the protocol).
    */
   readonly kind: string;
 }

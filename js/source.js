@@ -1,12 +1,24 @@
 // @ts-check
 // Reads the items that an application sends, from any kind of iterable, and closes that when they are no longer wanted.
 
+import { iterate } from "./iterators.js";
+
 /**
  * Returns whether what a handler has returned is its output. An array or a string is a result.
  * @param {any} value
  */
 export function isOutput(value) {
   return [Symbol.asyncIterator, "getReader", "next"].some((method) => typeof value?.[method] === "function");
+}
+
+/**
+ * Throws for an item or a result whose content is not in its properties, and which would therefore arrive as an empty object.
+ * @param {any} value
+ */
+export function checkSendable(value) {
+  const isOpaque = typeof value?.arrayBuffer === "function" || typeof value?.getReader === "function";
+  if (!isOpaque || typeof value.toJSON === "function") return;
+  throw new TypeError("a Blob, Response or ReadableStream cannot be sent as one value: use `blob.stream()` or `response.body` as the source");
 }
 
 export class Source {
@@ -32,10 +44,11 @@ export class Source {
     return new Promise((resolve, reject) => {
       if (this.#closing) return reject(this.#reason);
       this.#interrupt = reject;
-      Promise.resolve(this.#iterator.next()).then((step) => {
-        this.#isDone = Boolean(step?.done);
+      this.#iterator.next().then((step) => {
+        this.#isDone = Boolean(step.done);
+        if (!step.done) checkSendable(step.value);
         resolve(step);
-      }, reject);
+      }).catch(reject);
     });
   }
 
@@ -50,36 +63,4 @@ export class Source {
     const cleanUp = async () => void (this.#isDone || (await this.#iterator.return?.()));
     return (this.#closing ??= Promise.resolve().then(cleanUp).catch(() => {}));
   }
-}
-
-/**
- * @param {any} items
- * @returns {{ next(): Promise<IteratorResult<unknown>>, return?(): unknown }}
- */
-function iterate(items) {
-  if (typeof items?.getReader === "function") {
-    // Unlike an iterator, a reader exists in every browser, and can cancel a pending read.
-    const reader = items.getReader();
-    return { next: () => reader.read(), return: () => reader.cancel() };
-  }
-  if (items?.[Symbol.asyncIterator]) return items.pipe && items.destroy ? iterateNodeStream(items) : items[Symbol.asyncIterator]();
-  if (!items?.[Symbol.iterator] || typeof items === "string" || ArrayBuffer.isView(items)) {
-    throw new TypeError("a stream's items must be an iterable or a ReadableStream: put a single string or byte array into an array");
-  }
-  const iterator = items[Symbol.iterator]();
-  const next = async () => {
-    const { done, value } = iterator.next();
-    return { done, value: await value };
-  };
-  return { next, return: () => iterator.return?.() };
-}
-
-/**
- * Before its first read, the iterator of a Node stream neither handles errors nor destroys the stream.
- * @param {AsyncIterable<unknown> & { on(event: string, listener: () => void): void, destroy(): void }} stream
- */
-function iterateNodeStream(stream) {
-  const iterator = stream[Symbol.asyncIterator]();
-  stream.on("error", () => {});
-  return { next: () => iterator.next(), return: () => stream.destroy() };
 }

@@ -2,11 +2,11 @@
 // The worker's side of a job with streams: runs its handler, and decides its outcome (specification, sections 17.1 and 17.5).
 
 import { onAbort } from "./abandon.js";
-import { encode } from "./cbor.js";
+import { Encoded, encode } from "./cbor.js";
 import { StreamError } from "./error.js";
 import { Reader } from "./reader.js";
 import { END, RESET } from "./segment.js";
-import { Source, isOutput } from "./source.js";
+import { Source, checkSendable, isOutput } from "./source.js";
 import { backgroundTimer } from "./timer.js";
 
 /** Milliseconds before `stop` is sent, so that the caller of a failing handler learns the error instead. */
@@ -26,7 +26,8 @@ export async function runWithStreams(run, { handler, takesInput }, { id, payload
   Object.defineProperty(run, "input", { get: () => (takesInput ? streams?.input : refuseInput()) });
   try {
     let result = await handler(payload, run);
-    if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => run.link.sendPart(id, item, run.signal)));
+    if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => sendPart(run, id, item)));
+    checkSendable(result);
     await streams?.flush();
     run.signal.throwIfAborted();
     if (streams?.defect) throw streams.defect;
@@ -45,10 +46,22 @@ function refuseInput() {
 }
 
 /**
+ * @param {Run} run
+ * @param {string} id
+ * @param {unknown} item
+ */
+async function sendPart(run, id, item) {
+  const encoded = new Encoded(item);
+  await run.pausePoint();
+  await run.link.sendPart(id, encoded, run.signal);
+}
+
+/**
  * Writes each item of the output, and resolves with what its generator returns.
  * @param {Run} run
  * @param {unknown} output
- * @param {(item: unknown) => Promise<unknown>} write Resolves when another item is wanted.
+ * @param {(item: unknown) => Promise<unknown>} write Encodes the item before it waits, since the source may reuse its buffer. Resolves when
+ *   another item is wanted.
  */
 async function pump(run, output, write) {
   const source = new Source(output);
@@ -58,7 +71,6 @@ async function pump(run, output, write) {
       run.signal.throwIfAborted();
       const { done, value } = await source.next();
       if (done) return value;
-      await run.pausePoint();
       await write(value);
     }
   } finally {
@@ -133,7 +145,9 @@ class StreamRun {
 
   /** @param {unknown} item */
   async #write(item) {
-    this.#pair.write(encode(item));
+    const encoded = encode(item);
+    await this.#run.pausePoint();
+    this.#pair.write(encoded);
     while (!this.#pair.wantsItem) {
       if (!this.#run.mustHalt) await this.#pair.changed();
       await this.#run.proceed();

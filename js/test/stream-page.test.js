@@ -35,3 +35,20 @@ test("a page uploads a Blob, reads it back across a reconnect, and serves stream
     await page.evaluate(() => globalThis.cancelled);
   });
 });
+
+test("a page's upload fails if its stream was cancelled or consumed, but not if that is empty", async (t) => {
+  const worker = await member(t, undefined, "worker");
+  worker.stream("size", async (_, { input }) => Buffer.concat(await collect(input)).length, { takesInput: true });
+  const address = await worker.listen("ws://127.0.0.1:0");
+  await open("<!doctype html>", async (page) => {
+    const outcomes = await page.evaluate(async (address) => {
+      const { NApp } = await import("/node_modules/nacp/nacp.js");
+      const link = await new NApp("page").connect(address);
+      const [whole, cancelled, consumed] = [(await fetch("/")).body, (await fetch("/")).body, new Blob(["a"]).stream()];
+      await Promise.all([cancelled.cancel(), consumed.pipeTo(new WritableStream())]);
+      const empty = [new Blob([]).stream(), new Response("").body, new ReadableStream({ start: (controller) => controller.close() })];
+      return Promise.all([whole, cancelled, consumed, ...empty].map((input) => link.stream("size", {}, { input }).response().catch(({ kind }) => kind)));
+    }, address);
+    assert.deepEqual(outcomes, [15, "incomplete", "incomplete", 0, 0, 0]);
+  });
+});
