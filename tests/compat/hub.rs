@@ -17,6 +17,7 @@ use super::store::StoreFile;
 
 mod archive;
 mod controls;
+mod empty;
 mod plans;
 mod reserved;
 
@@ -327,4 +328,21 @@ fn the_file_of_a_drained_0_2_3_hub_opens_whole() -> Result<()> {
 #[ignore = "needs PostgreSQL"]
 fn the_database_of_a_killed_0_2_3_hub_opens_whole() -> Result<()> {
     check(&Store::database("0.2.3", "hub")?)
+}
+
+#[test]
+fn the_file_of_a_killed_0_2_4_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.4", "hub-killed")?)
+}
+
+#[test]
+fn the_file_of_a_drained_0_2_4_hub_opens_whole() -> Result<()> {
+    check(&Store::file("0.2.4", "hub-drained")?)
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn the_database_of_a_killed_0_2_4_hub_opens_whole() -> Result<()> {
+    check(&Store::database("0.2.4", "hub")?)
 }

@@ -1,4 +1,4 @@
-//! The hub, caller and worker of `write_archive`, `write_controls` and `write_reserved`.
+//! The hub, caller and worker of `write_archive`, `write_controls`, `write_empty` and `write_reserved`.
 
 use std::process::{self, Command};
 use std::time::Duration;
