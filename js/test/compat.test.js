@@ -11,7 +11,7 @@ import ts from "typescript";
 import { pair } from "./apps.js";
 import { parse, programUsing, publicMembers } from "./declarations.js";
 
-const RELEASES = ["0.2.1", "0.2.2", "0.2.3"];
+const RELEASES = ["0.2.1", "0.2.2", "0.2.4"];
 /** Its exports, members and typed programs include those of the others. Its signatures differ. */
 const LATEST = RELEASES.at(-1);
 
@@ -37,10 +37,24 @@ function compile(modules) {
   });
 }
 
+/** Runs a job whose handler fails to read, because its caller has no input. */
+async function streamInstances(worker, link) {
+  const objects = {};
+  async function read(_, context) {
+    objects.StreamContext = context;
+    objects.StreamError = await context.input.next().catch((error) => error);
+  }
+  worker.stream("read", read, { takesInput: true });
+  objects.StreamJob = link.stream("read");
+  await assert.rejects(objects.StreamJob.response());
+  assert.ok(objects.StreamError instanceof nacp.StreamError);
+  return objects;
+}
+
 /** Returns an instance of each declared class, and the context of a handler. */
 async function instances() {
   let context;
-  const { link } = await pair({ jobs: { work: (_, given) => void (context = given) } });
+  const { link, worker } = await pair({ jobs: { work: (_, given) => void (context = given) } });
   const job = link.run("work");
   await job.response();
   return {
@@ -51,6 +65,7 @@ async function instances() {
     RequestError: await link.request("missing").catch((error) => error),
     Tagged: new nacp.Tagged(1000, 0),
     Context: context,
+    ...(await streamInstances(worker, link)),
   };
 }
 

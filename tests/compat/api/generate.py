@@ -10,14 +10,14 @@ import json
 import re
 import subprocess
 import sys
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
 from syntax import Json, Printer, Unnameable, angled, variant
 
-# The library crates that the tests of `nacp` can name, and how. An item gets the first of its paths.
+# The library crates that the tests of `nacp` can name, and how. A new item gets the first of its paths.
 CRATES = {
     "nacp_proto": "nacp::proto",
     "nacp_bus": "nacp::bus",
@@ -32,6 +32,8 @@ CRATES = {
 }
 # Unstable traits, and `Drop`: whether a type or its field has the destructor is not part of the API.
 IGNORED_TRAITS = {"Drop", "Freeze", "UnsafeUnpin", "StructuralPartialEq", "TrivialClone"}
+# Traits that only name a set of bounds. Their blanket impl leaves no type to implement them for.
+ALIAS_TRAITS = {"Source"}
 PRELUDE = re.compile(
     r"std::(?:(?:option|result|string|vec|boxed|clone|default|convert|future|cmp)::(?!Infallible|Ordering)"
     r"|marker::(?!Phantom)|ops::(?=Fn))"
@@ -54,15 +56,17 @@ def items(crate: Json, ids: list[int]) -> list[Json]:
     return [crate["index"][str(each)] for each in ids]
 
 
-def exports(crate: Json, module: int, prefix: str) -> Iterator[tuple[str, int]]:
-    """Yields each public path below a module, with the id of the item that it names."""
-    for item in filter(is_public, items(crate, crate["index"][str(module)]["inner"]["module"]["items"])):
+def exports(crate: Json, module: int, prefix: str, known: set[str]) -> Iterator[tuple[str, int]]:
+    """Yields each path below a module that is public or known, with the id of the item that it names."""
+    for item in items(crate, crate["index"][str(module)]["inner"]["module"]["items"]):
         kind, inner = variant(item["inner"])
         named = inner if kind == "use" else item
         path = f"{prefix}::{named['name']}"
+        if not is_public(item) and not (kind == "use" and path in known):
+            continue
         yield path, named["id"]
         if kind == "module":
-            yield from exports(crate, item["id"], path)
+            yield from exports(crate, item["id"], path, known)
 
 
 def calls(printer: Printer, path: str, callee: Json, *outer: Json) -> Iterator[str]:
@@ -85,6 +89,7 @@ def calls(printer: Printer, path: str, callee: Json, *outer: Json) -> Iterator[s
     if "AsyncFn" in parameters + "".join(predicates):
         return  # No stable bound makes the future of an async closure `Send`.
     # Rustdoc does not record that a future is `Send`, but `tokio::spawn` depends on it.
+    predicates += [f"{name}::IntoFuture: Send" for name in names if f"{name}: std::future::IntoFuture" in predicates]
     predicates += [f"{name}: Send + Sync" for name in names if name[0] != "'"]
     yield function(
         (names, predicates), parameters.replace("impl ", "impl Send + Sync + "), f"is_send({call})"
@@ -147,13 +152,19 @@ def impls(printer: Printer, ids: list[int]) -> Iterator[str]:
 
 def implementations(printer: Printer, path: str, trait: Json) -> Iterator[str]:
     """Implements a trait for a forwarding wrapper: with its required items, and with all of them."""
-    if trait["is_dyn_compatible"] and not trait["generics"]["params"]:
-        yield f"fn f(_: &dyn {path}) {{}}"
     members = items(printer.crate, trait["items"])
-    required, provided = [], []
+    if trait["is_dyn_compatible"] and not trait["generics"]["params"]:
+        associated = [f"{each['name']} = ()" for each in members if "assoc_type" in each["inner"]]
+        yield f"fn f(_: &dyn {path}{angled(associated)}) {{}}"
+    required: list[str] = []
+    provided: list[str] = []
     for member in members:
         if "assoc_type" in member["inner"]:
             required.append(f"type {member['name']} = W::{member['name']};")
+            continue
+        if constant := member["inner"].get("assoc_const"):
+            text = f"const {member['name']}: {printer.type(constant['type'])} = W::{member['name']};"
+            (provided if constant["value"] else required).append(text)
             continue
         method = member["inner"]["function"]
         forwarded = ", ".join(name for name, _ in method["sig"]["inputs"][1:])
@@ -198,10 +209,13 @@ def checks(printer: Printer, path: str, item: Json, *outer: Json) -> Iterator[st
                 variants = items(printer.crate, inner["variants"])
                 arms = [match_arm(printer, f"{path}::{each['name']}", each) for each in variants]
                 arms += ["_ => {}"] * ("non_exhaustive" in item["attrs"])
-            yield function(generics, f"(x: &{printer.self_type})", f"match x {{ {' '.join(arms)} }}")
+            # A reference to an empty enum does not count as empty.
+            value = "x" if arms else "*x"
+            yield function(generics, f"(x: &{printer.self_type})", f"match {value} {{ {' '.join(arms)} }}")
             yield from impls(printer, inner["impls"])
         case "trait":
-            yield from implementations(printer, path, inner)
+            if item["name"] not in ALIAS_TRAITS:
+                yield from implementations(printer, path, inner)
             yield from impls(printer, inner["implementations"])
         case "module":
             yield f"use {path};"
@@ -233,14 +247,23 @@ def main(version: str, *earlier: str) -> None:
     directory = Path(subprocess.check_output([script, version], text=True).strip())
     files = {name: directory / f"{name}.json" for name in CRATES}
     crates = {name: json.loads(file.read_text()) for name, file in files.items() if file.exists()}
+    sections = [section for file in earlier for section in read_sections(file)]
+    # An item keeps its earlier path even if that is now hidden. Under another, each of its checks would appear twice.
+    known = {re.sub(r"^\w+", lambda crate: CRATES[crate[0]], item) for item, _ in sections}
+    impl_checks = "".join(line for _, lines in sections for line in lines if "Box<impl" in line)
+    uses = Counter(re.findall(r"nacp\w*(?:::\w+)+", impl_checks))
     exported = [
         (crate, path, str(item_id))
         for name, crate in crates.items()
-        for path, item_id in sorted(exports(crate, crate["root"], CRATES[name]))
+        for path, item_id in sorted(exports(crate, crate["root"], CRATES[name], known))
     ]
     public: dict[tuple[str, ...], str] = {}
-    for crate, path, item_id in exported:
-        public.setdefault(tuple(crate["paths"][item_id]["path"]), path)
+    definitions: dict[tuple[str, ...], tuple[Json, Json]] = {}
+    for crate, path, item_id in sorted(exported, key=lambda each: -uses[each[1]]):
+        origin = tuple(crate["paths"][item_id]["path"])
+        public.setdefault(origin, path)
+        if item_id in crate["index"]:
+            definitions[origin] = crate, variant(crate["index"][item_id]["inner"])[1]
 
     print(f"// @generated by generate.py from the releases up to {version}. An error here is a breaking change.")
     print('#![allow(warnings, reason = "generated code that is never called and may use deprecated items")]')
@@ -252,14 +275,16 @@ def main(version: str, *earlier: str) -> None:
         if item_id in crate["index"]:
             lines = list(checks(printer, path, crate["index"][item_id]))
         elif crate["paths"][item_id]["kind"] in ("struct", "enum", "type_alias"):
-            lines = [f"fn f(x: {path}) {{ let _: {printer.name(int(item_id))} = x; }}"]
+            home, definition = definitions.get(tuple(crate["paths"][item_id]["path"]), (crate, {}))
+            generics = Printer(home, public).generics(definition["generics"]) if definition else ([], [])
+            alias, original = (name + angled(generics[0]) for name in (path, printer.name(int(item_id))))
+            lines = [function(generics, f"(x: {alias})", f"let _: {original} = x;")]
         else:
             lines = [f"use {path};"]
         lines = [f"const _: () = {{ {PRELUDE.sub('', line)} }};" for line in lines]
         print_section(path.replace(CRATES[owner], owner, 1), lines, printed)
-    for file in earlier:
-        for item, lines in read_sections(file):
-            print_section(item, lines, printed)
+    for item, lines in sections:
+        print_section(item, lines, printed)
 
 
 if __name__ == "__main__":

@@ -13,6 +13,8 @@ EXTERNAL_MODULES = {
     "Error": "serde::de",
     "Limit": "bytes::buf",
     "JsonSchema": "nacp::schemars",
+    "BoxFuture": "futures_core::future",
+    "Sink": "futures_util",
 }
 
 

@@ -80,21 +80,68 @@ export interface JobOptions {
   atMost?: number;
 }
 
+/** The items that a stream sends. They are read as the receiver makes room, and the source is closed if it is not read to its end. */
+export type StreamSource<T = unknown> = AsyncIterable<T> | (Iterable<T> & object) | WebStream<T>;
+
+/** A `ReadableStream`, whichever library declares it. */
+type WebStream<T> = { getReader(): unknown; pipeTo(destination: WritableStream<T>): unknown };
+
+/**
+ * The second argument of a handler with streams. Its `signal` also fires with the `reason.kind` `stopped` when the caller stops reading
+ * an unfinished output, `aborted` when the `timeout` of `Link.stream` expires, and `violation` when the caller breaks the protocol.
+ */
+export interface StreamContext<I = any, P = unknown> extends Context<P> {
+  /**
+   * The caller's items; it needs the option `takesInput`. The loop ends only if they are complete, and otherwise throws a `StreamError` or
+   * `signal.reason`. Each read is a pause point. Leaving the loop closes the caller's source.
+   */
+  readonly input: AsyncIterableIterator<I>;
+}
+
+/**
+ * A generator yields the output and returns the result; each `yield` is a pause point. Another function returns either the result, or the
+ * output as an async iterable or a `ReadableStream`. An array is a result.
+ */
+export type StreamHandler = (argument: any, context: StreamContext) => unknown;
+
+export interface StreamHandlerOptions extends JobOptions {
+  /** Whether the handler reads `context.input`. If not, `Link.run` can call it too, and receives the output as partial results. */
+  takesInput?: boolean;
+}
+
+export interface StreamOptions<I = unknown> extends RequestOptions {
+  /**
+   * Required if the handler takes input: without it the job fails with a `TypeError`. It is first read when the handler has started.
+   * A string or a byte array by itself throws a `TypeError`.
+   */
+  input?: StreamSource<I>;
+}
+
 /** Looks up a property of an API description. */
 type Field<T, K, Otherwise = unknown> = K extends keyof T ? T[K] : Otherwise;
 type Abilities<Api> = Field<Api, "abilities", {}>;
 type Jobs<Api> = Field<Api, "jobs", {}>;
+type Streams<Api> = Field<Api, "streams", {}>;
+type StreamJobOf<Spec> = StreamJob<Field<Spec, "output">, Field<Spec, "result">, Field<Spec, "progress">>;
+type WithoutArgument<Specs> = { [N in keyof Specs]: "argument" extends keyof Specs[N] ? never : N }[keyof Specs];
 type JobOf<Spec> = Job<Field<Spec, "result">, Field<Spec, "progress">>;
 type CallOf<Spec, O> = "argument" extends keyof Spec ? [argument: Spec["argument"], options?: O] : [argument?: undefined, options?: O];
 
 /**
  * A link whose names, arguments and results are checked at compile time. `Api` has the form
  * `{ abilities: { NAME: { argument, result } }, jobs: { NAME: { argument, result, progress, checkpoint } } }`, where every property may
- * be omitted. Nothing is checked at run time. `add` and `results` take their types as type arguments instead.
+ * be omitted. Jobs with streams go under `streams: { NAME: { argument, input, output, result, progress } }`, with the types of single items.
+ * Nothing is checked at run time. `add` and `results` take their types as type arguments instead.
  */
-export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "join" | "enqueue" | "status" | "online"> {
+export interface TypedLink<Api> extends Omit<Link, "request" | "run" | "stream" | "join" | "enqueue" | "status" | "online"> {
   request<N extends keyof Abilities<Api>>(name: N, ...call: CallOf<Abilities<Api>[N], CallOptions>): Promise<Field<Abilities<Api>[N], "result">>;
   run<N extends keyof Jobs<Api>>(name: N, ...call: CallOf<Jobs<Api>[N], RunOptions>): JobOf<Jobs<Api>[N]>;
+  stream<N extends WithoutArgument<Streams<Api>>>(name: N): StreamJobOf<Streams<Api>[N]>;
+  stream<N extends keyof Streams<Api>>(
+    name: N,
+    argument: Field<Streams<Api>[N], "argument", undefined>,
+    options?: StreamOptions<Field<Streams<Api>[N], "input", never>>,
+  ): StreamJobOf<Streams<Api>[N]>;
   join<N extends keyof Jobs<Api>>(name: N, key: string, options?: JoinOptions): JobOf<Jobs<Api>[N]>;
   enqueue<N extends keyof Jobs<Api>>(name: N, argument: Field<Jobs<Api>[N], "argument">, options: EnqueueOptions): Promise<JobRecord>;
   status<N extends keyof Jobs<Api>>(name: N, key: string, options?: Timeout): Promise<JobStatus<Field<Jobs<Api>[N], "progress">> | undefined>;
@@ -108,6 +155,13 @@ type TypedJob<Spec> = (
   argument: Field<Spec, "argument">,
   context: Context<Field<Spec, "progress">, Field<Spec, "checkpoint">>,
 ) => Result<Spec> | AsyncGenerator<Field<Spec, "progress">, Field<Spec, "result">>;
+type Output<T, R> = AsyncGenerator<T, R> | Generator<T, R> | (unknown extends R ? AsyncIterable<T> | WebStream<T> : never);
+type StreamReturn<Spec> = "output" extends keyof Spec ? Output<Spec["output"], Field<Spec, "result">> : Field<Spec, "result">;
+type TypedStream<Spec> = (
+  argument: Field<Spec, "argument">,
+  context: StreamContext<Field<Spec, "input">, Field<Spec, "progress">>,
+) => StreamReturn<Spec> | Promise<StreamReturn<Spec>>;
+type StreamHandlers<Api> = unknown extends Api ? Record<string, StreamHandler> : { [N in keyof Streams<Api>]: TypedStream<Streams<Api>[N]> };
 type AbilityHandlers<Api> = unknown extends Api ? Record<string, Ability> : { [N in keyof Abilities<Api>]?: TypedAbility<Abilities<Api>[N]> };
 type JobHandlers<Api> = unknown extends Api ? Record<string, JobHandler> : { [N in keyof Jobs<Api>]?: TypedJob<Jobs<Api>[N]> };
 
@@ -148,6 +202,8 @@ export interface Limits {
   maxResults?: number;
   /** Encoded bytes of those outcomes; 256 MiB by default. A single outcome may exceed it. */
   maxResultBytes?: number;
+  /** Bytes that the sender of one incoming stream may be ahead of its reader; 8 MiB by default. A window is at least 1 KiB, or one item. */
+  streamWindow?: number;
 }
 
 /** A dropped message, a refusal, a timeout, an eviction, or the failure of a keyed job. */
@@ -254,6 +310,11 @@ export interface BatchJob<A = unknown> {
 }
 
 export interface AddOptions extends CallOptions, SchedulingOptions {
+  /**
+   * Creates `batch` even if there are no jobs. An empty batch succeeds at once, or passes its own `after` on to the jobs that
+   * follow it. Hubs up to 0.2.3 refuse to create one, with the kind `bad-argument`.
+   */
+  allowEmpty?: boolean;
   /** Called with the totals after each commit, which shows how far a call got before it failed. */
   onprogress?: (counts: AddCounts) => void;
 }
@@ -370,6 +431,8 @@ export class NApp<Api = unknown> {
   ability<N extends keyof AbilityHandlers<Api>>(name: N, handler: NonNullable<AbilityHandlers<Api>[N]>, description?: string): void;
   /** Adds or replaces the handler of a job. A string in place of the options is the description. */
   job<N extends keyof JobHandlers<Api>>(name: N, handler: NonNullable<JobHandlers<Api>[N]>, options?: string | JobOptions): void;
+  /** Adds or replaces the handler of a job with streams. It shares its names with `job`. */
+  stream<N extends keyof StreamHandlers<Api>>(name: N, handler: StreamHandlers<Api>[N], options?: StreamHandlerOptions): void;
   /**
    * Connects to `[APP@]ADDRESS[,ADDRESS…]`, and reconnects until `disconnect`. An address is `ws://…` or `wss://…`, and under Node also
    * `HOST:PORT` or `tls://HOST:PORT`. Without `APP@` any app is accepted, but a TypeScript (NASDK) app responds only if it is named.
@@ -422,6 +485,11 @@ export class Link {
   request<R = any>(name: string, argument?: unknown, options?: CallOptions): Promise<R>;
   /** Starts a job. A job with a `key` outlives its caller, and a second call with that key joins it. */
   run<R = any, P = any>(name: string, argument?: unknown, options?: RunOptions): Job<R, P>;
+  /**
+   * Starts a job with streams. It runs at most once, so a `key` or a scheduling option throws a `TypeError`. `timeout` covers the whole job,
+   * and aborts it. A handler or a peer without streams fails the job with the kind `unsupported`.
+   */
+  stream<O = any, R = any, P = any>(name: string, argument?: unknown, options?: StreamOptions): StreamJob<O, R, P>;
   /** Joins a keyed job, or reads its retained outcome. Never starts a job: an unknown key fails with the kind `not-found`. */
   join<R = any, P = any>(name: string, key: string, options?: JoinOptions): Job<R, P>;
   /** Returns the status of a keyed job without joining it, or `undefined` if the key is unknown. */
@@ -740,6 +808,21 @@ export class Job<R = any, P = any> implements AsyncIterable<P> {
 type Detachable = SymbolConstructor extends { dispose: infer Key extends symbol } ? Record<Key, () => void> : {};
 export interface Job<R = any, P = any> extends Detachable {}
 
+/**
+ * A job with streams. `for await` reads its output, and ends only if the job has succeeded. Otherwise it throws like `response`, after the
+ * items that have arrived. Leaving the loop tells the handler, and discards the rest of the output.
+ */
+export interface StreamJob<O = any, R = any, P = any> extends Pick<Job, "id" | "name" | "state" | "onstate" | "signal" | "pause" | "resume" | "abort"> {
+  /** The progress updates. This loop ends with the job, whatever the outcome. */
+  readonly progress: AsyncIterable<P>;
+  /**
+   * Resolves with the result. Rejects with a `RequestError`, a `StreamError`, or what the `input` has thrown. The response follows the
+   * output, so a job whose output is not read may never finish.
+   */
+  response(): Promise<R>;
+  [Symbol.asyncIterator](): AsyncIterableIterator<O>;
+}
+
 /** The events of another app. Leaving its loop ends it. */
 export class Subscription<P = any> implements AsyncIterable<{ name: string; payload: P }> {
   private constructor();
@@ -762,6 +845,16 @@ export class RequestError extends Error {
   readonly kind?: string;
   /** The payload of the peer's response. */
   readonly payload?: any;
+}
+
+/** A failure of a stream at this app. If it fails a handler, the caller receives a `RequestError` of the same `kind`. */
+export class StreamError extends Error {
+  private constructor();
+  /**
+   * `reset` (the caller cut the input short), `too-large` (an item exceeds the receiver's `maxMessageBytes`), `undecodable`, `stopped`
+   * (a read after the loop was left) or `violation` (the peer broke the protocol).
+   */
+  readonly kind: string;
 }
 
 /** A CBOR value with a tag that this package does not interpret. */

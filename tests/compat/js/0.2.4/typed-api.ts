@@ -53,10 +53,41 @@ lab.select({ bach: "june" }, "delete");
 // @ts-expect-error A job is not an ability.
 lab.request("train", { epochs: 1 });
 
+interface Files {
+  streams: {
+    rows: { argument: number; output: string; result: number };
+    upload: { input: Uint8Array; result: number };
+    cat: { input: Uint8Array; output: Uint8Array };
+  };
+}
+
+const store = new NApp<Files>("store");
+store.stream("rows", async function* (count) { yield "row"; return count; });
+store.stream("upload", async (_, { input }) => (await input.next()).value.length, { takesInput: true });
+store.stream("cat", (_, { input }) => input, { takesInput: true });
+// @ts-expect-error Wrong output.
+store.stream("rows", async function* (count) { yield 1; return count; });
+
+const files = await new NApp().reach<Files>("store");
+for await (const row of files.stream("rows", 3)) row satisfies string;
+(await files.stream("upload", undefined, { input: new Blob([]).stream() }).response()) satisfies number;
+files.stream("upload", undefined, { input: files.stream("cat", undefined, { input: [new Uint8Array(1)] }) });
+// @ts-expect-error Wrong input.
+files.stream("upload", undefined, { input: ["text"] });
+// @ts-expect-error Wrong input.
+files.stream("upload", undefined, { input: new ReadableStream<string>() });
+files.stream("cat");
+// @ts-expect-error Missing argument.
+files.stream("rows");
+// @ts-expect-error A job with streams has no key.
+files.stream("rows", 3, { key: "k" });
+
 // Without a description, any name and argument is accepted.
 const options: Options = { jobs: { one: ({ anything }) => anything }, admit: (app) => app === "a" };
 const untyped = new NApp("untyped", { ...options, abilities: { two: (value) => value } });
 untyped.job("three", ({ anything }, { progress }) => progress(anything), "a description");
+untyped.stream("cat", (_, { input }) => input, { takesInput: true });
+(await untyped.reach("store")).stream("cat", {}, { input: new Blob([]).stream() });
 untyped.ability("four", ({ anything }) => anything);
 // @ts-expect-error Only jobs can be limited.
 untyped.ability("five", () => 5, { atMost: 2 });
