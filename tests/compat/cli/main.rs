@@ -209,7 +209,10 @@ fn recorded_command_lines_keep_their_exit_codes_and_fields() {
             .unwrap_or(env!("CARGO_BIN_EXE_nacp-cli"))
             .into(),
         directory,
-        variables: vec![("CLOSED".to_owned(), closed)],
+        variables: vec![
+            ("CLOSED".to_owned(), closed),
+            ("STORES".to_owned(), format!("{FOLDER}/../store")),
+        ],
         background: Vec::new(),
     };
 
