@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-use crate::process::Version::{Current, V0_2_1, V0_2_2, V0_2_3};
+use crate::process::Version::{Current, V0_2_1, V0_2_2, V0_2_3, V0_2_4};
 use crate::process::{REPLY_TIMEOUT, Version};
 
 /// The first attempt commits a checkpoint and reports that as progress. It then fails, or waits for the file `finish`.
@@ -253,6 +253,7 @@ macro_rules! against {
 against!(v0_2_1, V0_2_1);
 against!(v0_2_2, V0_2_2);
 against!(v0_2_3, V0_2_3);
+against!(v0_2_4, V0_2_4);
 
 async fn a_batch_is_submitted_changed_and_deleted(caller: Version, hub: Version) -> Result<()> {
     let mut cluster = Cluster::new(caller)?;
@@ -297,6 +298,16 @@ async fn a_current_caller_manages_a_batch_at_a_v0_2_3_hub() -> Result<()> {
     a_batch_is_submitted_changed_and_deleted(Current, V0_2_3).await
 }
 
+#[tokio::test]
+async fn a_v0_2_4_caller_manages_a_batch_at_a_current_hub() -> Result<()> {
+    a_batch_is_submitted_changed_and_deleted(V0_2_4, Current).await
+}
+
+#[tokio::test]
+async fn a_current_caller_manages_a_batch_at_a_v0_2_4_hub() -> Result<()> {
+    a_batch_is_submitted_changed_and_deleted(Current, V0_2_4).await
+}
+
 async fn a_job_waits_for_a_batch_across_an_upgrade(caller: Version, old: Version) -> Result<()> {
     let mut cluster = Cluster::new(caller)?;
     let mut old_hub = cluster.hub(old).await?;
@@ -321,6 +332,12 @@ async fn a_job_waits_for_a_batch_across_an_upgrade(caller: Version, old: Version
 async fn a_dependency_outlasts_the_upgrade_of_a_v0_2_3_hub() -> Result<()> {
     a_job_waits_for_a_batch_across_an_upgrade(V0_2_3, V0_2_3).await?;
     a_job_waits_for_a_batch_across_an_upgrade(Current, V0_2_3).await
+}
+
+#[tokio::test]
+async fn a_dependency_outlasts_the_upgrade_of_a_v0_2_4_hub() -> Result<()> {
+    a_job_waits_for_a_batch_across_an_upgrade(V0_2_4, V0_2_4).await?;
+    a_job_waits_for_a_batch_across_an_upgrade(Current, V0_2_4).await
 }
 
 #[tokio::test]

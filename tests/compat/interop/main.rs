@@ -1,4 +1,4 @@
-//! Released binaries exchange calls, jobs and events with the current one. Run with `.ci/release interop`.
+//! Released binaries exchange calls, jobs, events and streams with the current one. Run with `.ci/release interop`.
 #![cfg(test)]
 
 #[cfg(unix)]
@@ -6,13 +6,14 @@ mod commands;
 mod hub;
 mod process;
 mod proxy;
+mod services;
 
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::time::timeout;
 
-use process::Version::{Current, V0_1, V0_2, V0_2_1, V0_2_2, V0_2_3};
+use process::Version::{Current, V0_1, V0_2, V0_2_1, V0_2_2, V0_2_3, V0_2_4};
 use process::{Peer, Version};
 use proxy::{Direction, Proxy};
 
@@ -68,7 +69,7 @@ impl Pair {
         for (nth, proxy) in proxies.iter().enumerate() {
             for direction in [Direction::ToListener, Direction::ToDialer] {
                 let fault = || format!("connection {nth} lost data {direction:?}");
-                proxy.lose_next(direction);
+                proxy.lose_after(0, direction);
                 self.send().await.with_context(fault)?;
                 ensure!(!proxy.is_fault_pending(), "the traffic bypassed the proxy");
                 self.check_streams().await.with_context(fault)?;
@@ -205,3 +206,4 @@ against!(v0_2, V0_2);
 against!(v0_2_1, V0_2_1);
 against!(v0_2_2, V0_2_2);
 against!(v0_2_3, V0_2_3);
+against!(v0_2_4, V0_2_4);

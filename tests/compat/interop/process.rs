@@ -1,4 +1,4 @@
-//! A running `programs/peer`.
+//! A running `programs/peer` or `programs/service_peer`.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,7 @@ pub(crate) enum Version {
     V0_2_1,
     V0_2_2,
     V0_2_3,
+    V0_2_4,
     Current,
 }
 
@@ -34,6 +35,7 @@ impl Version {
             Self::V0_2_1 => cache.join("compat/0.2.1/target"),
             Self::V0_2_2 => cache.join("compat/0.2.2/target"),
             Self::V0_2_3 => cache.join("compat/0.2.3/target"),
+            Self::V0_2_4 => cache.join("compat/0.2.4/target"),
             Self::Current => target,
         };
         let path = target.join("debug").join(program);
@@ -63,8 +65,15 @@ impl Peer {
         } else {
             "examples/peer_0_2"
         };
-        let mut command = version.command(program)?;
-        let mut child = command.args([name, other]).stdin(Stdio::piped()).spawn()?;
+        Self::spawn(version, name, version.command(program)?.args([name, other])).await
+    }
+
+    pub(crate) async fn spawn(
+        version: Version,
+        name: &'static str,
+        command: &mut Command,
+    ) -> Result<Self> {
+        let mut child = command.stdin(Stdio::piped()).spawn()?;
         let mut replies = BufReader::new(child.stdout.take().unwrap()).lines();
         let address = replies.next_line().await?.context("the peer exited")?;
         Ok(Self {

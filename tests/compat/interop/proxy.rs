@@ -14,7 +14,21 @@ pub(crate) enum Direction {
     ToDialer,
 }
 
-type PendingFault = watch::Sender<Option<Direction>>;
+struct Fault {
+    direction: Direction,
+    /// The bytes that may still pass, in both directions together.
+    allowance: usize,
+}
+
+impl Fault {
+    /// Counts the bytes of a read, and returns whether they are the ones to lose.
+    fn strikes(&mut self, direction: Direction, len: usize) -> bool {
+        self.allowance = self.allowance.saturating_sub(len);
+        self.allowance == 0 && self.direction == direction
+    }
+}
+
+type PendingFault = watch::Sender<Option<Fault>>;
 
 pub(crate) struct Proxy {
     pub(crate) address: SocketAddr,
@@ -34,9 +48,12 @@ impl Proxy {
         Ok(Self { address, fault })
     }
 
-    /// Discards the next bytes in this direction and closes the connection.
-    pub(crate) fn lose_next(&self, direction: Direction) {
-        self.fault.send_replace(Some(direction));
+    /// Passes so many bytes in either direction, then discards the next ones in this direction and closes the connection.
+    pub(crate) fn lose_after(&self, allowance: usize, direction: Direction) {
+        self.fault.send_replace(Some(Fault {
+            direction,
+            allowance,
+        }));
     }
 
     pub(crate) fn is_fault_pending(&self) -> bool {
@@ -66,7 +83,8 @@ async fn copy(
     loop {
         let len = from.read(&mut buffer).await?;
         if len == 0
-            || fault.send_if_modified(|fault| fault.take_if(|at| *at == direction).is_some())
+            || fault
+                .send_if_modified(|fault| fault.take_if(|it| it.strikes(direction, len)).is_some())
         {
             return Ok(());
         }
