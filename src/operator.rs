@@ -8,7 +8,7 @@ use crate::{Health, IntoAppId, JobInfo, JobStage, NApp, Rejection, RequestError}
 
 /// # Inspecting and controlling jobs
 impl NApp {
-    /// Returns the health of this app or another: whether its job store can be written.
+    /// Returns the health of this app or another: whether its job store can be written, and whether it drains.
     ///
     /// # Errors
     ///

@@ -1,3 +1,4 @@
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -25,11 +26,8 @@ pub struct Notification {
     pub missed: Option<u64>,
 }
 
-/// An event's publisher, name and value.
-type Hit = (AppId, Text, Payload);
-
 impl Notification {
-    fn new(((from, name, payload), missed): (Hit, Option<u64>)) -> Self {
+    fn new(((from, name, payload), missed): ((AppId, Text, Payload), Option<u64>)) -> Self {
         Self {
             from,
             name,
@@ -100,9 +98,16 @@ impl Subscription {
     ///
     /// This method is cancel safe.
     pub async fn next(&mut self) -> Option<Notification> {
-        std::future::poll_fn(|cx| self.stream.poll_event(cx))
-            .await
-            .map(Notification::new)
+        let event = poll_fn(|cx| self.stream.poll_event(cx)).await;
+        event.map(Notification::new)
+    }
+
+    /// Like [`next`](Self::next) for several subscriptions of one `NApp`, in the order of arrival. Also returns the
+    /// subscription's index: remove one that has returned `None`. It is cancel safe, and never completes for an empty slice.
+    pub async fn next_of(subscriptions: &mut [Self]) -> (usize, Option<Notification>) {
+        let streams = || subscriptions.iter().map(|it| &it.stream);
+        let (index, event) = poll_fn(|cx| EventStream::poll_earliest(streams(), cx)).await;
+        (index, event.map(Notification::new))
     }
 
     /// Returns why the subscription ended, or `None` if it is active. Unread events may remain.
@@ -128,8 +133,7 @@ impl Stream for Subscription {
     type Item = Notification;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Notification>> {
-        let item = ready!(self.stream.poll_event(cx));
-        Poll::Ready(item.map(Notification::new))
+        Poll::Ready(ready!(self.stream.poll_event(cx)).map(Notification::new))
     }
 }
 

@@ -219,7 +219,7 @@ impl Endpoint {
         }
     }
 
-    /// Returns whether the store is working.
+    /// Returns whether the store is working, and whether the app drains.
     pub fn health(&self) -> Health {
         Health {
             store_error: self
@@ -228,6 +228,7 @@ impl Endpoint {
                 .or_else(|| self.hub.as_ref()?.store_error())
                 .map(str::to_owned),
             discarded_results: self.worker.discarded_results(),
+            is_draining: self.worker.is_draining(),
         }
     }
 

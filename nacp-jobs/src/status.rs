@@ -83,6 +83,9 @@ pub struct Health {
     /// refused. Those jobs may run again.
     #[serde(default, skip_serializing_if = "crate::record::is_default")]
     pub discarded_results: u64,
+    /// Whether the app is shutting down: it starts no more jobs, and may refuse calls. Releases up to 0.2.4 do not report this.
+    #[serde(default, skip_serializing_if = "crate::record::is_default")]
+    pub is_draining: bool,
 }
 
 /// Returns whether a progress update may appear in a list: it has at most 1 KiB, and cannot make encoding the list fail.

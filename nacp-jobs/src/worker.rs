@@ -186,6 +186,10 @@ impl Worker {
         job.is_storable() && self.journal.is_some()
     }
 
+    pub(crate) fn is_draining(&self) -> bool {
+        self.phase != Phase::Serving
+    }
+
     pub(crate) fn store_error(&self) -> Option<&str> {
         if self.phase == Phase::Abandoned {
             return Some("a write failed during shutdown");

@@ -15,4 +15,6 @@ pub(crate) struct Pending {
     pub(crate) calls: calls::Calls,
     pub(crate) streams: streams::StreamWakers,
     pub(crate) subscriptions: subscriptions::Subscriptions,
+    /// The events received so far. It orders those of different subscriptions.
+    pub(crate) arrivals: u64,
 }

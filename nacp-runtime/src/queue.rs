@@ -142,6 +142,15 @@ impl<T, E: Clone> ItemQueue<T, E> {
         is_ready
     }
 
+    /// Looks at what a poll would return, without taking it or registering a waker.
+    pub(crate) fn peek<K>(&self, key: impl FnOnce(&T) -> K) -> Poll<Option<K>> {
+        let state = self.state.lock();
+        match state.items.front() {
+            None if state.end.is_none() => Poll::Pending,
+            front => Poll::Ready(front.map(|(item, _)| key(item))),
+        }
+    }
+
     pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Counted<T>>> {
         let budget = ready!(poll_proceed(cx));
         let mut state = self.state.lock();

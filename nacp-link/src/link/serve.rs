@@ -103,8 +103,10 @@ impl Link {
         out: &mut Out,
     ) -> Result<(), Refused> {
         if inbound::may_batch(&self.cx, payload) && self.has_spare_room(payload.len()) {
+            // A link that falls behind needs full batches, or it would soon drop events.
+            let may_overtake = || self.outbound.is_behind();
             self.inbound
-                .batch_event(&self.cx, subscription, name, payload)?;
+                .batch_event(&self.cx, subscription, name, payload, may_overtake)?;
             out.touch(self.cx.key);
             out.delivered(token);
             return Ok(());
@@ -118,6 +120,11 @@ impl Link {
             self.inbound.count_event(subscription);
         }
         sent
+    }
+
+    /// Returns whether the batched events should be submitted now, before they take much of the backlog.
+    pub(crate) fn has_many_batches(&self) -> bool {
+        self.inbound.batched().count > (self.cx.config.queue_max_count / 16).max(1)
     }
 
     /// Drops an event that does not fit, leaving a gap that the subscriber can detect.

@@ -53,8 +53,10 @@ impl Node {
     /// reason code if the transport closed it for a protocol error.
     pub fn handle_disconnected(&mut self, now: Instant, peer: PeerId, fault: Option<&'static str>) {
         self.out.set_now(now);
-        if let Some(reason) = fault.filter(|_| self.peers.contains_key(peer)) {
-            self.out.peer_error(peer, reason);
+        match fault.zip(self.peers.get(peer).map(|peer| peer.stage())) {
+            Some((reason @ "transport-error", Stage::New)) => self.out.port_check(peer, reason),
+            Some((reason, _)) => self.out.peer_error(peer, reason),
+            None => {}
         }
         match self.forget_peer(peer) {
             None | Some(Stage::New | Stage::Applying(_)) => {}

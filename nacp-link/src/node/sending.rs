@@ -300,7 +300,7 @@ impl Node {
         let link = link.ok_or(Undelivered::Discarded)?;
         let subscribe = &subscription.subscribe;
         let sent = link.notify(subscribe, hit_sub_name, payload, token, &mut self.out);
-        if self.config.is_strict() {
+        if self.config.is_strict() || link.has_many_batches() {
             // Waiting for `poll_transmit` would let a burst overflow the backlog of a healthy link.
             self.update_touched();
         }

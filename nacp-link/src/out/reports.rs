@@ -43,6 +43,12 @@ impl Out {
         self.report_peer(Report::PeerError { peer, reason });
     }
 
+    /// As [`peer_error`](Self::peer_error), without a warning: a load balancer resets such a connection every few seconds.
+    pub(crate) fn port_check(&mut self, peer: PeerId, reason: &'static str) {
+        tracing::debug!(target: LOG, ?peer, reason, "{}", Report::PEER_ERROR);
+        self.report_peer(Report::PeerError { peer, reason });
+    }
+
     #[inline]
     pub(crate) fn inbound(&mut self, peer: PeerId, decoded: &Decoded) {
         let message_type = decoded.message_type();

@@ -466,3 +466,18 @@ fn a_large_event_and_one_without_much_room_go_alone() {
     assert_eq!(said.len(), 4);
     assert_eq!(hits(&world, 0), ["n1", &large, "n2", "n3"]);
 }
+
+#[test]
+fn a_burst_for_several_subscriptions_arrives_whole_and_in_order() {
+    let mut world = World::with([quiet("a"), quiet("b").queue_max_count(64)]);
+    world.link(0, 1);
+    world.subscribe(0, "b", "x");
+    world.subscribe(0, "b", "y");
+    world.advance(ms(1));
+    let labels: Vec<_> = (0..300).map(|number| number.to_string()).collect();
+    for (label, name) in labels.iter().zip(["x", "x", "y"].into_iter().cycle()) {
+        world.emit(1, name, label);
+    }
+    world.run();
+    assert_eq!(hits(&world, 0), labels);
+}

@@ -84,7 +84,8 @@ impl State {
                 missed,
             } => {
                 if let Some(subscription) = pending.subscriptions.get(&stream) {
-                    let event = (from, hit_sub_name, payload);
+                    pending.arrivals += 1;
+                    let event = (pending.arrivals, (from, hit_sub_name, payload));
                     wakes.pushed(subscription.push(event, missed, &mut observers.notices));
                 }
             }

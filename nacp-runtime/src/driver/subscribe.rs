@@ -8,7 +8,7 @@ use nacp_proto::{AppId, Text};
 
 use super::Driver;
 use crate::pending::subscriptions::{Published, Subscribed};
-use crate::queue::ItemQueue;
+use crate::queue::{Counted, ItemQueue};
 
 /// The events of one subscription. Dropping it unsubscribes.
 #[derive(Debug)]
@@ -60,7 +60,28 @@ impl EventStream {
     /// Returns the publisher, name and value of the next event, with the number missed before it if that is known.
     #[inline]
     pub fn poll_event(&self, cx: &mut Context<'_>) -> Poll<Option<(Published, Option<u64>)>> {
-        self.shared.events.poll(cx)
+        let polled = self.shared.events.poll(cx);
+        polled.map(|event| event.map(|((_, event), missed)| (event, missed)))
+    }
+
+    /// Polls the stream whose next event arrived first, and also returns its index. A stream at its end precedes the others.
+    ///
+    /// The order holds among the streams of one driver. Without streams, this is never ready.
+    pub fn poll_earliest<'a>(
+        streams: impl Iterator<Item = &'a Self> + Clone,
+        cx: &mut Context<'_>,
+    ) -> Poll<(usize, Option<Counted<Published>>)> {
+        let Some(ready) = streams.clone().find(|it| it.shared.events.is_ready(cx)) else {
+            return Poll::Pending;
+        };
+        // Otherwise an event could arrive in a stream that has been looked at, and a later one in the next.
+        let _no_arrivals = ready.driver.lock();
+        let arrival = |stream: &Self| stream.shared.events.peek(|(arrival, _)| *arrival);
+        // `Ready` sorts before `Pending`.
+        let earliest = streams.enumerate().min_by_key(|(_, it)| arrival(it));
+        earliest.map_or(Poll::Pending, |(index, stream)| {
+            stream.poll_event(cx).map(|event| (index, event))
+        })
     }
 
     /// Returns why the subscription has ended, if it has.

@@ -18,13 +18,14 @@ pub(crate) type Published = (AppId, Text, Payload);
 pub(crate) struct Subscribed {
     pub(crate) app: AppId,
     pub(crate) pattern: Text,
-    pub(crate) events: ItemQueue<Published, StreamEnd>,
+    /// Each with the number of its arrival at this app.
+    pub(crate) events: ItemQueue<(u64, Published), StreamEnd>,
 }
 
 impl Subscribed {
     pub(crate) fn push(
         &self,
-        event: Published,
+        event: (u64, Published),
         missed: Option<u64>,
         notices: &mut Notices,
     ) -> Pushed {

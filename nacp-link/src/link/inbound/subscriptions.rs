@@ -30,6 +30,8 @@ pub(super) struct Subscription {
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     list: Vec<Batch>,
+    /// The index from which all batches have one name. An event that joins an earlier batch overtakes events of another name.
+    run: usize,
     bytes: u64,
 }
 
@@ -137,7 +139,7 @@ impl Inbound {
         }
     }
 
-    /// Adds an event to its subscription's last batch, or starts another.
+    /// Adds an event to its subscription's last batch, or starts another. It overtakes no event of another name unless it `may_overtake`.
     #[inline]
     pub(crate) fn batch_event(
         &mut self,
@@ -145,14 +147,21 @@ impl Inbound {
         id: &MessageId,
         name: &Text,
         payload: &Payload,
+        may_overtake: impl FnOnce() -> bool,
     ) -> Result<(), Undelivered> {
         let subscription = receiving(cx, self.subscriptions.get_mut(id), name)?;
-        let list = &mut self.batches.list;
-        let last = subscription.batch.and_then(|index| list.get_mut(index));
+        let Batches { list, run, .. } = &mut self.batches;
+        let last = subscription
+            .batch
+            .filter(|index| *index >= *run || may_overtake());
+        let last = last.and_then(|index| list.get_mut(index));
         if let Some(batch) = last.filter(|batch| batch.accepts(name, payload)) {
             batch.bytes += payload.len();
             batch.payloads.push(payload.clone());
         } else {
+            if list.last().is_some_and(|last| last.name != *name) {
+                *run = list.len();
+            }
             subscription.batch = Some(list.len());
             list.push(Batch {
                 subscription: id.clone(),

@@ -209,6 +209,12 @@ impl Outbound {
                 || (count < backlog.caps.count() / 2 && bytes < backlog.caps.bytes() / 2))
     }
 
+    /// Returns whether the backlog has more than an eighth of the records that it may hold.
+    pub(crate) fn is_behind(&self) -> bool {
+        let backlog = self.outbox.backlog();
+        backlog.count > backlog.caps.count() / 8
+    }
+
     /// Returns whether the backlog is so short that submitting it can wait for the end of the batch.
     #[inline]
     pub(crate) fn may_defer_update(&self, config: &Config) -> bool {
