@@ -213,6 +213,18 @@ impl Command {
         }
     }
 
+    /// Whether it prints as it goes, for so long that a reader must be able to end it by closing the pipe.
+    const fn is_open_ended(&self) -> bool {
+        match self {
+            Self::Call(_) | Self::Jobs(_) | Self::Logs(_) | Self::Ping(_) | Self::Result(_) => true,
+            #[cfg(feature = "server")]
+            Self::Demo(_) => true,
+            // These stop by themselves, with what they have found so far.
+            Self::Probe(_) | Self::Results(_) | Self::Sub(_) => false,
+            _ => self.is_stream(),
+        }
+    }
+
     /// Whether its results have the form of a table.
     pub(crate) const fn has_table(&self) -> bool {
         matches!(

@@ -2,19 +2,20 @@
 
 mod changes;
 mod followed;
+mod parts;
 mod progress;
 mod schema;
 mod server;
 mod task_id;
 mod tasks;
 mod tools;
+mod transport;
 
 use std::time::Duration;
 
 use nacp::AppId;
 use rmcp::ServiceExt as _;
 use rmcp::service::ServerInitializeError;
-use rmcp::transport::io::stdio;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -47,7 +48,10 @@ pub(crate) async fn serve(
     });
     let serving = async {
         let failure = |error: String| Failure::local("mcp", error);
-        let service = match server.serve(stdio()).await {
+        let service = match server
+            .serve((transport::reader(), transport::writer()))
+            .await
+        {
             Ok(service) => service,
             // Nobody wanted anything.
             Err(ServerInitializeError::ConnectionClosed(_)) => return Ok(()),

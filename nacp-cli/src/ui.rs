@@ -1,5 +1,6 @@
 //! The terminal: output, progress, keys and interrupts.
 
+pub(crate) mod blocking;
 pub(crate) mod cleanup;
 pub(crate) mod confirm;
 pub(crate) mod interrupt;
@@ -9,3 +10,4 @@ pub(crate) mod meter;
 pub(crate) mod missed;
 pub(crate) mod output;
 pub(crate) mod running_time;
+pub(crate) mod stdio;

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anstream::{AutoStream, ColorChoice};
+use anstream::ColorChoice;
 use tracing::callsite::Identifier;
 use tracing::field::Field;
 use tracing::{Event, Level, Metadata};
@@ -14,6 +14,7 @@ use tracing_subscriber::layer::{Context, Filter, Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
 use super::{GlobalArgs, Service};
+use crate::ui::blocking::resolve_color;
 use crate::ui::output::{LogWriter, Notes};
 
 /// Peers can cause warnings at will, so each kind is limited to `BURST` per `WINDOW`.
@@ -117,11 +118,5 @@ fn is_of_message(metadata: &Metadata<'_>) -> bool {
 }
 
 fn is_coloured(global: &GlobalArgs) -> bool {
-    let asked = global.color();
-    let choice = if asked == ColorChoice::Auto {
-        AutoStream::choice(&std::io::stderr())
-    } else {
-        asked
-    };
-    choice != ColorChoice::Never
+    resolve_color(&std::io::stderr(), global.color()) != ColorChoice::Never
 }

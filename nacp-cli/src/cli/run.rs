@@ -28,7 +28,7 @@ pub(crate) fn run() -> u8 {
     let mut output = Output::new(global.format(), global.color(), global.quiet)
         .without_progress(global.no_progress);
     let Some(command) = command else {
-        return usage::written(Args::command().print_help()).number();
+        return usage::print_help(&Args::command().render_help());
     };
     let service = command.service();
     // The readers of its output must not hold a service up.
@@ -48,6 +48,9 @@ pub(crate) fn run() -> u8 {
     }
     if command.is_stream() {
         output.stream();
+    }
+    if command.is_open_ended() {
+        output.stop_when_closed();
     }
     let result = if output.format() == Format::Csv && !command.has_table() {
         let failure = Failure::usage(format!("{name} does not support csv output"));
@@ -84,6 +87,7 @@ fn ended(name: &str, stop: Stop, output: &mut Output) -> Exit {
         Stop::Status(_) => return Exit::Fine,
         Stop::Told(failure) => (failure, Ok(())),
         Stop::Failed(failure) => {
+            output.continue_when_closed();
             let written = output.failure_document(name, &failure);
             (failure, written)
         }

@@ -1,13 +1,15 @@
 use std::env;
-use std::io::{self, Write};
+use std::io;
 
 use anstream::ColorChoice;
+use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::error::exit::{Exit, NAGIOS_UNKNOWN};
 use crate::error::failure::Failure;
 use crate::error::features;
 use crate::error::password::masked;
+use crate::ui::blocking::write_styled;
 use crate::ui::output::{Format, Output};
 
 /// Shows the help or version that was asked for, or what is wrong with the arguments; the exit code.
@@ -28,16 +30,12 @@ pub(crate) fn answer(mut error: clap::Error) -> u8 {
         let instead = ContextValue::String("--job-key".to_owned());
         error.insert(ContextKind::SuggestedArg, instead);
     }
-    let is_wrong = error.use_stderr();
-    let printed = if is_wrong {
-        let text = masked(error.render().ansi().to_string());
-        anstream::stderr().write_all(text.as_bytes())
-    } else {
-        error.print()
-    };
-    if !is_wrong {
-        return written(printed).number();
+    if !error.use_stderr() {
+        return print_help(&error.render());
     }
+    let text = masked(error.render().ansi().to_string());
+    // There is nowhere to report that this has failed.
+    let _ = write_styled(io::stderr(), ColorChoice::Auto, text.as_bytes());
     let is_check = env::args_os().any(|argument| argument == "check");
     if env::args_os().any(|argument| argument == "--nagios")
         || is_check && value_of(&["--format"]).as_deref() == Some("nagios")
@@ -57,6 +55,17 @@ pub(crate) fn answer(mut error: clap::Error) -> u8 {
         Ok(()) => Exit::Usage.number(),
         Err(error) => written(Err(error)).number(),
     }
+}
+
+/// Prints help or the version, and returns the exit code.
+pub(crate) fn print_help(text: &StyledStr) -> u8 {
+    let text = text.ansi().to_string();
+    written(write_styled(
+        io::stdout(),
+        ColorChoice::Auto,
+        text.as_bytes(),
+    ))
+    .number()
 }
 
 /// How a run ends whose output could not be written: a reader that has gone wants no more.

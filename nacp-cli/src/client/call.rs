@@ -424,6 +424,7 @@ impl Called<'_> {
                 if failure.stage == "call" {
                     failure.stage = command;
                 }
+                output.continue_when_closed();
                 output.document(command, &self, Some(&failure))?;
                 return Err(Stop::Told(failure));
             }

@@ -70,6 +70,7 @@ impl Context {
             Ok(text) => from_toml(&text)
                 .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => File::default(),
+            Err(_) if name.is_none() && is_homeless(&path) => File::default(),
             Err(error) => {
                 return Err(Failure::local(
                     "config",
@@ -124,6 +125,13 @@ fn path() -> Option<PathBuf> {
     }
     let directories = directories::ProjectDirs::from("", "", "nacp-cli")?;
     Some(directories.config_dir().join("config.toml"))
+}
+
+/// Returns whether the default file cannot even be looked for, as when a container's user has inherited another's `HOME`.
+fn is_homeless(path: &Path) -> bool {
+    use io::ErrorKind::{NotADirectory, PermissionDenied};
+    let error = path.symlink_metadata().err().map(|error| error.kind());
+    env::var_os("NACP_CONFIG").is_none() && matches!(error, Some(NotADirectory | PermissionDenied))
 }
 
 fn parsed<'de, T, D>(deserializer: D) -> Result<Option<T>, D::Error>

@@ -1,6 +1,7 @@
 //! Checks an app's health in stages.
 
 mod connection;
+mod health;
 mod link;
 mod report;
 mod resume;

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::error::exit::Exit;
 use crate::error::failure::{Failure, Stop};
+use crate::ui::blocking::blocking;
 use crate::ui::output::Output;
 use item::Item;
 
@@ -143,7 +144,7 @@ fn read(input: &str) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let limit = MAX_INPUT + 1;
     match input {
-        "-" => io::stdin().lock().take(limit).read_to_end(&mut bytes)?,
+        "-" => blocking(io::stdin()).take(limit).read_to_end(&mut bytes)?,
         path => std::fs::File::open(path)?
             .take(limit)
             .read_to_end(&mut bytes)?,

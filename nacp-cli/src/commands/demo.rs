@@ -56,6 +56,7 @@ pub(crate) async fn run(
     let scenario = scenario::run(&mut process, &mut view, &mut findings, interrupt);
     let ended = interrupt.guard("demo", scenario).await;
     view.hide_bar();
+    view.output.continue_when_closed();
     let removed = process.remove().map_err(Stop::from);
     let failure = match ended.and(removed) {
         Ok(()) => {

@@ -1,5 +1,8 @@
 //! Publishes events to subscribed apps.
 
+mod delivery;
+mod receipt;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +11,7 @@ use clap::Args;
 use nacp::proto::AppId;
 use nacp::transport::Address;
 use nacp::transport::deadline::{sleep_until, timeout_at};
-use nacp::{Builder, NApp, NotifyError, Payload};
-use serde::Serialize;
+use nacp::{Builder, NApp, Payload};
 use serde::de::IgnoredAny;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
@@ -25,6 +27,7 @@ use crate::ui::output::Output;
 use crate::value::argument::{argument, endless};
 use crate::value::input::stdin_lines;
 use crate::value::{self, ValueError};
+use delivery::Delivery;
 
 const EXAMPLES: &str = r#"Examples:
   nacp-cli emit -t log@host:7420 order:7:paid '{"eur":9}'  to one app
@@ -33,7 +36,11 @@ const EXAMPLES: &str = r#"Examples:
 
 The command waits up to --timeout for a matching subscription, and exits with 1
 if there is none. Standard input is read to its end, or until an explicit
---timeout expires."#;
+--timeout expires.
+
+The slowest subscriber sets the pace. An event counts as delivered once its app
+has confirmed it. If an app does not within --timeout, the exit code is 5, and
+if its connection breaks first, 6."#;
 
 /// Publish events to subscribed apps
 #[derive(Debug, Clone, Args)]
@@ -56,14 +63,6 @@ pub(crate) struct EmitArgs {
     pub(crate) dial: DialArgs,
 }
 
-#[derive(Default, Serialize)]
-struct Emitted {
-    /// Events that had at least one subscriber.
-    emitted: u64,
-    /// Subscriptions that they hit, together.
-    delivered: u64,
-}
-
 /// Where the events come from.
 enum Source {
     One(String, Payload),
@@ -73,11 +72,10 @@ enum Source {
 
 /// A node that emits.
 struct Emitter<'a> {
-    node: &'a NApp,
     /// Notified after each response, which may have confirmed a subscription.
     answered: Arc<Notify>,
     plan: &'a Plan,
-    done: Emitted,
+    delivery: Delivery<'a>,
 }
 
 pub(crate) async fn run(
@@ -121,11 +119,10 @@ pub(crate) async fn run(
         emitter.all(source, peer.as_ref()).await
     };
     let ended = interrupt.guard("emit", emitting).await;
-    let done = emitter.done;
+    let done = emitter.delivery.counts();
     session.close(interrupt).await;
     if ended.is_ok() || done.emitted > 0 {
-        let Emitted { emitted, delivered } = &done;
-        output.word(format_args!("{emitted} emitted, {delivered} delivered"))?;
+        output.word(done)?;
     }
     output.document("emit", done, ended.as_ref().err())?;
     ended.map_err(Stop::Told)
@@ -139,86 +136,72 @@ impl<'a> Emitter<'a> {
         let listener = node.listen("nacp:outbound:response", move |_| told.notify_one());
         listener.map_err(|error| Failure::local("emit", error.to_string()))?;
         Ok(Self {
-            node,
             answered,
             plan,
-            done: Emitted::default(),
+            delivery: Delivery::new(node, plan.timeout),
         })
     }
 
     async fn all(&mut self, source: Source, peer: Option<&AppId>) -> Result<(), Failure> {
-        match source {
-            Source::One(name, payload) => self.emit(&name, payload, peer).await,
-            Source::Lines(limit) => {
-                let ends = limit.map(|limit| (limit, Instant::now() + limit));
-                let mut lines = stdin_lines();
-                for number in 1_u64.. {
-                    let Some(line) = next(&mut lines, ends).await? else {
-                        break;
-                    };
-                    let event = line.map_err(|error| {
-                        Failure::usage(format!("cannot read standard input: {error}"))
-                    });
-                    let event = event.and_then(|line| read(&line)).map_err(|mut failure| {
-                        failure.message = format!("line {number}: {}", failure.message);
-                        failure
-                    });
-                    let Some((name, payload)) = event? else {
-                        continue;
-                    };
-                    self.emit(&name, payload, peer).await?;
-                }
-                Ok(())
+        let began = Instant::now();
+        let (sent, limit) = match source {
+            Source::One(name, payload) => (
+                self.emit(&name, &payload, peer).await,
+                Some(self.plan.timeout),
+            ),
+            Source::Lines(limit) => (self.lines(limit, peer).await, limit),
+        };
+        // A lost subscriber explains why a later event has found none.
+        let sent = self.delivery.check().and(sent);
+        self.delivery.finish(limit.map(|limit| began + limit)).await;
+        sent.and_then(|()| self.delivery.check())
+    }
+
+    async fn lines(
+        &mut self,
+        limit: Option<Duration>,
+        peer: Option<&AppId>,
+    ) -> Result<(), Failure> {
+        let ends = limit.map(|limit| (limit, Instant::now() + limit));
+        let mut lines = stdin_lines();
+        for number in 1_u64.. {
+            let Some(line) = self.delivery.during(next(&mut lines, ends)).await? else {
+                break;
+            };
+            let event = line
+                .map_err(|error| Failure::usage(format!("cannot read standard input: {error}")));
+            let event = event.and_then(|line| read(&line)).map_err(|mut failure| {
+                failure.message = format!("line {number}: {}", failure.message);
+                failure
+            });
+            if let Some((name, payload)) = event? {
+                self.emit(&name, &payload, peer).await?;
             }
         }
+        Ok(())
     }
 
     /// Waits for a subscriber, then emits one event.
     async fn emit(
         &mut self,
         name: &str,
-        payload: Payload,
+        payload: &Payload,
         peer: Option<&AppId>,
     ) -> Result<(), Failure> {
+        self.delivery.wait_for_room().await;
         let deadline = self.plan.deadline();
         loop {
-            let hits = match peer {
-                Some(peer) => self.notify(peer, name, &payload, deadline).await?,
-                None => self.node.emit_raw(name, payload.clone()),
-            };
-            if hits > 0 {
-                self.done.emitted += 1;
-                self.done.delivered += hits as u64;
+            // A listener continues for its other subscribers.
+            if peer.is_some() {
+                self.delivery.check()?;
+            }
+            if self.delivery.send(peer, name, payload).await? {
                 return Ok(());
             }
-            if timeout_at(deadline, self.answered.notified())
-                .await
-                .is_err()
-            {
+            let subscribed = timeout_at(deadline, self.answered.notified());
+            if self.delivery.during(subscribed).await.is_err() {
                 return Err(self.nobody(name));
             }
-        }
-    }
-
-    async fn notify(
-        &self,
-        peer: &AppId,
-        name: &str,
-        payload: &Payload,
-        deadline: Instant,
-    ) -> Result<usize, Failure> {
-        let value = payload.to_value::<ciborium::Value>();
-        let value = value.map_err(|error| Failure::usage(error.to_string()))?;
-        match timeout_at(deadline, self.node.notify(peer, name, &value)).await {
-            Ok(Ok(hits)) => Ok(hits),
-            Ok(Err(NotifyError::NotSubscribed)) => Ok(0),
-            Ok(Err(error)) => Err(Failure::new(
-                Exit::LinkLost,
-                "emit",
-                "peer-gone",
-                format!("{} was not delivered: {error}", escaped(name)),
-            )),
-            Err(_) => Err(Failure::timed_out("emit", "timed out sending the event")),
         }
     }
 

@@ -181,6 +181,7 @@ impl Pings<'_> {
             self.done.sent = self.done.received;
         }
         self.done.rtt = self.latency.summary();
+        output.continue_when_closed();
         self.summary(output)?;
         output.document("ping", &self.done, failure.as_ref())?;
         failure.map_or(Ok(()), |failure| Err(Stop::Told(failure)))

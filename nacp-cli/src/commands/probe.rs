@@ -32,8 +32,8 @@ Examples:
 
 With -q only failures are printed. With --nagios the exit code is 0 OK, 1
 WARNING, 2 CRITICAL or 3 UNKNOWN. Otherwise the usual exit codes apply, with 1
-if -c or --ability fails. A TypeScript app responds only if the target includes
-its id: APP@HOST:PORT.";
+if -c or --ability fails, or if the app drains or its store fails. A TypeScript
+app responds only if the target includes its id: APP@HOST:PORT.";
 
 /// Check an app's health and diagnose failures
 #[derive(Debug, Clone, Default, Args)]
@@ -151,6 +151,9 @@ async fn begin(
             in_short(&report, failure.as_ref())
         ))?;
         output.document("probe", &report, failure.as_ref())?;
+        if output.is_closed() {
+            return Ok((report, failure));
+        }
         tokio::select! {
             () = sleep(pause) => {}
             () = interrupt.times(1) => return Err(Stop::Told(Failure::interrupted("probe"))),
@@ -173,14 +176,10 @@ fn in_short(report: &Report, failure: Option<&Failure>) -> String {
         let word = Tone::Bad.paint("FAIL");
         return format!("{word}  {}: {}", failure.stage, failure.message);
     }
-    let (tone, word) = match report.warnings().next() {
-        None => (Tone::Good, "ok"),
-        Some(_) => (Tone::Doubtful, "warn"),
-    };
-    let detail = match (report.warnings().next(), report.heartbeat()) {
-        (Some(warning), _) => format!("{}: {}", warning.name, warning.hint()),
-        (None, Some(heartbeat)) => heartbeat.in_short(),
-        (None, None) => String::new(),
+    let (tone, word, detail) = match (report.warnings_in_short(), report.heartbeat()) {
+        (Some(warnings), _) => (Tone::Doubtful, "warn", warnings),
+        (None, Some(heartbeat)) => (Tone::Good, "ok", heartbeat.in_short()),
+        (None, None) => (Tone::Good, "ok", String::new()),
     };
     format!("{}  {detail}", tone.paint(format!("{word:<4}")))
 }

@@ -129,6 +129,7 @@ async fn print(
                 totals.evicted = evicted(history, &query, page.lost).await?;
                 return Ok(totals);
             }
+            Some(_) if output.is_closed() => return Ok(totals),
             Some(_) if page.next <= query.cursor => {
                 let message = "the hub's pages of results do not advance";
                 return Err(Failure::new(Exit::Violation, "results", "malformed", message).into());

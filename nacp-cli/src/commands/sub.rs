@@ -1,5 +1,6 @@
 //! Subscribes to an app's events and prints them.
 
+mod merged;
 mod recursion;
 pub(crate) mod template;
 
@@ -7,12 +8,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Args;
-use futures_util::StreamExt;
 use futures_util::future::try_join_all;
-use futures_util::stream::{self, BoxStream, SelectAll};
 use nacp::proto::AppId;
 use nacp::transport::deadline::timeout_at;
-use nacp::{LinkState, Notification, StreamEnd, SubscribeError, Subscription, Undelivered};
+use nacp::{LinkState, Notification, StreamEnd, SubscribeError, Undelivered};
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -26,6 +25,7 @@ use crate::ui::missed::{Missed, gap_text};
 use crate::ui::output::{Format, Notes, Output};
 use crate::value::Json;
 use crate::value::duration::duration;
+use merged::{Heard, Merged};
 use template::Template;
 
 const EXAMPLES: &str = "\
@@ -95,13 +95,6 @@ struct Event<'a> {
     payload: Json,
     /// Events before this one that did not arrive; null if the peer does not count.
     missed: Option<u64>,
-}
-
-/// What one of the patterns brings, by its index.
-enum Heard {
-    Event(usize, Notification),
-    /// The last of its pattern.
-    Ended(usize, StreamEnd),
 }
 
 /// What there is to listen with, and what has come.
@@ -195,7 +188,7 @@ impl Listening<'_> {
         let mut silence_ends = self.silence_ends();
         let limit = self.args.dial.timeout.filter(|_| self.args.count.is_some());
         let mut timeout = std::pin::pin!(wait_until(limit.map(|_| deadline)));
-        while self.args.count.is_none_or(|count| self.count < count) {
+        while !output.is_closed() && self.args.count.is_none_or(|count| self.count < count) {
             tokio::select! {
                 biased;
                 // First, because events may never pause.
@@ -218,7 +211,7 @@ impl Listening<'_> {
                 () = wait_until(silence_ends) => return self.silent(),
             }
         }
-        if self.args.count == Some(self.count) {
+        if output.is_closed() || self.args.count == Some(self.count) {
             // Every event that was asked for came before the app left.
             self.lost
                 .take_if(|lost| lost.reason == Undelivered::PeerGone.as_str());
@@ -247,39 +240,31 @@ impl Listening<'_> {
         session: &Session,
         peer: &AppId,
         deadline: Instant,
-    ) -> Result<SelectAll<BoxStream<'static, Heard>>, Failure> {
-        let subscribing = self
-            .patterns
-            .iter()
-            .enumerate()
-            .map(async |(index, pattern)| {
-                match session.node.subscribe(peer, pattern).await {
-                    Ok(events) => Ok(Ok(heard(index, events))),
-                    Err(error) => {
-                        let mut failure = not_subscribed("subscribe", &error);
-                        failure.message = format!("{}: {}", escaped(pattern), failure.message);
-                        // An app that has left may have sent events for the other patterns.
-                        if has_left(&error) {
-                            Ok(Err((index, failure)))
-                        } else {
-                            Err(failure)
-                        }
+    ) -> Result<Merged, Failure> {
+        let subscribing = self.patterns.iter().map(async |pattern| {
+            match session.node.subscribe(peer, pattern).await {
+                Ok(events) => Ok(Ok(events)),
+                Err(error) => {
+                    let mut failure = not_subscribed("subscribe", &error);
+                    failure.message = format!("{}: {}", escaped(pattern), failure.message);
+                    // An app that has left may have sent events for the other patterns.
+                    if has_left(&error) {
+                        Ok(Err(failure))
+                    } else {
+                        Err(failure)
                     }
                 }
-            });
+            }
+        });
         let late = |_| Failure::timed_out("subscribe", "no response to the subscribe");
         let subscribed = timeout_at(deadline, try_join_all(subscribing)).await;
         let subscribed = subscribed.map_err(late)??;
-        let is_any_confirmed = subscribed.iter().any(Result::is_ok);
-        let streams = subscribed.into_iter().map(|events| match events {
-            Ok(events) => Ok(events),
-            Err((index, _)) if is_any_confirmed => {
-                let end = StreamEnd::Undelivered(Undelivered::PeerGone);
-                Ok(stream::iter([Heard::Ended(index, end)]).boxed())
-            }
-            Err((_, failure)) => Err(failure),
-        });
-        streams.collect()
+        if let Some(Err(failure)) = subscribed.first()
+            && subscribed.iter().all(Result::is_err)
+        {
+            return Err(failure.clone());
+        }
+        Ok(Merged::new(subscribed.into_iter().map(Result::ok)))
     }
 
     fn silence_ends(&self) -> Option<Instant> {
@@ -380,22 +365,6 @@ const fn has_left(error: &SubscribeError) -> bool {
         error,
         SubscribeError::Undelivered(Undelivered::PeerGone | Undelivered::NoRoute)
     )
-}
-
-/// The events of a subscription, and then why it has ended.
-fn heard(index: usize, subscription: Subscription) -> BoxStream<'static, Heard> {
-    let heard = stream::unfold(Some(subscription), move |subscription| async move {
-        let mut subscription = subscription?;
-        match subscription.next().await {
-            Some(event) => Some((Heard::Event(index, event), Some(subscription))),
-            None => {
-                let end = subscription.ended();
-                let end = end.unwrap_or(StreamEnd::Undelivered(Undelivered::Terminated));
-                Some((Heard::Ended(index, end), None))
-            }
-        }
-    });
-    heard.boxed()
 }
 
 /// Why nothing more comes of a pattern.

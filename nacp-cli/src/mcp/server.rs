@@ -15,10 +15,11 @@ use rmcp::model::{
 use rmcp::service::{NotificationContext, RequestContext, SubscriptionContext};
 use rmcp::{RoleServer, ServerHandler};
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use super::changes;
 use super::followed::TaskError;
+use super::parts::Parts;
 use super::progress::Progress;
 use super::task_id::TaskId;
 use super::tasks::Tasks;
@@ -28,6 +29,9 @@ use crate::value;
 
 const INSTRUCTIONS: &str = "These tools are the abilities and jobs of running apps. A job may take a long time; it reports \
     progress, and cancelling the call aborts it.";
+
+/// The least time between two progress notifications of a call. MCP asks for a rate limit.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What the assistant talks to.
 #[derive(Debug)]
@@ -111,8 +115,9 @@ impl Server {
                 Ok(job) => job,
                 Err(error) => return failed(error),
             };
-            let error = match follow(&mut job, context).await {
-                Some(Ok(payload)) => return result(&payload, offered.has_output_schema),
+            let mut parts = Parts::default();
+            let error = match follow(&mut job, &mut parts, context).await {
+                Some(Ok(payload)) => return parts.into_result(&payload, offered.has_output_schema),
                 Some(Err(error)) => error,
                 None => return failed("cancelled"),
             };
@@ -128,24 +133,37 @@ impl Server {
     }
 }
 
-/// Passes on a job's progress, and returns its response. If the client cancels, aborts the job and returns `None`.
+/// Passes on a job's progress, collects its parts, and returns its response. If the client cancels, aborts the job and returns `None`.
 async fn follow(
     job: &mut Job,
+    parts: &mut Parts,
     context: &RequestContext<RoleServer>,
 ) -> Option<Result<Payload, RequestError>> {
     let token = context.meta.get_progress_token();
     let mut progress = Progress::default();
+    let (mut unsent, mut due) = (None, Instant::now());
+    let notify = async |params: Option<ProgressNotificationParam>| {
+        if let Some(params) = params {
+            // This fails only if the client has left.
+            let _ = context.peer.notify_progress(params).await;
+        }
+    };
     loop {
+        if unsent.is_some() && Instant::now() >= due {
+            notify(unsent.take()).await;
+            due = Instant::now() + PROGRESS_INTERVAL;
+        }
         tokio::select! {
+            () = sleep_until(due), if unsent.is_some() => {}
             item = job.next() => {
                 let Some(item) = item else { break };
+                parts.add(&item);
                 let Some(token) = token.clone() else { continue };
                 let update = value::shown(&item.payload);
                 let (done, total) = progress.advance(&update);
                 let mut params = ProgressNotificationParam::new(token, done);
                 (params.total, params.message) = (total, Some(update.to_string()));
-                // This fails only if the client has left.
-                let _ = context.peer.notify_progress(params).await;
+                unsent = Some(params);
             }
             () = context.ct.cancelled() => {
                 // This fails only if the job has ended or its app is gone.
@@ -154,6 +172,7 @@ async fn follow(
             }
         }
     }
+    notify(unsent).await;
     Some(job.response().await)
 }
 

@@ -41,12 +41,13 @@ impl Keys {
 
 #[cfg(unix)]
 mod unix {
-    use std::io::{IsTerminal, Read, stdin};
+    use std::io::{BufReader, IsTerminal, Read, stdin};
 
     use rustix::process::getpgrp;
     use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcgetpgrp, tcsetattr};
     use tokio::sync::mpsc;
 
+    use crate::ui::blocking::blocking;
     use crate::ui::cleanup::Cleanup;
 
     /// Keys come at once and are not shown; Ctrl-C stays what it is.
@@ -76,7 +77,7 @@ mod unix {
     }
 
     pub(super) fn read(sender: &mpsc::Sender<char>) {
-        for byte in stdin().lock().bytes() {
+        for byte in BufReader::new(blocking(stdin())).bytes() {
             let Ok(byte) = byte else { return };
             if sender.blocking_send(char::from(byte)).is_err() {
                 return;

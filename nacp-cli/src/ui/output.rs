@@ -9,9 +9,9 @@ mod table;
 mod wrap;
 
 use std::fmt;
-use std::io::{self, IsTerminal, Stdout, Write};
+use std::io::{self, IsTerminal, Write};
 
-use anstream::{AutoStream, ColorChoice};
+use anstream::ColorChoice;
 use serde::Serialize;
 use terminal_size::{Height, Width, terminal_size_of};
 use textwrap::core::display_width;
@@ -25,12 +25,17 @@ use wrap::wrapped;
 use crate::error::exit::Exit;
 use crate::error::failure::Failure;
 use crate::escape::{harmless, inert};
+use crate::ui::blocking::{blocking, resolve_color, write_styled};
 use crate::ui::cleanup::Cleanup;
 
 /// Where results go.
 #[derive(Debug)]
 pub(crate) struct Output {
-    stdout: AutoStream<Stdout>,
+    color: ColorChoice,
+    /// Whether the reader has closed the pipe.
+    is_closed: bool,
+    /// Whether writes then fail, which ends the command with success. Otherwise it continues to its own exit code.
+    stops_when_closed: bool,
     notes: Notes,
     format: Format,
     /// Flushes the spool at a forced exit.
@@ -70,7 +75,9 @@ struct Nothing {}
 impl Output {
     pub(crate) fn new(format: Format, color: ColorChoice, quiet: bool) -> Self {
         Self {
-            stdout: AutoStream::new(io::stdout(), color),
+            color: resolve_color(&io::stdout(), color),
+            is_closed: false,
+            stops_when_closed: false,
             notes: Notes {
                 color,
                 quiet,
@@ -98,6 +105,21 @@ impl Output {
             flusher.cancel();
         }
         Spool::get().map_or(Ok(()), Spool::flush)
+    }
+
+    /// Lets a closed pipe end the command. For output that could continue indefinitely.
+    pub(crate) const fn stop_when_closed(&mut self) {
+        self.stops_when_closed = true;
+    }
+
+    /// Undoes [`stop_when_closed`](Self::stop_when_closed) once the outcome is known, so that a closed pipe cannot hide it.
+    pub(crate) const fn continue_when_closed(&mut self) {
+        self.stops_when_closed = false;
+    }
+
+    /// Returns whether a write has found the pipe closed.
+    pub(crate) const fn is_closed(&self) -> bool {
+        self.is_closed
     }
 
     /// Shows nothing that moves.
@@ -154,30 +176,44 @@ impl Output {
             spool.push(Stream::Stdout, line);
             return Ok(());
         }
-        self.stdout.write_all(line.as_bytes())?;
-        self.stdout.flush()
+        self.write(&line)
+    }
+
+    fn write(&mut self, text: &str) -> io::Result<()> {
+        let written = write_styled(io::stdout().lock(), self.color, text.as_bytes());
+        self.handle_written(written)
+    }
+
+    fn handle_written(&mut self, written: io::Result<()>) -> io::Result<()> {
+        if matches!(&written, Err(error) if error.kind() == io::ErrorKind::BrokenPipe) {
+            self.is_closed = true;
+            if !self.stops_when_closed {
+                return Ok(());
+            }
+        }
+        written
     }
 
     /// Writes lines of untrusted data, whatever the format. Control characters are escaped only for a terminal.
     pub(crate) fn data(&mut self, lines: String) -> io::Result<()> {
-        let mut stdout = io::stdout().lock();
-        let lines = if stdout.is_terminal() {
+        let mut stdout = blocking(io::stdout().lock());
+        let lines = if io::stdout().is_terminal() {
             let lines = lines.split_terminator('\n');
             lines.map(|line| inert(line) + "\n").collect()
         } else {
             lines
         };
-        stdout.write_all(lines.as_bytes())?;
-        stdout.flush()
+        let written = stdout.write_all(lines.as_bytes());
+        self.handle_written(written.and_then(|()| stdout.flush()))
     }
 
     /// Writes untrusted text without its escape sequences, and adds no newline. Only for the human format.
     pub(crate) fn fragment(&mut self, text: &str) -> io::Result<()> {
         if self.is_human() {
             let text = anstream::adapter::strip_str(text).to_string();
-            self.stdout.write_all(harmless(text).as_bytes())?;
+            self.write(&harmless(text))?;
         }
-        self.stdout.flush()
+        Ok(())
     }
 
     /// One row of a table (RFC 4180); nothing in the other formats.
@@ -300,7 +336,11 @@ impl Notes {
         let text = hung(before, text, room).join("\n") + "\n";
         match Spool::get() {
             Some(spool) => spool.push(Stream::Stderr, text),
-            None => drop(AutoStream::new(io::stderr(), self.color).write_all(text.as_bytes())),
+            None => drop(write_styled(
+                io::stderr().lock(),
+                self.color,
+                text.as_bytes(),
+            )),
         }
     }
 }
@@ -313,7 +353,7 @@ impl Write for LogWriter {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
         match Spool::get() {
             Some(spool) => spool.push(Stream::Stderr, lines.to_vec()),
-            None => io::stderr().write_all(lines)?,
+            None => blocking(io::stderr().lock()).write_all(lines)?,
         }
         Ok(lines.len())
     }

@@ -9,6 +9,7 @@ use tokio::task::spawn_blocking;
 
 use crate::error::failure::Failure;
 use crate::escape::escaped;
+use crate::ui::blocking::blocking;
 use crate::ui::interrupt::Interrupt;
 use crate::ui::output::Notes;
 use crate::value;
@@ -77,7 +78,7 @@ async fn read(path: Option<&str>) -> Result<String, Failure> {
     let file = path.map(str::to_owned);
     let reading = spawn_blocking(move || match file {
         Some(file) => read_text(File::open(file)?, MAX_BYTES),
-        None => read_text(io::stdin(), MAX_BYTES),
+        None => read_text(blocking(io::stdin()), MAX_BYTES),
     });
     let read = reading.await.unwrap_or_else(|error| Err(error.into()));
     let name = path.unwrap_or("standard input");

@@ -6,6 +6,8 @@ use std::io::{self, BufRead, Read};
 use nacp::net::text;
 use tokio::sync::mpsc;
 
+use crate::ui::blocking::blocking;
+
 /// The size limit of one argument or line.
 pub(crate) const MAX_BYTES: u64 = 256 << 20;
 
@@ -39,7 +41,7 @@ pub(crate) fn stdin_lines() -> mpsc::Receiver<io::Result<String>> {
     let (sender, lines) = mpsc::channel(1);
     // A read from standard input cannot be cancelled, so it gets a detached thread.
     std::thread::spawn(move || {
-        let mut stdin = text::Reader::new(io::stdin());
+        let mut stdin = text::Reader::new(blocking(io::stdin()));
         while let Some(line) = read_line(&mut stdin).transpose() {
             let is_last = line.is_err();
             if sender.blocking_send(line).is_err() || is_last {

@@ -295,7 +295,7 @@ impl World {
                 let target_sub_name = pattern.into();
                 peer.send(&app, Body::Subscribe { target_sub_name });
             }
-            peer.serve(|_| None);
+            peer.serve_heartbeats();
         });
         let hub = Farm::new();
         std::fs::write(hub.path("in"), "a").unwrap();
@@ -632,6 +632,21 @@ fn a_closed_pipe_is_success_and_a_full_disk_an_error_for_every_client() {
         assert_eq!(run.code, 0, "{}: {run:?}", case.name);
         assert!(!run.stderr.contains("panicked"), "{}: {run:?}", case.name);
         assert!(!run.stderr.contains("error:"), "{}: {run:?}", case.name);
+    }
+}
+
+#[test]
+fn a_closed_pipe_hides_no_failure() {
+    let world = World::new();
+    for case in runnable().filter(|case| case.code != 0 && !case.is_service()) {
+        for form in [&[][..], &["--json"]] {
+            let run = world.run_into(
+                case,
+                form,
+                std::io::pipe().map(|(_, closed)| closed).unwrap(),
+            );
+            assert_eq!(run.code, case.code, "{} {form:?}: {run:?}", case.name);
+        }
     }
 }
 

@@ -51,7 +51,7 @@ fn emit_reads_names_in_any_encoding_and_rejects_json_lines() {
         let Some(app) = peer.accept() else { return };
         let target_sub_name = "a:b".into();
         peer.send(&app, Body::Subscribe { target_sub_name });
-        peer.serve(|_| None);
+        peer.serve_heartbeats();
     });
     let emit = ["emit", "-t", &format!("log@{address}")];
     for bytes in encodings("a:b 1") {

@@ -14,6 +14,7 @@ mod dependencies;
 #[cfg(unix)]
 mod descriptors;
 mod durable;
+mod emit;
 mod events;
 mod every;
 #[cfg(unix)]
@@ -21,6 +22,7 @@ mod examples;
 mod explain;
 mod foreign;
 mod gateway;
+mod health;
 mod help;
 mod history;
 mod hosts;
@@ -32,11 +34,16 @@ mod input;
 mod interrupts;
 mod job_keys;
 mod legacy;
+mod mcp_streams;
 mod mcp_tasks;
+#[cfg(unix)]
+mod non_blocking;
 mod operating;
 mod others;
 mod passwords;
 mod pipes;
+#[cfg(unix)]
+mod port_checks;
 mod proxy;
 mod scheduling;
 mod screens;

@@ -8,6 +8,7 @@ use nacp::LinkState;
 use nacp::link::Cause;
 
 use crate::support::fake_peer::FakePeer;
+use crate::support::farm::Farm;
 use crate::support::native::NativePeer;
 use crate::support::system::unwritable;
 use crate::support::{
@@ -63,6 +64,34 @@ fn closed_streams_are_no_panic() {
         assert_eq!(run.code, 0, "{line}: {run:?}");
         assert!(!run.stderr.contains("panicked"), "{line}: {run:?}");
     }
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs sh")]
+fn a_command_with_a_verdict_reaches_it_without_a_reader() {
+    let farm = Farm::new();
+    let _worker = farm.worker("", "exit 1");
+    std::fs::write(farm.path("in"), "a").unwrap();
+    let expected = [
+        ("probe -c 1ns", 1),
+        ("probe -c 1ns -o csv", 1),
+        ("probe -c 1ns --watch=1ms", 1),
+        ("probe --watch=1ms", 0),
+        ("probe -c 1ns --nagios", 2),
+        ("probe --nagios --nonsense", 3),
+        ("probe --json --nonsense", 2),
+        ("check -c 1ns --format prometheus", 1),
+        ("submit train in --lines --wait", 1),
+    ];
+    let codes = expected.map(|(args, _)| {
+        let (reader, closed) = std::io::pipe().unwrap();
+        drop(reader);
+        (
+            args,
+            finish(farm.command(args).stdout(closed).spawn().unwrap()).code,
+        )
+    });
+    assert_eq!(codes, expected);
 }
 
 #[test]

@@ -306,7 +306,7 @@ fn the_screens_of_what_is_done_to_a_job_and_of_certificates_are_as_recorded() {
         let Some(app) = peer.accept() else { return };
         let target_sub_name = "order:7".into();
         peer.send(&app, Body::Subscribe { target_sub_name });
-        peer.serve(|_| None);
+        peer.serve_heartbeats();
     });
     let (log, shown_log) = (format!("log@{log}"), "log@127.0.0.1:7422");
     let mut call = command();

@@ -2,7 +2,6 @@
 
 mod download;
 mod progress;
-mod stdio;
 mod upload;
 
 use std::time::Duration;

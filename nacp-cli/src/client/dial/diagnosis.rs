@@ -6,7 +6,7 @@ use std::time::Duration;
 use nacp::net::SocketUrl;
 use nacp::transport::{Address, Attempt, ConnectError as TcpError};
 use nacp::websocket::UpgradeError;
-use nacp::{ConnectError, DialError, Proxy, ProxyError, TlsError, TransportError};
+use nacp::{AppId, ConnectError, DialError, Proxy, ProxyError, TlsError, TransportError};
 
 use super::{Seen, stranger};
 use crate::client::target::{Place, Target};
@@ -239,6 +239,26 @@ fn cannot_connect(reason: &str, message: String) -> Failure {
 pub(super) fn refused(why: &str) -> Failure {
     let message = format!("the app refused the register: {}", escaped(why));
     Failure::new(Exit::Refused, "register", why, message).explained()
+}
+
+/// Explains a refusal of our app id. A probe in an app's container inherits that app's id with `NACP_AS`.
+pub(super) fn explain_own_id(mut failure: Failure, own: &AppId, seen: &Seen) -> Failure {
+    // An app refuses its own id as `malformed`. The causes go into the message, because monitors show no hint.
+    if seen
+        .answer
+        .as_ref()
+        .is_some_and(|answer| answer.app == *own)
+    {
+        failure.message += "; its app id is the same as ours";
+        failure = failure.hint("choose another app id with --as");
+    } else if failure.reason != "appId-in-use" {
+        return failure;
+    }
+    if std::env::var_os("NACP_AS").is_none_or(|id| id != own.as_str()) {
+        return failure;
+    }
+    failure.message = format!("{}; NACP_AS sets our app id to {own}", failure.message);
+    failure.hint("unset NACP_AS for this command, or choose another app id with --as")
 }
 
 fn closed() -> Failure {

@@ -77,11 +77,13 @@ fn listed(one: &str, many: &str, entries: &[nacp::Entry]) -> String {
     }
 }
 
+/// Sends the heartbeats. Their times go to `measured`, also if they are too slow.
 pub(super) async fn heartbeat(
     probe: Context<'_>,
     peer: &AppId,
     checks: &Checks,
-) -> Result<(Stage, Option<Summary>), Failure> {
+    measured: &mut Option<Summary>,
+) -> Result<Stage, Failure> {
     let began = Instant::now();
     let mut latency = Latency::new();
     for _ in 0..checks.count {
@@ -94,8 +96,9 @@ pub(super) async fn heartbeat(
         );
     }
     let Some(summary) = latency.summary() else {
-        return Ok((Stage::ok("heartbeat", None, "none requested"), None));
+        return Ok(Stage::ok("heartbeat", None, "none requested"));
     };
+    *measured = Some(summary);
     let is_over = |limit: &Duration| summary.max_ms > millis(*limit);
     let too_slow = |limit| {
         format!(
@@ -113,15 +116,14 @@ pub(super) async fn heartbeat(
     }
     let stage = Stage::ok("heartbeat", Some(began.elapsed()), summary.in_short());
     let is_delayed = is_local(probe) && summary.p50_ms >= millis(DELAYED_ACK);
-    let stage = match checks.warn {
+    Ok(match checks.warn {
         Some(limit) if is_over(&limit) => stage.warn(too_slow(limit)),
         None if is_delayed => stage.warn(
             "this is slow for loopback: the app may write header and body separately without \
              TCP_NODELAY, as TypeScript apps do",
         ),
         Some(_) | None => stage,
-    };
-    Ok((stage, Some(summary)))
+    })
 }
 
 fn is_local(probe: Context<'_>) -> bool {
@@ -158,28 +160,6 @@ pub(super) async fn subscribe(probe: Context<'_>, peer: &AppId) -> Result<Stage,
             "no response to the subscribe",
         )),
     }
-}
-
-/// Fails if the app reports that it is unhealthy. Foreign and older apps report nothing.
-pub(super) async fn health(probe: Context<'_>, peer: &AppId) -> Result<(), Failure> {
-    if !probe.link.is_some_and(|link| link.is_native) {
-        return Ok(());
-    }
-    let request = probe.session.node.health(peer);
-    let error = match probe
-        .session
-        .answer("health", probe.deadline, request)
-        .await
-    {
-        Ok(health) => health.store_error,
-        Err(failure) if failure.exit == Exit::SaidNo => None,
-        Err(failure) => return Err(failure),
-    };
-    error.map_or(Ok(()), |error| {
-        let message = format!("{peer} cannot write its job store: {}", escaped(error));
-        Err(Failure::new(Exit::SaidNo, "health", "unhealthy", message)
-            .hint("check its disk or database; it refuses new keyed jobs until a write succeeds"))
-    })
 }
 
 /// Calls each ability with the same argument.

@@ -88,6 +88,14 @@ impl Report {
         let stages = self.stages.iter();
         stages.filter(|stage| stage.status == Status::Warn)
     }
+
+    /// Returns all warnings on one line, if there are any.
+    pub(crate) fn warnings_in_short(&self) -> Option<String> {
+        let warnings = self
+            .warnings()
+            .map(|it| format!("{}: {}", it.name, it.hint()));
+        warnings.reduce(|line, next| format!("{line}; {next}"))
+    }
 }
 
 impl fmt::Display for Report {

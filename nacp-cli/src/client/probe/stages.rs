@@ -4,7 +4,7 @@ use nacp::proto::AppId;
 use nacp::{Decl, LinkInfo};
 
 use super::stage::{Context, Stage, Stages};
-use super::{Mode, Scope, connection, link, resume};
+use super::{Mode, Scope, connection, health, link, resume};
 use crate::client::dial::Session;
 use crate::error::failure::{Failure, Stop};
 use crate::ui::interrupt::Interrupt;
@@ -115,11 +115,12 @@ impl<'a> Probe<'a> {
         output: &mut Output,
     ) -> Result<(), Stop> {
         self.enter("heartbeat");
-        let (stage, summary) = link::heartbeat(self.context(), peer, &self.scope.checks).await?;
+        let mut summary = None;
+        let stage = link::heartbeat(self.context(), peer, &self.scope.checks, &mut summary).await;
         self.heartbeat = summary;
-        self.stages.push(stage, output)?;
+        self.stages.push(stage?, output)?;
         self.enter("health");
-        Ok(link::health(self.context(), peer).await?)
+        Ok(health::check(self.context(), peer).await?)
     }
 
     /// What is usually advised is to run a probe.

@@ -7,7 +7,7 @@ use crate::client::probe::{Found, Report};
 use crate::error::exit::{Exit, NAGIOS_UNKNOWN};
 use crate::error::failure::{Failure, Stop};
 use crate::escape::escaped;
-use crate::ui::latency::{Summary, millis};
+use crate::ui::latency::millis;
 use crate::ui::output::Output;
 
 pub(super) fn conclude(
@@ -21,13 +21,11 @@ pub(super) fn conclude(
         Err(stop) => return Err(stop),
     };
     let heartbeat = report.as_ref().and_then(Report::heartbeat);
-    let (code, verdict) = match (&failure, heartbeat) {
+    let warnings = report.as_ref().and_then(Report::warnings_in_short);
+    let (code, verdict) = match (&failure, warnings) {
         (Some(failure), _) => of_failure(failure),
-        (None, Some(heartbeat)) if is_slow(args, heartbeat) => (
-            1,
-            format!("WARNING - a heartbeat took {} ms", heartbeat.max_ms),
-        ),
-        (None, _) => {
+        (None, Some(warnings)) => (1, format!("WARNING - {warnings}")),
+        (None, None) => {
             let app = report.as_ref().and_then(Report::app).unwrap_or_default();
             (0, format!("OK - {} is well", escaped(app)))
         }
@@ -41,11 +39,6 @@ pub(super) fn conclude(
     });
     output.plain(format_args!("NACP {verdict}{measured}"))?;
     Err(Stop::Status(code))
-}
-
-fn is_slow(args: &ProbeArgs, heartbeat: Summary) -> bool {
-    args.warn
-        .is_some_and(|limit| heartbeat.max_ms > millis(limit))
 }
 
 fn of_failure(failure: &Failure) -> (u8, String) {

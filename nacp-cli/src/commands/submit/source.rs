@@ -16,6 +16,7 @@ use super::tables;
 use crate::client::job_key;
 use crate::error::failure::Failure;
 use crate::escape::escaped;
+use crate::ui::blocking::blocking;
 use crate::ui::output::Notes;
 use crate::value::input::stdin_file;
 use crate::value::items::{BadItem, Items, Layout, Place};
@@ -102,7 +103,7 @@ impl Reading {
         Failure::usage(format!("cannot read {}: {error}", self.name()))
     }
 
-    fn next(&self, items: &mut Items<&File>) -> Result<Option<Entry>, Failure> {
+    fn next(&self, items: &mut Items<impl io::Read>) -> Result<Option<Entry>, Failure> {
         let Some((place, argument)) = items.read().map_err(|bad| self.invalid(&bad))? else {
             return Ok(None);
         };
@@ -164,7 +165,9 @@ impl Reading {
         let file = self.path.as_ref().map_or_else(stdin_file, File::open)?;
         let named = self.path.as_deref().and_then(tables::layout_by_name);
         match self.layout {
-            Some(layout) if layout.is_table() && !is_regular(&file) => return tables::spool(file),
+            Some(layout) if layout.is_table() && !is_regular(&file) => {
+                return tables::spool(blocking(file));
+            }
             None if named.is_some() && is_regular(&file) => {
                 if !tables::is_json(&file)? {
                     self.layout = named;
@@ -269,7 +272,7 @@ impl Source {
 
     /// Passes each entry to `accept`, until that returns `false`.
     fn read(&self, notes: Notes, mut accept: impl FnMut(Entry) -> bool) -> Result<(), Failure> {
-        let items = Items::new(&self.file, self.reading.layout);
+        let items = Items::new(blocking(&self.file), self.reading.layout);
         let mut items = items.map_err(|error| self.reading.unreadable(&error))?;
         if items.is_ambiguous() {
             notes.note("each element of the array is a job; --input jsonl makes the line one job");

@@ -1,10 +1,11 @@
-use std::io::{self, Write};
+use std::io;
 
-use anstream::AutoStream;
+use anstream::ColorChoice;
 use terminal_size::{Height, Width, terminal_size_of};
 
 use super::frame::{Frame, HEAD, Link, Reported};
 use crate::escape::escaped;
+use crate::ui::blocking::write_styled;
 use crate::ui::cleanup::Cleanup;
 use crate::ui::keys::Keys;
 use crate::ui::output::table;
@@ -65,7 +66,5 @@ impl Screen {
 
 /// Cursor movement is needed even when colours are off.
 fn write(text: &str) -> io::Result<()> {
-    let mut stdout = AutoStream::always(io::stdout());
-    stdout.write_all(text.as_bytes())?;
-    stdout.flush()
+    write_styled(io::stdout().lock(), ColorChoice::Always, text.as_bytes())
 }

@@ -149,8 +149,8 @@ pub(super) const HERE: &[Known] = &[
     Known {
         word: "unhealthy",
         met: Met::Here,
-        meaning: "The app cannot write its job store, and refuses new keyed jobs.",
-        heals: "With the next successful write; the app keeps retrying.",
-        advice: "check the free space and the permissions of the store",
+        meaning: "The app responds but refuses new work: it cannot write its job store, or it is draining.",
+        heals: "With the next successful write, which the app keeps retrying; after a drain, with its restart.",
+        advice: "check the free space and the permissions of the store, or use another instance",
     },
 ];

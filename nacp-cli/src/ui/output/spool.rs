@@ -1,15 +1,16 @@
 //! Writes a service's output on threads of its own, so that a reader that stalls or leaves cannot affect the service.
 
 use std::collections::VecDeque;
-use std::io::{self, Write};
+use std::io;
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anstream::{AutoStream, ColorChoice};
+use anstream::ColorChoice;
 use bytes::Bytes;
 
 use super::Tone;
+use crate::ui::blocking::write_styled;
 use crate::ui::running_time::{STEP, steps};
 
 /// The bytes that wait for each stream. Beyond that, lines are dropped until half of them have been written.
@@ -44,12 +45,10 @@ impl Spool {
     /// Starts the process's spool. Call it once.
     pub(super) fn start(color: ColorChoice) -> io::Result<&'static Self> {
         let spool = SPOOL.get_or_init(Self::default);
-        let (stdout, stderr) = (io::stdout(), io::stderr());
-        let writer = |stream: Stream| thread::Builder::new().name(stream.name().to_owned());
-        writer(Stream::Stderr)
-            .spawn(move || spool.write(Stream::Stderr, AutoStream::new(stderr, color)))?;
-        writer(Stream::Stdout)
-            .spawn(move || spool.write(Stream::Stdout, AutoStream::new(stdout, color)))?;
+        for stream in [Stream::Stderr, Stream::Stdout] {
+            let writer = thread::Builder::new().name(stream.name().to_owned());
+            writer.spawn(move || spool.write(stream, color))?;
+        }
         Ok(spool)
     }
 
@@ -75,10 +74,13 @@ impl Spool {
         queues.stdout.error.take().map_or(Ok(()), Err)
     }
 
-    fn write(&self, stream: Stream, mut to: impl Write) {
+    fn write(&self, stream: Stream, color: ColorChoice) {
         loop {
             let text = self.next(stream);
-            let written = to.write_all(&text).and_then(|()| to.flush());
+            let written = match stream {
+                Stream::Stdout => write_styled(io::stdout().lock(), color, &text),
+                Stream::Stderr => write_styled(io::stderr().lock(), color, &text),
+            };
             self.lock().pop(stream, written);
             self.changed.notify_all();
         }

@@ -184,6 +184,11 @@ impl FakePeer {
         Some(register.from)
     }
 
+    /// As [`serve`](Self::serve), and responds only to heartbeats.
+    pub(crate) fn serve_heartbeats(self) {
+        self.serve(|name| (name == "NApp.heartbeat").then(|| (Outcome::Ok, Payload::empty())));
+    }
+
     /// Goes on as a well-behaved peer, but that `treat` is asked first about each request; it
     /// answers `None` to leave the request unanswered.
     pub(crate) fn serve(mut self, treat: impl Fn(&str) -> Option<(Outcome, Payload)>) {

@@ -7,9 +7,9 @@ use nacp::Payload;
 use nacp::stream::{Receiver, StreamError};
 
 use super::progress::Progress;
-use super::stdio;
 use crate::error::failure::Failure;
 use crate::escape::harmless;
+use crate::ui::stdio;
 use crate::value::Json;
 
 /// How the stream has ended.

@@ -8,9 +8,8 @@ use futures_util::SinkExt;
 use nacp::stream::{Sender, StreamError};
 
 use super::progress::Progress;
-use super::stdio;
 use crate::error::failure::Failure;
-use crate::ui::running_time;
+use crate::ui::{running_time, stdio};
 
 /// Sends all input that the job takes. If the job stops reading, its own outcome says whether that is a failure.
 pub(super) async fn run(input: &mut Sender<Bytes>, progress: &Progress) -> Result<(), Failure> {

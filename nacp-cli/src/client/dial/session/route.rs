@@ -35,6 +35,12 @@ impl Session {
     ///
     /// The stage that failed, and why.
     pub(crate) async fn register(&self, deadline: Instant) -> Result<AppId, Failure> {
+        let registered = self.try_register(deadline).await;
+        registered
+            .map_err(|failure| diagnosis::explain_own_id(failure, self.node.app_id(), &self.seen()))
+    }
+
+    async fn try_register(&self, deadline: Instant) -> Result<AppId, Failure> {
         let route = tokio::select! {
             biased;
             route = timeout_at(deadline, self.route()) => route,

@@ -5,13 +5,15 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use bytes::Bytes;
 use tokio::task::spawn_blocking;
 
+use super::blocking::blocking;
+
 /// The most that one read returns, and the size at which small items are written.
-pub(super) const CHUNK: usize = 64 << 10;
+pub(crate) const CHUNK: usize = 64 << 10;
 
 /// Returns the bytes that are available, or none at the end of the input.
-pub(super) async fn read() -> io::Result<Bytes> {
+pub(crate) async fn read() -> io::Result<Bytes> {
     spawn_blocking(|| {
-        let (mut stdin, mut chunk) = (strict(io::stdin())?, vec![0; CHUNK]);
+        let (mut stdin, mut chunk) = (blocking(strict(io::stdin())?), vec![0; CHUNK]);
         let length = loop {
             match stdin.read(&mut chunk) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -25,9 +27,9 @@ pub(super) async fn read() -> io::Result<Bytes> {
     .await?
 }
 
-pub(super) async fn write(bytes: Vec<u8>) -> io::Result<()> {
+pub(crate) async fn write(bytes: Vec<u8>) -> io::Result<()> {
     spawn_blocking(move || {
-        let mut stdout = strict(io::stdout())?;
+        let mut stdout = blocking(strict(io::stdout())?);
         stdout.write_all(&bytes)?;
         stdout.flush()
     })
