@@ -10,7 +10,7 @@ use nacp_proto::{AppId, Payload};
 use super::Endpoint;
 use crate::argument::split;
 use crate::effect::{Effect, Outcome};
-use crate::failure;
+use crate::failure::{self, Failure};
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Purpose;
 use crate::owner::access;
@@ -69,6 +69,23 @@ impl Endpoint {
     ) -> Result<Written, StreamFailure> {
         self.has_stream_work = true;
         self.streams.write(owner, Item::Bytes(item))
+    }
+
+    /// Checks a written stream that has not been closed. Success does not mean that its items have arrived.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the job has failed while the stream was read, or the reader has left before all items were sent.
+    pub fn check_written(&self, owner: StreamOwner) -> Result<(), StreamFailure> {
+        self.streams.check_written(owner)
+    }
+
+    /// Polls whether a handler's success stands, which is known once its output is delivered or has failed (specification, 17.5).
+    /// [`Effect::Writable`] says when to poll again. A run without streams succeeds at once.
+    ///
+    /// It lets a driver observe the outcome before it calls [`handle_returned`](Self::handle_returned), which applies the same rules.
+    pub fn poll_success(&mut self, now: Instant, run: RunId) -> Poll<Result<(), Failure>> {
+        self.streams(now).poll_success(run)
     }
 
     /// Completes the written stream. A caller's is pending until the worker has all of it.

@@ -88,6 +88,16 @@ impl Streams {
         Ok(written)
     }
 
+    pub(crate) fn check_written(&self, owner: StreamOwner) -> Verdict {
+        let entry = self.entries.all.get(&owner).ok_or(StreamFailure::Closed)?;
+        entry.check_aborted()?;
+        match (entry.pair.sent(), &entry.role) {
+            (Some(verdict), _) => verdict.clone(),
+            (None, Role::Caller(_)) => Ok(()),
+            (None, Role::Worker(_)) => entry.check_writable(),
+        }
+    }
+
     pub(crate) fn poll_close(&mut self, owner: StreamOwner) -> Poll<Verdict> {
         let entry = self.entry(owner)?;
         let writable = entry.check_writable();

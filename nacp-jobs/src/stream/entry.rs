@@ -60,6 +60,20 @@ pub(super) struct Serving {
     pub(super) hoard: Option<Charge>,
     /// What the handler has returned.
     pub(super) answer: Option<Box<Answer>>,
+    /// Whether the driver waits to learn if the handler's success stands.
+    pub(super) awaits_success: bool,
+}
+
+impl Serving {
+    /// Returns whether a response would no longer overtake the output.
+    pub(super) fn may_respond(&self, pair: &Pair) -> bool {
+        let sender = pair.sender();
+        match self.interrupted {
+            _ if pair.sent().is_some() => true,
+            Some(_) => sender.is_flushed() || sender.is_blocked(),
+            None => sender.is_flushed() && !self.has_writer && self.parts.unwrap_or(0) == 0,
+        }
+    }
 }
 
 impl Entry {
@@ -193,15 +207,10 @@ impl Entry {
         let Role::Worker(serving) = &mut self.role else {
             return None;
         };
-        let sender = self.pair.sender();
         let has_failed = serving.answer.as_ref()?.result().is_none();
-        let is_due = match serving.interrupted {
-            // Only a segment tells a dispatcher that this is no refusal, after which it would try another worker.
-            _ if has_failed && self.pair.is_unconfirmed() => false,
-            _ if self.pair.sent().is_some() => true,
-            Some(_) => sender.is_flushed() || sender.is_blocked(),
-            None => sender.is_flushed() && !serving.has_writer && serving.parts.unwrap_or(0) == 0,
-        };
+        // Only a segment tells a dispatcher that this is no refusal, after which it would try another worker.
+        let seems_refusal = has_failed && self.pair.is_unconfirmed();
+        let is_due = !seems_refusal && serving.may_respond(&self.pair);
         let answer = *serving.answer.take_if(|_| is_due)?;
         let defect = serving.defect.filter(|_| !has_failed);
         Some(defect.map_or(answer, |defect| Failure::new(defect).failed()))
@@ -209,6 +218,13 @@ impl Entry {
 
     /// Wakes the ends that can continue.
     pub(super) fn wake(&mut self, io: &mut Io, owner: StreamOwner) {
+        if let Role::Worker(serving) = &mut self.role
+            && serving.awaits_success
+            && serving.may_respond(&self.pair)
+        {
+            serving.awaits_success = false;
+            io.emit(Effect::Writable(owner));
+        }
         let writer = self.writer.is_some_and(|wait| match wait {
             WriterWait::Room => {
                 !self.is_paused() && (self.has_room() || self.check_writable().is_err())

@@ -1,5 +1,7 @@
 //! Begins and ends streams with their jobs (specification, 17.1 and 17.5).
 
+use std::task::Poll;
+
 use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Signal, Text};
 
@@ -111,6 +113,24 @@ impl Streams {
             _ => return None,
         }
         Some(())
+    }
+
+    pub(crate) fn poll_success(&mut self, run: RunId) -> Poll<Result<(), Failure>> {
+        let Some(Entry {
+            role: Role::Worker(serving),
+            pair,
+            ..
+        }) = self.entries.change(StreamOwner::Run(run))
+        else {
+            return Poll::Ready(Ok(()));
+        };
+        if serving.may_respond(pair) {
+            return Poll::Ready(serving.defect.map(Failure::new).map_or(Ok(()), Err));
+        }
+        if !std::mem::replace(&mut serving.awaits_success, true) {
+            pair.hurry();
+        }
+        Poll::Pending
     }
 
     /// Holds a handler's response until its output is delivered.
