@@ -41,7 +41,7 @@ use nacp_runtime::{Call, cooperate_on_error};
 
 use crate::{AnyRequest, Job, JobRequest, RequestError};
 pub use nacp_jobs::Streaming;
-pub use nacp_runtime::{Receiver, Sender, StreamError};
+pub use nacp_runtime::{ByteWriter, Receiver, Sender, StreamError};
 
 impl JobRequest {
     /// Starts the job with an input [stream](crate::stream) of `I` and an output stream of `O`, and returns them with the job.

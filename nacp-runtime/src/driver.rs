@@ -71,7 +71,9 @@ pub use middleware::{Incoming, Middleware};
 pub use options::Options;
 pub use request::QueuedRequest;
 use shutdown::{Held, RuntimeGuard};
-pub use stream::{StreamReader, StreamWriter, receiver::Receiver, sender::Sender};
+pub use stream::{
+    StreamReader, StreamWriter, byte_writer::ByteWriter, receiver::Receiver, sender::Sender,
+};
 pub use subscribe::EventStream;
 
 /// A running endpoint. Its tasks keep it alive until it is [terminated](Self::terminate), or its runtime shuts down.

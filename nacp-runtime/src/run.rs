@@ -61,6 +61,8 @@ pub(crate) struct Input {
     /// `None` for an ability.
     pub(crate) slice: Option<TimeSlice>,
     pub(crate) is_paused: bool,
+    /// The handler has returned, and only its output is awaited.
+    pub(crate) is_delivering: bool,
     /// Counts resumes, so that a pause which follows one at once is recognised as new.
     pub(crate) resumes: u64,
     pub(crate) mailbox: Mailbox,

@@ -2,7 +2,8 @@ use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::{StreamExt as _, stream};
 use nacp::middleware::Incoming;
 use nacp::service::Client;
-use nacp::{AbilityContext, HandlerError, Handlers, Payload, RequestError};
+use nacp::stream::{Receiver, Sender};
+use nacp::{AbilityContext, HandlerError, Handlers, JobContext, Payload, RequestError};
 use serde_json::Value;
 
 use crate::support::{Log, NumbersClient, Out, UNLUCKY, ms, numbers_with, pair, server, source};
@@ -205,4 +206,83 @@ async fn a_handler_that_has_responded_is_not_retried() {
         Ok(7)
     );
     assert_eq!(log.take().await, ["ran"]);
+}
+
+/// Returns at once, and leaves a task that sends one item each 100 ms.
+async fn delegate(_: JobContext, items: Vec<Result<u32, String>>, output: Sender<u32>) -> Out {
+    tokio::spawn(output.send_from(stream::iter(items).then(async |item| {
+        tokio::time::sleep(ms(100)).await;
+        item
+    })));
+    Ok(())
+}
+
+async fn logged(handlers: Handlers) -> (Client, Log) {
+    let log = Log::default();
+    let client = Client::local(handlers.wrap(logging(&log, "a"))).await;
+    (client.unwrap(), log)
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_sees_an_output_fail_after_its_handler_has_returned() {
+    let (client, log) = logged(Handlers::default().job("f", delegate)).await;
+    let mut items = client.download::<u32, HandlerError>("f", &[Ok(1), Err("no disk")]);
+    assert_eq!(items.recv().await, Ok(Some(1)));
+    let why = "the output was cut short: its source failed, or its sender left the handler and was not closed";
+    assert_eq!(
+        items.recv().await.unwrap_err().to_string(),
+        format!("failed: {why}")
+    );
+    assert_eq!(log.take().await, ["a client f", &format!("a: {why}")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_sees_the_failure_of_a_handler_that_ignores_a_reset() {
+    async fn careless(_: JobContext, (): (), input: Receiver<u32>) -> Out<usize> {
+        Ok(input.count().await)
+    }
+    let log = Log::default();
+    let (_server, app) = pair(server().job("f", careless).wrap(logging(&log, "a"))).await;
+    let (_, _, mut job) = app.run("server", "f", &()).open::<u32, ()>().await.unwrap();
+    let why = job
+        .response::<usize>()
+        .await
+        .unwrap_err()
+        .remote_error()
+        .unwrap();
+    assert_eq!(log.take().await, ["a client f", &format!("a: {why}")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn middleware_sees_a_caller_leave_before_it_has_the_last_item() {
+    async fn large(_: JobContext, (): (), mut output: Sender<String>) -> Out {
+        Ok(output.send("x".repeat(10_000)).await?)
+    }
+    let log = Log::default();
+    let (_server, app) = pair(server().job("f", large).wrap(logging(&log, "a"))).await;
+    let _unread = app
+        .run("server", "f", &())
+        .open::<(), String>()
+        .await
+        .unwrap();
+    assert_eq!(log.take().await, ["a client f"]);
+    app.terminate().await;
+    assert_eq!(
+        log.take().await,
+        ["a: the job was interrupted before its streams were complete"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sequential_handler_does_not_wait_for_the_output_of_one_that_has_returned() {
+    let (client, log) = logged(Handlers::default().job("f", delegate).sequential()).await;
+    let download = |n| {
+        let items = client.download::<u32, HandlerError>("f", &[Ok::<u32, String>(n)]);
+        items.timeout(ms(150)).collect::<Vec<_>>()
+    };
+    assert_eq!(
+        tokio::join!(download(1), download(2)),
+        (vec![Ok(1)], vec![Ok(2)])
+    );
+    assert_eq!(log.take().await, ["a client f"; 2]);
 }

@@ -6,4 +6,5 @@ mod endings;
 mod flow;
 mod peers;
 mod reconnects;
+mod sinks;
 mod support;

@@ -191,7 +191,9 @@ impl State {
                 wakes.call(move || driver.members_changed.notify_waiters());
             }
             Effect::Writable(owner) => {
-                wakes.wake(self.pending.streams.remove(&(owner, Half::Writer)))
+                for half in [Half::Writer, Half::Delivery] {
+                    wakes.wake(self.pending.streams.remove(&(owner, half)));
+                }
             }
             Effect::Readable(owner) => {
                 wakes.wake(self.pending.streams.remove(&(owner, Half::Reader)))

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Instant;
 
 use futures_util::FutureExt as _;
-use futures_util::future::{BoxFuture, maybe_done};
+use futures_util::future::{BoxFuture, Either, maybe_done, select};
 use nacp_jobs::Failure;
 use nacp_link::Answer;
 use nacp_proto::Payload;
@@ -197,9 +197,17 @@ impl DynHandler<Driver> for Sequential {
                 reason = invocation.interrupted() => return Failure::new(reason.to_string()).failed(),
                 () = &mut turn => {}
             }
-            // `turn` holds the guard until this future ends.
+            // `turn` holds the guard until the handler returns. Its output may take much longer.
             let (driver, run) = (invocation.driver(), &invocation.run);
-            Arc::clone(&self.handler).start(driver, run, argument).await
+            let handling = Arc::clone(&self.handler).start(driver, run, argument);
+            let delivering = run.input.wait_for(|it| it.is_delivering.then_some(()));
+            match select(handling, pin!(delivering)).await {
+                Either::Left((answer, _)) => answer,
+                Either::Right(((), handling)) => {
+                    drop(turn);
+                    handling.await
+                }
+            }
         })
     }
 

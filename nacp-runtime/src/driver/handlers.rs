@@ -11,6 +11,7 @@ use nacp_proto::{Decl, Entry, RequestKind, Text};
 use super::Driver;
 use super::handler::{Handler, Sequential, SkipAbandoned, Timed, Wrappable};
 use super::middleware::{Chain, Middleware};
+use super::stream::delivering::Delivering;
 use crate::executor::SharedHandler;
 use crate::serving::handlers::{Handlers, entries};
 
@@ -57,7 +58,10 @@ impl Registration {
     /// Adds only the wrappers that are asked for, from the inside out. `outer` is the app's middleware.
     fn wrapped(&self, outer: &[Middleware]) -> SharedHandler<Driver> {
         let middleware = [outer, &self.middleware].concat();
-        let inner = Arc::clone(&self.handler);
+        let mut inner = Arc::clone(&self.handler);
+        if self.streaming.is_some() {
+            inner = Arc::new(Timed::new(Delivering(inner)));
+        }
         let mut handler: SharedHandler<Driver> = if middleware.is_empty() {
             inner
         } else {

@@ -86,13 +86,15 @@ impl Incoming {
 
     /// Runs the remaining middleware and the handler, and returns the encoded result.
     ///
+    /// If a handler with streams succeeds, this also waits until its output is delivered, even from another task.
+    ///
     /// A handler with streams runs at most once: a retry gets its first outcome. Unless it succeeds, its caller gets an error even if
     /// the middleware returns `Ok`. A result that a handler sends early with `respond` does not pass through middleware, and a retry
     /// after it fails.
     ///
     /// # Errors
     ///
-    /// Returns their error, which includes an invalid argument and a panic of the handler.
+    /// Returns their error, which includes an invalid argument, a panic of the handler, and a stream that was cut short.
     ///
     /// # Cancel safety
     ///

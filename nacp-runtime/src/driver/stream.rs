@@ -1,5 +1,7 @@
 //! The two ends of a job's streams, for encoded items.
 
+pub(super) mod byte_writer;
+pub(super) mod delivering;
 pub(super) mod receiver;
 pub(super) mod sender;
 
@@ -215,6 +217,13 @@ impl StreamWriter {
     /// Transmits the queued items now, as far as the link takes them. Otherwise a task does so.
     pub fn flush(&mut self) {
         self.end.driver.drive(|_, _| {});
+    }
+
+    /// Flushes, and reports a failure that is already known.
+    fn try_flush(&self) -> Result<(), StreamFailure> {
+        let End { driver, owner, .. } = &self.end;
+        let checked = driver.drive(|state, _| state.endpoint.check_written(*owner));
+        if self.is_closed { Ok(()) } else { checked }
     }
 
     /// Makes a drop before the close reset the stream even within its handler.

@@ -14,7 +14,8 @@ use crate::StreamError;
 
 type Sent = Result<(), StreamError>;
 
-/// The sending end of a stream. It is also a [`Sink`], which needs no flushing.
+/// The sending end of a stream. It is also a [`Sink`], which needs no flushing. A flush never waits: it reports a failure that is
+/// already known, and only a caller's [`close`](Self::close) confirms that the items have arrived.
 ///
 /// A caller must [`close`](Self::close) its input: dropping it tells the handler that the input is incomplete. A handler's output
 /// is complete when the handler returns `Ok`. If the sender moves to another task, the job waits for it, and fails unless it is closed.
@@ -124,9 +125,8 @@ impl<T: Serialize + 'static> Sink<T> for Sender<T> {
         written.map_err(StreamError::of)
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Sent> {
-        self.writer.flush();
-        Poll::Ready(Ok(()))
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Sent> {
+        Poll::Ready(self.writer.try_flush().map_err(StreamError::of))
     }
 
     fn poll_close(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Sent> {
