@@ -113,8 +113,8 @@ impl Client {
     }
 }
 
-/// Sends a call to this client's destination and with its defaults, whichever client has made it. It is always ready, since a call
-/// waits for capacity itself.
+/// Sends a call to this client's destination and with its default timeout, whichever client has made it. The call keeps the headers
+/// of that client, and this one adds only those with other names. It is always ready, since a call waits for capacity itself.
 #[cfg(feature = "tower")]
 impl<R, E> tower_service::Service<MethodCall<R, E>> for Client
 where
@@ -131,7 +131,10 @@ where
 
     fn call(&mut self, call: MethodCall<R, E>) -> Self::Future {
         let mut outgoing = Outgoing::from(call);
-        outgoing.route = Arc::clone(&self.0);
+        let maker = std::mem::replace(&mut outgoing.route, Arc::clone(&self.0));
+        if !Arc::ptr_eq(&maker, &self.0) {
+            outgoing.headers.splice(..0, maker.headers.clone());
+        }
         outgoing.into()
     }
 }

@@ -92,3 +92,20 @@ async fn a_call_goes_to_the_client_that_is_the_service() {
     assert_eq!(sender.oneshot(maker.nap(1)).await, Ok(()));
     assert_eq!(log.take().await, ["1"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_call_keeps_the_headers_of_its_client_in_a_shared_stack() {
+    let (numbers, _) = numbers().await;
+    let shared = numbers.clone().with_header("tenant", "shared");
+    let stack = ServiceBuilder::new()
+        .concurrency_limit(8)
+        .service(shared.with_header("region", "eu"));
+    let acme = numbers.with_header("tenant", "acme");
+    for (call, tenant) in [
+        (acme.headers(), "acme"),
+        (acme.headers().header("tenant", "own"), "own"),
+    ] {
+        let headers = stack.clone().oneshot(call).await.unwrap();
+        assert_eq!([&headers["tenant"], &headers["region"]], [tenant, "eu"]);
+    }
+}
