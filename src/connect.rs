@@ -81,9 +81,9 @@ impl Connect {
     /// Retries until the app is online or refuses permanently (see [`Reconnect`]), with exponential
     /// backoff from at most 100 ms up to 4 s.
     ///
-    /// An untrusted certificate, a refused proxy password or an invalid address fails immediately unless the target has
-    /// another address. Every other failure, including an app id that is in use, is retried and
-    /// logged once as a warning.
+    /// An untrusted certificate or an invalid address fails immediately unless the target has another address. An address for
+    /// which a proxy has refused the password is not tried again, and the connect fails once none is left. Every other failure,
+    /// including an app id that is in use, is retried and logged once as a warning.
     #[doc(alias = "retry")]
     pub const fn keep_trying(mut self) -> Self {
         self.dial.keeps_trying = true;

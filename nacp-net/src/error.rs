@@ -70,6 +70,18 @@ impl TransportError {
         }
     }
 
+    /// Returns whether an HTTP proxy has refused the credentials that it was sent. Repeating them can lock the account.
+    pub fn is_refused_password(&self) -> bool {
+        #[cfg(feature = "ws")]
+        if let Self::Proxy(ProxyError::Refused {
+            has_credentials, ..
+        }) = self
+        {
+            return *has_credentials && self.is_permanent();
+        }
+        false
+    }
+
     /// Returns the TLS error that caused this error, if there is one.
     #[cfg(feature = "tls")]
     pub fn tls(&self) -> Option<&TlsError> {

@@ -69,6 +69,10 @@ impl ConnectError {
         }
     }
 
+    pub(crate) fn is_refused_password(&self) -> bool {
+        matches!(self, Self::Transport(error) if error.is_refused_password())
+    }
+
     /// Returns whether retrying cannot succeed without a configuration change.
     pub(crate) fn is_permanent(&self) -> bool {
         matches!(self, Self::Transport(error) if error.is_permanent())

@@ -25,6 +25,7 @@ mod gateways;
 mod groups;
 mod handlers;
 mod http_headers;
+mod http_proxy;
 mod isolation;
 mod items;
 mod javascript;

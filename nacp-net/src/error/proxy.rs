@@ -33,5 +33,7 @@ pub enum ProxyError {
         proxy: Address,
         /// The status code, such as 407 for missing or wrong credentials.
         status: u16,
+        /// Whether the request had credentials.
+        has_credentials: bool,
     },
 }

@@ -67,6 +67,7 @@ impl Server {
             status => Err(ProxyError::Refused {
                 proxy: self.address.clone(),
                 status,
+                has_credentials: self.credentials.is_some(),
             }),
         }
     }

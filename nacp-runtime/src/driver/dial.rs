@@ -41,11 +41,11 @@ impl Driver {
     ///
     /// # Errors
     ///
-    /// Returns the error of the last attempt.
+    /// Returns the error of the last attempt, or a proxy's refusal of the password for another address.
     pub async fn connect(
         self: &Arc<Self>,
         mut target: Target,
-        dial: Dial,
+        mut dial: Dial,
     ) -> Result<AppId, ConnectError> {
         if self.options.exposes_auth {
             target = target.expose_http_headers();
@@ -53,7 +53,7 @@ impl Driver {
         let _connecting = Connecting::new(self);
         let (mut backoff, mut logged) = (Backoff::new(Reconnect::default()), Vec::new());
         loop {
-            let error = match try_addresses(self, &mut target, &dial).await {
+            let error = match try_addresses(self, &mut target, &mut dial).await {
                 Err(error)
                     if dial.keeps_trying && !error.is_wrong() && backoff.may_heal(&error) =>
                 {
@@ -61,7 +61,7 @@ impl Driver {
                 }
                 ended => return ended,
             };
-            if target.addresses().len() == 1 && error.is_permanent() {
+            if dial.is_denied(&target) || (target.addresses().len() == 1 && error.is_permanent()) {
                 return Err(error);
             }
             let text = error.to_string();
@@ -175,7 +175,7 @@ impl Redial {
             self.target.rotate(1 + (random() * others as f64) as usize);
             let began = now();
             // Boxed, because there is one such task for each link and it is usually idle.
-            let result = Box::pin(try_addresses(&driver, &mut self.target, &self.dial)).await;
+            let result = Box::pin(try_addresses(&driver, &mut self.target, &mut self.dial)).await;
             if driver.lock().dialler.handle_redialled(&self.app, began) {
                 driver.wake_senders();
             }
@@ -184,7 +184,7 @@ impl Redial {
                 continue;
             };
             tracing::debug!(app = %self.app, %error, "cannot reconnect");
-            if !self.backoff.may_heal(&error) {
+            if !self.backoff.may_heal(&error) || self.dial.is_denied(&self.target) {
                 tracing::warn!(app = %self.app, %error, "giving up reconnecting");
                 driver.drive(|state, now| state.endpoint.handle_refused(now, &self.app));
                 driver.lock().dialler.stop(&self.app);
@@ -194,19 +194,33 @@ impl Redial {
     }
 }
 
-/// Tries each address in turn. Afterwards the one tried last is the target's first.
+/// Tries each usable address in turn. Afterwards the one tried last is the target's first.
 async fn try_addresses(
     driver: &Arc<Driver>,
     target: &mut Target,
-    dial: &Dial,
+    dial: &mut Dial,
 ) -> Result<AppId, ConnectError> {
-    for _ in 1..target.addresses().len() {
-        match try_address(driver, Attempt::new(target, dial), Some(ADDRESS_TIMEOUT)).await {
-            Err(error) if !error.is_wrong() => target.rotate(1),
+    let (mut untried, mut refusal) = (dial.usable(target).count(), None);
+    loop {
+        let next = dial.usable(target).next().unwrap_or(0);
+        target.rotate(next);
+        let limit = (untried > 1).then_some(ADDRESS_TIMEOUT);
+        let error = match try_address(driver, Attempt::new(target, dial), limit).await {
+            Err(error) if !error.is_wrong() => error,
             ended => return ended,
+        };
+        if error.is_refused_password() {
+            dial.denied.push(target.address().to_owned());
         }
+        // A caller with its own retry loop must learn of a refused password.
+        let error = refusal.unwrap_or(error);
+        if untried <= 1 || dial.is_denied(target) {
+            return Err(error);
+        }
+        refusal = error.is_refused_password().then_some(error);
+        untried -= 1;
+        target.rotate(1);
     }
-    try_address(driver, Attempt::new(target, dial), None).await
 }
 
 async fn try_address(
