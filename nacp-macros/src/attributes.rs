@@ -2,15 +2,48 @@
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens as _, quote};
-use syn::{Attribute, LitStr};
+use syn::{AttrStyle, Attribute, LitStr, Meta};
 
-pub(crate) fn is_one_of(attribute: &Attribute, names: &[&str]) -> bool {
-    names.iter().any(|name| attribute.path().is_ident(name))
+use crate::conditional::Conditional;
+
+/// Removes the attributes with these names, also from within `cfg_attr`.
+pub(crate) fn extract(attributes: &mut Vec<Attribute>, names: &[&str]) -> Vec<Attribute> {
+    let mut extracted = Vec::new();
+    for source in std::mem::take(attributes) {
+        for attribute in Conditional::flatten(&source.meta) {
+            if attribute.is_one_of(names) {
+                extracted.push(attribute.into_attribute(&source));
+            } else {
+                attributes.push(attribute.into_attribute(&source));
+            }
+        }
+    }
+    extracted
 }
 
+/// Copies the attributes with these names, each under its condition.
 pub(crate) fn select(attributes: &[Attribute], names: &[&str]) -> TokenStream {
-    let selected = attributes.iter().filter(|it| is_one_of(it, names));
+    let mut selected = extract(&mut attributes.to_vec(), names);
+    // Those of a default body are inner attributes.
+    for attribute in &mut selected {
+        attribute.style = AttrStyle::Outer;
+    }
     quote!(#(#selected)*)
+}
+
+/// Allows the lints that are allowed or expected. A copy of an `expect` would warn wherever its lint does not occur.
+pub(crate) fn allowed(attributes: &[Attribute]) -> TokenStream {
+    let mut allowed = select(attributes, &["allow"]);
+    for attribute in attributes
+        .iter()
+        .flat_map(|it| Conditional::flatten(&it.meta))
+    {
+        if let (true, Meta::List(list)) = (attribute.is_one_of(&["expect"]), &attribute.meta) {
+            let (condition, lints) = (attribute.condition(), &list.tokens);
+            allowed.extend(quote!(#[cfg_attr(all(#condition), allow(#lints))]));
+        }
+    }
+    allowed
 }
 
 /// Returns the first paragraph of the doc comments, as one line.

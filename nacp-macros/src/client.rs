@@ -5,7 +5,7 @@ use quote::{format_ident, quote};
 use syn::ext::IdentExt as _;
 use syn::{Ident, Path};
 
-use crate::attributes::select;
+use crate::attributes::{allowed, select};
 use crate::method::Method;
 use crate::parameter::Role;
 use crate::service::{Service, Side};
@@ -14,7 +14,7 @@ pub(crate) fn generate(service: &Service) -> TokenStream {
     let (nacp, visibility, name) = (&service.nacp, &service.item.vis, service.item.ident.unraw());
     let client = format_ident!("{name}Client");
     let doc = format!("A client for the service [`{name}`]. Clones are cheap.");
-    let allowed = select(&service.item.attrs, &["allow"]);
+    let allowed = allowed(&service.item.attrs);
     let is_free = |name| {
         service
             .methods
@@ -102,7 +102,8 @@ fn helpers(service: &Service) -> [(&'static str, TokenStream); 5] {
 fn method(service: &Service, method: &Method) -> TokenStream {
     let (nacp, visibility) = (&service.nacp, &service.item.vis);
     let (name, wire_name) = (&method.item.sig.ident, &method.wire_name);
-    let attributes = select(&method.item.attrs, &["doc", "cfg", "allow", "deprecated"]);
+    let attributes = select(&method.item.attrs, &["doc", "cfg", "deprecated"]);
+    let allowed = method.allowed();
     let parameters = method.parameters.iter().filter_map(|parameter| {
         let (name, ty) = (&parameter.name, &parameter.data);
         match parameter.role {
@@ -124,7 +125,7 @@ fn method(service: &Service, method: &Method) -> TokenStream {
         };
     let arguments = service.arguments(method, Side::Client);
     quote! {
-        #attributes
+        #attributes #allowed
         #visibility fn #name(&self, #(#parameters),*) -> #nacp::service::#returned {
             #arguments
             self.0.#send(#wire_name, &__Arguments { #(#values),* }, #(#input)*)

@@ -3,6 +3,7 @@
 
 mod attributes;
 mod client;
+mod conditional;
 mod method;
 mod parameter;
 mod server;
@@ -35,6 +36,8 @@ use crate::service::Service;
 /// | `#[nacp(sequential)]` on a method | Runs each caller's requests one after another. |
 /// | `#[nacp(at_most = 2)]` on a job or a stream | Limits its concurrency. |
 /// | `#[serde(…)]`, `#[schemars(…)]` or a doc comment on a parameter | Applies to its field in the argument. |
+///
+/// Each attribute also works within `cfg_attr`. Generated code inherits `cfg`, `deprecated`, and the lints that you `allow` or `expect`.
 #[proc_macro_attribute]
 pub fn service(options: TokenStream, item: TokenStream) -> TokenStream {
     match Service::parse(options.into(), item.into()) {

@@ -7,9 +7,11 @@ use syn::meta::ParseNestedMeta;
 use syn::spanned::Spanned as _;
 use syn::{
     Error, Expr, FnArg, LitStr, Path, ReceiverKind, Result, ReturnType, Safety, Signature,
-    TraitItemFn, Type,
+    TraitItemFn, Type, parse_quote,
 };
 
+use crate::attributes::{allowed, extract};
+use crate::conditional::Conditional;
 use crate::parameter::{Parameter, Role, last_segment};
 
 pub(crate) struct Method {
@@ -79,6 +81,13 @@ impl Method {
         Err(Error::new_spanned(&self.item.sig, mistake))
     }
 
+    /// Allows the lints that the method or one of its parameters allows or expects.
+    pub(crate) fn allowed(&self) -> TokenStream {
+        let mut allowed = allowed(&self.item.attrs);
+        allowed.extend(self.parameters.iter().map(|it| it.allowed.clone()));
+        allowed
+    }
+
     pub(crate) fn with_role(&self, role: Role) -> impl Iterator<Item = &Parameter> {
         self.parameters.iter().filter(move |it| it.role == role)
     }
@@ -106,6 +115,26 @@ impl Method {
             quote_spanned!(span=> #parts::Err),
         )
     }
+}
+
+/// Returns a declaration for each combination of its conditional options, under the `cfg` that selects that combination.
+pub(crate) fn configurations(mut item: TraitItemFn) -> Vec<TraitItemFn> {
+    let options = extract(&mut item.attrs, &["nacp"]);
+    let mut items = vec![item];
+    for option in options.iter().flat_map(|it| Conditional::flatten(&it.meta)) {
+        let (condition, meta) = (option.condition(), &option.meta);
+        for mut item in std::mem::take(&mut items) {
+            if let Some(condition) = &condition {
+                let mut without = item.clone();
+                without.attrs.push(parse_quote!(#[cfg(not(#condition))]));
+                items.push(without);
+                item.attrs.push(parse_quote!(#[cfg(#condition)]));
+            }
+            item.attrs.push(parse_quote!(#[#meta]));
+            items.push(item);
+        }
+    }
+    items
 }
 
 /// Returns the result type of a valid signature.

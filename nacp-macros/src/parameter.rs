@@ -1,8 +1,9 @@
 //! Tells a method's values from its context and its streams.
 
+use proc_macro2::TokenStream;
 use syn::{Attribute, Error, GenericArgument, Ident, Pat, PatType, PathArguments, Result, Type};
 
-use crate::attributes::is_one_of;
+use crate::attributes::{allowed, extract};
 
 pub(crate) struct Parameter {
     pub(crate) name: Ident,
@@ -11,6 +12,7 @@ pub(crate) struct Parameter {
     pub(crate) data: Type,
     /// The attributes of its field in the argument.
     pub(crate) attributes: Vec<Attribute>,
+    pub(crate) allowed: TokenStream,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -41,7 +43,7 @@ impl Parameter {
                 "a parameter needs an owned, concrete type, such as `String` for `&str`",
             ));
         }
-        if let Some(cfg) = parameter.attrs.iter().find(|it| is_one_of(it, &["cfg"])) {
+        if let Some(cfg) = parameter.attrs.iter().find(|it| it.path().is_ident("cfg")) {
             return Err(Error::new_spanned(cfg, "put `cfg` on the whole method"));
         }
         let name = if let Pat::Ident(binding) = &*parameter.pat {
@@ -54,15 +56,13 @@ impl Parameter {
         } else {
             quote::format_ident!("__input")
         };
-        let attributes = parameter
-            .attrs
-            .extract_if(.., |it| is_one_of(it, &["doc", "serde", "schemars"]))
-            .collect();
+        let attributes = extract(&mut parameter.attrs, &["doc", "serde", "schemars"]);
         Ok(Self {
             name,
             role,
             data,
             attributes,
+            allowed: allowed(&parameter.attrs),
         })
     }
 }

@@ -74,11 +74,11 @@ fn registration(service: &Service, method: &Method) -> TokenStream {
     let describe = summary(attributes).map(|text| quote!(.describe(#name, #text)));
     let sequential = method.is_sequential.then(|| quote!(.sequential()));
     let at_most = method.at_most.as_ref().map(|runs| quote!(.at_most(#runs)));
-    let inherited = select(attributes, &["cfg", "allow"]);
+    let (conditions, allowed) = (select(attributes, &["cfg"]), method.allowed());
     let is_deprecated = !select(attributes, &["deprecated"]).is_empty();
     let allow = is_deprecated.then(|| quote!(#[allow(deprecated)]));
     quote! {
-        #inherited #allow
+        #conditions #allowed #allow
         let __handlers = {
             #arguments
             __handlers.#register(#name, #handler).skip_abandoned() #describe #sequential #at_most

@@ -5,10 +5,10 @@ use quote::quote;
 use syn::ext::IdentExt as _;
 use syn::meta::ParseNestedMeta;
 use syn::parse::Parser as _;
-use syn::{Error, ItemTrait, LitStr, Path, Result, TraitItem, parse_quote};
+use syn::{Error, ItemTrait, LitStr, Path, Result, TraitItem, TraitItemFn, parse_quote};
 
 use crate::attributes::select;
-use crate::method::Method;
+use crate::method::{Method, configurations};
 use crate::parameter::Role;
 
 pub(crate) struct Service {
@@ -45,7 +45,12 @@ impl Service {
         };
         syn::meta::parser(|option| service.set(&option)).parse2(options)?;
         for item in std::mem::take(&mut service.item.items) {
-            service.add(item)?;
+            let TraitItem::Fn(item) = item else {
+                return Err(Error::new_spanned(item, "a service has only methods"));
+            };
+            for item in configurations(item) {
+                service.add(item)?;
+            }
         }
         Ok(service)
     }
@@ -63,10 +68,7 @@ impl Service {
         Ok(())
     }
 
-    fn add(&mut self, item: TraitItem) -> Result<()> {
-        let TraitItem::Fn(item) = item else {
-            return Err(Error::new_spanned(item, "a service has only methods"));
-        };
+    fn add(&mut self, item: TraitItemFn) -> Result<()> {
         let method = Method::parse(item, &self.prefix, &self.nacp)?;
         // Different conditions may exclude each other. If they do not, the app reports the duplicate when it starts.
         let key = |it: &Method| {
@@ -86,24 +88,28 @@ impl Service {
     /// Defines `__Arguments`, which has a field for each value that the method takes.
     pub(crate) fn arguments(&self, method: &Method, side: Side) -> TokenStream {
         let (nacp, name) = (&self.nacp, &method.wire_name);
-        let (serde, schemars) = (quote!(#nacp::service::serde), quote!(#nacp::schemars));
-        let (serde_path, schemars_path) = (serde.to_string(), schemars.to_string());
         let (derives, kept): (_, &[&str]) = match side {
-            Side::Client => (quote!(#[derive(#serde::Serialize)]), &["serde"]),
+            Side::Client => (quote!(#[derive(__serde::Serialize)]), &["serde"]),
             Side::Server if self.has_schemas => (
-                quote!(#[derive(#serde::Deserialize, #schemars::JsonSchema)] #[schemars(crate = #schemars_path)]),
+                quote! {
+                    use #nacp::schemars as __schemars;
+                    #[derive(__serde::Deserialize, __schemars::JsonSchema)]
+                    #[schemars(crate = "__schemars")]
+                },
                 &["doc", "serde", "schemars"],
             ),
-            Side::Server => (quote!(#[derive(#serde::Deserialize)]), &["serde"]),
+            Side::Server => (quote!(#[derive(__serde::Deserialize)]), &["serde"]),
         };
         let fields = method.with_role(Role::Value).map(|it| {
             let (attributes, name, ty) = (select(&it.attributes, kept), &it.name, &it.data);
             quote!(#attributes #name: #ty)
         });
         let expected = format!("a map with the parameters of `{name}`");
+        // The derives take their crate as a string, which cannot hold `$crate`.
         quote! {
+            use #nacp::service::serde as __serde;
             #derives
-            #[serde(crate = #serde_path, rename = #name, expecting = #expected)]
+            #[serde(crate = "__serde", rename = #name, expecting = #expected)]
             struct __Arguments { #(#fields),* }
         }
     }

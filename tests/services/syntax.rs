@@ -153,3 +153,86 @@ async fn a_service_may_be_empty() {
     impl Empty for () {}
     drop(EmptyClient::local(()).await.unwrap());
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_option_under_cfg_attr_applies_only_if_its_condition_holds() {
+    #[nacp::service]
+    trait Shop {
+        #[cfg_attr(true, nacp(at_most = 2), cfg_attr(not(false), nacp(name = "sell")))]
+        #[cfg_attr(false, nacp(at_most = MISSING), cfg_attr(true, nacp(name = "no")))]
+        async fn run(&self, _ctx: nacp::JobContext) -> Out<u8> {
+            Ok(1)
+        }
+    }
+    impl Shop for () {}
+    let (_server, app) = pair(nacp::NApp::builder("server").handlers(().into_handlers())).await;
+    assert_eq!(ShopClient::new(&app, "server").run().await, Ok(1));
+    let jobs = app.introduce("server").await.unwrap().events;
+    let jobs = Vec::from_iter(jobs.iter().map(|it| (&*it.name, it.at_most)));
+    assert_eq!(jobs, [("Shop.sell", Some(2))]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn attributes_under_cfg_attr_are_inherited_like_others() {
+    #[nacp::service]
+    trait Stock {
+        #[cfg_attr(true, cfg(false))]
+        async fn gone(&self, missing: Missing) -> Missing;
+        #[cfg_attr(true, deprecated)]
+        async fn add(
+            &self,
+            #[cfg_attr(true, serde(rename = "first"))] a: u8,
+            #[cfg_attr(false, serde(rename = "second"))] b: u8,
+        ) -> Out<u8> {
+            Ok(a + b)
+        }
+    }
+    impl Stock for () {}
+    let (_server, app) = pair(server().handlers(().into_handlers())).await;
+    #[expect(deprecated, reason = "the client must warn")]
+    let call = StockClient::new(&app, "server").add(1, 2);
+    assert_eq!(call.await, Ok(3));
+    let argument = json!({"first": 1, "b": 2});
+    assert_eq!(app.request("server", "Stock.add", &argument).await, Ok(3));
+}
+
+pub(crate) use nacp as reexported;
+
+#[tokio::test(start_paused = true)]
+async fn the_path_of_nacp_may_start_with_a_macros_crate() {
+    macro_rules! declare {
+        () => {
+            #[nacp::service(schema, crate = $crate::syntax::reexported)]
+            trait Wrapped {
+                async fn double(&self, n: u8) -> Out<u8> {
+                    Ok(2 * n)
+                }
+            }
+        };
+    }
+    declare!();
+    impl Wrapped for () {}
+    let wrapped = WrappedClient::local(()).await.unwrap();
+    assert_eq!(wrapped.double(2).await, Ok(4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expected_lint_is_silent_in_generated_code() {
+    #[deprecated]
+    type Old = u8;
+
+    #[nacp::service]
+    #[expect(deprecated, reason = "on the trait")]
+    trait Legacy {
+        #[expect(non_snake_case, reason = "on a method")]
+        async fn Get(&self) -> Out<Old> {
+            Ok(1)
+        }
+        #[expect(unused_variables, reason = "no generated item fulfils it")]
+        async fn set(&self, #[expect(non_snake_case, reason = "on a parameter")] N: u8) -> Out {
+            Ok(())
+        }
+    }
+    impl Legacy for () {}
+    assert_eq!(LegacyClient::local(()).await.unwrap().Get().await, Ok(1));
+}
