@@ -2,30 +2,33 @@
 
 mod event;
 mod listener;
+mod weak;
 
 use std::fmt;
 use std::mem::forget;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard, Weak};
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use smallvec::SmallVec;
 
 pub use self::event::{Emitted, Event};
-use self::listener::{Callback, Listener};
+use self::listener::{Callback, Kind, Listener};
 pub use self::listener::{ListenerId, ListenerPanic};
+pub use self::weak::WeakBus;
 use crate::{Matcher, Pattern};
 
 /// Dispatches events to the listeners whose patterns match the event name.
 ///
 /// Clones are handles to the same bus. A listener lives until it is removed or the last handle is
-/// dropped.
+/// dropped. A listener that uses its own bus should therefore hold a [`WeakBus`].
 ///
 /// # Delivery
 ///
 /// [`emit`](Self::emit) calls the listeners synchronously, in registration order. No lock is held
 /// during a call, so a callback may add listeners, remove listeners and emit.
 ///
+/// - [Streams](Self::stream) get an event before any callback, and so before the events that it causes.
 /// - A listener added during an emit receives only later events.
 /// - An emit checks that a listener is still registered immediately before calling it.
 ///   [`off`](Self::off) explains what this means when another thread removes the listener.
@@ -120,7 +123,7 @@ impl<P> EventBus<P> {
     where
         F: Fn(&Event<'_, P>) + Send + Sync + 'static,
     {
-        self.add(pattern, Arc::new(Listener::new(callback, false)))
+        self.add(pattern, Arc::new(Listener::new(callback, Kind::Repeating)))
     }
 
     /// Calls `callback` for the next event that matches `pattern`.
@@ -141,7 +144,7 @@ impl<P> EventBus<P> {
                 callback(event);
             }
         };
-        self.add(pattern, Arc::new(Listener::new(call, true)))
+        self.add(pattern, Arc::new(Listener::new(call, Kind::Once)))
     }
 
     /// Removes a listener. Returns `false` if it was not registered.
@@ -238,15 +241,32 @@ impl<P> EventBus<P> {
         self.len() == 0
     }
 
+    /// Returns a handle that does not keep the bus alive.
+    #[must_use]
+    pub fn downgrade(&self) -> WeakBus<P> {
+        WeakBus(Arc::downgrade(&self.shared))
+    }
+
+    pub(crate) fn add_stream<F>(&self, pattern: &Pattern, buffer: F) -> ListenerId
+    where
+        F: Fn(&Event<'_, P>) + Send + Sync + 'static,
+    {
+        self.add(pattern, Arc::new(Listener::new(buffer, Kind::Stream)))
+    }
+
     fn add(&self, pattern: &Pattern, listener: Arc<Listener<Callback<P>>>) -> ListenerId {
         ListenerId(self.change(|listeners| listeners.insert(pattern, listener)))
     }
 
     fn hits(&self, name: &str) -> Hits<P> {
-        let mut hits = Hits::new();
+        let (mut hits, mut streams) = (Hits::new(), 0);
         self.read().for_each_match(name, |key, listener| {
+            streams += usize::from(listener.kind == Kind::Stream);
             hits.push((ListenerId(key), Arc::clone(listener)));
         });
+        if streams > 0 && streams < hits.len() {
+            hits.sort_unstable_by_key(|(id, listener)| (listener.kind != Kind::Stream, *id));
+        }
         hits
     }
 
@@ -267,7 +287,7 @@ impl<P> EventBus<P> {
 
     fn call(&self, id: ListenerId, listener: &Listener<Callback<P>>, event: &Event<'_, P>) -> bool {
         // Removal is the claim on a one-shot listener, so a concurrent `off` cannot succeed as well.
-        let may_call = listener.is_live() && (!listener.once || self.off(id));
+        let may_call = listener.is_live() && (listener.kind != Kind::Once || self.off(id));
         if may_call {
             (listener.callback)(event);
         }
@@ -301,12 +321,6 @@ impl<P> EventBus<P> {
         self.shared.version.fetch_add(1, Ordering::Release);
         change(&mut listeners)
     }
-
-    pub(crate) fn downgrade(&self) -> WeakBus<P> {
-        WeakBus {
-            shared: Arc::downgrade(&self.shared),
-        }
-    }
 }
 
 /// Retires the listener under the lock, so that removal and retirement are observed together. Drop
@@ -336,16 +350,5 @@ impl<P> fmt::Debug for EventBus<P> {
             .field("listeners", &self.len())
             .field("version", &self.version())
             .finish_non_exhaustive()
-    }
-}
-
-/// A bus that does not keep its listeners alive.
-pub(crate) struct WeakBus<P> {
-    shared: Weak<Shared<P>>,
-}
-
-impl<P> WeakBus<P> {
-    pub(crate) fn upgrade(&self) -> Option<EventBus<P>> {
-        self.shared.upgrade().map(|shared| EventBus { shared })
     }
 }

@@ -43,7 +43,7 @@ mod pattern;
 mod segment;
 mod stream;
 
-pub use bus::{Emitted, Event, EventBus, ListenerId, ListenerPanic};
+pub use bus::{Emitted, Event, EventBus, ListenerId, ListenerPanic, WeakBus};
 #[doc(hidden)]
 #[expect(deprecated, reason = "the API of 0.1")]
 pub use compat::{InsertError, Interest, Subscriptions};

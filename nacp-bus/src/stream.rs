@@ -18,6 +18,8 @@ use crate::{Event, ListenerId, Pattern};
 /// A stream of matching events in emit order, returned by
 /// [`EventBus::stream`].
 ///
+/// An event precedes those that its listeners emit. Concurrent emits on different threads have no order.
+///
 /// The buffer is bounded, and an emit never waits for a slow reader. When the buffer is full, the
 /// oldest event is dropped and counted in the next item's [`missed`](StreamItem::missed).
 ///
@@ -81,13 +83,13 @@ impl<P> EventBus<P> {
     /// drops the oldest when it is full.
     ///
     /// The stream counts as a listener until it is dropped. An event is buffered before `emit`
-    /// returns.
+    /// calls any callback.
     pub fn stream(&self, pattern: &Pattern, capacity: NonZeroUsize) -> EventStream<P>
     where
         P: Clone + Send + 'static,
     {
         let (sender, receiver) = channel(pattern, capacity);
-        let id = self.listen(pattern, move |event| sender.send(event));
+        let id = self.add_stream(pattern, move |event| sender.send(event));
         EventStream::new(receiver, id, self.downgrade())
     }
 }

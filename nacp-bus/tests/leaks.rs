@@ -94,3 +94,18 @@ fn what_was_emitted_is_not_kept_by_a_dropped_stream() {
     drop(stream);
     assert_eq!(Arc::strong_count(&payload), 1);
 }
+
+#[test]
+fn a_callback_emits_through_a_weak_handle_without_keeping_its_bus() {
+    let bus = EventBus::<u32>::new();
+    let (weak, observer) = (bus.downgrade(), bus.downgrade());
+    bus.listen(&pattern("a"), move |_| {
+        _ = weak.upgrade().unwrap().emit("b", &2)
+    });
+    let mut stream = bus.stream(&pattern("b"), NonZeroUsize::MIN);
+    bus.emit("a", &1);
+    drop(bus);
+    assert!(observer.upgrade().is_none());
+    assert_eq!(stream.try_recv().unwrap().payload, 2);
+    assert_eq!(stream.try_recv(), Err(nacp_bus::TryRecvError::Ended));
+}

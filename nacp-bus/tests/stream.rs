@@ -286,3 +286,17 @@ fn a_stream_can_be_read_and_dropped_inside_a_callback() {
     assert_eq!((emitted.called(), emitted.panicked()), (2, 0));
     assert!(bus.is_empty());
 }
+
+#[test]
+fn an_event_precedes_those_that_its_listeners_emit() {
+    let bus = Bus::new();
+    let mut earlier = open(&bus, "*", 4);
+    let inner = bus.clone();
+    bus.listen_once(&Pattern::parse("cause").unwrap(), move |_| {
+        inner.emit("effect", &2);
+    });
+    let mut later = open(&bus, "*", 4);
+    assert_eq!(bus.emit("cause", &1).called(), 3);
+    assert_eq!(drain(&mut earlier), [(1, 0), (2, 0)]);
+    assert_eq!(drain(&mut later), [(1, 0), (2, 0)]);
+}

@@ -24,15 +24,23 @@ pub(super) type Callback<P> = dyn Fn(&Event<'_, P>) + Send + Sync;
 /// A callback, and whether it may still be called.
 pub(super) struct Listener<F: ?Sized> {
     is_live: AtomicBool,
-    pub(super) once: bool,
+    pub(super) kind: Kind,
     pub(super) callback: F,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Repeating,
+    Once,
+    /// It only buffers the event, and is called before the others.
+    Stream,
+}
+
 impl<F> Listener<F> {
-    pub(super) fn new(callback: F, once: bool) -> Self {
+    pub(super) fn new(callback: F, kind: Kind) -> Self {
         Self {
             is_live: AtomicBool::new(true),
-            once,
+            kind,
             callback,
         }
     }
