@@ -111,3 +111,19 @@ export function ofLargestSource(items, weight = () => 1) {
   }
   return maxBy(groups.values(), ({ total }) => total)?.members ?? [];
 }
+
+/**
+ * Returns the number of leading items that satisfy a predicate, by binary search.
+ * @template T
+ * @param {T[]} items
+ * @param {(item: T) => boolean} isBefore
+ */
+export function partitionPoint(items, isBefore) {
+  let [low, high] = [0, items.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(items[middle])) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

@@ -1,78 +1,96 @@
 // @ts-check
-// How much the receiver of a stream grants, within the memory of its app (specification, section 17.3).
+// How much the receiver of a stream grants: windows, and steps for a large item (specification, section 17.3).
 
-const [MIN_WINDOW, FIRST_WINDOW] = [1 << 10, 64 << 10];
-
-/**
- * @typedef {object} Budget
- * @property {{ memoryMax: number, streamWindow: number }} limits
- * @property {() => number} usage Returns the bytes that the app holds for all peers.
- * @property {(bytes: number) => void} charge Negative to release.
- */
+import { FIRST_WINDOW } from "./ledger.js";
 
 export class Credit {
   /** The offset up to which the peer may send. */
   limit = 0;
-  #window = FIRST_WINDOW;
-  #charged = 0;
+  #window = 0;
   #hasWaited = false;
-  #budget;
-
-  /** @param {Budget} budget */
-  constructor(budget) {
-    this.#budget = budget;
-  }
+  /** @type {import("./claims.js").LargeItem | undefined} The item that the reader waits for, if it exceeds the window. */
+  #item;
+  #inflow;
+  #allowance;
+  #onstep;
 
   /**
-   * Grants a window if half of the last is free.
-   * @param {number} taken Bytes that the application has taken.
+   * @param {Pick<import("./inflow.js").Inflow, "taken" | "received" | "itemEnd" | "ending" | "allocated">} inflow
+   * @param {import("./ledger.js").Allowance} allowance
+   * @param {() => void} onstep Called when a step has raised the limit.
    */
-  handleRead(taken) {
-    if (this.limit - taken > this.#window / 2) return;
-    const { memoryMax, streamWindow } = this.#budget.limits;
-    // A stream takes only a share of what is left, so later ones get a useful window too.
-    const share = Math.floor((memoryMax / 4 - this.#usageOfOthers) / 4);
-    this.#window = Math.max(Math.min(this.#window * (this.#hasWaited ? 2 : 1), streamWindow, share), MIN_WINDOW);
+  constructor(inflow, allowance, onstep) {
+    this.#inflow = inflow;
+    this.#allowance = allowance;
+    this.#onstep = onstep;
+  }
+
+  open() {
+    this.#grant((this.#window = this.#allowance.firstWindow));
+  }
+
+  /** Grants a window if half of the last is free. */
+  handleRead() {
+    if (this.#inflow.ending || this.limit - this.#inflow.taken > this.#window / 2) return this.#account();
+    this.#window = Math.min(Math.max(this.#window * (this.#hasWaited ? 2 : 1), FIRST_WINDOW), this.#allowance.window);
     this.#hasWaited = false;
-    this.#grant(taken, this.#window);
+    this.#grant(this.#window);
   }
 
-  /**
-   * Grants the rest of the item that the reader waits for. Returns `false` if that has to wait for memory.
-   * @param {number} taken
-   * @param {number} [itemEnd] The offset after that item, if it is known.
-   */
-  handleWait(taken, itemEnd = 0) {
+  /** Asks for the rest of the item that the reader waits for. */
+  handleWait() {
+    const { taken, received, itemEnd = 0, ending } = this.#inflow;
     this.#hasWaited = true;
-    if (itemEnd <= this.limit) return true;
-    const [size, { memoryMax }] = [itemEnd - taken, this.#budget.limits];
-    // This package accepts items of up to half of `memoryMax`, which three eighths would never admit. Eviction starts at three quarters.
-    const ceiling = memoryMax * (size > memoryMax / 8 ? 11 / 16 : 3 / 8);
-    if (size > this.#window && this.#usageOfOthers + size > ceiling) return false;
-    this.#grant(taken, size);
-    return true;
+    if (this.#item || ending || itemEnd <= this.limit) return;
+    const [size, allowance] = [itemEnd - taken, this.#allowance];
+    if (size <= allowance.window) return this.#grant(size);
+    this.#item = { size, received: received - taken, isAdmitted: false, allowance, resume: () => this.#step() };
+    allowance.queue.add(this.#item);
+  }
+
+  handleContent() {
+    this.#account();
+    const item = this.#item;
+    if (!item) return;
+    item.received = this.#inflow.received - this.#inflow.taken;
+    if (item.received === item.size || this.#inflow.ending) return this.#endItem();
+    if (!item.isAdmitted) return;
+    this.#allowance.claims.handleProgress(item);
+    this.#step();
   }
 
   release() {
-    this.#charge(0);
+    this.#allowance.setIncoming(0, 0);
+    this.#endItem();
   }
 
-  get #usageOfOthers() {
-    return this.#budget.usage() - this.#charged;
+  /** Takes the credit a step ahead of the item's bytes, once half of a step is free or it covers the rest. */
+  #step() {
+    const item = /** @type {import("./claims.js").LargeItem} */ (this.#item);
+    const [{ step, claims }, granted] = [this.#allowance, this.limit - this.#inflow.taken];
+    const isLast = item.received + step >= item.size;
+    const isDue = isLast ? granted < item.size : granted - item.received <= step / 2;
+    if (!isDue || !claims.requestStep(item, isLast)) return;
+    this.#grant(isLast ? item.size : item.received + step);
+    this.#onstep();
   }
 
-  /**
-   * @param {number} taken
-   * @param {number} bytes
-   */
-  #grant(taken, bytes) {
-    this.limit = Math.max(this.limit, taken + bytes);
-    this.#charge(this.limit - taken);
+  #endItem() {
+    const item = this.#item;
+    if (!item) return;
+    this.#item = undefined;
+    this.#allowance.claims.delete(item);
+    this.#allowance.queue.delete(item);
   }
 
-  /** @param {number} bytes */
-  #charge(bytes) {
-    this.#budget.charge(bytes - this.#charged);
-    this.#charged = bytes;
+  /** @param {number} bytes Beyond those that the application has taken. */
+  #grant(bytes) {
+    this.limit = Math.max(this.limit, this.#inflow.taken + bytes);
+    this.#account();
+  }
+
+  #account() {
+    const { allocated, received, ending } = this.#inflow;
+    this.#allowance.setIncoming(allocated, ending ? 0 : this.limit - received);
   }
 }

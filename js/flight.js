@@ -6,6 +6,8 @@ import { PROTOCOL } from "./limits.js";
 const [MIN_LIMIT, FIRST_LIMIT, MAX_SEGMENT] = [8 << 10, 64 << 10, 64 << 10];
 /** Milliseconds of jitter that are tolerated while the limit is small. */
 const [SLACK, SMALL_LIMIT] = [50, 512 << 10];
+/** Estimated bytes of bookkeeping for one segment. */
+const SEGMENT_COST = 1024;
 
 /** @typedef {{ bytes: number, sentAt: number, isLimitInUse: boolean }} Ticket One unacknowledged segment. */
 
@@ -29,9 +31,18 @@ export class Flight {
     return Math.min(Math.floor(this.limit / 8), MAX_SEGMENT);
   }
 
-  /** @param {number} bytes The size of another message. */
-  hasRoom(bytes) {
-    return this.#count === 0 || (this.#count + 1 <= this.#maxCount && this.#bytes + bytes <= Math.min(this.limit, this.#maxBytes));
+  get allocated() {
+    return this.#bytes + SEGMENT_COST * this.#count;
+  }
+
+  /**
+   * @param {number} bytes The size of another message.
+   * @param {number} freeMemory A link takes a small part of it, since many may leave their segments unacknowledged.
+   */
+  hasRoom(bytes, freeMemory) {
+    if (this.#count === 0) return true;
+    const isWithinLimits = this.#count + 1 <= this.#maxCount && this.#bytes + bytes <= Math.min(this.limit, this.#maxBytes);
+    return isWithinLimits && this.allocated + bytes <= freeMemory / 24;
   }
 
   /**

@@ -2,18 +2,23 @@
 // The receiving half of a stream: orders its bytes, splits them into items and detects violations (specification, sections 17.2 and 17.3).
 
 import { Pages } from "./pages.js";
+import { Reorder } from "./reorder.js";
 import { END, PREFIX, RESET, parsePrefix } from "./segment.js";
 
 const MAX_GAPS = 4096;
 
 export class Inflow {
   #bytes = new Pages();
+  /** @type {Reorder | undefined} */
+  #ahead;
+  /** The offset after the last complete item. */
+  #complete = 0;
+  /** The length of the item that follows, as far as its prefix has arrived. */
+  #length = 0;
   /** The offset of the first missing byte. */
-  #received = 0;
-  /** @type {{ start: number, end: number }[]} What has arrived beyond it, in order. A gap precedes each range. */
-  #ranges = [];
-  /** The offset of the first item whose length has not arrived. */
-  #checked = 0;
+  received = 0;
+  /** The offset after the last byte that has arrived. */
+  #highest = 0;
   /** @type {{ offset: number, flag: number } | undefined} */
   #end;
   #maxItemBytes;
@@ -28,19 +33,23 @@ export class Inflow {
     return this.#bytes.start;
   }
 
-  /** The offset after the next item, if its length has arrived. */
+  get allocated() {
+    return this.#bytes.allocated + (this.#ahead?.allocated ?? 0);
+  }
+
+  /** The offset after the incomplete item, if its length has arrived. */
   get itemEnd() {
-    return this.taken < this.#checked ? this.#endOfItemAt(this.taken) : undefined;
+    return this.received < this.#complete + PREFIX ? undefined : this.#complete + PREFIX + this.#length;
   }
 
   /** `END` or `RESET`, once that flag and all bytes before it have arrived. */
   get ending() {
-    return this.#end?.offset === this.#received ? this.#end.flag : undefined;
+    return this.#end?.offset === this.received ? this.#end.flag : undefined;
   }
 
   /** Whether the bytes so far have no gap, and end with an item. */
   get isWhole() {
-    return this.#ranges.length === 0 && this.#checked === this.#received;
+    return this.#complete === this.#highest;
   }
 
   /**
@@ -55,52 +64,67 @@ export class Inflow {
     if (flag && end > credit) return "an end beyond the credit";
     if (flag && this.#end && (this.#end.offset !== end || this.#end.flag !== flag)) return "two different ends";
     if (flag) this.#end = { offset: end, flag };
-    if (this.#end && Math.max(this.#bytes.end, data.length > 0 ? end : 0) > this.#end.offset) return "data beyond the end";
-    const start = Math.max(offset, this.#received);
-    if (start < end) {
-      this.#bytes.write(start, data.subarray(start - offset));
-      this.#addRange(start, end);
-    }
-    return this.#ranges.length > MAX_GAPS ? "too many gaps" : this.#checkItems();
+    if (data.length > 0) this.#highest = Math.max(this.#highest, end);
+    if (this.#end && this.#highest > this.#end.offset) return "data beyond the end";
+    const start = Math.max(offset, this.received);
+    if (start < end) this.#insert(start, data.subarray(start - offset), credit);
+    if (this.#ahead && this.#ahead.gaps > MAX_GAPS) return "too many gaps";
+    if (this.#length > this.#maxItemBytes) return "an item above the size limit";
+    return this.ending === END && !this.isWhole ? "an end within an item" : undefined;
   }
 
   /** Removes and returns the next item, if it is complete. */
   poll() {
-    const { taken, itemEnd } = this;
-    if (itemEnd === undefined || itemEnd > this.#received) return undefined;
-    const item = this.#bytes.read(taken + PREFIX, itemEnd - taken - PREFIX);
-    this.#bytes.advance(itemEnd - taken);
-    return item;
+    return this.taken < this.#complete ? this.#bytes.take(parsePrefix(this.#bytes.take(PREFIX))) : undefined;
+  }
+
+  /** Keeps only the complete items, because no more content will be handled. */
+  close() {
+    this.#ahead = undefined;
+    this.#bytes.truncate(this.#complete);
+  }
+
+  /** Like `close`, but keeps nothing. */
+  discard() {
+    this.#complete = this.taken;
+    this.close();
   }
 
   /**
-   * @param {number} start
-   * @param {number} end
+   * @param {number} offset
+   * @param {Uint8Array} data
+   * @param {number} credit
    */
-  #addRange(start, end) {
-    const ranges = this.#ranges;
-    let [first, count] = [0, 0];
-    while (ranges[first]?.end < start) first += 1;
-    for (; ranges[first + count]?.start <= end; count++) {
-      start = Math.min(start, ranges[first + count].start);
-      end = Math.max(end, ranges[first + count].end);
-    }
-    if (start > this.#received) return void ranges.splice(first, count, { start, end });
-    ranges.splice(first, count);
-    this.#received = end;
+  #insert(offset, data, credit) {
+    if (offset === this.received && !this.#ahead) return this.#append(data, credit);
+    (this.#ahead ??= new Reorder()).insert(offset, data);
+    for (let piece; (piece = this.#ahead.take(this.received)); ) this.#append(piece, credit);
+    if (this.#ahead.gaps === 0) this.#ahead = undefined;
   }
 
-  #checkItems() {
-    while (this.#checked + PREFIX <= this.#received) {
-      const end = this.#endOfItemAt(this.#checked);
-      if (end - this.#checked - PREFIX > this.#maxItemBytes) return "an item above the size limit";
-      this.#checked = end;
-    }
-    return this.ending === END && !this.isWhole ? "an end within an item" : undefined;
+  /**
+   * @param {Uint8Array} data
+   * @param {number} credit
+   */
+  #append(data, credit) {
+    this.#findItems(data);
+    this.received += data.length;
+    // Small steps of credit must not divide a large item into small pages.
+    const ofItem = Math.min((this.itemEnd ?? 0) - this.received, this.#bytes.length >>> 3);
+    this.#bytes.push(data, Math.max(credit - this.received, ofItem));
   }
 
-  /** @param {number} offset */
-  #endOfItemAt(offset) {
-    return offset + PREFIX + parsePrefix(this.#bytes.read(offset, PREFIX));
+  /**
+   * Advances over the items that the next bytes complete. It stops at one that is too large.
+   * @param {Uint8Array} data
+   */
+  #findItems(data) {
+    for (;;) {
+      const body = this.#complete + PREFIX - this.received;
+      for (let at = Math.max(body - PREFIX, 0); at < Math.min(body, data.length); at++) this.#length = 256 * this.#length + data[at];
+      if (body + this.#length > data.length || this.#length > this.#maxItemBytes) return;
+      this.#complete += PREFIX + this.#length;
+      this.#length = 0;
+    }
   }
 }

@@ -140,7 +140,8 @@ export class Job extends Stream {
 
   /** Sends one request for the job, and resolves with its result. */
   async #submit(name, argument, until, isResubmission) {
-    const { key, headers, scheduling } = this.#options;
+    const { key, headers, scheduling, refusal } = this.#options;
+    if (refusal) throw refusal;
     const worker = this.#link.peer;
     const mode = this.#submission.mode(worker);
     // A foreign worker has no keys: its run ended with the session, and any request would start another.

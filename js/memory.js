@@ -21,8 +21,8 @@ export class Memory {
   #max;
   /** Eviction starts below the maximum, or a peer that stays just under it would get all others refused. */
   #threshold;
-  /** @type {Set<{ wake(): void }>} Each is woken once, when memory is next released. */
-  waiters = new Set();
+  /** @type {(() => void) | undefined} */
+  onrelease;
 
   /** @param {number} max In bytes. */
   constructor(max) {
@@ -73,7 +73,7 @@ export class Memory {
     const held = (this.#bySource.get(account.source) ?? 0) + bytes;
     if (held === 0) this.#bySource.delete(account.source);
     else this.#bySource.set(account.source, held);
-    if (bytes < 0 && this.waiters.size > 0) this.#wake();
+    if (bytes < 0) this.onrelease?.();
     if (this.#evictable <= this.#threshold || this.#isEvicting) return;
     // Deferred, because the link to evict may be the one that is charging.
     this.#isEvicting = true;
@@ -97,11 +97,6 @@ export class Memory {
       this.charge(account, -value.length);
       if (next) this.charge(next.account, value.length);
     };
-  }
-
-  #wake() {
-    for (const waiter of this.waiters) waiter.wake();
-    this.waiters.clear();
   }
 
   #evict() {

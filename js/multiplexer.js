@@ -3,6 +3,7 @@
 
 import { StreamError } from "./error.js";
 import { Flight } from "./flight.js";
+import { Allowance, Share } from "./ledger.js";
 import { Pair } from "./pair.js";
 import { CANCEL, NO_DATA, SEGMENT, WORKER, encodeSegment, parseSegment } from "./segment.js";
 import { queueTask } from "./turn.js";
@@ -13,8 +14,10 @@ const READ_AHEAD = 256 << 10;
 const ENVELOPE = 224;
 /** Cancels that may wait before unknown ids are ignored. It is four times the requests that a worker keeps open by default. */
 const MAX_CANCELS = 65_536;
+/** Estimated bytes of one of them. */
+const CANCEL_COST = 64;
 
-/** @typedef {{ app: string, limits: import("./limits.js").Limits, memory: import("./memory.js").Memory, random(bytes: number): string }} App */
+/** @typedef {{ app: string, limits: import("./limits.js").Limits, streamLedger: import("./ledger.js").Ledger, random(bytes: number): string }} App */
 
 export class Multiplexer {
   /** @type {Map<number, Pair>} The pairs of this app's requests. */
@@ -31,7 +34,7 @@ export class Multiplexer {
   #nextId;
   #envelope;
   #flight;
-  #napp;
+  #share;
   #link;
   #sender;
 
@@ -42,7 +45,7 @@ export class Multiplexer {
    * @param {() => number} maxItemBytes Returns the peer's limit. That of a gateway applies only to segments.
    */
   constructor(napp, link, sender, maxItemBytes) {
-    this.#napp = napp;
+    this.#share = new Share(napp.streamLedger);
     this.#link = link;
     this.#sender = sender;
     this.#flight = new Flight(napp.limits);
@@ -52,9 +55,12 @@ export class Multiplexer {
     this.maxItemBytes = maxItemBytes;
   }
 
-  /** Returns the pair for a new request. */
+  /** Returns the pair for a new request. It is closed if this app has no memory for it. */
   open() {
-    return this.#add({ id: this.#nextId++, isWorker: false, isReading: true });
+    const { hasRoomForCall } = this.#share.ledger;
+    const pair = this.#add({ id: this.#nextId++, isWorker: false, isReading: true });
+    if (!hasRoomForCall) pair.close();
+    return pair;
   }
 
   /**
@@ -73,6 +79,7 @@ export class Multiplexer {
   /** @param {number} id A pair whose request this app no longer has. */
   cancel(id) {
     this.#cancels.add(id);
+    this.#account();
     this.flushSoon();
   }
 
@@ -96,6 +103,7 @@ export class Multiplexer {
   handleSessionLoss() {
     for (const pair of [...this.#serving.values(), ...this.#calling.values()]) if (pair.hasStarted) pair.close();
     this.#cancels.clear();
+    this.#account();
   }
 
   /** Sends in a later task, so that the items which are ready together share a segment. */
@@ -108,7 +116,7 @@ export class Multiplexer {
     });
   }
 
-  // The pairs call the following four methods.
+  // The pairs call the following three methods.
 
   /** @param {Pair} pair */
   schedule(pair) {
@@ -121,12 +129,6 @@ export class Multiplexer {
   remove(pair) {
     this.#pairs(pair.isWorker).delete(pair.id);
     this.#due.delete(pair);
-    this.#napp.memory.waiters.delete(pair);
-  }
-
-  /** @param {Pair} pair */
-  awaitMemory(pair) {
-    this.#napp.memory.waiters.add(pair);
   }
 
   readAhead() {
@@ -141,10 +143,13 @@ export class Multiplexer {
   /** @param {ConstructorParameters<typeof Pair>[0]} role */
   #add(role) {
     // A link has no account before its first connection, and another after each drop.
-    const [{ limits, memory }, { account }] = [this.#napp, this.#link];
-    const pair = new Pair(role, this, { limits, usage: () => memory.total, charge: (bytes) => account && memory.charge(account, bytes) });
+    const pair = new Pair(role, this, new Allowance(this.#share, this.#link.account, role.isWorker));
     this.#pairs(role.isWorker).set(role.id, pair);
     return pair;
+  }
+
+  #account() {
+    this.#link.account.set("segments", CANCEL_COST * this.#cancels.size + this.#flight.allocated);
   }
 
   get #segmentBytes() {
@@ -152,7 +157,7 @@ export class Multiplexer {
   }
 
   get #hasRoom() {
-    return this.#link.state === "online" && this.#flight.hasRoom(this.#segmentBytes + this.#envelope);
+    return this.#link.state === "online" && this.#flight.hasRoom(this.#segmentBytes + this.#envelope, this.#share.ledger.room);
   }
 
   #flush() {
@@ -188,11 +193,13 @@ export class Multiplexer {
     const { id, bytes } = this.#sender.encode("signal", { parentId: SEGMENT, kind: "normal" }, encodeSegment(segment));
     const ticket = this.#flight.add(bytes.length, performance.now());
     this.#inFlight.add(id);
+    this.#account();
     /** @param {string} [reason] */
     const settle = (reason) => {
       this.#inFlight.delete(id);
       if (reason) this.#flight.remove(ticket);
       else this.#flight.handleAck(ticket, performance.now());
+      this.#account();
       onsettled(reason);
       this.flushSoon();
     };

@@ -488,7 +488,8 @@ export class Link {
   run<R = any, P = any>(name: string, argument?: unknown, options?: RunOptions): Job<R, P>;
   /**
    * Starts a job with streams. It runs at most once, so a `key` or a scheduling option throws a `TypeError`. `timeout` covers the whole job,
-   * and aborts it. A handler or a peer without streams fails the job with the kind `unsupported`.
+   * and aborts it. A handler or a peer without streams fails the job with the kind `unsupported`. If this app has no memory for
+   * another stream, the job fails unsent with `processor-rejected` and `payload.isUnavailable`.
    */
   stream<O = any, R = any, P = any>(name: string, argument?: unknown, options?: StreamOptions): StreamJob<O, R, P>;
   /** Joins a keyed job, or reads its retained outcome. Never starts a job: an unknown key fails with the kind `not-found`. */

@@ -10,6 +10,7 @@ import { Dialler } from "./dialler.js";
 import { RequestError } from "./error.js";
 import { checkFields } from "./fields.js";
 import { Handlers } from "./handlers.js";
+import { Ledger } from "./ledger.js";
 import { PROTOCOL, resolveLimits } from "./limits.js";
 import { Link } from "./link.js";
 import { Memory } from "./memory.js";
@@ -74,6 +75,7 @@ export class NApp {
     if (!fits(this.app, PROTOCOL.maxNameBytes)) throw new RangeError(`app id must be a string of at most ${PROTOCOL.maxNameBytes} bytes`);
     this.limits = resolveLimits(limits);
     this.memory = new Memory(this.limits.memoryMax);
+    this.streamLedger = new Ledger(this.limits, this.memory);
     this.unregistered = new Unregistered(this.limits.maxUnregisteredPeers);
     this.handlers = new Handlers(this, { hubs, operators });
     this.auth = auth;

@@ -6,12 +6,17 @@ import { END, RESET, encodePrefix } from "./segment.js";
 
 /** @typedef {import("./segment.js").Content} Content */
 
+/** Bytes that are allocated for the items to come. */
+const EXPECTED = 4096;
+
 export class Outflow {
   #unsent = new Pages();
   /** @type {{ offset: number, data: Uint8Array }[]} Undelivered bytes, in order. */
   #lost = [];
   #acknowledged = 0;
   #credit = 0;
+  /** The offset of the last item. */
+  #lastItem = 0;
   /** `END` or `RESET`, while that flag has to be sent. */
   #dueEnding = 0;
   /** Whether the receiver reads no more. */
@@ -21,6 +26,17 @@ export class Outflow {
   get isDue() {
     if (this.isStopped) return false;
     return this.#lost.length > 0 || this.#unsent.start < this.#sendable || (this.#dueEnding !== 0 && this.#unsent.start === this.#unsent.end);
+  }
+
+  /** Includes the content that awaits an ACK or another attempt. */
+  get allocated() {
+    return this.isStopped ? 0 : this.#unsent.allocated + this.#unsent.start - this.#acknowledged;
+  }
+
+  /** The part of `allocated` that the last item takes until it is sent. */
+  get allocatedForLastItem() {
+    const { start, end, allocated } = this.#unsent;
+    return start >= this.#lastItem || start === end ? allocated : end - this.#lastItem;
   }
 
   get isDelivered() {
@@ -43,8 +59,9 @@ export class Outflow {
   /** @param {Uint8Array} item One CBOR value. */
   push(item) {
     if (this.isStopped) return;
-    this.#unsent.write(this.#unsent.end, encodePrefix(item.length));
-    this.#unsent.write(this.#unsent.end, item);
+    this.#lastItem = this.#unsent.end;
+    this.#unsent.push(encodePrefix(item.length), EXPECTED);
+    this.#unsent.push(item, EXPECTED);
   }
 
   /** @param {number} ending `END` or `RESET`, which follows the items. */
@@ -104,8 +121,6 @@ export class Outflow {
   /** @param {number} maxBytes */
   #takeUnsent(maxBytes) {
     const offset = this.#unsent.start;
-    const data = this.#unsent.read(offset, Math.min(this.#sendable - offset, maxBytes));
-    this.#unsent.advance(data.length);
-    return { offset, data };
+    return { offset, data: this.#unsent.take(Math.min(this.#sendable - offset, maxBytes)) };
   }
 }

@@ -1,67 +1,90 @@
 // @ts-check
-// Buffers a part of a stream by offset. Bytes are copied into pages, so tiny or repeated segments take no more memory than large ones.
+// A queue of a stream's bytes. They are copied into pages, so tiny segments take no more memory than large ones.
 
-const PAGE = 4096;
+import { Queue } from "./collections.js";
+import { NO_DATA } from "./segment.js";
+
+const [MIN_PAGE, MAX_PAGE] = [256, 64 << 10];
+/** Estimated bytes of a `Uint8Array` and its place in a collection, without the content. */
+export const ARRAY_COST = 256;
 
 export class Pages {
-  /** @type {Map<number, Uint8Array>} */
-  #pages = new Map();
+  /** @type {Queue<Uint8Array>} */
+  #pages = new Queue();
+  #last = NO_DATA;
+  /** Bytes of the first page that have been taken. */
+  #head = 0;
+  /** Bytes of the last page that are free. */
+  #spare = 0;
   /** The offset of the first byte that has not been taken. */
   start = 0;
-  /** The offset after the last byte that was written. */
+  /** The offset after the last byte. */
   end = 0;
 
-  /**
-   * @param {number} offset At least `start`.
-   * @param {Uint8Array} bytes
-   */
-  write(offset, bytes) {
-    this.#visit(offset, bytes.length, (page, at, done, count) => page.set(count === bytes.length ? bytes : bytes.subarray(done, done + count), at));
-    this.end = Math.max(this.end, offset + bytes.length);
+  get length() {
+    return this.end - this.start;
+  }
+
+  get allocated() {
+    return this.#head + this.length + this.#spare + ARRAY_COST * this.#pages.length;
   }
 
   /**
-   * Returns a copy of written bytes.
-   * @param {number} offset
+   * @param {Uint8Array} bytes
+   * @param {number} expected Bytes that are likely to follow. It allocates ahead at most as many as it holds.
+   */
+  push(bytes, expected) {
+    for (let done = 0; done < bytes.length; ) {
+      if (this.#spare === 0) this.#addPage(bytes.length - done + Math.min(expected, this.length));
+      const count = Math.min(this.#spare, bytes.length - done);
+      this.#last.set(count === bytes.length ? bytes : bytes.subarray(done, done + count), this.#last.length - this.#spare);
+      this.#spare -= count;
+      done += count;
+    }
+    this.end += bytes.length;
+  }
+
+  /**
+   * Removes and returns the first bytes.
    * @param {number} length
    */
-  read(offset, length) {
+  take(length) {
     const bytes = new Uint8Array(length);
-    this.#visit(offset, length, (page, at, done, count) => bytes.set(page.subarray(at, at + count), done));
+    for (let done = 0; done < length; ) {
+      const page = /** @type {Uint8Array} */ (this.#pages.first);
+      const count = Math.min(page.length - this.#head, length - done);
+      bytes.set(page.subarray(this.#head, this.#head + count), done);
+      this.#head = (this.#head + count) % page.length;
+      if (this.#head === 0) this.#pages.shift();
+      done += count;
+    }
+    this.start += length;
+    if (this.length === 0) this.clear();
     return bytes;
   }
 
   /**
-   * Removes the first bytes.
-   * @param {number} length
+   * Forgets the bytes from an offset on.
+   * @param {number} end
    */
-  advance(length) {
-    const first = Math.floor(this.start / PAGE);
-    this.start += length;
-    if (this.start === this.end) return this.#pages.clear();
-    for (let index = first; (index + 1) * PAGE <= this.start; index++) this.#pages.delete(index);
+  truncate(end) {
+    if (end >= this.end) return;
+    const kept = this.take(end - this.start);
+    this.start -= kept.length;
+    this.clear();
+    this.push(kept, 0);
   }
 
-  /** Forgets the bytes after `start`. */
   clear() {
-    this.#pages.clear();
+    if (this.#pages.length > 0) this.#pages = new Queue();
+    this.#last = NO_DATA;
+    this.#head = this.#spare = 0;
     this.end = this.start;
   }
 
-  /**
-   * @param {number} offset
-   * @param {number} length
-   * @param {(page: Uint8Array, at: number, done: number, count: number) => void} visit Called for each page of the range.
-   */
-  #visit(offset, length, visit) {
-    for (let done = 0; done < length; ) {
-      const index = Math.floor((offset + done) / PAGE);
-      const at = (offset + done) % PAGE;
-      const count = Math.min(PAGE - at, length - done);
-      let page = this.#pages.get(index);
-      if (!page) this.#pages.set(index, (page = new Uint8Array(PAGE)));
-      visit(page, at, done, count);
-      done += count;
-    }
+  /** @param {number} length */
+  #addPage(length) {
+    this.#spare = Math.min(Math.max(length, MIN_PAGE), MAX_PAGE);
+    this.#pages.push((this.#last = new Uint8Array(this.#spare)));
   }
 }

@@ -15,7 +15,6 @@ import { CANCEL, STOP, WORKER } from "./segment.js";
  * @property {import("./limits.js").Limits} limits
  * @property {(pair: Pair) => void} schedule Gives the pair a turn to send.
  * @property {(pair: Pair) => void} remove
- * @property {(pair: Pair) => void} awaitMemory Wakes the pair when memory is released.
  * @property {() => number} readAhead
  * @property {() => number} maxItemBytes The peer's limit.
  */
@@ -41,14 +40,15 @@ export class Pair {
   #waiters = [];
   #flags;
   #credit;
+  #allowance;
   #carrier;
 
   /**
    * @param {{ id: number, isWorker: boolean, isReading: boolean }} role
    * @param {Carrier} carrier
-   * @param {import("./credit.js").Budget} budget
+   * @param {import("./ledger.js").Allowance} allowance
    */
-  constructor({ id, isWorker, isReading }, carrier, budget) {
+  constructor({ id, isWorker, isReading }, carrier, allowance) {
     this.id = id;
     this.isWorker = isWorker;
     /** Whether the handler is known to have started. */
@@ -56,8 +56,9 @@ export class Pair {
     this.inflow = new Inflow(carrier.limits.maxMessageBytes);
     this.#flags = isWorker ? WORKER : 0;
     this.#carrier = carrier;
-    this.#credit = new Credit(budget);
-    if (isReading) this.#credit.handleRead(0);
+    this.#allowance = allowance;
+    this.#credit = new Credit(this.inflow, allowance, () => carrier.schedule(this));
+    if (isReading) this.#credit.open();
     // A caller's first grant is in its request.
     if (!isWorker) this.#announced = this.credit;
   }
@@ -72,7 +73,7 @@ export class Pair {
   }
 
   get wantsItem() {
-    return this.outflow.wantsItem(this.#carrier.readAhead());
+    return this.outflow.wantsItem(Math.min(this.#carrier.readAhead(), this.#allowance.readAhead));
   }
 
   /**
@@ -92,6 +93,7 @@ export class Pair {
     const max = this.#carrier.maxItemBytes();
     if (item.length > max) throw new StreamError("too-large", `an item of ${item.length} bytes exceeds the receiver's limit of ${max}`);
     this.outflow.push(item);
+    this.#accountOutflow();
     this.#carrier.schedule(this);
   }
 
@@ -106,12 +108,8 @@ export class Pair {
     const { inflow } = this;
     const item = inflow?.poll();
     if (!inflow || this.isClosed) return item;
-    if (inflow.ending) {
-      if (!item) this.#credit.release();
-      return item;
-    }
-    if (item) this.#credit.handleRead(inflow.taken);
-    else if (!this.#credit.handleWait(inflow.taken, inflow.itemEnd)) this.#carrier.awaitMemory(this);
+    if (item) this.#credit.handleRead();
+    else this.#credit.handleWait();
     this.#carrier.schedule(this);
     return item;
   }
@@ -122,6 +120,7 @@ export class Pair {
       this.#flags |= STOP;
       this.#announced = undefined;
     }
+    this.inflow?.discard();
     this.inflow = undefined;
     this.#credit.release();
     this.#carrier.schedule(this);
@@ -132,7 +131,9 @@ export class Pair {
     if (this.isClosed) return;
     this.isClosed = true;
     this.outflow.stop();
+    this.inflow?.close();
     this.#credit.release();
+    this.#allowance.close();
     this.#carrier.remove(this);
     this.wake();
   }
@@ -151,6 +152,7 @@ export class Pair {
    */
   poll(maxBytes) {
     const { flags, offset, data } = this.outflow.poll(maxBytes);
+    this.#accountOutflow();
     this.#announced = this.credit;
     this.wake();
     return { flags: flags | this.#flags, id: this.id, credit: this.credit, offset, data };
@@ -166,9 +168,11 @@ export class Pair {
     // Only the response ends the output.
     const violation = this.inflow?.handleContent(this.isWorker ? segment : { ...segment, flags: 0 }, this.credit);
     if (violation) return this.fail(new StreamError("violation", `the sender of the stream violated the protocol: ${violation}`));
+    if (this.inflow) this.#credit.handleContent();
     this.outflow.handleCredit(segment.credit);
     if (segment.flags & STOP && !this.outflow.isStopped) {
       this.outflow.stop();
+      this.#accountOutflow();
       this.onstop?.();
     }
     this.#carrier.schedule(this);
@@ -179,6 +183,7 @@ export class Pair {
   handleAck(segment) {
     this.isConfirmed = true;
     this.outflow.handleAck(segment);
+    this.#accountOutflow();
     this.wake();
   }
 
@@ -187,5 +192,9 @@ export class Pair {
     this.outflow.handleLoss(segment);
     this.#announced = undefined;
     this.#carrier.schedule(this);
+  }
+
+  #accountOutflow() {
+    this.#allowance.setOutgoing(this.outflow.allocated, this.outflow.allocatedForLastItem);
   }
 }

@@ -45,7 +45,8 @@ export class StreamJob {
     this.#link = link;
     this.#source = new Source(input === undefined ? missingInput(name) : input);
     const pair = (this.#pair = link.multiplexer.open());
-    this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], { timeout, headers, isAtMostOnce: true });
+    const refusal = pair.isClosed ? noMemory() : undefined;
+    this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], { timeout, headers, refusal, isAtMostOnce: true });
     this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
     this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
     pair.onfailure = (error) => link.dropCall(this.id, error);
@@ -162,6 +163,11 @@ export class StreamJob {
 function missingInput(name) {
   const next = () => Promise.reject(new TypeError(`the job '${name}' reads a stream: pass the option \`input\`, or \`input: []\` for no items`));
   return { [Symbol.asyncIterator]: () => ({ next }) };
+}
+
+function noMemory() {
+  const error = "this app has no memory for another stream: wait until some have ended, or raise `limits.memoryMax`";
+  return new RequestError("processor-rejected", { error, isUnavailable: true });
 }
 
 /** @returns {RequestError} */

@@ -9,7 +9,9 @@ import { encode } from "../cbor.js";
 import { Credit } from "../credit.js";
 import { Flight } from "../flight.js";
 import { Inflow } from "../inflow.js";
+import { Allowance, Ledger, Share } from "../ledger.js";
 import { resolveLimits } from "../limits.js";
+import { Memory } from "../memory.js";
 import { Outflow } from "../outflow.js";
 import { END, RESET, encodeSegment, parseSegment } from "../segment.js";
 
@@ -23,13 +25,6 @@ function outflowOf(items, credit) {
   for (const item of items) outflow.push(item);
   outflow.finish(END);
   return outflow;
-}
-
-function creditWith(limits, usage = 0) {
-  const memory = { usage };
-  const credit = new Credit({ limits: resolveLimits(limits), usage: () => memory.usage, charge: (bytes) => (memory.usage += bytes) });
-  credit.handleRead(0);
-  return { credit, memory };
 }
 
 test("17.2: the specification's example is the whole input with the item 5", () => {
@@ -91,27 +86,16 @@ test("unlimited credit does not let unsent items pile up", () => {
 });
 
 test("17.3.2: a grant follows when half of the window is free, and doubles it only after a wait", () => {
-  const { credit } = creditWith({ streamWindow: 200 * KIB });
+  const [inflow, limits] = [{ taken: 0, received: 0, allocated: 0 }, resolveLimits({ streamWindow: 200 * KIB })];
+  const credit = new Credit(inflow, new Allowance(new Share(new Ledger(limits, new Memory(limits.memoryMax)))));
+  credit.open();
   const limitAfter = (taken, hasWaited) => {
-    if (hasWaited) credit.handleWait(0);
-    credit.handleRead(taken * KIB);
+    if (hasWaited) credit.handleWait();
+    inflow.taken = inflow.received = taken * KIB;
+    credit.handleRead();
     return credit.limit / KIB;
   };
   assert.deepEqual([limitAfter(31), limitAfter(32), limitAfter(64, true), limitAfter(128), limitAfter(192, true)], [64, 96, 192, 256, 392]);
-});
-
-test("17.3.4: windows shrink to 1 KiB towards a quarter of the memory", () => {
-  const firstGrant = (usage) => creditWith({ memoryMax: 8 * MIB }, usage * KIB).credit.limit / KIB;
-  assert.deepEqual([0, 1920, 2048, 5000].map(firstGrant), [64, 32, 1, 1]);
-});
-
-test("17.3.4: the grant for a large item is charged, and waits beyond three eighths of the memory", () => {
-  const { credit, memory } = creditWith({ memoryMax: 8 * MIB }, 2 * MIB + 1);
-  assert.deepEqual([credit.handleWait(0, MIB), credit.limit], [false, KIB]);
-  memory.usage -= 1;
-  assert.deepEqual([credit.handleWait(0, MIB), credit.limit, memory.usage], [true, MIB, 3 * MIB]);
-  credit.release();
-  assert.equal(memory.usage, 2 * MIB);
 });
 
 for (const [violation, ...contents] of [
@@ -138,13 +122,14 @@ test("17.3.5: data for a complete stream is ignored", () => {
 });
 
 test("17.4.2: segments take a quarter of each cap and a thirty-second of the memory, or one segment", () => {
-  const admitted = (limits) => {
+  const admitted = ({ freeMemory = Infinity, ...limits }) => {
     const flight = new Flight(resolveLimits(limits));
     let count = 0;
-    for (; flight.hasRoom(KIB); count++) flight.add(KIB, 0);
+    for (; flight.hasRoom(KIB, freeMemory); count++) flight.add(KIB, 0);
     return count;
   };
   assert.deepEqual([{}, { queueMaxCount: 11 }, { queueMaxBytes: 12 * KIB }, { memoryMax: MIB }, { queueMaxBytes: 1 }].map(admitted), [64, 2, 3, 32, 1]);
+  assert.deepEqual([{ freeMemory: 480 * KIB }, { freeMemory: 0 }].map(admitted), [10, 1]);
 });
 
 test("17.4.3: timely ACKs raise a flight limit that is in use; late ones and disconnects lower it", () => {

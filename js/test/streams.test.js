@@ -255,18 +255,32 @@ test("17.3.3: an item may have the receiver's maximum size, and a larger one fai
   assert.deepEqual(await truncated(link.stream("work")), [1, "too-large"]);
 });
 
-test("17.3.4: items of half the memory take turns", async () => {
+test("17.7.6: items of half the memory take turns", async () => {
   const settings = { limits: { memoryMax: 2 * MIB } };
   const { link } = await serving(undefined, {}, settings, settings);
   const input = [new Uint8Array(MIB - 5)];
   assert.deepEqual(await Promise.all([1, 2, 3].map(() => collect(link.stream("cat", {}, { input })))), [input, input, input]);
 });
 
-test("17.3.4: streams that nobody reads cause no eviction, and leave memory for one that is read", async () => {
+test("17.7.3: streams that nobody reads cause no eviction, and leave memory for one that is read", async () => {
   const { link } = await serving(endless, {}, {}, { limits: { memoryMax: 4 * MIB } });
   for (let n = 0; n < 100; n++) link.stream("work");
   const input = [new Uint8Array(MIB / 4)];
   assert.deepEqual(await collect(link.stream("cat", {}, { input })), input);
+});
+
+test("17.7.8: a caller at its memory limit refuses the next stream, and keeps its link", async () => {
+  const { link } = await serving(endless, {}, {}, { limits: { memoryMax: MIB } });
+  const jobs = Array.from({ length: 48 }, () => link.stream("work"));
+  const input = idle();
+  const refused = [link.stream("cat", {}, { input }), ...Array.from({ length: 1000 }, () => link.stream("cat", {}, { input: [] }))];
+  const errors = await Promise.all(refused.map((job) => collect(job).catch(({ reason, payload }) => `${reason} ${payload?.isUnavailable}`)));
+  assert.deepEqual(new Set(errors), new Set(["processor-rejected true"]));
+  await input.closed;
+  for (const job of jobs) assert.equal((await job[Symbol.asyncIterator]().next()).value, KIB_ITEM);
+  await jobs[0].abort();
+  await assert.rejects(jobs[0].response(), { kind: "aborted" });
+  assert.deepEqual(await collect(link.stream("cat", {}, { input: [1] })), [1]);
 });
 
 test("17.3.5: a violation or an undecodable item fails the handler's job, and leaves the link", async () => {

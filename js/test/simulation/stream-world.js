@@ -30,7 +30,7 @@ export class StreamWorld extends Simulator {
       this.#apply(step);
     }
     await this.#require("17: every job ends, and closes its sources", areOver);
-    await this.#require("17.3.4: a job that has ended holds no memory", () => this.#all((host) => host.isIdle));
+    await this.#require("17.7: a job that has ended holds no memory", () => this.#all((host) => host.isIdle));
   }
 
   #all(holds) {
