@@ -174,6 +174,10 @@ impl<R: Record> Outbox<R> {
     ///
     /// They become ack-pending until `deadline`. A [droppable](Rank::Droppable) record is removed and returned, but
     /// only by its own acceptance. Records that are not in flight are unchanged.
+    ///
+    /// Deadlines must not decrease from one call to the next, and `None` counts as the latest. [`due`](Self::due) and
+    /// [`next_deadline`](Self::next_deadline) look only at the oldest ack-pending record, so an earlier deadline goes
+    /// unnoticed until the records before it are removed.
     #[inline(never)]
     pub fn accept(&mut self, place: Place, deadline: Option<Instant>) -> Option<R> {
         if self.accept_next(place, Rank::Usual, deadline)
