@@ -91,5 +91,12 @@ fn exchange(server: &Server, response: &[u8], at: usize) -> (String, Result<(), 
     let mut stream = tokio::io::join(first.chain(second), Vec::new());
     let host = "a.test:80".parse().unwrap();
     let outcome = server.tunnel(&mut stream, &host).now_or_never().unwrap();
-    (String::from_utf8(stream.into_inner().1).unwrap(), outcome)
+    let request = String::from_utf8(stream.into_inner().1).unwrap();
+    if let Err(ProxyError::Refused {
+        has_credentials, ..
+    }) = outcome
+    {
+        assert_eq!(has_credentials, request.contains("Proxy-Authorization"));
+    }
+    (request, outcome)
 }
