@@ -6,18 +6,22 @@ use std::time::Duration;
 use nacp_jobs::{Effect, StreamFailure, StreamOwner};
 use nacp_link::{Answer, Event, LinkState, OPEN_STREAMS, Request, RunningId};
 use nacp_proto::{MessageId, Payload, Signal};
-use nacp_test_support::stream_peer::{MAX_ITEM, MEMORY_MAX, Segment, StreamPeer, WINDOW, WORKER};
-use serde::Deserialize;
+use nacp_test_support::stream_peer::{
+    MAX_ITEM, MEMORY_MAX, Opening, Segment, StreamPeer, WINDOW, WORKER,
+};
 
 use crate::input::Input;
 
 const MAX_STEPS: usize = 200;
-/// A pair has at most a window or an item to read, and its unsent output.
-const BYTES_PER_PAIR: u64 = WINDOW + MAX_ITEM as u64 + (256 << 10);
-/// The link's own state, and its segments in flight.
-const BYTES_PER_LINK: u64 = MEMORY_MAX / 16;
+/// What the link, a pair and the messages of one step may cost beside their data.
+const BYTES_PER_LINK: u64 = 16 << 10;
+const BYTES_PER_PAIR: u64 = 4 << 10;
+const BYTES_PER_STEP: u64 = 1 << 10;
+/// A pair has at most a window or an item to read, and its unsent output. The link adds its segments in flight.
+const DATA_PER_PAIR: u64 = WINDOW + MAX_ITEM as u64 + (256 << 10);
+const DATA_PER_LINK: u64 = MEMORY_MAX / 16;
 
-/// No input causes a panic, ends the link, takes unbounded memory or leaves any charged.
+/// No input causes a panic, ends the link, takes memory for data that was not sent, or leaves any charged.
 pub fn streams(data: &[u8]) {
     let input = &mut Input::new(data);
     let mut world = World {
@@ -26,6 +30,7 @@ pub fn streams(data: &[u8]) {
         pairs: Vec::new(),
         sent: Vec::new(),
         received: Vec::new(),
+        earned: BYTES_PER_LINK + data.len() as u64,
     };
     for _ in 0..MAX_STEPS {
         if input.is_empty() {
@@ -45,16 +50,14 @@ struct World {
     /// The peer's requests, and the endpoint's.
     sent: Vec<MessageId>,
     received: Vec<RunningId>,
-}
-
-#[derive(Deserialize)]
-struct Opening {
-    id: u64,
+    /// The memory that the steps so far can justify. A buffer may have twice the size of its data.
+    earned: u64,
 }
 
 impl World {
     fn step(&mut self, input: &mut Input<'_>) {
         let choice = input.byte();
+        self.earned += BYTES_PER_STEP;
         self.act(choice % 16, input);
         // Sometimes the messages stay in flight.
         if choice < 192 {
@@ -98,9 +101,15 @@ impl World {
                     peer.wait(Duration::from_millis(time.into()));
                 }
             },
-            5 => drop(peer.send(Payload::byte_string(data(input)))),
-            6..10 => drop(peer.send(segment(pick(&mut self.pairs, input)?, input).encode())),
-            _ => use_end(peer, *pick(&mut self.owners, input)?, input),
+            5..10 => {
+                let payload = match action {
+                    5 => Payload::byte_string(data(input)),
+                    _ => segment(pick(&mut self.pairs, input)?, input).encode(),
+                };
+                self.earned += 2 * payload.len() as u64;
+                peer.send(payload);
+            }
+            _ => self.earned += 3 * use_end(peer, *pick(&mut self.owners, input)?, input),
         }
         Some(())
     }
@@ -132,7 +141,7 @@ impl World {
         for event in self.peer.events.drain(..) {
             match event {
                 Event::Request(request) => {
-                    let (Opening { id }, ()) = request.payload.decode().unwrap();
+                    let id = Opening::of(&request).id;
                     self.pairs.push((WORKER, id, 0));
                     self.received.push(request.running);
                 }
@@ -140,7 +149,9 @@ impl World {
                 _ => {}
             }
         }
-        let limit = BYTES_PER_LINK + BYTES_PER_PAIR * self.owners.len() as u64;
+        let pairs = self.owners.len() as u64;
+        let limit =
+            (self.earned + BYTES_PER_PAIR * pairs).min(DATA_PER_LINK + DATA_PER_PAIR * pairs);
         assert!(self.peer.endpoint.node().memory_used() < limit.min(MEMORY_MAX / 2));
     }
 
@@ -157,7 +168,8 @@ impl World {
     }
 }
 
-fn use_end(peer: &mut StreamPeer, owner: StreamOwner, input: &mut Input<'_>) {
+/// Returns the bytes written, which are also charged while they are in flight.
+fn use_end(peer: &mut StreamPeer, owner: StreamOwner, input: &mut Input<'_>) -> u64 {
     let (endpoint, now) = (&mut peer.endpoint, peer.now);
     match input.below(16) {
         0..5 => {
@@ -176,6 +188,7 @@ fn use_end(peer: &mut StreamPeer, owner: StreamOwner, input: &mut Input<'_>) {
                     .filter(|_| item.len() <= MAX_ITEM as usize),
                 None
             );
+            return item.len() as u64;
         }
         10 => drop(endpoint.poll_close(now, owner)),
         11 => endpoint.reset_writer(now, owner),
@@ -184,6 +197,7 @@ fn use_end(peer: &mut StreamPeer, owner: StreamOwner, input: &mut Input<'_>) {
         14 => end_job(peer, owner, answer(input)),
         _ => drop(endpoint.poll_stopped(now, owner)),
     }
+    0
 }
 
 fn end_job(peer: &mut StreamPeer, owner: StreamOwner, answer: Answer) {

@@ -95,6 +95,19 @@ impl Caller {
         Ok(id)
     }
 
+    /// Creates a call that fails at once, without being sent.
+    pub(crate) fn refuse(
+        &mut self,
+        io: &mut Io,
+        submission: Submission,
+        refusal: Answer,
+    ) -> CallId {
+        let (id, call) = (CallId(io.next_id()), Call::new(io, submission, false));
+        self.calls.insert(id, Box::new(call));
+        self.finish(io, id, Outcome::local_error(refusal));
+        id
+    }
+
     /// Creates a call that waits at the dispatcher.
     pub(crate) fn create(
         &mut self,

@@ -383,6 +383,9 @@ impl Endpoint {
         placement: Placement,
     ) -> CallId {
         self.track_members(now);
+        if let Some(call) = self.refuse_streams(&submission) {
+            return call;
+        }
         let opening = submission
             .has_streams
             .then(|| self.open_call(&mut submission, None));

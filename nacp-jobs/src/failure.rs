@@ -186,6 +186,11 @@ pub(crate) fn no_streams() -> Answer {
     mismatch("the app does not support streams, which need release 0.2.4 or later")
 }
 
+pub(crate) fn no_stream_memory() -> Answer {
+    let error = "this app has no memory for another stream: close some or raise its memory_max";
+    Failure::new(error).unavailable().rejected()
+}
+
 pub(crate) fn forbidden() -> Answer {
     Answer::not_ok("forbidden", Payload::empty())
 }

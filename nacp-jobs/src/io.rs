@@ -83,7 +83,7 @@ pub(crate) enum Timer {
     HubSilent(AppId),
     Hub(HubTimer),
     StreamStop(StreamOwner),
-    StreamMemory(StreamOwner),
+    StreamMemory,
 }
 
 #[derive(Debug, Clone)]

@@ -2,13 +2,16 @@
 //!
 //! A [`sender`] and a [`receiver`] make a [`pair`], and an [`entry`] ties that to its job. [`Streams`] holds the entries. It takes
 //! its inputs from the application in [`ends`], from the links in [`transfer`], and from the job machines in [`lifecycle`].
+//! The [`ledger`] counts their memory, from which follow each pair's [`budget`] and the grants for [`claims`] of large items.
 
 mod api;
 mod budget;
+mod claims;
 mod ends;
 mod entry;
 mod flight;
 mod items;
+mod ledger;
 mod lifecycle;
 mod pair;
 mod receiver;
@@ -26,10 +29,13 @@ use nacp_proto::{AppId, Payload};
 use crate::ids::{CallId, RunId, StreamOwner};
 use crate::io::Io;
 pub use api::{StreamFailure, Streaming, Written};
-use budget::Budget;
-use entry::{Entry, Role, Serving};
+use budget::MemoryMax;
+use claims::Claims;
+use entry::{Entry, Role};
 pub(crate) use items::Item;
 pub use items::Items;
+use ledger::Ledger;
+use pair::Pair;
 use segment::Side;
 use transfer::Route;
 
@@ -48,8 +54,11 @@ pub(crate) enum Command {
 
 #[derive(Debug, Default)]
 pub(crate) struct Streams {
-    max_window: u64,
     entries: Entries,
+    /// How many of them are calls.
+    calls: u64,
+    ledger: Ledger,
+    claims: Claims,
     by_id: HashMap<(AppId, (Side, u64)), StreamOwner>,
     routes: HashMap<AppId, Route>,
     /// The apps whose links may take more segments.
@@ -79,7 +88,7 @@ impl Entries {
 impl Streams {
     pub(crate) fn new(max_window: u64) -> Self {
         Self {
-            max_window,
+            ledger: Ledger::new(max_window),
             ..Self::default()
         }
     }
@@ -104,6 +113,40 @@ impl Streams {
             };
             has_sent = true;
             self.transmit(io, &app);
+            if let Some(route) = self.routes.get_mut(&app) {
+                route.account(&io.node, &app);
+            }
+        }
+    }
+
+    pub(crate) fn handle_memory_due(&mut self, io: &mut Io) {
+        for owner in self.claims.handle_due(io) {
+            self.review_claim(io, owner);
+        }
+    }
+
+    /// Grants more of an entry's large item if that is due, or forgets one that has ended.
+    fn review_claim(&mut self, io: &mut Io, owner: StreamOwner) {
+        let entry = self.entries.all.get_mut(&owner);
+        let Some((item, entry)) = entry.and_then(|it| Some((it.pair.large_item()?, it))) else {
+            return self.claims.remove(owner);
+        };
+        let budget = self.ledger.budget(&io.node, &entry.charges);
+        let step = self.claims.next_step(io, owner, item, &budget);
+        if step > 0 {
+            entry.pair.grant(step);
+            entry.account(&io.node, &mut self.ledger);
+            self.entries.change(owner);
+        }
+    }
+
+    /// An app's queued items wait only for its other entries, so they need no timer.
+    fn admit_claims(&mut self, io: &Io, app: &AppId) {
+        if io.node.link_state(app).is_some() {
+            let (share, max) = (self.ledger.share(app), MemoryMax(io.node.memory_max()));
+            while let Some(admitted) = self.claims.admit(app, share, max) {
+                self.entries.change(admitted);
+            }
         }
     }
 
@@ -112,7 +155,7 @@ impl Streams {
             return;
         };
         entry.is_changed = false;
-        account(io, entry, self.max_window);
+        entry.account(&io.node, &mut self.ledger);
         entry.wake(io, owner);
         let last = match (owner, &entry.role) {
             (StreamOwner::Call(call), Role::Caller(calling)) => {
@@ -126,13 +169,10 @@ impl Streams {
         };
         if let Some(command) = last {
             entry.wake_ends(io, owner, true, true);
-            if let Some(route) = self.routes.get_mut(&entry.app) {
-                route.lone_reader.take_if(|reader| *reader == owner);
-            }
-            self.unbind(owner);
-            self.entries.all.remove(&owner);
             self.commands.push_back(command);
-        } else if entry.pair.has_segment() && !entry.has_turn {
+            return self.remove(io, owner);
+        }
+        if entry.pair.has_segment() && !entry.has_turn {
             entry.has_turn = true;
             self.routes
                 .entry(entry.app.clone())
@@ -140,22 +180,41 @@ impl Streams {
                 .push(owner);
             self.due.insert(entry.app.clone());
         }
+        if !self.claims.is_empty() {
+            let app = entry.app.clone();
+            self.review_claim(io, owner);
+            self.admit_claims(io, &app);
+        }
     }
 
-    fn insert(&mut self, io: &Io, owner: StreamOwner, mut entry: Entry) {
+    fn remove(&mut self, io: &Io, owner: StreamOwner) {
+        self.unbind(owner);
+        self.claims.remove(owner);
+        if let Some(app) = self.entries.all.remove(&owner).map(|entry| entry.app) {
+            self.calls -= u64::from(matches!(owner, StreamOwner::Call(_)));
+            self.admit_claims(io, &app);
+            self.ledger.release_share(&app);
+        }
+    }
+
+    fn insert(&mut self, io: &Io, owner: StreamOwner, pair: Pair, app: AppId, role: Role) {
+        let mut entry = Entry::new(pair, app, role, self.ledger.add_pair());
         // The next one's window depends on this charge.
-        account(io, &mut entry, self.max_window);
+        entry.account(&io.node, &mut self.ledger);
         self.entries.all.insert(owner, Box::new(entry));
         self.entries.change(owner);
     }
 
     /// Routes an app's segments to an entry. Returns `false` if another entry has its id.
-    fn bind(&mut self, owner: StreamOwner, app: &AppId) -> bool {
+    fn bind(&mut self, io: &Io, owner: StreamOwner, app: &AppId) -> bool {
         self.unbind(owner);
         self.entries.change(owner).is_some_and(|entry| {
-            if entry.app != *app {
-                entry.app = app.clone();
-                entry.pair.release_charge();
+            if let StreamOwner::Call(_) = owner {
+                // Even the same app may have a new link.
+                let before = std::mem::replace(&mut entry.app, app.clone());
+                entry.charges.unassign();
+                entry.account(&io.node, &mut self.ledger);
+                self.ledger.release_share(&before);
             }
             *self
                 .by_id
@@ -171,25 +230,4 @@ impl Streams {
             bound.and_replace_entry_with(|_, other| (other != owner).then_some(other));
         }
     }
-}
-
-fn account(io: &Io, entry: &mut Entry, max_window: u64) {
-    let Some(account) = io.node.account_of(&entry.app) else {
-        // The link has been dropped, and the other side's pair with it.
-        return entry.handle_link_dropped();
-    };
-    if let Role::Worker(Serving {
-        hoard: Some(hoard), ..
-    }) = &mut entry.role
-    {
-        hoard.resize(entry.pair.uncharged());
-    }
-    let budget = Budget::new(&io.node, &entry.app, entry.pair.charged(), max_window);
-    let native = io
-        .node
-        .native_of(&entry.app)
-        .filter(|_| entry.pair.is_open());
-    entry
-        .pair
-        .account(account, budget, native.map(|it| it.max_message_bytes));
 }

@@ -11,7 +11,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex, spl
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::io::{ReaderStream, StreamReader};
 
-use crate::support::{Apps, Done, count, drain, source, unless_blocked};
+use crate::support::{Apps, Done, count, drain, node, source, unless_blocked};
 
 /// Takes 5 ms for each chunk. Returns their number, and the most memory that the app has held for peers.
 async fn store(ctx: JobContext, (): (), mut input: Receiver<Bytes>) -> Done<(usize, u64)> {
@@ -57,6 +57,15 @@ fn distant() -> [DuplexStream; 2] {
         });
     }
     [near, far]
+}
+
+async fn dial_distant(server: &NApp) -> NApp {
+    let client = NApp::builder("client").start().await.unwrap();
+    let [near, far] = distant().map(|io| Channel::from_io(io, &Options::default()));
+    server.accept(far);
+    #[expect(deprecated, reason = "shorter than a transport")]
+    client.connect("server@nowhere").over(near).await.unwrap();
+    client
 }
 
 #[tokio::test(start_paused = true)]
@@ -137,11 +146,7 @@ async fn latency_costs_rows_two_round_trips_and_does_not_limit_bulk() {
         .start()
         .await
         .unwrap();
-    let client = NApp::builder("client").start().await.unwrap();
-    let [near, far] = distant().map(|io| Channel::from_io(io, &Options::default()));
-    server.accept(far);
-    #[expect(deprecated, reason = "shorter than a transport")]
-    client.connect("server@nowhere").over(near).await.unwrap();
+    let client = dial_distant(&server).await;
 
     let began = Instant::now();
     let (_, rows, _) = client
@@ -289,4 +294,93 @@ async fn one_loop_can_send_when_ready_and_receive() {
         }
     }
     assert_eq!(received, 100_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_without_memory_refuses_the_next_stream_and_keeps_its_link() {
+    let apps = Apps::new().await;
+    let client = node(&apps.network, "small")
+        .memory_max(1 << 20)
+        .start()
+        .await
+        .unwrap();
+    client.connect("server@server").await.unwrap();
+    let (item, mut open) = (Bytes::from_static(b"x"), Vec::new());
+    let refusal = loop {
+        let (mut input, mut output, _) = client
+            .run("server", "cat", &())
+            .open::<Bytes, Bytes>()
+            .await
+            .unwrap();
+        if let Err(error) = input.send(item.clone()).await {
+            break error;
+        }
+        output.recv().await.unwrap();
+        open.push((input, output));
+    };
+    assert_eq!(
+        refusal.to_string(),
+        "refused: this app has no memory for another stream: close some or raise its memory_max"
+    );
+    assert_eq!(open.len(), 130);
+    for (input, output) in open {
+        input.send_from(source([item.clone()])).await.unwrap();
+        assert_eq!(drain(output).await, (vec![item.clone()], "end".into()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn smaller_items_of_other_streams_do_not_starve_a_large_one() {
+    let apps = Apps::with(|app| app.job("store", store).memory_max(4 << 20)).await;
+    apps.network.throttle("client", 10_000_000);
+    let send = async |size, count| {
+        let (input, ..) = apps.open::<Bytes, ()>("store").await;
+        input
+            .send_from(source(repeat_n(vec![7; size].into(), count)))
+            .await
+            .unwrap();
+    };
+    tokio::select! {
+        _ = futures_util::future::select_all((0..12).map(|_| Box::pin(send(100_000, 12)))) => panic!("the large items came last"),
+        () = send(300_000, 2) => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn quiet_streams_leave_credit_for_a_large_item() {
+    let server = NApp::builder("server")
+        .job("store", store)
+        .memory_max(16 << 20)
+        .start()
+        .await
+        .unwrap();
+    let client = dial_distant(&server).await;
+    let open = async || {
+        client
+            .run("server", "store", &())
+            .open::<Bytes, ()>()
+            .await
+            .unwrap()
+            .0
+    };
+    let mut quiet = Vec::new();
+    for _ in 0..60 {
+        let mut input = open().await;
+        for _ in 0..3 {
+            input.send(vec![0; 70_000].into()).await.unwrap();
+        }
+        quiet.push(input);
+    }
+    let began = Instant::now();
+    open()
+        .await
+        .send_from(source([vec![0; 1 << 20].into()]))
+        .await
+        .unwrap();
+    // Steps of 1 KiB would take 20 s.
+    assert!(
+        began.elapsed() < Duration::from_millis(600),
+        "{:?}",
+        began.elapsed()
+    );
 }

@@ -116,7 +116,10 @@ impl Endpoint {
             Timer::Feed => self.feed.iter_mut().for_each(|feed| feed.handle_due(io)),
             Timer::Declare(app) => self.announcer.handle_due(io, &app),
             Timer::StreamStop(owner) => self.streams(self.io.now).handle_stop_due(owner),
-            Timer::StreamMemory(owner) => self.streams(self.io.now).handle_memory_due(owner),
+            Timer::StreamMemory => {
+                self.has_stream_work = true;
+                self.streams.handle_memory_due(io);
+            }
             Timer::Routes => self.startup.update(io),
             Timer::Shutdown => self.advance_shutdown(),
             Timer::Group(group) => self.dispatcher.handle_group_due(group),

@@ -53,7 +53,7 @@ impl Endpoint {
         item: &Payload,
     ) -> Result<Written, StreamFailure> {
         self.has_stream_work = true;
-        self.streams.write(owner, Item::Encoded(item))
+        self.streams.write(&self.io, owner, Item::Encoded(item))
     }
 
     /// Appends a byte string without encoding it first.
@@ -68,7 +68,7 @@ impl Endpoint {
         item: &Bytes,
     ) -> Result<Written, StreamFailure> {
         self.has_stream_work = true;
-        self.streams.write(owner, Item::Bytes(item))
+        self.streams.write(&self.io, owner, Item::Bytes(item))
     }
 
     /// Checks a written stream that has not been closed. Success does not mean that its items have arrived.
@@ -120,7 +120,7 @@ impl Endpoint {
         owner: StreamOwner,
     ) -> Poll<Result<Option<Items>, StreamFailure>> {
         self.streams(now);
-        self.streams.poll_items(&mut self.io, owner)
+        self.streams.poll_items(&self.io, owner)
     }
 
     /// Polls whether a handler may continue with the items that it has. It waits during a pause, and fails after an abort.
@@ -165,12 +165,32 @@ impl Endpoint {
     }
 
     pub(super) fn submit_streams(&mut self, mut submission: Submission) -> Result<CallId, Refused> {
+        if let Some(call) = self.refuse_streams(&submission) {
+            return Ok(call);
+        }
         let worker = submission.request.to.clone();
         let opening = self.open_call(&mut submission, Some(&worker));
         let call = self.caller.submit(&mut self.io, &submission)?;
         self.streams
             .add_call(&self.io, call, &opening, Some(&worker));
         Ok(call)
+    }
+
+    /// Returns a call that has failed unsent, if its streams would take this app to where it evicts a link.
+    pub(super) fn refuse_streams(&mut self, submission: &Submission) -> Option<CallId> {
+        if !submission.has_streams || self.streams.has_room_for_call(&self.io) {
+            return None;
+        }
+        let opening = self
+            .streams
+            .opening(&mut self.io, &submission.request.target, None);
+        let call = self.caller.refuse(
+            &mut self.io,
+            submission.clone(),
+            failure::no_stream_memory(),
+        );
+        self.streams.add_call(&self.io, call, &opening, None);
+        Some(call)
     }
 
     /// Returns `false` if the request opens no streams.
@@ -208,7 +228,7 @@ impl Endpoint {
         self.io.now = self.io.now.max(now);
         match event {
             Event::Segment { from, payload, .. } => {
-                self.streams.handle_segment(&mut self.io, from, payload);
+                self.streams.handle_segment(&self.io, from, payload);
                 // The job's response may be the next event.
                 self.obey_streams();
             }

@@ -4,19 +4,17 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use super::api::{StreamFailure, Written};
-use super::budget::Budget;
+use super::budget::{MIN_WINDOW, MemoryMax};
 use super::entry::{Entry, Role, WriterWait};
 use super::items::{Item, Items};
 use super::pair::Verdict;
 use super::segment::End;
-use super::{Command, Streams, account};
+use super::{Command, Streams};
 use crate::ids::{RunId, StreamOwner};
 use crate::io::{Io, Timer};
 
 /// A failing handler drops its input just before it returns, and its error says more than a stop.
 const STOP_DELAY: Duration = Duration::from_millis(100);
-/// Nothing announces that memory has been released.
-const MEMORY_POLL: Duration = Duration::from_millis(20);
 
 impl Streams {
     #[inline]
@@ -65,10 +63,12 @@ impl Streams {
     #[inline]
     pub(crate) fn write(
         &mut self,
+        io: &Io,
         owner: StreamOwner,
         item: Item<'_>,
     ) -> Result<Written, StreamFailure> {
-        let entry = self.entry(owner)?;
+        let pairs = self.entries.all.len();
+        let entry = self.entries.change(owner).ok_or(StreamFailure::Closed)?;
         entry.check_writable()?;
         match (&mut entry.role, owner) {
             (Role::Caller(calling), _) => calling.has_used_input = true,
@@ -83,7 +83,15 @@ impl Streams {
             }
             (Role::Worker(_), _) => {}
         }
+        let before = entry.pair.sender().unsent();
         let mut written = entry.pair.write(item)?;
+        // A driver lets many senders write before the next review, each with the limit of its last one.
+        if entry.pair.sender().unsent() / MIN_WINDOW > before / MIN_WINDOW
+            && !MemoryMax(io.node.memory_max()).allows_late_charges(pairs)
+        {
+            entry.account(&io.node, &mut self.ledger);
+            written.is_writable = entry.has_room();
+        }
         written.is_writable &= !entry.is_paused();
         Ok(written)
     }
@@ -150,63 +158,28 @@ impl Streams {
 
     pub(crate) fn poll_items(
         &mut self,
-        io: &mut Io,
+        io: &Io,
         owner: StreamOwner,
     ) -> Poll<Result<Option<Items>, StreamFailure>> {
-        let max_window = self.max_window;
-        let entry = ready!(self.running(owner, |entry| entry.is_reader_waiting = true))?;
-        let held = entry.pair.charged();
+        ready!(self.poll_readable(owner))?;
+        let entry = self.entries.change(owner).ok_or(StreamFailure::Closed)?;
         let read = entry
             .pair
-            .read(|| Budget::new(&io.node, &entry.app, held, max_window));
+            .read(|| self.ledger.budget(&io.node, &entry.charges));
         if entry.pair.has_segment() {
             // The next reader's grant depends on this one.
-            account(io, entry, max_window);
+            entry.account(&io.node, &mut self.ledger);
         }
         entry.is_reader_waiting = read.is_pending();
         if matches!(read, Poll::Ready(Err(_))) {
             entry.spoil("the input was cut short: the caller's sender failed, or was dropped without being closed");
         }
-        if read.is_pending() && entry.pair.needs_credit() {
-            self.grant_item(io, owner);
+        if read.is_pending()
+            && let Some(size) = entry.pair.request_item()
+        {
+            self.claims.insert(owner, &entry.app, size);
         }
         read
-    }
-
-    /// Grants the rest of an item that ends beyond the credit, or has the reader ask again later.
-    fn grant_item(&mut self, io: &mut Io, owner: StreamOwner) -> Option<()> {
-        let entries = &mut self.entries.all;
-        let route = self
-            .routes
-            .entry(entries.get(&owner)?.app.clone())
-            .or_default();
-        let lone_reader = route.lone_reader.and_then(|other| entries.get(&other));
-        let is_alone = !lone_reader.is_some_and(|other| other.pair.awaits_granted_item());
-        let entry = entries.get_mut(&owner)?;
-        let budget = Budget::new(&io.node, &entry.app, entry.pair.charged(), self.max_window);
-        // A caller's reading is what lets the other side's handlers send their items.
-        if entry.serving().is_none() || !budget.is_hoarding(route.hoard.used()) {
-            entry.pair.grant_item(|bytes| budget.allows_item(bytes));
-            if is_alone && entry.pair.needs_credit() {
-                entry
-                    .pair
-                    .grant_item(|bytes| budget.allows_lone_item(bytes));
-                route.lone_reader = Some(owner);
-            }
-        }
-        if !entry.pair.needs_credit() {
-            account(io, entry, self.max_window);
-        } else if !entry.awaits_memory {
-            entry.awaits_memory = true;
-            io.wake_after(MEMORY_POLL, Timer::StreamMemory(owner));
-        }
-        Some(())
-    }
-
-    pub(crate) fn handle_memory_due(&mut self, owner: StreamOwner) {
-        if let Some(entry) = self.entries.change(owner) {
-            entry.awaits_memory = false;
-        }
     }
 
     pub(crate) fn reject_item(&mut self, owner: StreamOwner, violation: &'static str) {

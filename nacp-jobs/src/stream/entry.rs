@@ -1,9 +1,10 @@
 //! A pair of streams with its job and its application: what each end sees, and when it is woken (specification, 17.5).
 
-use nacp_link::{Answer, Undelivered};
-use nacp_proto::{AppId, Charge};
+use nacp_link::{Answer, Node, Undelivered};
+use nacp_proto::AppId;
 
 use super::api::StreamFailure;
+use super::ledger::{Charges, Ledger};
 use super::pair::{Pair, Verdict};
 use super::segment::End;
 use crate::effect::{Effect, Outcome};
@@ -20,8 +21,7 @@ pub(super) struct Entry {
     pub(super) role: Role,
     pub(super) writer: Option<WriterWait>,
     pub(super) is_reader_waiting: bool,
-    /// Whether the reader's next item has found no memory, so that a timer will wake it.
-    pub(super) awaits_memory: bool,
+    pub(super) charges: Charges,
     /// Whether it is in the table's list of changed entries, and in its link's list of turns.
     pub(super) is_changed: bool,
     pub(super) has_turn: bool,
@@ -56,8 +56,6 @@ pub(super) struct Serving {
     pub(super) interrupted: Option<Interrupted>,
     /// Why the job must not succeed.
     pub(super) defect: Option<&'static str>,
-    /// Counts its large items among those of the caller's other jobs.
-    pub(super) hoard: Option<Charge>,
     /// What the handler has returned.
     pub(super) answer: Option<Box<Answer>>,
     /// Whether the driver waits to learn if the handler's success stands.
@@ -77,14 +75,14 @@ impl Serving {
 }
 
 impl Entry {
-    pub(super) const fn new(pair: Pair, app: AppId, role: Role) -> Self {
+    pub(super) const fn new(pair: Pair, app: AppId, role: Role, charges: Charges) -> Self {
         Self {
             pair,
             app,
             role,
             writer: None,
             is_reader_waiting: false,
-            awaits_memory: false,
+            charges,
             is_changed: false,
             has_turn: false,
         }
@@ -192,14 +190,28 @@ impl Entry {
         }
     }
 
-    pub(super) fn handle_link_dropped(&mut self) {
+    /// Applies the present limits, and updates the charges.
+    pub(super) fn account(&mut self, node: &Node, ledger: &mut Ledger) {
+        if let Some(link) = node.account_of(&self.app) {
+            ledger.assign(&mut self.charges, &self.app, link);
+            let native = node.native_of(&self.app).filter(|_| self.pair.is_open());
+            let max_unsent = ledger.budget(node, &self.charges).unsent();
+            self.pair
+                .set_limits(max_unsent, native.map(|it| it.max_message_bytes));
+        } else {
+            self.handle_link_dropped();
+        }
+        self.charges.update(self.pair.footprint());
+    }
+
+    /// The other side's pair has gone with the link.
+    fn handle_link_dropped(&mut self) {
         self.pair.disconnect();
         // An aborted run is not interrupted again, and would wait for its ACKs for ever.
         if self.check_aborted().is_err() {
             self.pair
                 .fail(StreamFailure::Undelivered(Undelivered::PeerGone));
         }
-        self.pair.update_charge();
     }
 
     /// Returns the job's response, once it can no longer overtake the output.
@@ -232,7 +244,7 @@ impl Entry {
             WriterWait::End => self.sent().is_some(),
         });
         // A large item is granted only to a reader that asks again.
-        let must_ask = self.pair.needs_credit() && !self.awaits_memory;
+        let must_ask = self.pair.needs_credit();
         let reader = self.pair.is_readable() || must_ask || self.check_aborted().is_err();
         self.wake_ends(io, owner, writer, reader && !self.is_paused());
     }

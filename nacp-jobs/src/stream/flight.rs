@@ -30,10 +30,25 @@ pub(super) struct Flight {
 
 #[derive(Debug)]
 pub(super) struct InFlight {
-    pub(super) owner: StreamOwner,
+    pub(super) content: Content,
     pub(super) message: Outstanding,
-    pub(super) span: Span,
     pub(super) sent_at: Instant,
+}
+
+#[derive(Debug)]
+pub(super) enum Content {
+    Span(StreamOwner, Span),
+    /// The response to an unknown id.
+    Cancel(u64),
+}
+
+impl Content {
+    pub(super) const fn len(&self) -> usize {
+        match self {
+            Self::Span(_, span) => span.data.len(),
+            Self::Cancel(_) => 0,
+        }
+    }
 }
 
 impl Default for Flight {
@@ -69,22 +84,26 @@ impl Flight {
             || self.bytes + len as u64 >= self.limit.min(limits.bytes) / 2
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.segments.len()
+    }
+
     pub(super) fn push(&mut self, segment: InFlight) {
-        self.bytes += segment.span.data.len() as u64;
+        self.bytes += segment.content.len() as u64;
         self.segments.push_back(segment);
     }
 
     pub(super) fn remove(&mut self, token: Token) -> Option<InFlight> {
         let index = self.segments.iter().position(|it| it.message.1 == token)?;
         let segment = self.segments.remove(index)?;
-        self.bytes -= segment.span.data.len() as u64;
+        self.bytes -= segment.content.len() as u64;
         Some(segment)
     }
 
     pub(super) fn handle_acknowledged(&mut self, now: Instant, segment: &InFlight) {
         let (took, bytes) = (
             now.saturating_duration_since(segment.sent_at),
-            segment.span.data.len() as u64,
+            segment.content.len() as u64,
         );
         self.shortest_round_trip = self.shortest_round_trip.min(took);
         let slack = if self.limit < SMALL_LIMIT {

@@ -116,11 +116,11 @@ pub(super) struct Assembler {
 }
 
 impl Assembler {
-    /// Appends the next bytes. `granted` more may follow them, and have their memory reserved.
+    /// Appends the next bytes. It may allocate for `expected` more.
     pub(super) fn push(
         &mut self,
         mut data: &[u8],
-        granted: u64,
+        expected: u64,
         max_item: u64,
     ) -> Result<(), Violation> {
         while !data.is_empty() {
@@ -131,10 +131,13 @@ impl Assembler {
                 break;
             }
             let missing = self.missing();
-            if missing <= data.len() as u64 + granted {
-                self.partial.reserve_exact(missing as usize);
-            }
             let (head, rest) = data.split_at(missing.min(data.len() as u64) as usize);
+            if head.len() as u64 > self.spare() {
+                // The fraction keeps the copying linear when the credit comes in small steps.
+                let ahead = expected.max(self.partial.len() as u64 / 16);
+                self.partial
+                    .reserve_exact(missing.min(head.len() as u64 + ahead) as usize);
+            }
             self.partial.extend_from_slice(head);
             data = rest;
             if item_len(&self.partial).is_some_and(|len| len > max_item) {
@@ -166,11 +169,19 @@ impl Assembler {
     }
 
     fn join(&mut self, items: &[u8]) -> bool {
-        let last = self
-            .complete
+        self.complete
             .back_mut()
-            .filter(|last| last.len() + items.len() <= JOINED);
-        last.map(|last| last.extend_from_slice(items)).is_some()
+            .is_some_and(|last| join(last, items))
+    }
+
+    /// Returns the bytes that are allocated for the next item, and not yet filled.
+    pub(super) const fn spare(&self) -> u64 {
+        (self.partial.capacity() - self.partial.len()) as u64
+    }
+
+    /// Frees the incomplete item, and returns its bytes so far.
+    pub(super) fn discard_partial(&mut self) -> u64 {
+        std::mem::take(&mut self.partial).len() as u64
     }
 
     /// Returns the bytes that the next item lacks, as far as that is known.
@@ -189,6 +200,16 @@ impl Assembler {
     pub(super) fn pop(&mut self) -> Option<Items> {
         self.complete.pop_front().map(|items| Items(items.into()))
     }
+}
+
+/// Appends to a small buffer. It leaves no spare capacity, which would not be charged.
+pub(super) fn join(buffer: &mut Vec<u8>, data: &[u8]) -> bool {
+    let fits = buffer.len() + data.len() <= JOINED;
+    if fits {
+        buffer.reserve_exact(data.len());
+        buffer.extend_from_slice(data);
+    }
+    fits
 }
 
 fn item_len(bytes: &[u8]) -> Option<u64> {

@@ -6,7 +6,7 @@ use nacp_link::{Answer, Undelivered};
 use nacp_proto::{AppId, Signal, Text};
 
 use super::api::{StreamFailure, Streaming};
-use super::budget::{Budget, MIN_WINDOW};
+use super::budget::MIN_WINDOW;
 use super::entry::{Calling, Entry, Role, Serving};
 use super::pair::Pair;
 use super::segment::Side;
@@ -19,17 +19,17 @@ use crate::wire::{MAX_NUMBER, Opening};
 
 impl Streams {
     /// Chooses the id and the first grant of a call. Without a worker there is no account yet, so the grant is the smallest.
-    pub(crate) fn opening(&self, io: &mut Io, name: &Text, worker: Option<&AppId>) -> Opening {
+    pub(crate) fn opening(&mut self, io: &mut Io, name: &Text, worker: Option<&AppId>) -> Opening {
         let start = u128::from_be_bytes(io.node.instance().0) as u64;
         Opening {
             name: name.clone(),
             id: start.wrapping_add(io.next_id()) % MAX_NUMBER,
-            credit: worker.map_or(MIN_WINDOW, |app| self.first_window(io, app)),
+            credit: worker.map_or(MIN_WINDOW, |app| self.ledger.first_window(&io.node, app)),
         }
     }
 
-    fn first_window(&self, io: &Io, app: &AppId) -> u64 {
-        Budget::new(&io.node, app, 0, self.max_window).first_window()
+    pub(crate) fn has_room_for_call(&self, io: &Io) -> bool {
+        self.ledger.has_room_for_call(&io.node, self.calls)
     }
 
     pub(crate) fn add_call(
@@ -39,12 +39,15 @@ impl Streams {
         opening: &Opening,
         worker: Option<&AppId>,
     ) {
+        self.calls += 1;
         let pair = Pair::new(Side::Caller, opening.id, 0, opening.credit);
         let app = worker.unwrap_or_else(|| io.node.app_id()).clone();
         self.insert(
             io,
             StreamOwner::Call(call),
-            Entry::new(pair, app, Role::Caller(Calling::default())),
+            pair,
+            app,
+            Role::Caller(Calling::default()),
         );
     }
 
@@ -57,7 +60,8 @@ impl Streams {
         opening: Option<&Opening>,
     ) {
         let (id, credit) = opening.map_or((0, 0), |it| (it.id, it.credit));
-        let mut pair = Pair::new(Side::Worker, id, credit, self.first_window(io, &start.from));
+        let window = self.ledger.first_window(&io.node, &start.from);
+        let mut pair = Pair::new(Side::Worker, id, credit, window);
         if streaming == Streaming::Output || opening.is_none() {
             pair.discard_received();
             pair.send_stop();
@@ -66,16 +70,13 @@ impl Streams {
         if opening.is_none() || is_duplicate {
             pair.disconnect();
         }
-        let has_link = io.node.link_state(&start.from).is_some();
-        let route = has_link.then(|| self.routes.entry(start.from.clone()).or_default());
         let role = Role::Worker(Serving {
-            hoard: route.map(|route| route.hoard.charge(0)),
             parts: opening.is_none().then_some(0),
             ..Serving::default()
         });
         let owner = StreamOwner::Run(start.run);
-        self.insert(io, owner, Entry::new(pair, start.from.clone(), role));
-        if opening.is_some() && !self.bind(owner, &start.from) {
+        self.insert(io, owner, pair, start.from.clone(), role);
+        if opening.is_some() && !self.bind(io, owner, &start.from) {
             let violation = "another job has the same stream id";
             self.fail(owner, StreamFailure::Violation(violation), violation);
         }
@@ -88,9 +89,9 @@ impl Streams {
     )]
     pub(crate) fn observe(&mut self, io: &mut Io, effect: &Effect) -> Option<()> {
         match effect {
-            Effect::Sent { call, worker, .. } => {
-                self.bind(StreamOwner::Call(*call), worker).then_some(())?
-            }
+            Effect::Sent { call, worker, .. } => self
+                .bind(io, StreamOwner::Call(*call), worker)
+                .then_some(())?,
             Effect::Finished { call, outcome } => self
                 .entries
                 .change(StreamOwner::Call(*call))?

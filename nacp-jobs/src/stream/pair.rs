@@ -2,13 +2,14 @@
 
 use std::task::Poll;
 
-use nacp_proto::{Account, Charge, Payload};
+use nacp_proto::Payload;
 
 use super::api::{StreamFailure, Violation, Written};
 use super::budget::{Budget, MIN_WINDOW};
 use super::flight::MAX_SEGMENT;
 use super::items::{Item, Items};
-use super::receiver::Receiver;
+use super::ledger::Footprint;
+use super::receiver::{LargeItem, Receiver};
 use super::segment::{End, Header, Side};
 use super::sender::{Sender, Span};
 
@@ -36,7 +37,6 @@ pub(super) struct Pair {
     in_flight: u16,
     max_unsent: u64,
     max_item: u64,
-    charge: Option<Charge>,
 }
 
 impl Pair {
@@ -59,7 +59,6 @@ impl Pair {
             in_flight: 0,
             max_unsent: MIN_WINDOW,
             max_item: u32::MAX.into(),
-            charge: None,
         }
     }
 
@@ -239,12 +238,18 @@ impl Pair {
         items.map_or(Poll::Pending, |items| Poll::Ready(Ok(Some(items))))
     }
 
-    pub(super) fn grant_item(&mut self, allows: impl FnOnce(u64) -> bool) {
-        self.is_header_due |= self.receiver.grant_item(allows);
+    /// Returns the size of the next item, if that now becomes the [`large_item`](Self::large_item).
+    pub(super) fn request_item(&mut self) -> Option<u64> {
+        self.needs_credit().then(|| self.receiver.request_item())
     }
 
-    pub(super) const fn awaits_granted_item(&self) -> bool {
-        self.receiver.awaits_granted_item()
+    pub(super) fn large_item(&self) -> Option<LargeItem> {
+        self.receiver.large_item()
+    }
+
+    pub(super) const fn grant(&mut self, bytes: u64) {
+        self.receiver.grant(bytes);
+        self.is_header_due = true;
     }
 
     pub(super) fn is_readable(&self) -> bool {
@@ -285,32 +290,26 @@ impl Pair {
 
     // ---- memory
 
-    pub(super) fn charged(&self) -> u64 {
-        self.charge.as_ref().map_or(0, Charge::bytes)
-    }
-
-    /// Returns the bytes of the large items that count as the application's.
-    pub(super) const fn uncharged(&self) -> u64 {
-        self.receiver.handed_over() + self.sender.unsent().saturating_sub(self.max_unsent)
-    }
-
-    /// Applies the present limits, and charges the app's account.
-    pub(super) fn account(&mut self, account: &Account, budget: Budget, max_item: Option<u64>) {
-        self.max_unsent = budget.unsent();
+    pub(super) fn set_limits(&mut self, max_unsent: u64, max_item: Option<u64>) {
+        self.max_unsent = max_unsent;
         self.max_item = self.max_item.min(max_item.unwrap_or(u64::MAX));
-        self.charge.get_or_insert_with(|| account.charge(0));
-        self.update_charge();
     }
 
-    /// Lets the next [`account`](Self::account) charge another app.
-    pub(super) fn release_charge(&mut self) {
-        self.charge = None;
-    }
-
-    pub(super) fn update_charge(&mut self) {
-        if let Some(charge) = &mut self.charge {
-            // The rest is one item, which the application would otherwise be holding.
-            charge.resize(self.receiver.reserved() + self.sender.unsent().min(self.max_unsent));
+    pub(super) fn footprint(&self) -> Footprint {
+        // The last item may exceed the buffer. The application would otherwise be holding it.
+        let allocated = self.sender.allocated();
+        let excess = allocated
+            .saturating_sub(self.max_unsent)
+            .min(self.sender.last_item());
+        Footprint {
+            buffered: self.receiver.buffered(),
+            unused_credit: self.receiver.unused_credit(),
+            is_within_large_item: self.large_item().is_some(),
+            unsent: allocated - excess + self.sender.lost_bytes(),
+            hoard: match self.side {
+                Side::Worker => self.receiver.handed_over() + excess,
+                Side::Caller => 0,
+            },
         }
     }
 }

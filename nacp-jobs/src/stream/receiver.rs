@@ -6,6 +6,9 @@ use super::items::{Assembler, Items};
 use super::reorder::Reorder;
 use super::segment::End;
 
+/// After a first window of 64 KiB, one step completes an item of 1 MiB.
+const STEP_PER_BYTE: u64 = 16;
+
 /// The offsets are in this order: `taken`, `received`, `credit`.
 #[derive(Debug, Default)]
 pub(super) struct Receiver {
@@ -14,12 +17,32 @@ pub(super) struct Receiver {
     taken: u64,
     received: u64,
     credit: u64,
-    /// The end of the last item that had a grant of its own.
+    /// The end of the last item that the reader has asked for beyond the credit.
     requested: u64,
     window: u64,
     /// Whether the reader has found no item since the last grant.
     has_waited: bool,
     end: Option<(u64, End)>,
+}
+
+/// An item that its reader waits for, and that did not fit the credit. The numbers are bytes from its start.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LargeItem {
+    pub(super) size: u64,
+    pub(super) received: u64,
+    pub(super) granted: u64,
+    /// The largest step, which grows with what the stream has carried. So a length alone gets no credit.
+    pub(super) max_step: u64,
+}
+
+impl LargeItem {
+    /// Returns the grant that takes the credit so far ahead, once half of that is free or it covers the rest.
+    pub(super) fn step(self, ahead: u64) -> u64 {
+        let ahead = ahead.min(self.max_step);
+        let target = self.size.min(self.received + ahead);
+        let is_due = target == self.size || self.granted - self.received <= ahead / 2;
+        if is_due { target - self.granted } else { 0 }
+    }
 }
 
 impl Receiver {
@@ -63,20 +86,21 @@ impl Receiver {
         if data.is_empty() || (offset == self.received && self.ahead.is_none()) {
             return self.append(data, max_item);
         }
-        let ahead = self
-            .ahead
-            .get_or_insert_with(|| Box::new(Reorder::new(self.received)));
-        let ordered = ahead.insert(offset, data)?;
-        self.ahead.take_if(|ahead| ahead.is_empty());
-        // In steps, because the credit for a buffer returns as soon as the reader takes it.
-        ordered
-            .chunks(FIRST_WINDOW as usize)
-            .try_for_each(|data| self.append(data, max_item))
+        let mut ahead = self.ahead.take().unwrap_or_default();
+        ahead.insert(offset, data);
+        while let Some(piece) = ahead.pop(self.received) {
+            self.append(&piece, max_item)?;
+        }
+        ahead.check_gaps()?;
+        self.ahead = (!ahead.is_empty()).then_some(ahead);
+        Ok(())
     }
 
     fn append(&mut self, data: &[u8], max_item: u64) -> Result<(), Violation> {
         self.received += data.len() as u64;
-        self.items.push(data, self.credit - self.received, max_item)
+        // A length alone allocates nothing, and a stream that is under way allocates once for each item.
+        let expected = self.received.min(self.credit - self.received);
+        self.items.push(data, expected, max_item)
     }
 
     fn highest(&self) -> u64 {
@@ -108,9 +132,11 @@ impl Receiver {
         items.inspect(|items| self.taken += items.len() as u64)
     }
 
-    /// Returns whether the next item ends beyond the credit.
+    /// Returns whether the next item ends beyond the credit, and has not been requested.
     pub(super) fn needs_credit(&self) -> bool {
-        !self.has_items() && self.received + self.items.missing() > self.credit
+        !self.has_items()
+            && self.requested <= self.received
+            && self.received + self.items.missing() > self.credit
     }
 
     /// Grants another window if half of the last is free. Returns whether the credit has risen.
@@ -131,22 +157,27 @@ impl Receiver {
         self.credit > before
     }
 
-    /// Grants the rest of the next item. Returns `false` if there is no memory for it now.
-    pub(super) fn grant_item(&mut self, allows: impl FnOnce(u64) -> bool) -> bool {
-        let credit = self.received + self.items.missing();
-        let fits = allows(credit - self.taken);
-        if fits {
-            (self.credit, self.requested) = (credit, credit);
-        }
-        fits
+    /// Makes the next item the [`large_item`](Self::large_item), and returns its size.
+    pub(super) fn request_item(&mut self) -> u64 {
+        self.requested = self.received + self.items.missing();
+        self.requested - self.taken
+    }
+
+    pub(super) fn large_item(&self) -> Option<LargeItem> {
+        (self.received < self.requested).then(|| LargeItem {
+            size: self.requested - self.taken,
+            received: self.received - self.taken,
+            granted: self.credit - self.taken,
+            max_step: self.received.saturating_mul(STEP_PER_BYTE),
+        })
+    }
+
+    pub(super) const fn grant(&mut self, bytes: u64) {
+        self.credit += bytes;
     }
 
     pub(super) const fn credit(&self) -> u64 {
         self.credit
-    }
-
-    pub(super) const fn awaits_granted_item(&self) -> bool {
-        self.received < self.requested && self.received < self.credit
     }
 
     /// Returns the size of a large item that the reader has asked for and not taken. It is the application's once it is complete,
@@ -159,13 +190,24 @@ impl Receiver {
         }
     }
 
-    /// Returns the other bytes that it holds or has promised to.
-    pub(super) const fn reserved(&self) -> u64 {
-        self.credit - self.taken - self.handed_over()
+    /// Returns the other bytes that it has allocated.
+    pub(super) fn buffered(&self) -> u64 {
+        self.received - self.taken - self.handed_over() + self.allocated_ahead()
     }
 
-    /// Gives up the unused credit, because nothing more will be handled.
+    /// Returns the credit for which nothing is allocated.
+    pub(super) fn unused_credit(&self) -> u64 {
+        (self.credit - self.received).saturating_sub(self.allocated_ahead())
+    }
+
+    fn allocated_ahead(&self) -> u64 {
+        self.items.spare() + self.ahead.as_ref().map_or(0, |ahead| ahead.allocated())
+    }
+
+    /// Keeps only the complete items, because nothing more will be handled.
     pub(super) fn close(&mut self) {
+        self.received -= self.items.discard_partial();
+        self.requested = self.requested.min(self.received);
         (self.credit, self.ahead) = (self.received, None);
     }
 }

@@ -47,6 +47,18 @@ const CANCEL: u8 = 16;
 impl Header {
     pub(super) const LEN: usize = 25;
 
+    pub(super) const fn cancel(id: u64) -> Self {
+        Self {
+            from: Side::Caller,
+            end: None,
+            stops: false,
+            cancels: true,
+            id,
+            credit: 0,
+            offset: 0,
+        }
+    }
+
     pub(super) fn to_bytes(self) -> [u8; Self::LEN] {
         let flag = |flag, is_set| if is_set { flag } else { 0 };
         let mut bytes = [0; Self::LEN];

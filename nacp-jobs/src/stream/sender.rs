@@ -17,8 +17,13 @@ pub(super) struct Sender {
     tail: Vec<u8>,
     /// The data of undelivered segments, by its offset.
     lost: BTreeMap<u64, Bytes>,
+    lost_bytes: u64,
     sent: u64,
     written: u64,
+    /// The bytes of the last item.
+    last_item: u64,
+    /// The end and the capacity of the last `tail` that was sent from. Any unsent byte keeps all of it allocated.
+    last_tail: (u64, u64),
     credit: u64,
     /// A count, since ACKs can leave gaps.
     acknowledged: u64,
@@ -45,7 +50,8 @@ impl Sender {
     #[inline]
     pub(super) fn push(&mut self, item: Item<'_>) {
         let len = item.len();
-        self.written += PREFIX as u64 + len as u64;
+        self.last_item = PREFIX as u64 + len as u64;
+        self.written += self.last_item;
         if len < SHARED {
             self.tail.reserve(PREFIX + len);
         }
@@ -68,6 +74,8 @@ impl Sender {
     }
 
     fn share(&mut self, bytes: Bytes) {
+        // Spare capacity would not be charged from here on. A little is not worth a call to the allocator.
+        self.tail.shrink_to(64);
         self.unsent
             .extend([std::mem::take(&mut self.tail).into(), bytes]);
     }
@@ -87,6 +95,7 @@ impl Sender {
             if data.len() > max {
                 self.lost.insert(offset + max as u64, data.split_off(max));
             }
+            self.lost_bytes -= data.len() as u64;
             return Span {
                 offset,
                 data,
@@ -104,10 +113,10 @@ impl Sender {
     fn take_unsent(&mut self, len: usize) -> Bytes {
         let mut joined = Vec::new();
         while joined.len() < len {
-            let mut piece = self
-                .unsent
-                .pop_front()
-                .unwrap_or_else(|| std::mem::take(&mut self.tail).into());
+            let mut piece = self.unsent.pop_front().unwrap_or_else(|| {
+                self.last_tail = (self.written, self.tail.capacity() as u64);
+                std::mem::take(&mut self.tail).into()
+            });
             if piece.len() > len - joined.len() {
                 self.unsent.push_front(piece.split_off(len - joined.len()));
             }
@@ -128,6 +137,7 @@ impl Sender {
     pub(super) fn handle_lost(&mut self, span: Span) {
         self.set_delivery(span.end, Delivery::Due);
         if !span.data.is_empty() {
+            self.lost_bytes += span.data.len() as u64;
             self.lost.insert(span.offset, span.data);
         }
     }
@@ -152,6 +162,25 @@ impl Sender {
 
     pub(super) const fn unsent(&self) -> u64 {
         self.written - self.sent
+    }
+
+    /// Returns the bytes that the unsent ones keep allocated.
+    pub(super) const fn allocated(&self) -> u64 {
+        let (end, capacity) = self.last_tail;
+        let pinned = if self.sent < end {
+            capacity - (end - self.sent)
+        } else {
+            0
+        };
+        self.unsent() + pinned + (self.tail.capacity() - self.tail.len()) as u64
+    }
+
+    pub(super) const fn lost_bytes(&self) -> u64 {
+        self.lost_bytes
+    }
+
+    pub(super) const fn last_item(&self) -> u64 {
+        self.last_item
     }
 
     pub(super) const fn has_credit(&self) -> bool {

@@ -1,21 +1,25 @@
 //! Sends and receives the segments of all streams (specification, 17.2 and 17.4).
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use nacp_link::{LinkChange, LinkState, Refused, Settlement, Token, Undelivered};
-use nacp_proto::{Account, AppId, Compact, Payload};
+use nacp_link::{
+    LinkChange, LinkState, Node, Refused, SegmentLimits, Settlement, Token, Undelivered,
+};
+use nacp_proto::{AppId, Charge, Compact, Payload};
 
 use super::api::StreamFailure;
-use super::entry::{Calling, Entry, Role};
-use super::flight::{Flight, InFlight};
-use super::pair::Pair;
+use super::budget::MemoryMax;
+use super::flight::{Content, Flight, InFlight};
 use super::segment::{Header, Side};
-use super::{Command, Streams};
-use crate::ids::{CallId, StreamOwner};
+use super::{Command, Entries, Streams};
+use crate::ids::StreamOwner;
 use crate::io::{Io, Purpose};
 
-/// With so many pairs waiting for a link, unknown ids get no response. It is the default of `max_requests`.
-const MAX_TURNS: usize = 16_384;
+/// With so many cancels waiting for a link, unknown ids get no response. It is the default of `max_requests`.
+const MAX_CANCELS: usize = 16_384;
+/// The approximate bytes of a waiting cancel, and those of a segment in flight beside its message.
+const CANCEL_COST: usize = 24;
+const SEGMENT_COST: usize = 256;
 /// The data that fits a compact message, after the byte string's head. The ACK of such a message needs no write of its own.
 const COMPACT: usize = Compact::MAX_PAYLOAD - 3 - Header::LEN;
 /// Up to this size, several compact messages cost less than that write.
@@ -27,15 +31,70 @@ pub(super) struct Route {
     /// The entries that have a segment to send.
     turns: VecDeque<StreamOwner>,
     flight: Flight,
-    /// Sums the large items that this app's handlers hold for the other, outside the node's accounts.
-    pub(super) hoard: Account,
-    /// The last entry that was granted an item beyond the usual budget.
-    pub(super) lone_reader: Option<StreamOwner>,
+    /// The unknown ids that have yet to be cancelled.
+    cancels: BTreeSet<u64>,
+    charge: Option<Charge>,
 }
 
 impl Route {
     pub(super) fn push(&mut self, owner: StreamOwner) {
         self.turns.push_back(owner);
+    }
+
+    pub(super) fn account(&mut self, node: &Node, app: &AppId) {
+        let bytes = (self.cancels.len() * CANCEL_COST + self.flight.len() * SEGMENT_COST) as u64;
+        match &mut self.charge {
+            Some(charge) => charge.resize(bytes),
+            None => self.charge = node.account_of(app).map(|link| link.charge(bytes)),
+        }
+    }
+
+    /// Takes the next segment, with at most `max` bytes of data. Returns also whether its ACK is awaited.
+    fn next_segment(
+        &mut self,
+        entries: &mut Entries,
+        limits: &SegmentLimits,
+        max: usize,
+    ) -> Option<(Payload, Content, bool)> {
+        if let Some(id) = self.cancels.pop_first() {
+            let payload = Payload::byte_string(Header::cancel(id).to_bytes().to_vec());
+            return Some((payload, Content::Cancel(id), false));
+        }
+        loop {
+            let owner = self.turns.pop_front()?;
+            let Some(entry) = entries.change(owner) else {
+                continue;
+            };
+            entry.has_turn = entry.pair.has_segment();
+            if entry.has_turn {
+                let is_light =
+                    entry.pair.sender().sendable() <= LIGHT && !self.flight.is_filling(limits, 0);
+                let max = if is_light { max.min(COMPACT) } else { max };
+                let (payload, span, is_awaited) = entry.pair.next_segment(max);
+                return Some((payload, Content::Span(owner, span), is_awaited));
+            }
+        }
+    }
+
+    fn handle_sent(&mut self, entries: &mut Entries, segment: InFlight) {
+        if let Content::Span(owner, _) = segment.content
+            && let Some(entry) = entries.change(owner)
+        {
+            entry.has_turn = entry.pair.has_segment();
+            self.turns.extend(entry.has_turn.then_some(owner));
+        }
+        self.flight.push(segment);
+    }
+
+    fn handle_lost(&mut self, entries: &mut Entries, content: Content) {
+        match content {
+            Content::Span(owner, span) => {
+                if let Some(entry) = entries.change(owner) {
+                    entry.pair.handle_lost(span);
+                }
+            }
+            Content::Cancel(id) => drop(self.cancels.insert(id)),
+        }
     }
 }
 
@@ -45,50 +104,55 @@ impl Streams {
         else {
             return;
         };
+        let limits = MemoryMax(io.node.memory_max()).restrict(limits, io.node.memory_used());
         while let Some(max) = route.flight.admit(&limits)
-            && let Some(owner) = route.turns.pop_front()
+            && let Some((payload, content, is_awaited)) =
+                route.next_segment(&mut self.entries, &limits, max)
         {
-            let Some(entry) = self.entries.change(owner) else {
-                continue;
-            };
-            entry.has_turn = entry.pair.has_segment();
-            if !entry.has_turn {
-                continue;
-            }
-            let is_light =
-                entry.pair.sender().sendable() <= LIGHT && !route.flight.is_filling(&limits, 0);
-            let max = if is_light { max.min(COMPACT) } else { max };
-            let (payload, span, is_awaited) = entry.pair.next_segment(max);
-            let is_urgent = is_awaited || route.flight.is_filling(&limits, span.data.len());
+            let is_urgent = is_awaited || route.flight.is_filling(&limits, content.len());
             let sent = io.send(Purpose::Segment(app.clone()), |node, now, token| {
                 node.send_segment(now, app, payload, is_urgent, token)
             });
-            match sent {
-                Ok(message) => route.flight.push(InFlight {
-                    owner,
-                    message,
-                    span,
-                    sent_at: io.now,
-                }),
-                Err(refused) => {
-                    entry.pair.handle_lost(span);
+            let refused = match sent {
+                Ok(message) => {
+                    let segment = InFlight {
+                        content,
+                        message,
+                        sent_at: io.now,
+                    };
+                    route.handle_sent(&mut self.entries, segment);
+                    continue;
+                }
+                Err(refused) => refused,
+            };
+            // Any other refusal ends with an event of the link.
+            let is_final = refused == Refused::Undelivered(Undelivered::TooLarge);
+            match content {
+                Content::Cancel(_) if is_final => {}
+                Content::Cancel(_) => return route.handle_lost(&mut self.entries, content),
+                Content::Span(owner, _) => {
+                    route.handle_lost(&mut self.entries, content);
                     route.turns.push_front(owner);
-                    // Any other refusal ends with an event of the link.
-                    if let Refused::Undelivered(reason @ Undelivered::TooLarge) = refused {
-                        entry.pair.disconnect();
-                        self.due.insert(app.clone());
-                        self.fail(
-                            owner,
-                            StreamFailure::Undelivered(reason),
-                            "the link's messages are too small for a stream",
-                        );
+                    if is_final {
+                        self.handle_too_large(app, owner);
                     }
                     return;
                 }
             }
-            entry.has_turn = entry.pair.has_segment();
-            route.turns.extend(entry.has_turn.then_some(owner));
         }
+    }
+
+    fn handle_too_large(&mut self, app: &AppId, owner: StreamOwner) {
+        if let Some(entry) = self.entries.change(owner) {
+            entry.pair.disconnect();
+        }
+        self.due.insert(app.clone());
+        let failure = StreamFailure::Undelivered(Undelivered::TooLarge);
+        self.fail(
+            owner,
+            failure,
+            "the link's messages are too small for a stream",
+        );
     }
 
     pub(crate) fn handle_settled(
@@ -104,15 +168,17 @@ impl Streams {
         let Some(segment) = route.flight.remove(token) else {
             return;
         };
-        let entry = self.entries.change(segment.owner);
         if *settlement == Settlement::Delivered {
             route.flight.handle_acknowledged(io.now, &segment);
-            if let Some(entry) = entry {
-                entry.pair.handle_acknowledged(&segment.span);
+            if let Content::Span(owner, span) = &segment.content
+                && let Some(entry) = self.entries.change(*owner)
+            {
+                entry.pair.handle_acknowledged(span);
             }
-        } else if let Some(entry) = entry {
-            entry.pair.handle_lost(segment.span);
+        } else {
+            route.handle_lost(&mut self.entries, segment.content);
         }
+        route.account(&io.node, app);
         self.handle_room(app);
     }
 
@@ -120,7 +186,7 @@ impl Streams {
         if self
             .routes
             .get(app)
-            .is_some_and(|route| !route.turns.is_empty())
+            .is_some_and(|route| !route.turns.is_empty() || !route.cancels.is_empty())
         {
             self.due.insert(app.clone());
         }
@@ -130,14 +196,15 @@ impl Streams {
         if change.state == LinkState::Online {
             return self.handle_room(&change.app);
         }
+        if change.state == LinkState::Dropped {
+            self.ledger.handle_link_dropped(&change.app);
+        }
         let Some(route) = self.routes.get_mut(&change.app) else {
             return;
         };
         for segment in route.flight.handle_offline() {
             io.abandon(&change.app, &segment.message);
-            if let Some(entry) = self.entries.change(segment.owner) {
-                entry.pair.handle_lost(segment.span);
-            }
+            route.handle_lost(&mut self.entries, segment.content);
         }
         if change.state == LinkState::Dropped {
             for owner in route.turns.drain(..) {
@@ -149,7 +216,7 @@ impl Streams {
         }
     }
 
-    pub(crate) fn handle_segment(&mut self, io: &mut Io, from: &AppId, payload: &Payload) {
+    pub(crate) fn handle_segment(&mut self, io: &Io, from: &AppId, payload: &Payload) {
         let bytes = payload.as_byte_string().unwrap_or_default();
         let Some((header, data)) = Header::read(&bytes) else {
             return tracing::debug!(%from, "ignoring a malformed segment");
@@ -157,8 +224,8 @@ impl Streams {
         let known = self
             .by_id
             .get(&(from.clone(), (header.from.other(), header.id)));
-        let Some(owner) = known.copied().or_else(|| self.disown(io, from, &header)) else {
-            return;
+        let Some(owner) = known.copied() else {
+            return self.disown(io, from, &header);
         };
         let Some(entry) = self.entries.change(owner) else {
             return;
@@ -179,22 +246,14 @@ impl Streams {
         }
     }
 
-    /// Makes an entry that only cancels a job which has started after its caller gave up.
-    fn disown(&mut self, io: &mut Io, worker: &AppId, header: &Header) -> Option<StreamOwner> {
-        let waiting = self.routes.get(worker).map_or(0, |route| route.turns.len());
-        if header.from != Side::Worker || waiting >= MAX_TURNS {
-            return None;
+    /// Cancels a job that has started after its caller gave up.
+    fn disown(&mut self, io: &Io, worker: &AppId, header: &Header) {
+        if header.from == Side::Worker && io.node.link_state(worker).is_some() {
+            let route = self.routes.entry(worker.clone()).or_default();
+            if route.cancels.len() < MAX_CANCELS {
+                route.cancels.insert(header.id);
+            }
+            self.due.insert(worker.clone());
         }
-        let mut pair = Pair::new(Side::Caller, header.id, 0, 0);
-        pair.fail(StreamFailure::Closed);
-        pair.send_cancel();
-        let role = Role::Caller(Calling {
-            has_used_input: false,
-            is_finished: true,
-            is_released: true,
-        });
-        let owner = StreamOwner::Call(CallId(io.next_id()));
-        self.insert(io, owner, Entry::new(pair, worker.clone(), role));
-        self.bind(owner, worker).then_some(owner)
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! A seed gives a [`scenario`], which the [`world`] runs over a [`network`]. Each [`host`] drives an endpoint and the [`ends`] of
 //! its [`jobs`]. They fill in the [`record`] of each job, which the [`oracle`] checks. [`openings`] and [`violations`] are
-//! directed tests with a peer that is driven by [`hand`].
+//! directed tests with a peer that is driven by [`hand`]. The [`crowd`] has many such peers, some of them hostile.
 
 mod coverage;
+mod crowd;
 mod ends;
 mod hand;
 mod host;

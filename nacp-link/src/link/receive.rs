@@ -118,7 +118,7 @@ impl Link {
             Err(rejection) => {
                 cold_path();
                 if let Some(response) = rejection.respond(&requested, out) {
-                    self.reply(response, out);
+                    self.reply_to(&requested, response, out);
                 }
             }
         }

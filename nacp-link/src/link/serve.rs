@@ -11,8 +11,9 @@ use super::inbound::{self, Progress};
 use crate::out::Out;
 use crate::record::Record;
 use crate::report::Reason;
+use crate::request::opens_streams;
 use crate::wire_level::WireLevel;
-use crate::{Answer, Refused, Tell, Token, Undelivered};
+use crate::{Answer, Refused, Requested, Tell, Token, Undelivered};
 
 impl Link {
     // ---- responses
@@ -68,6 +69,16 @@ impl Link {
     /// Sends a response from the node itself. It fits any size limit and has no waiter.
     pub(super) fn reply(&mut self, response: Response, out: &mut Out) {
         let _ = self.enqueue(Body::Response(response), Rank::Exempt, None, out);
+    }
+
+    /// As [`reply`](Self::reply). No policy evicts the response to a request that opens streams (specification, 17.4.5).
+    #[cold]
+    pub(super) fn reply_to(&mut self, request: &Requested, response: Response, out: &mut Out) {
+        if opens_streams(request.kind, request.target.as_deref().unwrap_or_default()) {
+            let _ = self.enqueue_sparing(Body::Response(response), Rank::Exempt, None, out);
+        } else {
+            self.reply(response, out);
+        }
     }
 
     /// Responds to a call of one of the protocol's own abilities.

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use nacp_jobs::{CallId, Effect, Endpoint, Placement, Streaming, Submission};
 use nacp_link::{
-    Config, Event, Node, OPEN_STREAMS, Origin, PeerId, Request, Source, Token, Transmit,
+    Config, Event, Node, OPEN_STREAMS, Origin, PeerId, Request, Requested, Source, Token, Transmit,
 };
 use nacp_proto::{Accepted, AppId, Headers, Inbound, Message, Payload, RequestKind};
 
@@ -41,6 +41,13 @@ pub struct Segment {
     pub credit: u64,
     pub offset: u64,
     pub data: Vec<u8>,
+}
+
+/// What the endpoint's request says of its streams.
+#[derive(Debug, serde::Deserialize)]
+pub struct Opening {
+    pub id: u64,
+    pub credit: u64,
 }
 
 impl StreamPeer {
@@ -91,18 +98,7 @@ impl StreamPeer {
 
     /// Returns a request with which the node opens streams at the endpoint.
     pub fn opening(&self, name: &str, id: u64, credit: u64) -> Request {
-        let name = Payload::new(name).unwrap();
-        let (id, credit) = (id.to_be_bytes(), credit.to_be_bytes());
-        let cbor = [
-            b"\x82\xa3\x64name",
-            name.as_cbor(),
-            b"\x62id\x1b",
-            &id,
-            b"\x66credit\x1b",
-            &credit,
-            b"\xf6",
-        ];
-        self.job(OPEN_STREAMS, Payload::from_received(cbor.concat()).unwrap())
+        opening(self.endpoint.node(), name, id, credit)
     }
 
     /// Returns any other request for a job of the endpoint.
@@ -180,6 +176,12 @@ impl StreamPeer {
     }
 }
 
+impl Opening {
+    pub fn of(request: &Requested) -> Self {
+        request.payload.decode::<(Self, ())>().unwrap().0
+    }
+}
+
 impl Segment {
     pub fn encode(&self) -> Payload {
         let numbers = [self.id, self.credit, self.offset].map(u64::to_be_bytes);
@@ -213,7 +215,27 @@ fn connect(acceptor: &mut Node, dialler: &mut Node, now: Instant) -> [(PeerId, A
     .map(|peer| (peer, Accepted::default()))
 }
 
-fn job(to: &Node, target: &str, payload: Payload) -> Request {
+/// Returns a request that opens streams.
+pub fn opening(to: &Node, name: &str, id: u64, credit: u64) -> Request {
+    let name = Payload::new(name).unwrap();
+    let (id, credit) = (id.to_be_bytes(), credit.to_be_bytes());
+    let cbor = [
+        b"\x82\xa3\x64name",
+        name.as_cbor(),
+        b"\x62id\x1b",
+        &id,
+        b"\x66credit\x1b",
+        &credit,
+        b"\xf6",
+    ];
+    job(
+        to,
+        OPEN_STREAMS,
+        Payload::from_received(cbor.concat()).unwrap(),
+    )
+}
+
+pub fn job(to: &Node, target: &str, payload: Payload) -> Request {
     Request {
         to: to.app_id().clone(),
         kind: RequestKind::Event,

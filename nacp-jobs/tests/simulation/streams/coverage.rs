@@ -39,6 +39,12 @@ pub(super) const SITUATIONS: &[Situation] = &[
     ("parts", |_, job| {
         job.plan.is_plain && is_complete(&job.output)
     }),
+    ("a refused request", |_, job| {
+        job.seen.is_refused && job.plan.worker.is_some()
+    }),
+    ("a refused part", |_, job| {
+        job.seen.has_refused_part && job.output.read > 0
+    }),
     ("an item above the window", |setup, job| {
         delivers(job, setup.window + 1)
     }),

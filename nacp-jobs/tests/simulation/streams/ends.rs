@@ -16,7 +16,7 @@ use super::scenario::{Ending, Handler};
 use super::world::Env;
 use crate::rng::Rng;
 
-static CONTENT: LazyLock<Bytes> = LazyLock::new(|| {
+pub(super) static CONTENT: LazyLock<Bytes> = LazyLock::new(|| {
     let mut rng = Rng::new(0);
     (0..4096).flat_map(|_| rng.bytes()).collect()
 });

@@ -5,8 +5,7 @@ use std::task::Poll;
 use nacp_jobs::{CallId, Effect, Failure, Outcome, RunId, StreamFailure, StreamOwner};
 use nacp_link::{Answer, Event, Request, RunningId, Settlement, Token};
 use nacp_proto::Payload;
-use nacp_test_support::stream_peer::{END, Segment, StreamPeer, WINDOW, WORKER};
-use serde::Deserialize;
+use nacp_test_support::stream_peer::{END, Opening, Segment, StreamPeer, WINDOW, WORKER};
 
 /// The item 5, with its length.
 pub(super) const FIVE: &[u8] = &[0, 0, 0, 1, 5];
@@ -74,17 +73,12 @@ impl Job {
     }
 
     pub(super) fn called(peer: &mut StreamPeer) -> Self {
-        #[derive(Deserialize)]
-        struct Opening {
-            id: u64,
-        }
-
         let call = peer.submit().unwrap();
         peer.exchange();
         let Some(Event::Request(request)) = peer.events.pop() else {
             panic!("no request has arrived");
         };
-        let (Opening { id }, ()) = request.payload.decode().unwrap();
+        let id = Opening::of(&request).id;
         Self {
             id,
             side: Side::Caller(call, request.running),

@@ -1,7 +1,7 @@
 //! Connections that are slow and break, and a gateway that loses, repeats and reorders what it relays.
 
 use bytes::Bytes;
-use nacp_link::{DialId, Node, Origin, PeerId, Reason, Source, Transmit};
+use nacp_link::{DialId, Node, Origin, OverflowPolicy, PeerId, Reason, Source, Transmit};
 use nacp_proto::{Accepted, Body, Decoded, Inbound, Message, MessageId};
 
 use super::host::{Host, Input, app_id};
@@ -87,8 +87,8 @@ fn relayed_id(bytes: &Bytes) -> Option<MessageId> {
     }
 }
 
-/// Returns the id of a request, or that of its job if it is a part.
-fn request_of(message: &Message) -> Option<MessageId> {
+/// Returns the id of a request, or that of its job and `true` if it is a part.
+fn request_of(message: &Message) -> Option<(MessageId, bool)> {
     let Body::Request {
         target, options, ..
     } = &message.body
@@ -96,8 +96,8 @@ fn request_of(message: &Message) -> Option<MessageId> {
         return None;
     };
     match target.as_deref() {
-        Some("NApp.part") => options.as_ref()?.parent_id.clone(),
-        _ => Some(message.id.clone()),
+        Some("NApp.part") => Some((options.as_ref()?.parent_id.clone()?, true)),
+        _ => Some((message.id.clone(), false)),
     }
 }
 
@@ -208,23 +208,42 @@ impl Host {
         let peer = *socket.peer.get_or_insert_with(accept);
         self.sockets.insert(peer, index);
         let decoded = Message::decode(&bytes).unwrap();
-        let mut request = None;
+        let (mut subject, mut _held) = (None, None);
         if let Decoded::Message(it) = &decoded {
-            request = request_of(it);
+            subject = request_of(it).and_then(|(id, is_part)| {
+                let job = env
+                    .jobs
+                    .iter()
+                    .position(|job| job.seen.request.as_ref() == Some(&id))?;
+                Some((job, is_part))
+            });
+            // Under `Strict`, refusing a plain request or a part would replace older messages, as rule 6.2.4 requires.
+            let is_strict = env.setup.overflow == OverflowPolicy::Strict;
+            if subject.is_some_and(|(job, _)| !(env.jobs[job].plan.is_plain && is_strict))
+                && self.index != GATEWAY
+                && env.setup.has_shortages
+                && env.rng.one_in(6)
+            {
+                // As if handlers held that app's arguments.
+                let bytes = (node.memory_max() / 16 * 7).saturating_sub(node.memory_used());
+                _held = node
+                    .account_of(&it.from)
+                    .map(|account| account.charge(bytes));
+            }
             env.trace(
                 self.index,
                 format_args!("{} from {}: {:?}", it.id, it.from, it.body),
             );
         }
         let refusals = |node: &Node| node.totals().count_of(Reason::ProcessorRejected);
-        // Only a link's one item under rule 17.3.4 may take the usage this far.
+        // Below this, rule 6.2.4 refuses nothing.
         let is_full = node.memory_used() > node.memory_max() / 8 * 3;
         let before = refusals(node);
         node.handle_message(now, peer, Inbound { bytes, decoded });
-        if is_full && refusals(node) > before {
-            for job in &mut env.jobs {
-                job.seen.lacked_memory |= request.is_some() && job.seen.request == request;
-            }
+        match subject.filter(|_| is_full && refusals(node) > before) {
+            Some((job, true)) => env.jobs[job].seen.has_refused_part = true,
+            Some((job, false)) => env.jobs[job].seen.is_refused = true,
+            None => {}
         }
     }
 }

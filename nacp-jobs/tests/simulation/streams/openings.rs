@@ -3,10 +3,12 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use nacp_jobs::{Failure, HubConfig, HubIndex, StreamFailure};
+use nacp_jobs::{
+    Failure, HubConfig, HubIndex, Outcome, Placement, StreamFailure, StreamOwner, Submission,
+};
 use nacp_link::{Answer, OPEN_STREAMS, Request};
 use nacp_proto::Payload;
-use nacp_test_support::stream_peer::StreamPeer;
+use nacp_test_support::stream_peer::{MEMORY_MAX, StreamPeer, job};
 
 use super::hand::{Job, connect, last_run, last_segment, request, response};
 
@@ -115,4 +117,44 @@ fn the_two_apps_may_choose_the_same_id() {
     let called = Job::called(peer);
     Job::served_as(peer, called.id).assert_completes(peer);
     called.assert_completes(peer);
+}
+
+#[test]
+fn a_caller_without_memory_refuses_the_next_streams_and_keeps_the_others() {
+    for is_dispatched in [false, true] {
+        let peer = &mut connect();
+        // Up to 73 calls take so little that they are never refused.
+        let open = [(); 73].map(|()| Job::called(peer));
+        let node = peer.endpoint.node();
+        // Each open pair may still take 1 KiB, and each further one 3.5 KiB.
+        let bytes = MEMORY_MAX / 32 * 15 - node.memory_used() - 73 * 1024 - 2 * 3584;
+        let _held = node.account_of(peer.node.app_id()).unwrap().charge(bytes);
+        let mut submission = Submission::new(job(&peer.node, "duplex", Payload::null()));
+        submission.open_streams(Placement::default()).unwrap();
+        let calls = [(); 3].map(|()| {
+            peer.exchange();
+            match is_dispatched {
+                true => peer
+                    .endpoint
+                    .dispatch(peer.now, submission.clone(), Placement::default()),
+                false => peer.endpoint.submit(peer.now, &submission).unwrap(),
+            }
+        });
+        peer.exchange();
+        let errors = calls.map(|call| {
+            if let Poll::Ready(Err(StreamFailure::Job(outcome))) =
+                peer.endpoint.poll_items(peer.now, StreamOwner::Call(call))
+                && let Outcome::Response { payload, .. } = *outcome
+            {
+                return payload.decode::<Failure>().ok();
+            }
+            None
+        });
+        let mut refusal = Failure::new(
+            "this app has no memory for another stream: close some or raise its memory_max",
+        );
+        refusal.is_unavailable = true;
+        assert_eq!(errors, [None, None, Some(refusal)]);
+        open[0].assert_completes(peer);
+    }
 }

@@ -39,7 +39,7 @@ pub(super) fn check_memory(node: &Node) {
     let used = node.memory_used();
     assert!(
         used < node.memory_max() / 2,
-        "17.3.4 memory reaches the mark for eviction: {used}"
+        "17.7 memory reaches the mark for eviction: {used}"
     );
 }
 
@@ -74,18 +74,26 @@ pub(super) fn check_job(job: &Record) {
     }
     let must_fail = job.plan.error.is_some()
         || job.seen.interrupted.is_some()
+        || job.seen.has_refused_part
         || matches!(job.input.read_end, Some(Err(_)));
     assert!(
         !(must_fail && job.has_succeeded()),
         "17.5.3 a failed job succeeds: {job:?}"
     );
     let seen = &job.seen;
-    if seen.has_lost_link || seen.is_given_up || seen.is_poisoned || seen.lacked_memory {
+    if seen.has_lost_link || seen.is_given_up || seen.is_poisoned {
         return;
     }
     match &job.seen.outcome {
         Some(Outcome::Unanswered(Undelivered::Timeout)) if job.plan.timeout.is_some() => {}
         Some(Outcome::Unanswered(Undelivered::SessionLost)) if job.seen.has_new_session => {}
+        Some(Outcome::Response { payload, .. }) if seen.has_refused_part => {
+            check_refused_part(job, payload)
+        }
+        // A dispatcher tries again.
+        Some(Outcome::Response {
+            outcome, payload, ..
+        }) if seen.is_refused && job.plan.worker.is_some() => check_refusal(job, outcome, payload),
         Some(Outcome::Response { payload, .. }) if job.seen.has_started => {
             check_completion(job, payload)
         }
@@ -97,6 +105,42 @@ pub(super) fn check_job(job: &Record) {
             "17 a job is lost while its link lives: {job:?}"
         ),
     }
+}
+
+fn check_refusal(job: &Record, outcome: &nacp_proto::Outcome, response: &Payload) {
+    let why = Some("processor-rejected".into());
+    let mut refusal =
+        Failure::new("too much memory is held for this caller: retry later or raise memory_max");
+    refusal.is_unavailable = true;
+    assert!(
+        *outcome == nacp_proto::Outcome::NotOk { why }
+            && response.decode().ok() == Some(refusal)
+            && !job.seen.has_started,
+        "6.2.4 a refusal is misreported: {job:?}"
+    );
+}
+
+fn check_refused_part(job: &Record, response: &Payload) {
+    let (output, error) = (&job.output, response.decode::<Failure>().unwrap().error);
+    let is_exact = match job.plan.error {
+        Some(_) => error == "the handler has failed",
+        // The writer may have cut the output short before the refusal arrived.
+        None if !output.written.is_whole
+            && output.written.failure.is_none()
+            && error.starts_with("the output was cut short") =>
+        {
+            true
+        }
+        None => error == "a part of the output was not delivered",
+    };
+    assert!(
+        is_exact,
+        "17.1.6 a refused part is misreported: {error}, {job:?}"
+    );
+    assert!(
+        output.read_end.is_none() || output.read + 1 == output.written.items.len(),
+        "17.1.6 the output does not end at its refused part: {job:?}"
+    );
 }
 
 /// Checks a job that has started, and that nothing has given a reason to end early.
@@ -192,7 +236,7 @@ pub(super) fn check_totals(env: &Env, host: &Host) {
     let count = |reason| host.endpoint.node().totals().count_of(reason);
     assert!(
         count(Reason::MemoryMax) + count(Reason::LimitReached) == 0,
-        "17.3.4 streams exhaust the memory"
+        "17.7 streams exhaust the memory"
     );
     // The requests, signals and status reports of the jobs need some room too.
     if !env.setup.has_calls && env.setup.max_count >= 8 * env.jobs.len() {

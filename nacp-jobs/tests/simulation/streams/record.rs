@@ -27,8 +27,9 @@ pub(super) struct Seen {
     pub(super) is_poisoned: bool,
     /// Whether the caller has aborted or released it.
     pub(super) is_given_up: bool,
-    /// Whether rule 6.2.4 has refused its request or one of its parts.
-    pub(super) lacked_memory: bool,
+    /// Whether rule 6.2.4 has refused its request, or one of its parts.
+    pub(super) is_refused: bool,
+    pub(super) has_refused_part: bool,
     /// Whether the network has held back a copy of its request.
     pub(super) has_late_copy: bool,
     /// These are set if it happens between the request and the outcome.

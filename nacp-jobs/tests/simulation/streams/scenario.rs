@@ -29,6 +29,8 @@ pub(super) struct Setup {
     pub(super) has_calls: bool,
     /// Whether its faults include those that end a link.
     pub(super) ends_links: bool,
+    /// Whether a node is sometimes short of memory when a job's request or part arrives.
+    pub(super) has_shortages: bool,
 }
 
 #[derive(Debug)]
@@ -128,6 +130,7 @@ impl Setup {
             has_drains: rng.one_in(3),
             has_calls: rng.one_in(2),
             ends_links: rng.one_in(4),
+            has_shortages: false,
         }
     }
 
@@ -243,13 +246,8 @@ impl Script {
             5..14 => rng.index(scale / 2),
             _ => rng.index(30),
         };
-        // Parts need no credit. Like the calls, they must fit in the eighth of the memory that streams leave free.
-        let largest = match plan.is_plain {
-            true => setup.memory_max as usize / 8 / setup.jobs,
-            false => usize::MAX,
-        };
         Self {
-            sizes: (0..count).map(|_| size(rng).min(largest)).collect(),
+            sizes: (0..count).map(|_| size(rng)).collect(),
             write_time: rng.pick(&[0, 0, 0, 1, 20]),
             read_time: rng.pick(&[0, 0, 0, 3, 60]),
             ending: match rng.index(12) {

@@ -228,14 +228,14 @@ fn an_aborted_job_stops_waiting_for_its_acks_when_its_link_is_dropped() {
 }
 
 #[test]
-fn unused_credit_is_charged_until_its_link_is_dropped() {
+fn a_dropped_link_leaves_only_a_pair_and_its_complete_items_charged() {
     for open in BOTH_SIDES {
         let peer = &mut connect();
-        let before = peer.endpoint.node().memory_used();
-        open(peer).send(peer, 0, 0, FIVE);
-        assert!(peer.endpoint.node().memory_used() >= before + WINDOW);
+        let job = open(peer);
+        job.send(peer, 0, 0, &[FIVE, &[0, 0, 1, 0, 0x58]].concat());
+        job.send(peer, 0, 100, FIVE);
         peer.endpoint.node_mut().terminate_now(peer.now);
         peer.exchange();
-        assert_eq!(peer.endpoint.node().memory_used(), FIVE.len() as u64);
+        assert_eq!(peer.endpoint.node().memory_used(), 1536 + FIVE.len() as u64);
     }
 }

@@ -38,7 +38,8 @@ impl World {
     #[expect(clippy::disallowed_methods, reason = "virtual time needs an origin")]
     pub(super) fn new(seed: u64, is_traced: bool) -> Self {
         let mut rng = Rng::new(seed);
-        let setup = Setup::new(&mut rng);
+        let mut setup = Setup::new(&mut rng);
+        setup.has_shortages = seed % 7 == 3;
         let mut env = Env {
             setup,
             jobs: Vec::new(),
