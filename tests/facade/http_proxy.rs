@@ -1,4 +1,4 @@
-//! A password that an HTTP proxy has refused is not repeated (specification, 14.7).
+//! A connect does not repeat a password that an HTTP proxy has refused (specification, 14.7).
 
 use std::future::IntoFuture as _;
 use std::io;
@@ -26,10 +26,10 @@ struct Refusing {
 }
 
 impl Refusing {
-    async fn new(credentials: &str) -> Self {
+    async fn new() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let sockets = Sockets::default().proxy(format!("{credentials}{address}").parse().unwrap());
+        let sockets = Sockets::default().proxy(format!("ada:old@{address}").parse().unwrap());
         let refuse = async || {
             let mut near = BufReader::new(listener.accept().await.unwrap().0);
             while near.read_line(&mut String::new()).await.unwrap() > 2 {}
@@ -75,7 +75,7 @@ impl Transport for Refusing {
 
 #[tokio::test]
 async fn keep_trying_stops_once_the_password_is_refused_for_each_address() -> Outcome {
-    let proxy = Refusing::new("ada:old@").await;
+    let proxy = Refusing::new().await;
     let client = proxy.app("client").start().await?;
     let connect = client.connect("server@proxied-a,proxied-b").keep_trying();
     let error = timeout(MINUTE, connect).await?.unwrap_err();
@@ -86,7 +86,7 @@ async fn keep_trying_stops_once_the_password_is_refused_for_each_address() -> Ou
 
 #[tokio::test]
 async fn a_refused_password_is_reported_before_the_outage_of_another_address() -> Outcome {
-    let proxy = Refusing::new("ada:old@").await;
+    let proxy = Refusing::new().await;
     let client = proxy.app("client").start().await?;
     let error = client.connect("server@proxied,direct").await.unwrap_err();
     assert!(error.to_string().ends_with("HTTP status 407"), "{error}");
@@ -94,36 +94,28 @@ async fn a_refused_password_is_reported_before_the_outage_of_another_address() -
 }
 
 #[tokio::test]
-async fn connects_and_reconnects_continue_without_the_refused_address() -> Outcome {
-    let proxy = Refusing::new("ada:old@").await;
+async fn keep_trying_continues_without_the_refused_address() -> Outcome {
+    let proxy = Refusing::new().await;
     let client = proxy.app("client").start().await?;
     let connect = client.connect("server@proxied,direct").keep_trying();
     tokio::spawn(connect.into_future());
-    for _ in 0..2 {
-        sleep(MINUTE).await;
-        let server = proxy.app("server").listen("direct").start().await?;
-        sleep(MINUTE).await;
-        assert_eq!((server.links().len(), proxy.refused()), (1, 1));
-        server.terminate().await;
-    }
+    sleep(MINUTE).await;
+    let server = proxy.app("server").listen("direct").start().await?;
+    sleep(MINUTE).await;
+    assert_eq!((server.links().len(), proxy.refused()), (1, 1));
     Ok(())
 }
 
 #[tokio::test]
-async fn a_refusal_ends_reconnects_only_if_they_send_a_password() -> Outcome {
-    for (credentials, refused) in [("ada:old@", 1), ("", REFUSALS)] {
-        let proxy = Refusing::new(credentials).await;
-        let server = proxy.app("server").listen("proxied").start().await?;
-        let client = proxy.app("client").start().await?;
-        client.connect("server@proxied").await?;
-        server.terminate().await;
-        sleep(MINUTE).await;
-        assert_eq!(proxy.refused(), refused);
-
-        // The account may have been unlocked.
-        let _server = proxy.app("server").listen("proxied").start().await?;
-        client.connect("server@proxied").await?;
-        tokio::time::resume();
-    }
+async fn reconnects_outlast_a_refusal() -> Outcome {
+    let proxy = Refusing::new().await;
+    let server = proxy.app("server").listen("proxied").start().await?;
+    let client = proxy.app("client").start().await?;
+    client.connect("server@proxied").await?;
+    server.terminate().await;
+    sleep(MINUTE).await;
+    let server = proxy.app("server").listen("proxied").start().await?;
+    sleep(MINUTE).await;
+    assert_eq!((server.links().len(), proxy.refused()), (1, REFUSALS));
     Ok(())
 }

@@ -24,8 +24,6 @@ pub struct Dial {
     pub stages: Stages,
     /// Whether to retry with backoff until the app is online or the error is permanent.
     pub keeps_trying: bool,
-    /// The addresses for which a proxy has refused the password. They are not dialled again (specification, 14.7).
-    pub(crate) denied: Vec<String>,
     channel: Mutex<Option<Box<Channel>>>,
 }
 
@@ -33,16 +31,6 @@ impl Dial {
     /// Uses an established connection instead of the first dial.
     pub fn set_channel(&mut self, channel: Channel) {
         self.channel = Mutex::new(Some(Box::new(channel)));
-    }
-
-    /// Returns the positions of the addresses that may be dialled.
-    pub(crate) fn usable(&self, target: &Target) -> impl Iterator<Item = usize> {
-        let addresses = target.addresses().iter().enumerate();
-        addresses.filter_map(|(at, address)| (!self.denied.contains(address)).then_some(at))
-    }
-
-    pub(crate) fn is_denied(&self, target: &Target) -> bool {
-        self.usable(target).next().is_none()
     }
 }
 
@@ -60,7 +48,6 @@ pub(crate) struct Attempt {
     pub(crate) auth: Option<Payload>,
     pub(crate) reconnect: Reconnect,
     pub(crate) stages: Stages,
-    denied: Vec<String>,
     channel: Mutex<Option<Box<Channel>>>,
     has_registered: AtomicBool,
     /// Why the last connection failed, if that is known.
@@ -78,7 +65,6 @@ impl Attempt {
             auth: dial.auth.clone().filter(|_| target.app().is_some()),
             reconnect: dial.reconnect,
             stages: dial.stages.for_attempt(),
-            denied: dial.denied.clone(),
             channel: Mutex::new(dial.channel.lock().take()),
             has_registered: AtomicBool::new(false),
             fault: Mutex::default(),
@@ -92,7 +78,6 @@ impl Attempt {
         Dial {
             auth: self.auth.clone(),
             reconnect: Reconnect::OFF,
-            denied: self.denied.clone(),
             ..Dial::default()
         }
     }

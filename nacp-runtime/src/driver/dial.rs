@@ -45,15 +45,16 @@ impl Driver {
     pub async fn connect(
         self: &Arc<Self>,
         mut target: Target,
-        mut dial: Dial,
+        dial: Dial,
     ) -> Result<AppId, ConnectError> {
         if self.options.exposes_auth {
             target = target.expose_http_headers();
         }
         let _connecting = Connecting::new(self);
         let (mut backoff, mut logged) = (Backoff::new(Reconnect::default()), Vec::new());
+        let mut denied = Denied::default();
         loop {
-            let error = match try_addresses(self, &mut target, &mut dial).await {
+            let error = match try_addresses(self, &mut target, &dial, &mut denied).await {
                 Err(error)
                     if dial.keeps_trying && !error.is_wrong() && backoff.may_heal(&error) =>
                 {
@@ -61,7 +62,7 @@ impl Driver {
                 }
                 ended => return ended,
             };
-            if dial.is_denied(&target) || (target.addresses().len() == 1 && error.is_permanent()) {
+            if denied.covers(&target) || (target.addresses().len() == 1 && error.is_permanent()) {
                 return Err(error);
             }
             let text = error.to_string();
@@ -174,8 +175,11 @@ impl Redial {
             // Apps that have lost one address must not all move to the same next one.
             self.target.rotate(1 + (random() * others as f64) as usize);
             let began = now();
+            // A link that has worked outlasts a refusal, which may be an outage of the proxy's directory.
+            let denied = &mut Denied::default();
             // Boxed, because there is one such task for each link and it is usually idle.
-            let result = Box::pin(try_addresses(&driver, &mut self.target, &mut self.dial)).await;
+            let result =
+                Box::pin(try_addresses(&driver, &mut self.target, &self.dial, denied)).await;
             if driver.lock().dialler.handle_redialled(&self.app, began) {
                 driver.wake_senders();
             }
@@ -184,7 +188,7 @@ impl Redial {
                 continue;
             };
             tracing::debug!(app = %self.app, %error, "cannot reconnect");
-            if !self.backoff.may_heal(&error) || self.dial.is_denied(&self.target) {
+            if !self.backoff.may_heal(&error) {
                 tracing::warn!(app = %self.app, %error, "giving up reconnecting");
                 driver.drive(|state, now| state.endpoint.handle_refused(now, &self.app));
                 driver.lock().dialler.stop(&self.app);
@@ -194,15 +198,32 @@ impl Redial {
     }
 }
 
+/// The addresses for which a proxy has refused the password (specification, 14.7).
+#[derive(Default)]
+struct Denied(Vec<String>);
+
+impl Denied {
+    /// Returns the positions of the other addresses.
+    fn usable(&self, target: &Target) -> impl Iterator<Item = usize> {
+        let addresses = target.addresses().iter().enumerate();
+        addresses.filter_map(|(at, address)| (!self.0.contains(address)).then_some(at))
+    }
+
+    fn covers(&self, target: &Target) -> bool {
+        self.usable(target).next().is_none()
+    }
+}
+
 /// Tries each usable address in turn. Afterwards the one tried last is the target's first.
 async fn try_addresses(
     driver: &Arc<Driver>,
     target: &mut Target,
-    dial: &mut Dial,
+    dial: &Dial,
+    denied: &mut Denied,
 ) -> Result<AppId, ConnectError> {
-    let (mut untried, mut refusal) = (dial.usable(target).count(), None);
+    let (mut untried, mut refusal) = (denied.usable(target).count(), None);
     loop {
-        let next = dial.usable(target).next().unwrap_or(0);
+        let next = denied.usable(target).next().unwrap_or(0);
         target.rotate(next);
         let limit = (untried > 1).then_some(ADDRESS_TIMEOUT);
         let error = match try_address(driver, Attempt::new(target, dial), limit).await {
@@ -210,11 +231,11 @@ async fn try_addresses(
             ended => return ended,
         };
         if error.is_refused_password() {
-            dial.denied.push(target.address().to_owned());
+            denied.0.push(target.address().to_owned());
         }
         // A caller with its own retry loop must learn of a refused password.
         let error = refusal.unwrap_or(error);
-        if untried <= 1 || dial.is_denied(target) {
+        if untried <= 1 || denied.covers(target) {
             return Err(error);
         }
         refusal = error.is_refused_password().then_some(error);
