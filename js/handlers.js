@@ -100,7 +100,7 @@ export class Handlers {
 
   get #health() {
     const { discardedResults } = this.#attempts;
-    return discardedResults > 0 ? { discardedResults } : {};
+    return { ...(discardedResults > 0 && { discardedResults }), ...(this.#isDraining && { isDraining: true }) };
   }
 
   get decl() {

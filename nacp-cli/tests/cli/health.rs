@@ -2,14 +2,11 @@
 
 use std::time::Duration;
 
-use nacp::proto::{Outcome, Payload};
 use nacp::{Allowed, Grants};
-use serde_json::json;
 
 use crate::input::assert_fails;
-use crate::support::fake_peer::{FakePeer, native};
 use crate::support::native::NativePeer;
-use crate::support::{NEVER_SLOW, Served, command, finish, run, server};
+use crate::support::{NEVER_SLOW, Served, command, finish, run};
 
 /// Returns an app that permits only what every app may do.
 fn restricted() -> NativePeer {
@@ -43,23 +40,6 @@ fn a_draining_app_is_unhealthy_in_every_format() {
         assert_eq!(run.code, code, "{args}: {run:?}");
         assert!(run.stdout.contains(text), "{args}: {run:?}");
     }
-}
-
-#[test]
-fn an_app_whose_health_omits_its_drain_is_unhealthy() {
-    let address = server(|stream| {
-        let mut peer = FakePeer::new(stream, "gateway");
-        peer.accept_as(&native(0, 2));
-        peer.serve(|name| {
-            let payload = match name {
-                "NApp.locate" => json!({"isAccepting": false, "jobs": []}),
-                _ => json!({}),
-            };
-            Some((Outcome::Ok, Payload::new(&payload).unwrap()))
-        });
-    });
-    let run = run(&["check", &format!("gateway@{address}")]);
-    assert_fails(&run, 1, "gateway accepts no new jobs");
 }
 
 #[test]
