@@ -1,5 +1,5 @@
 // @ts-check
-// Decides when an item that exceeds its stream's window may arrive (specification, sections 17.6 and 17.7).
+// Decides when an item that exceeds its stream's window may arrive (specification, sections 17.7 and 17.8).
 //
 // Granting it whole would let a length alone take the memory of others, so it is granted in steps. But steps alone could fill the memory
 // with items of which none can finish. So once memory is short, an item needs a reservation. Unlike credit, that can be taken back.
@@ -15,7 +15,7 @@ const CONCURRENT = 5 / 8;
 /** The usage that no grant may exceed. */
 export const CEILING = 23 / 32;
 /** A link that uses so little is exempt from the ceiling, since peers can keep the usage just below their eviction. */
-const MODEST = 1 / 64;
+export const MODEST = 1 / 64;
 /** The items of one queue that may be under way. */
 const UNDER_WAY = 3 / 4;
 /** The bytes from which a stalled item needs a margin. Few items can have so many. */
@@ -35,11 +35,12 @@ const [REVIEW_DELAY, DELAY_PER_ITEM] = [20, 0.01];
  * @property {() => void} resume Asks for the next step again.
  */
 
-/** Limits the large items that one peer is sending, so that it cannot fill the wait for memory. The smallest goes first. */
+/** Limits the large items that one peer is sending, so that it cannot fill the wait for memory. */
 export class ItemQueue {
-  /** @type {LargeItem[]} The next one is last. */
+  /** @type {{ item: LargeItem, rank: number }[]} The next one is last. */
   #queued = [];
   #underWay = 0;
+  #admittedBytes = 0;
   /** Uncharged bytes that the handlers of these streams have yet to send. */
   hoard = 0;
   #max;
@@ -51,14 +52,16 @@ export class ItemQueue {
 
   /** @param {LargeItem} item */
   add(item) {
-    this.#queued.splice(partitionPoint(this.#queued, ({ size }) => size > item.size), 0, item);
+    // A smaller item may overtake it, but only for a while.
+    const rank = this.#admittedBytes + item.size;
+    this.#queued.splice(partitionPoint(this.#queued, (other) => other.rank > rank), 0, { item, rank });
     this.#admit();
   }
 
   /** @param {LargeItem} item */
   delete(item) {
     if (item.isAdmitted) this.#underWay -= item.size;
-    else this.#queued.splice(this.#queued.indexOf(item), 1);
+    else this.#queued.splice(this.#queued.findIndex((queued) => queued.item === item), 1);
     this.#admit();
   }
 
@@ -69,10 +72,11 @@ export class ItemQueue {
   }
 
   #admit() {
-    for (let item; (item = this.#queued.at(-1)); ) {
+    for (let item; (item = this.#queued.at(-1)?.item); ) {
       if (this.hoard > this.#max || this.#underWay + item.size > UNDER_WAY * this.#max) return;
       this.#queued.pop();
       this.#underWay += item.size;
+      this.#admittedBytes += item.size;
       item.isAdmitted = true;
       item.resume();
     }
@@ -88,8 +92,8 @@ export class Claims {
   /** @type {Map<LargeItem, { rest: number, expiresAt: number }>} Each as of its last renewal. */
   #reservations = new Map();
   #reserved = 0;
-  /** Whether an item waits for reservations to end, so that no later one may overtake it. */
-  #isContended = false;
+  /** The size of the first item that waits for reservations to end, or 0. No later one may overtake it. */
+  #contender = 0;
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
   #max;
@@ -107,7 +111,8 @@ export class Claims {
   handleProgress(item) {
     if (item.received >= SUBSTANTIAL * this.#max) this.#substantial.add(item);
     const reservation = this.#reservations.get(item);
-    if (reservation && reservation.rest - restOf(item) >= RENEWAL * item.size) this.#reserve(item);
+    // A trickle that suits a small item must not keep a large one waiting.
+    if (reservation && reservation.rest - restOf(item) >= RENEWAL * Math.max(item.size, this.#contender)) this.#reserve(item);
   }
 
   /**
@@ -170,9 +175,9 @@ export class Claims {
   /** @param {LargeItem} item */
   #tryReserve(item) {
     const isAlone = this.#reservations.size === 0;
-    const fits = !this.#isContended && (isAlone ? this.#fitsAlone(item) : this.#fits(item, CONCURRENT, this.#reserved));
+    const fits = this.#contender === 0 && (isAlone ? this.#fitsAlone(item) : this.#fits(item, CONCURRENT, this.#reserved));
     if (fits) this.#reserve(item);
-    else this.#isContended ||= !isAlone;
+    else if (!isAlone) this.#contender ||= item.size;
     return fits;
   }
 
@@ -194,7 +199,7 @@ export class Claims {
     if (!this.#waiting.delete(item) || this.#waiting.size > 0) return;
     clearTimeout(this.#timer);
     this.#timer = undefined;
-    this.#isContended = false;
+    this.#contender = 0;
   }
 
   #reviewSoon() {
@@ -205,7 +210,7 @@ export class Claims {
   #review() {
     const now = performance.now();
     this.#timer = undefined;
-    this.#isContended = false;
+    this.#contender = 0;
     for (const [item, { expiresAt }] of this.#reservations) if (expiresAt <= now) this.#unreserve(item);
     for (const item of this.#waiting) item.resume();
   }

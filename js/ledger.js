@@ -1,8 +1,8 @@
 // @ts-check
-// What streams hold and what they have granted, and how much more each may take (specification, sections 17.6 and 17.7).
+// What streams hold and what they have granted, and how much more each may take (specification, sections 17.7 and 17.8).
 // Only memory that exists is charged. The other sums cause no eviction or refusal.
 
-import { CEILING, Claims, ItemQueue } from "./claims.js";
+import { CEILING, Claims, ItemQueue, MODEST } from "./claims.js";
 
 export const [MIN_WINDOW, FIRST_WINDOW] = [1 << 10, 64 << 10];
 /** Estimated bytes of a pair and its job, with a smallest buffer in each direction. A worker also charges the request. */
@@ -42,7 +42,7 @@ export class Ledger {
   }
 
   get hasRoomForCall() {
-    return PAIR_COST <= this.room && (this.calls + 1) * PAIR_COST <= CALLS * this.limits.memoryMax;
+    return (this.calls + 1) * PAIR_COST <= (PAIR_COST <= this.room ? CALLS : MODEST) * this.limits.memoryMax;
   }
 }
 

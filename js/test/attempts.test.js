@@ -106,6 +106,7 @@ test("a silent hub is probed after a quarter of the lease", async (t) => {
 test("drain hands an attempt over, and ends when the hub has released it", async (t) => {
   const { app, wire, id, context, reject } = await started(t);
   const draining = app.drain();
+  assert.deepEqual((await responseTo(wire, request(wire, "NApp.health"))).payload, { isDraining: true });
   reject(context.signal.reason);
   assert.equal((await responseTo(wire, id)).payload.isUnavailable, true);
   assert.deepEqual([(await lease(wire)).isAccepting, app.isClosed], [false, false]);

@@ -1,4 +1,4 @@
-// The memory of streams, in virtual time (specification, sections 17.6 and 17.7).
+// The memory of streams, in virtual time (specification, sections 17.7 and 17.8).
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -138,6 +138,21 @@ test("17.7.4: an app's items beyond three quarters of the memory wait without a 
   assert.deepEqual([0, 4, 5, 4].map((n) => uploads[n].send()), [true, false, true, true]);
 });
 
+test("17.7.4: smaller items overtake a large one only for a while", () => {
+  const rig = new Rig({ memoryMax: 8 * MIB });
+  const link = rig.link();
+  const [large, ...small] = Array.from({ length: 9 }, () => rig.upload(link));
+  for (const upload of small) upload.announce(MIB);
+  large.announce(1.5 * MIB);
+  let overtaken = 0;
+  for (let turn = 0; turn < 100 && !large.send(); turn++) {
+    if (!small[turn % 8].send()) continue;
+    small[turn % 8].announce(MIB);
+    overtaken += 1;
+  }
+  assert.equal(overtaken, 4);
+});
+
 test("17.7.5: announced items keep no other waiting while memory is ample", async () => {
   const rig = new Rig();
   await rig.run(() => [GIB, GIB, 383 * MIB].forEach((size) => rig.upload().announce(size)));
@@ -160,6 +175,16 @@ test("17.7.6: a reservation lapses after a second without 1/256 of its item", as
     await rig.run(() => first.send(first.sent + bytes));
     assert.equal(await resumedAt(second), time);
   }
+});
+
+test("17.7.6: a trickle for a small item keeps a large one waiting for only a second", async () => {
+  const rig = new Rig({ memoryMax: 2 * MIB });
+  const [small, large] = [rig.upload(), rig.upload()];
+  rig.occupy(350 * KIB);
+  await rig.run(() => (small.announce(200 * KIB).send(small.pair.credit), large.announce(MIB).send()));
+  // 2.5 KiB a second are more than 1/256 of the small item, and less than 1/256 of the large one.
+  for (let n = 0; n < 20 && large.unused === 0; n++) await rig.run(() => small.send(small.sent + KIB), 400);
+  assert.equal(rig.clock.now, 1200);
 });
 
 test("17.7.6: a reset ends a reservation", async () => {
@@ -218,10 +243,10 @@ test("17.7.7: no large item begins while its app's handlers have more than the m
   assert.equal(upload.send(), true);
 });
 
-test("17.7.8: a caller opens no stream beyond the ceiling", () => {
+test("17.7.8: a caller opens streams beyond the ceiling only within 1/64 of its memory", () => {
   const rig = new Rig({ memoryMax: MIB });
   rig.occupy(736 * KIB - PAIR);
-  assert.deepEqual([1, 2].map((id) => rig.link().open(id, true).isClosed), [false, true]);
+  assert.deepEqual([1, 2, 3].map((id) => rig.link().open(id, true).isClosed), [false, false, true]);
 });
 
 test("without a memory limit, a large item is granted whole", () => {
