@@ -113,6 +113,7 @@ export interface StreamOptions<I = unknown> extends RequestOptions {
   /**
    * Required if the handler takes input: without it the job fails with a `TypeError`. It is first read when the handler has started,
    * except that a Node stream fills its buffer at once. A source that is known to have lost data fails the job with the kind `incomplete`.
+   * Pass a child's `stdout` itself: inside a generator or `ReadableStream.from`, its data is lost unnoticed if the child exits first.
    * A string or a byte array by itself throws a `TypeError`.
    */
   input?: StreamSource<I>;

@@ -56,7 +56,12 @@ async function* wrap(items) {
   yield* items;
 }
 
-for (const [name, inputOf] of [["by itself", (stdout) => stdout], ["in `Readable.from` a generator", (stdout) => Readable.from(wrap(stdout))]]) {
+for (const [name, inputOf] of Object.entries({
+  "by itself": (stdout) => stdout,
+  "through its iterator": (stdout) => stdout.iterator(),
+  "in `Readable.toWeb`": (stdout) => Readable.toWeb(stdout),
+  "in `Readable.from` a generator": (stdout) => Readable.from(wrap(stdout)),
+})) {
   test(`the output of a child that exits before the job starts arrives ${name}`, async () => {
     const { upload, start } = await queued();
     const child = spawn(process.execPath, ["-p", "'abc'"]);
@@ -174,6 +179,11 @@ for (const [name, create] of Object.entries({
   "a readline interface that has closed": () => used(createInterface(letters()), (lines) => once(lines, "close")),
   "a ReadableStream that was read to its end": () => used(webLetters(), collect),
   "a ReadableStream that was cancelled": () => used(new Response("abc").body, (stream) => stream.cancel()),
+  "a ReadableStream that has ended with its header": () => used(
+    new ReadableStream({ start: (controller) => (controller.enqueue("a"), controller.close()) }),
+    async (stream) => (await used(stream.getReader(), (reader) => reader.read())).releaseLock(),
+  ),
+  "the iterator of a Node stream that was read to its end": async () => (await used(letters(), collect)).iterator(),
 })) {
   test(`${name} fails the job`, async (t) => {
     const { upload, download } = await running();
@@ -233,6 +243,70 @@ test("a retry fails with an iterator that an earlier job has closed or exhausted
   await assert.rejects(link.stream("missing", {}, { input: closed }).response(), { kind: "not-found" });
   for (const input of [exhausted, array, array]) assert.equal(await upload(input), "a");
   for (const input of [closed, exhausted]) await assert.rejects(upload(input), INCOMPLETE);
+});
+
+test("a retry fails with an iterator without `return` only if an earlier job has taken items from it", async () => {
+  const { worker, link, upload, start } = await queued();
+  start();
+  worker.stream("fail", (_, { input }) => input.next().then(() => Promise.reject(new Error("disk"))), { takesInput: true });
+  const [partial, untouched] = [["a", new Promise(() => {}), "c"].values(), ["a"].values()];
+  await assert.rejects(link.stream("fail", {}, { input: partial }).response());
+  await assert.rejects(upload(partial), INCOMPLETE);
+  await assert.rejects(link.stream("missing", {}, { input: untouched }).response());
+  assert.equal(await upload(untouched), "a");
+});
+
+test("a queue that is its own iterator may be empty for a later job", async () => {
+  const { upload } = await running();
+  const items = ["a"];
+  const queue = { [Symbol.iterator]: () => queue, next: () => ({ done: items.length === 0, value: items.shift() }) };
+  assert.deepEqual([await upload(queue), await upload(queue)], ["a", ""]);
+});
+
+test("a job that never starts takes nothing from a generator, a ReadableStream or a Node stream's iterator", async () => {
+  const { link } = await pair();
+  for (const inputOf of [wrap, (items) => ReadableStream.from(items), (items) => items.iterator({ destroyOnReturn: false })]) {
+    const stream = letters();
+    await assert.rejects(link.stream("missing", {}, { input: inputOf(stream) }).response());
+    await settled();
+    assert.equal(await join(stream.pipe(new PassThrough())), "abc");
+  }
+});
+
+test("a child closes although the job with its iterator never starts", async () => {
+  const { link, start } = await queued();
+  const child = spawn(process.execPath, ["-p", "1"]);
+  const [closed, job] = [once(child, "close"), link.stream("join", {}, { input: child.stdout.iterator() })];
+  await once(child, "exit").then(settled);
+  await Promise.all([job.abort(), closed]);
+  start();
+});
+
+test("a new readline interface sends the lines after a header", async () => {
+  const { upload } = await running();
+  const input = new PassThrough().end("ab\nc");
+  await once(input, "readable");
+  input.read(1);
+  assert.equal(await upload(createInterface({ input })), "bc");
+});
+
+test("an encoding and a listener that are set just after a stream is passed apply to its buffered data", async () => {
+  const { upload } = await running();
+  const [input, seen] = [new PassThrough().end("a"), []];
+  const text = upload(input);
+  input.setEncoding("hex").on("data", (item) => seen.push(item));
+  assert.deepEqual([await text, seen], ["61", ["61"]]);
+});
+
+test("an HTTP body that is discarded after its iterator was passed fails the job", async (t) => {
+  const { upload, start } = await queued();
+  const { client, request, respond } = await post(t, "a".repeat(100_000));
+  await until(() => request.readableLength >= request.readableHighWaterMark);
+  const text = upload(request.iterator());
+  await respond();
+  client.write("b");
+  start();
+  await assert.rejects(text, INCOMPLETE);
 });
 
 test("an array that is emptied before it is read fails the job", async () => {
