@@ -30,14 +30,14 @@ pub(super) struct Subscription {
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     list: Vec<Batch>,
-    /// The index from which all batches have one name. An event that joins an earlier batch overtakes events of another name.
-    run: usize,
     bytes: u64,
 }
 
 /// Consecutive events of one name for one subscription.
 #[derive(Debug)]
 pub(crate) struct Batch {
+    /// The index from which all batches up to this one have its name. An event that joins an earlier batch overtakes another name.
+    run: usize,
     subscription: MessageId,
     pattern: Text,
     name: Text,
@@ -150,20 +150,20 @@ impl Inbound {
         may_overtake: impl FnOnce() -> bool,
     ) -> Result<(), Undelivered> {
         let subscription = receiving(cx, self.subscriptions.get_mut(id), name)?;
-        let Batches { list, run, .. } = &mut self.batches;
+        let list = &mut self.batches.list;
+        let run = list.last().map_or(0, |last| last.run);
         let last = subscription
             .batch
-            .filter(|index| *index >= *run || may_overtake());
+            .filter(|index| *index >= run || may_overtake());
         let last = last.and_then(|index| list.get_mut(index));
         if let Some(batch) = last.filter(|batch| batch.accepts(name, payload)) {
             batch.bytes += payload.len();
             batch.payloads.push(payload.clone());
         } else {
-            if list.last().is_some_and(|last| last.name != *name) {
-                *run = list.len();
-            }
+            let continues_run = list.last().is_some_and(|last| last.name == *name);
             subscription.batch = Some(list.len());
             list.push(Batch {
+                run: if continues_run { run } else { list.len() },
                 subscription: id.clone(),
                 pattern: subscription.pattern.clone(),
                 name: name.clone(),
