@@ -254,7 +254,7 @@ async fn middleware_sees_the_failure_of_a_handler_that_ignores_a_reset() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn middleware_sees_a_caller_leave_before_it_has_the_last_item() {
+async fn middleware_does_not_wait_for_a_caller_to_read_the_last_item() {
     async fn large(_: JobContext, (): (), mut output: Sender<String>) -> Out {
         Ok(output.send("x".repeat(10_000)).await?)
     }
@@ -266,11 +266,9 @@ async fn middleware_sees_a_caller_leave_before_it_has_the_last_item() {
         .await
         .unwrap();
     assert_eq!(log.take().await, ["a client f"]);
+    // A middleware that was still waiting would now log an error.
     app.terminate().await;
-    assert_eq!(
-        log.take().await,
-        ["a: the job was interrupted before its streams were complete"]
-    );
+    assert_eq!(log.take().await, [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]

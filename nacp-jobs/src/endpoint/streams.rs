@@ -80,10 +80,11 @@ impl Endpoint {
         self.streams.check_written(owner)
     }
 
-    /// Polls whether a handler's success stands, which is known once its output is delivered or has failed (specification, 17.5).
+    /// Polls whether a handler's success stands, which is known once its output is closed or has failed (specification, 17.5).
     /// [`Effect::Writable`] says when to poll again. A run without streams succeeds at once.
     ///
     /// It lets a driver observe the outcome before it calls [`handle_returned`](Self::handle_returned), which applies the same rules.
+    /// It does not wait for the caller to read, so the job can still fail if that leaves.
     pub fn poll_success(&mut self, now: Instant, run: RunId) -> Poll<Result<(), Failure>> {
         self.streams(now).poll_success(run)
     }

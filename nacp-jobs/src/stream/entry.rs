@@ -63,8 +63,13 @@ pub(super) struct Serving {
 }
 
 impl Serving {
+    /// Returns whether a sender that has outlived its handler can still change the outcome.
+    pub(super) fn is_sending(&self, pair: &Pair) -> bool {
+        self.has_writer && !self.may_respond(pair)
+    }
+
     /// Returns whether a response would no longer overtake the output.
-    pub(super) fn may_respond(&self, pair: &Pair) -> bool {
+    fn may_respond(&self, pair: &Pair) -> bool {
         let sender = pair.sender();
         match self.interrupted {
             _ if pair.sent().is_some() => true,
@@ -232,7 +237,7 @@ impl Entry {
     pub(super) fn wake(&mut self, io: &mut Io, owner: StreamOwner) {
         if let Role::Worker(serving) = &mut self.role
             && serving.awaits_success
-            && serving.may_respond(&self.pair)
+            && !serving.is_sending(&self.pair)
         {
             serving.awaits_success = false;
             io.emit(Effect::Writable(owner));

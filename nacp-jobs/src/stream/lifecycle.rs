@@ -125,12 +125,10 @@ impl Streams {
         else {
             return Poll::Ready(Ok(()));
         };
-        if serving.may_respond(pair) {
+        if !serving.is_sending(pair) {
             return Poll::Ready(serving.defect.map(Failure::new).map_or(Ok(()), Err));
         }
-        if !std::mem::replace(&mut serving.awaits_success, true) {
-            pair.hurry();
-        }
+        serving.awaits_success = true;
         Poll::Pending
     }
 

@@ -86,7 +86,7 @@ impl Incoming {
 
     /// Runs the remaining middleware and the handler, and returns the encoded result.
     ///
-    /// If a handler with streams succeeds, this also waits until its output is delivered, even from another task.
+    /// If a handler succeeds after moving its stream's sender to another task, this also waits until that stream has ended.
     ///
     /// A handler with streams runs at most once: a retry gets its first outcome. Unless it succeeds, its caller gets an error even if
     /// the middleware returns `Ok`. A result that a handler sends early with `respond` does not pass through middleware, and a retry

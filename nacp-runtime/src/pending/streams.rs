@@ -11,6 +11,6 @@ pub(crate) type StreamWakers = HashMap<(StreamOwner, Half), Waker>;
 pub(crate) enum Half {
     Writer,
     Reader,
-    /// The task of a handler that has returned, while its output is delivered.
+    /// The task of a handler that has returned, while another task sends its output.
     Delivery,
 }

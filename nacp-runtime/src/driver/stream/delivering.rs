@@ -10,7 +10,7 @@ use crate::driver::handler::{Handler, Wrappable};
 use crate::driver::{Flush, Invocation};
 use crate::pending::streams::Half;
 
-/// Holds a handler's success until its streams can no longer fail, so that middleware and metrics see what the caller gets.
+/// Holds a handler's success until its output has ended, so that middleware and metrics see a stream that is cut short.
 pub(in crate::driver) struct Delivering(pub(in crate::driver) Arc<dyn Wrappable>);
 
 impl Handler for Delivering {
