@@ -38,7 +38,7 @@ The command waits up to --timeout for a matching subscription, and exits with 1
 if there is none. Standard input is read to its end, or until an explicit
 --timeout expires.
 
-The slowest subscriber sets the pace. An event counts as delivered once its app
+The slowest connection sets the pace. An event counts as delivered once its app
 has confirmed it. If an app does not within --timeout, the exit code is 5, and
 if its connection breaks first, 6."#;
 
@@ -195,7 +195,7 @@ impl<'a> Emitter<'a> {
             if peer.is_some() {
                 self.delivery.check()?;
             }
-            if self.delivery.send(peer, name, payload).await? {
+            if self.delivery.send(peer, name, payload).await {
                 return Ok(());
             }
             let subscribed = timeout_at(deadline, self.answered.notified());

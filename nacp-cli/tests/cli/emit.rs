@@ -116,7 +116,7 @@ fn a_burst_beyond_the_window_is_delivered_whole() {
 }
 
 #[test]
-fn emit_waits_for_a_subscriber_that_is_offline() {
+fn emit_waits_for_an_offline_subscriber_and_does_not_delay_the_others() {
     let (mut emit, target) = listen();
     let (app, address) = target.split_once('@').unwrap();
     let peer = NativePeer::start("reader", |app| app.reconnect(Reconnect::OFF));
@@ -139,8 +139,10 @@ fn emit_waits_for_a_subscriber_that_is_offline() {
     let links = || run(&["call", "-t", address, "NApp.links"]).stdout;
     eventually(|| links().contains("offline"));
 
+    let (other, prompt) = subscribe("other", &target, |app| app);
     let input = Vec::from_iter((0..50).map(|number| format!("a:b {number}"))).join("\n");
     write!(emit.stdin.take().unwrap(), "{input}").unwrap();
+    assert_eq!(other.runtime.block_on(prompt.take(50).count()), 50);
     assert!(links().contains("offline"));
     peer.runtime.block_on(async {
         peer.node.connect(&*target).await.unwrap();
@@ -152,7 +154,7 @@ fn emit_waits_for_a_subscriber_that_is_offline() {
         }
     });
     let run = finish(emit);
-    assert_eq!((run.code, &*run.stdout), (0, "50 emitted, 50 delivered\n"));
+    assert_eq!((run.code, &*run.stdout), (0, "50 emitted, 100 delivered\n"));
 }
 
 #[test]

@@ -8,16 +8,15 @@ use std::{fmt, mem};
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use nacp::transport::deadline::{timeout, timeout_at};
-use nacp::{AppId, LinkWatch, NApp, NotifyError, Payload, Undelivered};
+use nacp::transport::deadline::timeout_at;
+use nacp::{AppId, LinkState, LinkWatch, NApp, NotifyError, Payload, Undelivered};
 use serde::Serialize;
-use tokio::task::unconstrained;
+use tokio::task::{JoinHandle, unconstrained};
 use tokio::time::{Instant, sleep_until};
 
 use super::receipt::{self, Receipt};
 use crate::error::exit::Exit;
 use crate::error::failure::Failure;
-use crate::escape::escaped;
 
 /// Events are confirmed in rounds, which end at this size.
 const ROUND_BYTES: usize = 32 << 10;
@@ -34,6 +33,11 @@ const MAX_BYTES: usize = 4 << 20;
 /// About what a notify adds to its name and payload.
 const ENVELOPE_BYTES: usize = 256;
 
+/// So many events may wait for an offline app before it delays the others. They fit its backlog.
+const MAX_PARKED: usize = 512;
+
+type Sent = Result<usize, NotifyError>;
+
 pub(super) struct Delivery<'a> {
     node: &'a NApp,
     timeout: Duration,
@@ -44,6 +48,10 @@ pub(super) struct Delivery<'a> {
     open_until: Instant,
     /// The rounds that wait for receipts, oldest first.
     rounds: VecDeque<Round<BoxFuture<'static, Receipt>>>,
+    /// When the oldest of them times out, once it has been awaited.
+    round_deadline: Option<Instant>,
+    /// The sends that wait for offline apps. Each counts as one unconfirmed event.
+    parked: BTreeMap<AppId, (Vec<JoinHandle<Sent>>, LinkWatch)>,
     /// The first loss.
     failure: Option<Failure>,
 }
@@ -76,6 +84,8 @@ impl<'a> Delivery<'a> {
             },
             open_until: Instant::now(),
             rounds: VecDeque::new(),
+            round_deadline: None,
+            parked: BTreeMap::new(),
             failure: None,
         }
     }
@@ -103,17 +113,36 @@ impl<'a> Delivery<'a> {
         peer: Option<&AppId>,
         name: &str,
         payload: &Payload,
-    ) -> Result<bool, Failure> {
+    ) -> bool {
         let apps = match peer {
-            Some(peer) => vec![peer.clone()],
-            None => self.node.links().into_iter().map(|link| link.app).collect(),
+            Some(peer) => vec![(peer.clone(), false)],
+            None => {
+                let links = self.node.links().into_iter();
+                links
+                    .map(|link| (link.app, link.state != LinkState::Online))
+                    .collect()
+            }
         };
-        let before = self.counts.unconfirmed;
-        for app in &apps {
-            self.notify(app, name, payload).await?;
+        let dropped = self
+            .parked
+            .keys()
+            .filter(|app| self.node.link(app).is_none());
+        for app in Vec::from_iter(dropped.cloned()) {
+            self.unpark(&app, Instant::now() + self.timeout).await;
         }
-        if self.counts.unconfirmed == before {
-            return Ok(false);
+        let mut has_subscriber = false;
+        for (app, is_offline) in &apps {
+            let has_room = self
+                .parked
+                .get(app)
+                .is_none_or(|it| it.0.len() < MAX_PARKED);
+            has_subscriber |= match *is_offline && has_room {
+                true => self.park(app, name, payload),
+                false => self.notify(app, name, payload).await,
+            };
+        }
+        if !has_subscriber {
+            return false;
         }
         self.counts.emitted += 1;
         self.open.bytes += ENVELOPE_BYTES + name.len() + payload.len();
@@ -121,7 +150,7 @@ impl<'a> Delivery<'a> {
         if is_due || self.open.bytes >= ROUND_BYTES {
             self.end_round();
         }
-        Ok(true)
+        true
     }
 
     /// Collects receipts while it waits for `work`.
@@ -146,40 +175,95 @@ impl<'a> Delivery<'a> {
     /// Waits for the remaining receipts: until `deadline`, or else for the timeout each.
     pub(super) async fn finish(&mut self, deadline: Option<Instant>) {
         self.end_round();
+        let returned_by = deadline.unwrap_or_else(|| Instant::now() + self.timeout);
+        while let Some(app) = self.parked.keys().next().cloned() {
+            self.unpark(&app, returned_by).await;
+            self.end_round();
+        }
         while !self.rounds.is_empty() {
             self.settle_round(deadline).await;
         }
     }
 
-    async fn notify(&mut self, app: &AppId, name: &str, payload: &Payload) -> Result<(), Failure> {
-        let known = self.open.apps.remove(app);
-        let (mut hits, changes) = known.unwrap_or_else(|| (0, self.node.watch_links()));
-        match timeout(self.timeout, self.node.notify(app, name, payload)).await {
-            Ok(Ok(more)) => {
-                hits += more as u64;
-                self.counts.unconfirmed += more as u64;
-            }
-            Ok(Err(
-                NotifyError::NotSubscribed | NotifyError::Undelivered(Undelivered::Discarded),
-            )) => {}
-            Ok(Err(NotifyError::Encode(error))) => return Err(Failure::usage(error.to_string())),
-            Ok(Err(error)) => {
-                self.counts.unconfirmed += 1;
-                self.lose(format!(
-                    "{} was not delivered to {app}: {error}",
-                    escaped(name)
-                ));
-            }
-            Err(_) => {
-                self.counts.unconfirmed += 1;
+    /// Queues an event without waiting for its app to return. Returns whether the app subscribes to it.
+    fn park(&mut self, app: &AppId, name: &str, payload: &Payload) -> bool {
+        let (node, to, name, payload) = (
+            self.node.clone(),
+            app.clone(),
+            name.to_owned(),
+            payload.clone(),
+        );
+        let changes = node.watch_links();
+        let mut sending = async move { node.notify(&to, &name, &payload).await }.boxed();
+        // The first poll gives it its place in the order.
+        if let Some(sent) = unconstrained(&mut sending).now_or_never() {
+            self.open.apps.entry(app.clone()).or_insert((0, changes));
+            return self.record(app, sent);
+        }
+        let (sends, _) = self
+            .parked
+            .entry(app.clone())
+            .or_insert_with(|| (Vec::new(), changes));
+        sends.push(tokio::spawn(sending));
+        self.counts.unconfirmed += 1;
+        true
+    }
+
+    /// Waits until an app's parked events have left, and adds them to the open round. Returns `false` if it gives up.
+    async fn unpark(&mut self, app: &AppId, deadline: Instant) -> bool {
+        let Some((sends, changes)) = self.parked.remove(app) else {
+            return true;
+        };
+        // These events have a watch of their own.
+        self.end_round();
+        self.open.apps.insert(app.clone(), (0, changes));
+        for sending in sends {
+            let Ok(Ok(sent)) = timeout_at(deadline, sending).await else {
                 self.give_up(app);
-                return Ok(());
+                return false;
+            };
+            self.counts.unconfirmed -= 1;
+            self.record(app, sent);
+        }
+        true
+    }
+
+    /// Returns whether the app subscribes to the event.
+    async fn notify(&mut self, app: &AppId, name: &str, payload: &Payload) -> bool {
+        let deadline = Instant::now() + self.timeout;
+        if self.unpark(app, deadline).await {
+            self.open
+                .apps
+                .entry(app.clone())
+                .or_insert_with(|| (0, self.node.watch_links()));
+            match timeout_at(deadline, self.node.notify(app, name, payload)).await {
+                Ok(sent) => return self.record(app, sent),
+                Err(_) => self.give_up(app),
             }
         }
-        if hits > 0 {
-            self.open.apps.insert(app.clone(), (hits, changes));
+        self.counts.unconfirmed += 1;
+        true
+    }
+
+    /// Counts a send in the open round. Returns whether the app subscribes to its event.
+    fn record(&mut self, app: &AppId, sent: Sent) -> bool {
+        match sent {
+            Ok(hits) => {
+                self.open
+                    .apps
+                    .entry(app.clone())
+                    .and_modify(|it| it.0 += hits as u64);
+                self.counts.unconfirmed += hits as u64;
+            }
+            Err(NotifyError::NotSubscribed | NotifyError::Undelivered(Undelivered::Discarded)) => {
+                return false;
+            }
+            Err(error) => {
+                self.counts.unconfirmed += 1;
+                self.lose(format!("an event was not delivered to {app}: {error}"));
+            }
         }
-        Ok(())
+        true
     }
 
     fn end_round(&mut self) {
@@ -187,8 +271,10 @@ impl<'a> Delivery<'a> {
         let bytes = mem::take(&mut self.open.bytes);
         let mut apps = BTreeMap::new();
         for (app, (hits, changes)) in mem::take(&mut self.open.apps) {
-            let receipt = receipt::request(self.node, &app, changes);
-            apps.insert(app, (hits, receipt));
+            if hits > 0 {
+                let receipt = receipt::request(self.node, &app, changes);
+                apps.insert(app, (hits, receipt));
+            }
         }
         if !apps.is_empty() {
             self.rounds.push_back(Round { bytes, apps });
@@ -197,7 +283,13 @@ impl<'a> Delivery<'a> {
 
     /// Waits for the receipts of the oldest round. Cancel safe.
     async fn settle_round(&mut self, deadline: Option<Instant>) {
-        let deadline = deadline.unwrap_or_else(|| Instant::now() + self.timeout);
+        if self.rounds.is_empty() {
+            return;
+        }
+        let own = self
+            .round_deadline
+            .get_or_insert_with(|| Instant::now() + self.timeout);
+        let deadline = deadline.unwrap_or(*own);
         while let Some(mut entry) = self.rounds.front_mut().and_then(|it| it.apps.first_entry()) {
             let receipt = timeout_at(deadline, &mut entry.get_mut().1).await;
             let (app, (hits, _)) = entry.remove_entry();
@@ -214,6 +306,7 @@ impl<'a> Delivery<'a> {
             }
         }
         self.rounds.pop_front();
+        self.round_deadline = None;
     }
 
     fn lose(&mut self, message: String) {
