@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use nacp::proto::{Outcome, Payload};
 use nacp::{Allowed, Grants};
+use serde_json::json;
 
 use crate::input::assert_fails;
+use crate::support::fake_peer::FakePeer;
 use crate::support::native::NativePeer;
-use crate::support::{NEVER_SLOW, Served, command, finish, run};
+use crate::support::{NEVER_SLOW, Served, command, finish, run, server};
 
 /// Returns an app that permits only what every app may do.
 fn restricted() -> NativePeer {
@@ -54,6 +57,29 @@ fn nagios_shows_every_warning() {
         );
         assert!(run.stdout.contains("subscription was refused"), "{run:?}");
     }
+}
+
+#[test]
+fn advice_on_speed_is_shown_without_an_alert() {
+    let address = server(|stream| {
+        let mut peer = FakePeer::new(stream, "gateway");
+        peer.accept();
+        peer.serve(|name| {
+            std::thread::sleep(Duration::from_millis(60));
+            let payload = Payload::new(&json!({"events": [], "abilities": []})).unwrap();
+            Some((
+                Outcome::Ok,
+                if name == "NApp.heartbeat" {
+                    Payload::new(&true).unwrap()
+                } else {
+                    payload
+                },
+            ))
+        });
+    });
+    let run = run(&["probe", "--nagios", "-n2", &format!("gateway@{address}")]);
+    let text = "NACP OK - gateway is well; heartbeat: this is slow for loopback";
+    assert!(run.code == 0 && run.stdout.starts_with(text), "{run:?}");
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn connect(seen: &Seen) -> Option<Stage> {
     let failed = resolved.addrs.iter().position(|addr| *addr == remote);
     Some(match failed.unwrap_or(0) {
         0 => stage,
-        failed => stage.warn(format!(
+        failed => stage.advise(format!(
             "{failed} other address(es) of this host failed, which slows down every connection"
         )),
     })

@@ -118,7 +118,7 @@ pub(super) async fn heartbeat(
     let is_delayed = is_local(probe) && summary.p50_ms >= millis(DELAYED_ACK);
     Ok(match checks.warn {
         Some(limit) if is_over(&limit) => stage.warn(too_slow(limit)),
-        None if is_delayed => stage.warn(
+        None if is_delayed => stage.advise(
             "this is slow for loopback: the app may write header and body separately without \
              TCP_NODELAY, as TypeScript apps do",
         ),

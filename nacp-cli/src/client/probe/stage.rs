@@ -60,6 +60,9 @@ pub(crate) struct Stage {
     pub(crate) detail: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) hint: Option<String>,
+    /// Whether its warning is only advice on speed, which no monitor should raise an alert for.
+    #[serde(skip)]
+    pub(crate) is_advice: bool,
 }
 
 impl Stage {
@@ -74,6 +77,7 @@ impl Stage {
             ms: took.map(millis),
             detail: Some(detail.into()).filter(|detail| !detail.is_empty()),
             hint: None,
+            is_advice: false,
         }
     }
 
@@ -83,6 +87,12 @@ impl Stage {
         self.status = Status::Warn;
         self.hint = Some(hint.into());
         self
+    }
+
+    #[must_use]
+    pub(super) fn advise(mut self, hint: impl Into<String>) -> Self {
+        self.is_advice = true;
+        self.warn(hint)
     }
 
     pub(crate) fn hint(&self) -> &str {
@@ -96,6 +106,7 @@ impl Stage {
             ms: took.map(millis),
             detail: Some(failure.message.clone()),
             hint: failure.hint.clone(),
+            is_advice: false,
         }
     }
 
@@ -106,6 +117,7 @@ impl Stage {
             ms: None,
             detail: None,
             hint: None,
+            is_advice: false,
         }
     }
 }

@@ -22,12 +22,17 @@ pub(super) fn conclude(
     };
     let heartbeat = report.as_ref().and_then(Report::heartbeat);
     let warnings = report.as_ref().and_then(Report::warnings_in_short);
+    let is_alert = report
+        .iter()
+        .flat_map(Report::warnings)
+        .any(|it| !it.is_advice);
     let (code, verdict) = match (&failure, warnings) {
         (Some(failure), _) => of_failure(failure),
-        (None, Some(warnings)) => (1, format!("WARNING - {warnings}")),
-        (None, None) => {
+        (None, Some(warnings)) if is_alert => (1, format!("WARNING - {warnings}")),
+        (None, advice) => {
+            let advice = advice.map_or_else(String::new, |it| format!("; {it}"));
             let app = report.as_ref().and_then(Report::app).unwrap_or_default();
-            (0, format!("OK - {} is well", escaped(app)))
+            (0, format!("OK - {} is well{advice}", escaped(app)))
         }
     };
     let verdict = verdict.replace('|', "/");
