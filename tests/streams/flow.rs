@@ -322,7 +322,7 @@ async fn a_client_without_memory_refuses_the_next_stream_and_keeps_its_link() {
         refusal.to_string(),
         "refused: this app has no memory for another stream: close some or raise its memory_max"
     );
-    assert_eq!(open.len(), 130);
+    assert_eq!(open.len(), 131);
     for (input, output) in open {
         input.send_from(source([item.clone()])).await.unwrap();
         assert_eq!(drain(output).await, (vec![item.clone()], "end".into()));
