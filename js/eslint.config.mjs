@@ -5,7 +5,9 @@ import globals from "globals";
 
 /** Files that predate the linter. Do not add to this list. */
 const UNCHECKED = [
-  "js/{callback,cbor,error,frames,handlers,job,link,nacp,node,outbox,registering,run,sockets,stream}.js",
+  "js/nacp.js",
+  "js/src/{base/{callback,error,stream},wire/{cbor,frames},transport/{node,sockets},delivery/outbox}.js",
+  "js/src/{jobs/{job,run},link/link,routing/registering,worker/handlers}.js",
   "js/test/{apps,cli,field,page,peer}.js",
   "js/test/{cbor,console,frames,guide,jobs,links,mcp,meeting,readme}.test.js",
   "nacp-cli/console/console.js",
@@ -25,7 +27,7 @@ export default [
   js.configs.recommended,
   { rules: { eqeqeq: "error", "no-var": "error", "prefer-const": "error" } },
   {
-    files: ["js/*.js", "js/examples/**/*.js", "nacp-cli/console/*.mjs"],
+    files: ["js/*.js", "js/src/**/*.js", "js/examples/**/*.js", "nacp-cli/console/*.mjs"],
     languageOptions: { globals: globals["shared-node-browser"] },
     plugins: { local: { rules: { "ts-check": requireTsCheck } } },
     rules: { "local/ts-check": "error" },

@@ -1,9 +1,9 @@
 // The members of `NApp` that other modules of this package use. `nacp.d.ts` hides them from the type checker.
 
-import type { Throttle } from "./admission.js";
-import type { Limits } from "./limits.js";
-import type { Link } from "./link.js";
-import type { Memory } from "./memory.js";
+import type { Throttle } from "./src/transport/admission.js";
+import type { Limits } from "./src/base/limits.js";
+import type { Link } from "./src/link/link.js";
+import type { Memory } from "./src/base/memory.js";
 import type { Decl, Options, Warning } from "./nacp.js";
 
 export interface App extends Pick<Options, "admit"> {

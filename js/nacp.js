@@ -1,28 +1,28 @@
 // NACP for browsers and Node: calls, long jobs and events between apps that survive broken connections.
 // The protocol: docs/protocol.md in the repository.
 
-import { normalizeAddress } from "./address.js";
-import { Throttle, Unregistered } from "./admission.js";
-import { call } from "./callback.js";
-import { decode, encodeMessage } from "./cbor.js";
-import { DedupWindow } from "./collections.js";
-import { Dialler } from "./dialler.js";
-import { RequestError } from "./error.js";
-import { checkFields } from "./fields.js";
-import { Handlers } from "./handlers.js";
-import { Ledger } from "./ledger.js";
-import { PROTOCOL, resolveLimits } from "./limits.js";
-import { Link } from "./link.js";
-import { Memory } from "./memory.js";
-import { accept } from "./registering.js";
-import { Router } from "./router.js";
-import { checkProxy, dial, listen } from "./sockets.js";
-import { Deadline, MAX_TIMER, Sleeper } from "./timer.js";
-import { rejectCooperatively } from "./turn.js";
-import { fits } from "./validation.js";
+import { normalizeAddress } from "./src/transport/address.js";
+import { Throttle, Unregistered } from "./src/transport/admission.js";
+import { call } from "./src/base/callback.js";
+import { decode, encodeMessage } from "./src/wire/cbor.js";
+import { DedupWindow } from "./src/base/collections.js";
+import { Dialler } from "./src/routing/dialler.js";
+import { RequestError } from "./src/base/error.js";
+import { checkFields } from "./src/base/fields.js";
+import { Handlers } from "./src/worker/handlers.js";
+import { Ledger } from "./src/streams/ledger.js";
+import { PROTOCOL, resolveLimits } from "./src/base/limits.js";
+import { Link } from "./src/link/link.js";
+import { Memory } from "./src/base/memory.js";
+import { accept } from "./src/routing/registering.js";
+import { Router } from "./src/routing/router.js";
+import { checkProxy, dial, listen } from "./src/transport/sockets.js";
+import { Deadline, MAX_TIMER, Sleeper } from "./src/base/timer.js";
+import { rejectCooperatively } from "./src/base/turn.js";
+import { fits } from "./src/wire/validation.js";
 
-export { Tagged } from "./cbor.js";
-export { RequestError, StreamError } from "./error.js";
+export { Tagged } from "./src/wire/cbor.js";
+export { RequestError, StreamError } from "./src/base/error.js";
 
 const DEFAULTS = {
   /** Milliseconds until an unacknowledged message counts as lost, with its connection. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { parseTarget } from "../address.js";
+import { parseTarget } from "../src/transport/address.js";
 import { NApp } from "../nacp.js";
 import { WireApp, made, native } from "./apps.js";
 import { virtualTime } from "./scenario.js";

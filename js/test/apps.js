@@ -2,10 +2,10 @@
 
 import { after } from "node:test";
 
-import { decode, encode } from "../cbor.js";
-import { Assembler, frames } from "../frames.js";
+import { decode, encode } from "../src/wire/cbor.js";
+import { Assembler, frames } from "../src/wire/frames.js";
 import { NApp } from "../nacp.js";
-import { Stream } from "../stream.js";
+import { Stream } from "../src/base/stream.js";
 import { reservedAddress } from "./port.js";
 
 const apps = [];

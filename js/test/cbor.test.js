@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
-import { Encoded, Tagged, decode, encode, encodeMessage } from "../cbor.js";
+import { Encoded, Tagged, decode, encode, encodeMessage } from "../src/wire/cbor.js";
 
 const vectors = new URL("../../nacp-proto/tests/vectors/", import.meta.url);
 const bytes = (hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => parseInt(byte, 16));

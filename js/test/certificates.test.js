@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { connect } from "node:tls";
 
-import { dial } from "../sockets.js";
+import { dial } from "../src/transport/sockets.js";
 import { Client } from "./client.js";
 import { member, run, server, tempFolder } from "./network.js";
 

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { WebSocket } from "ws";
 
-import { FULL, WebChannel } from "../channel.js";
+import { FULL, WebChannel } from "../src/transport/channel.js";
 import { member } from "./network.js";
 import { settled, virtualTime } from "./scenario.js";
 

@@ -2,8 +2,8 @@
 
 import { connect } from "node:net";
 
-import { decode, encode } from "../cbor.js";
-import { Assembler, Cutter, frames } from "../frames.js";
+import { decode, encode } from "../src/wire/cbor.js";
+import { Assembler, Cutter, frames } from "../src/wire/frames.js";
 
 export class Client {
   #waiting = new Map();

@@ -8,9 +8,9 @@ import assert from "node:assert/strict";
 import { realpathSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
-import { encode } from "../cbor.js";
-import { frames } from "../frames.js";
-import { DEFAULT_LIMITS, PROTOCOL } from "../limits.js";
+import { encode } from "../src/wire/cbor.js";
+import { frames } from "../src/wire/frames.js";
+import { DEFAULT_LIMITS, PROTOCOL } from "../src/base/limits.js";
 import { Client } from "./client.js";
 
 /** A string of `bytes` bytes that has fewer characters. */

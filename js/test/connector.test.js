@@ -6,7 +6,7 @@ import { once } from "node:events";
 import net from "node:net";
 import { test } from "node:test";
 
-import { dial } from "../sockets.js";
+import { dial } from "../src/transport/sockets.js";
 import { member } from "./network.js";
 import { reservedAddress } from "./port.js";
 import { range, settled, virtualTime, watch } from "./scenario.js";

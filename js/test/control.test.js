@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { add } from "../batches.js";
+import { add } from "../src/jobs/batches.js";
 import { never, pair } from "./apps.js";
 import { collect, configuredHub, crash, eventually, hub, member } from "./network.js";
 

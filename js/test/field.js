@@ -8,11 +8,11 @@ import { connect, createServer } from "node:net";
 
 import { decode, encode } from "cbor-x";
 
-import { Encoded } from "../cbor.js";
-import { DedupWindow } from "../collections.js";
-import { Link } from "../link.js";
+import { Encoded } from "../src/wire/cbor.js";
+import { DedupWindow } from "../src/base/collections.js";
+import { Link } from "../src/link/link.js";
 import { NApp } from "../nacp.js";
-import { TcpChannel } from "../node.js";
+import { TcpChannel } from "../src/transport/node.js";
 
 /** The recursion depth that stands for an endless loop, which would hang the test as well. */
 const ENDLESS = 50;

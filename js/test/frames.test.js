@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Assembler, Cutter, frames } from "../frames.js";
+import { Assembler, Cutter, frames } from "../src/wire/frames.js";
 
 const message = Uint8Array.from({ length: 1000 }, (_, n) => n);
 

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 import { WebSocketServer } from "ws";
 
-import { WebChannel } from "../channel.js";
+import { WebChannel } from "../src/transport/channel.js";
 import { NApp } from "../nacp.js";
 import { made } from "./apps.js";
 

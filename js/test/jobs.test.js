@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
-import { Stream } from "../stream.js";
+import { Stream } from "../src/base/stream.js";
 import { Wire, dialled, made, native, never, pair, until } from "./apps.js";
 
 /** What is told of a job: its reports with their numbers, and the answer. */

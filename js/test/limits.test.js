@@ -5,9 +5,9 @@ import { Server } from "node:net";
 import { test } from "node:test";
 import { inspect } from "node:util";
 
-import { Unregistered, sourceOf } from "../admission.js";
-import { encode } from "../cbor.js";
-import { frames } from "../frames.js";
+import { Unregistered, sourceOf } from "../src/transport/admission.js";
+import { encode } from "../src/wire/cbor.js";
+import { frames } from "../src/wire/frames.js";
 import { NApp } from "../nacp.js";
 import { Wire, WireApp, made, native, never, pair } from "./apps.js";
 import { Client } from "./client.js";

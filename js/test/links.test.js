@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { test } from "node:test";
 
-import { decode, encode } from "../cbor.js";
-import { frames } from "../frames.js";
+import { decode, encode } from "../src/wire/cbor.js";
+import { frames } from "../src/wire/frames.js";
 import { NApp } from "../nacp.js";
 import { CutApp, made, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";

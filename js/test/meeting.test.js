@@ -7,11 +7,11 @@ import { mock, test } from "node:test";
 
 import WebSocket from "ws";
 
-import { encode } from "../cbor.js";
-import { WebChannel } from "../channel.js";
-import { frames } from "../frames.js";
+import { encode } from "../src/wire/cbor.js";
+import { WebChannel } from "../src/transport/channel.js";
+import { frames } from "../src/wire/frames.js";
 import { NApp } from "../nacp.js";
-import { TcpChannel } from "../node.js";
+import { TcpChannel } from "../src/transport/node.js";
 import { Wire, WireApp, dialled, made, native, never } from "./apps.js";
 import { virtualTime } from "./scenario.js";
 

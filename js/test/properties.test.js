@@ -7,13 +7,13 @@ import { test } from "node:test";
 import fc from "fast-check";
 
 import { parse, print } from "../../nacp-cli/console/json.mjs";
-import { isLocal, parseTarget } from "../address.js";
-import { Tagged, decode, encode } from "../cbor.js";
-import { digest } from "../digest.js";
-import { Assembler, Cutter, FrameError, frames } from "../frames.js";
+import { isLocal, parseTarget } from "../src/transport/address.js";
+import { Tagged, decode, encode } from "../src/wire/cbor.js";
+import { digest } from "../src/worker/digest.js";
+import { Assembler, Cutter, FrameError, frames } from "../src/wire/frames.js";
 import { NApp } from "../nacp.js";
-import { sha256 } from "../sha256.js";
-import { Stream, matches } from "../stream.js";
+import { sha256 } from "../src/base/sha256.js";
+import { Stream, matches } from "../src/base/stream.js";
 import { Wire, native } from "./apps.js";
 import { range, request, responseTo, settled } from "./scenario.js";
 

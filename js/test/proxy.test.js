@@ -12,8 +12,8 @@ import tls from "node:tls";
 import { inspect } from "node:util";
 
 import { NApp } from "../nacp.js";
-import { openTunnel, selectProxy } from "../proxy.js";
-import { checkProxy } from "../sockets.js";
+import { openTunnel, selectProxy } from "../src/transport/proxy.js";
+import { checkProxy } from "../src/transport/sockets.js";
 import { member } from "./network.js";
 import { reservedAddress } from "./port.js";
 import { settled, virtualTime } from "./scenario.js";

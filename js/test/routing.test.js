@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { frames } from "../frames.js";
+import { frames } from "../src/wire/frames.js";
 import { Wire, WireApp, native } from "./apps.js";
 import { crash } from "./network.js";
 import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime, watch } from "./scenario.js";

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import http from "node:http";
 import { test } from "node:test";
 
-import { dial } from "../sockets.js";
+import { dial } from "../src/transport/sockets.js";
 import { member } from "./network.js";
 import { reservedAddress } from "./port.js";
 

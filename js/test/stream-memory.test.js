@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 // This import comes first, because it replaces globals that the package reads when it loads.
 import { Simulator } from "./simulation/simulator.js";
-import { NO_DATA, RESET, WORKER, encodePrefix } from "../segment.js";
+import { NO_DATA, RESET, WORKER, encodePrefix } from "../src/wire/segment.js";
 import { Server, ServerLink } from "./simulation/crowd-server.js";
 
 const [KIB, MIB, GIB] = [1 << 10, 1 << 20, 1 << 30];

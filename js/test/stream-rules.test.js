@@ -5,15 +5,15 @@ import { test } from "node:test";
 
 import fc from "fast-check";
 
-import { encode } from "../cbor.js";
-import { Credit } from "../credit.js";
-import { Flight } from "../flight.js";
-import { Inflow } from "../inflow.js";
-import { Allowance, Ledger, Share } from "../ledger.js";
-import { resolveLimits } from "../limits.js";
-import { Memory } from "../memory.js";
-import { Outflow } from "../outflow.js";
-import { END, RESET, encodeSegment, parseSegment } from "../segment.js";
+import { encode } from "../src/wire/cbor.js";
+import { Credit } from "../src/streams/credit.js";
+import { Flight } from "../src/streams/flight.js";
+import { Inflow } from "../src/streams/inflow.js";
+import { Allowance, Ledger, Share } from "../src/streams/ledger.js";
+import { resolveLimits } from "../src/base/limits.js";
+import { Memory } from "../src/base/memory.js";
+import { Outflow } from "../src/streams/outflow.js";
+import { END, RESET, encodeSegment, parseSegment } from "../src/wire/segment.js";
 
 const [KIB, MIB] = [1 << 10, 1 << 20];
 const hex = (text) => Uint8Array.from(Buffer.from(text.replaceAll(" ", ""), "hex"));

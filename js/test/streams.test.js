@@ -7,7 +7,7 @@ import { PassThrough, Readable } from "node:stream";
 import { test } from "node:test";
 
 import { NApp } from "../nacp.js";
-import { CANCEL, END, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../segment.js";
+import { CANCEL, END, SEGMENT, STOP, WORKER, encodeSegment, parseSegment } from "../src/wire/segment.js";
 import { Wire, WireApp, dialled, made, native, never, pair, until } from "./apps.js";
 import { FieldApp } from "./field.js";
 import { collect } from "./network.js";

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { encode } from "../cbor.js";
-import { frames } from "../frames.js";
+import { encode } from "../src/wire/cbor.js";
+import { frames } from "../src/wire/frames.js";
 import { native } from "./apps.js";
 import { RECEIPT, ack, ofType, range, request, requestsTo, responseTo, scenario, settled, virtualTime } from "./scenario.js";
 

@@ -8,7 +8,7 @@ import { JobPanel } from "./job-panel.mjs";
 import { JobSource } from "./job-source.mjs";
 import { parse, parseNumber, print as shown } from "./json.mjs";
 import { NApp } from "../../js/nacp.js";
-import { triggersItself } from "../../js/stream.js";
+import { triggersItself } from "../../js/src/base/stream.js";
 import { MAX_ROWS, sortLinks } from "./workers.mjs";
 
 /** Milliseconds from one look at links and jobs to the next, and how many looks a plot has: five minutes. */

@@ -1,7 +1,7 @@
 // @ts-check
 // What the events panel subscribes to, and how it reports losses.
 
-import { triggersItself } from "../../js/stream.js";
+import { triggersItself } from "../../js/src/base/stream.js";
 
 /** A wildcard matches exactly one segment, so each length needs a pattern of its own. */
 const ALL = ["*", "*:*", "*:*:*", "*:*:*:*"];

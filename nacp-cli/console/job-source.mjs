@@ -2,7 +2,7 @@
 // Fetches one page of jobs from a hub, a worker, or the apps behind a gateway.
 
 import { messageOf } from "./format.mjs";
-import { STAGES } from "../../js/stages.js";
+import { STAGES } from "../../js/src/jobs/stages.js";
 
 /** @import { BatchInfo, JobRecord, JobStage, Link, NApp, QueueInfo } from "../../js/nacp.js" */
 

@@ -1,7 +1,7 @@
 // @ts-check
 // Reads and prints JSON with exact integers, in linear time. `JSON.parse` rounds integers beyond 2^53.
 
-import { PROTOCOL } from "../../js/limits.js";
+import { PROTOCOL } from "../../js/src/base/limits.js";
 
 /** Decimal conversion is not linear, so longer integers are refused as input and printed in hexadecimal. */
 const MAX_DIGITS = 4096;

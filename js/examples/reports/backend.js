@@ -32,7 +32,7 @@ const address = await backend.listen("ws://127.0.0.1:0");
 const page = (await readFile(new URL("index.html", import.meta.url), "utf8")).replace("ADDRESS", address);
 const server = createServer(async ({ url = "" }, response) => {
   if (url === "/") return response.setHeader("content-type", "text/html").end(page);
-  const [, file] = /^\/nacp\/(\w+\.js)$/.exec(url) ?? [];
+  const [, file] = /^\/nacp\/(nacp\.js|src\/\w+\/\w+\.js)$/.exec(url) ?? [];
   const script = file && (await readFile(new URL(file, import.meta.resolve("nacp"))).catch(() => undefined));
   return response.writeHead(script ? 200 : 404, { "content-type": "text/javascript" }).end(script);
 });

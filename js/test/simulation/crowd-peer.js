@@ -1,6 +1,6 @@
 // A peer that writes its segments by hand, as its plan says.
 
-import { CANCEL, NO_DATA, PREFIX, WORKER, encodePrefix } from "../../segment.js";
+import { CANCEL, NO_DATA, PREFIX, WORKER, encodePrefix } from "../../src/wire/segment.js";
 
 const MAX_SEGMENT = 60_000;
 const NOISE = new Uint8Array(1 << 20).map((_, at) => (at * at + (at >> 9)) % 251);

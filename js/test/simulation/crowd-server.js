@@ -1,10 +1,10 @@
 // The streams and the memory of one app, on links that are plain lists. It counts what it allocates, and how often it wakes a reader.
 
-import { Ledger } from "../../ledger.js";
-import { resolveLimits } from "../../limits.js";
-import { Memory } from "../../memory.js";
-import { Multiplexer } from "../../multiplexer.js";
-import { encodeSegment, parseSegment } from "../../segment.js";
+import { Ledger } from "../../src/streams/ledger.js";
+import { resolveLimits } from "../../src/base/limits.js";
+import { Memory } from "../../src/base/memory.js";
+import { Multiplexer } from "../../src/streams/multiplexer.js";
+import { encodeSegment, parseSegment } from "../../src/wire/segment.js";
 
 const OUTPUT_ITEM = new Uint8Array(1000);
 

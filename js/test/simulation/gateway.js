@@ -1,8 +1,8 @@
 // A gateway that loses single messages, as a real one does when a destination is congested (specification, rule 9.1.4).
 
-import { decode } from "../../cbor.js";
-import { WebChannel } from "../../channel.js";
-import { Assembler } from "../../frames.js";
+import { decode } from "../../src/wire/cbor.js";
+import { WebChannel } from "../../src/transport/channel.js";
+import { Assembler } from "../../src/wire/frames.js";
 import { NApp } from "../../nacp.js";
 
 class GatewayApp extends NApp {

@@ -1,7 +1,7 @@
 // An in-memory network. As with a kernel, connections complete and input accumulates while a process is suspended.
 
-import { WebChannel } from "../../channel.js";
-import { unreachable } from "../../error.js";
+import { WebChannel } from "../../src/transport/channel.js";
+import { unreachable } from "../../src/base/error.js";
 
 export class Network {
   /** The host at each address: `{ process, accept(socket), onsend?, onclose? }`. */

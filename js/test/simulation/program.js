@@ -1,8 +1,8 @@
 // One run of a program that uses the package: a real `NApp`, whose actions are reported to an oracle.
 
-import { decode } from "../../cbor.js";
-import { WebChannel } from "../../channel.js";
-import { Assembler } from "../../frames.js";
+import { decode } from "../../src/wire/cbor.js";
+import { WebChannel } from "../../src/transport/channel.js";
+import { Assembler } from "../../src/wire/frames.js";
 import { NApp } from "../../nacp.js";
 import { Oracle } from "./oracle.js";
 

@@ -2,7 +2,7 @@
 
 // This import comes first, because it replaces globals that the package reads when it loads.
 import { Simulator, cut } from "./simulator.js";
-import { WebChannel } from "../../channel.js";
+import { WebChannel } from "../../src/transport/channel.js";
 import { NApp } from "../../nacp.js";
 import { Gateway } from "./gateway.js";
 import { CheckedJob } from "./stream-oracle.js";

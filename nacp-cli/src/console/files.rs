@@ -58,16 +58,25 @@ mod tests {
         let mut imported = BTreeSet::new();
         while let Some(path) = pending.pop() {
             let (_, text) = find(&path).unwrap_or_else(|| panic!("{path} is not served"));
-            let (folder, _) = path.rsplit_once('/').unwrap();
             let imports = text
                 .lines()
-                .filter_map(|line| line.strip_suffix("\";")?.split_once(" from \"."));
-            let paths = imports.map(|(_, import)| match import.strip_prefix("./../") {
-                Some(from_root) => from_root.to_owned(),
-                None => format!("{folder}{import}"),
-            });
+                .filter_map(|line| line.strip_suffix("\";")?.split_once(" from \""));
+            let paths = imports.map(|(_, import)| resolve(&path, import));
             pending.extend(paths.filter(|path| imported.insert(path.clone())));
         }
-        assert!(imported.contains("js/sha256.js"), "{imported:?}");
+        assert!(imported.contains("js/src/base/sha256.js"), "{imported:?}");
+    }
+
+    fn resolve(importer: &str, import: &str) -> String {
+        let mut path: Vec<_> = importer.split('/').collect();
+        path.pop();
+        for segment in import.split('/') {
+            match segment {
+                "." => {}
+                ".." => assert!(path.pop().is_some(), "{import} leaves the root"),
+                name => path.push(name),
+            }
+        }
+        path.join("/")
     }
 }

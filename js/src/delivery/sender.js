@@ -1,0 +1,221 @@
+// @ts-check
+// The ways from a link to its connection: the outbox, control messages that overtake it, and ACKs (specification, sections 4 and 5).
+
+import { FULL } from "../transport/channel.js";
+import { frames } from "../wire/frames.js";
+import { RECEIPT, unqueuedId } from "../wire/ids.js";
+import { PROTOCOL } from "../base/limits.js";
+import { Outbox } from "./outbox.js";
+
+/** Frames that every app of ours takes between others, and those that a foreign one takes whole. */
+export const CHUNK = 256 << 10;
+
+/** @typedef {{ id: string, bytes: Uint8Array }} Outgoing An encoded message. */
+/** @typedef {{ wire: number, instance?: string, link?: string }} Peer What the peer announced about itself. */
+/** @typedef {(reason?: string, sentTo?: Peer) => void} Settle Called without a reason if the message was acknowledged. */
+
+/**
+ * A connection, or the relay through a gateway.
+ * @typedef {object} Channel
+ * @property {number} unsent
+ * @property {(frame: Uint8Array) => void} send
+ * @property {{ isNative: boolean, writeControl(bytes: Uint8Array): void }} [gateway]
+ */
+
+/**
+ * What the parts of a link read of it.
+ * @typedef {object} LinkState
+ * @property {string} app
+ * @property {string} state
+ * @property {boolean} isNative
+ * @property {Peer} peer
+ * @property {import("../base/memory.js").Account} account
+ */
+
+/**
+ * What `Sender` needs of its app.
+ * @typedef {object} App
+ * @property {import("../base/limits.js").Limits} limits
+ * @property {{ ackTimeout: number, grace: number }} options
+ * @property {(type: string, to: string, meta: object, payload?: unknown) => { id: string }} message
+ * @property {(message: object) => Uint8Array} encode
+ */
+
+export class Sender {
+  /** @type {Channel | undefined} */
+  #channel;
+  /** @type {string[]} Received messages that have not been acknowledged yet. */
+  #acks = [];
+  #napp;
+  #link;
+  #largest;
+
+  /**
+   * @param {App} napp
+   * @param {LinkState} link
+   * @param {() => number} largest Returns the size of the largest message that the peer takes.
+   */
+  constructor(napp, link, largest) {
+    this.#napp = napp;
+    this.#link = link;
+    this.#largest = largest;
+    this.outbox = new Outbox(napp.options);
+  }
+
+  /** The largest message that the peer and its gateway take. */
+  get maxMessageBytes() {
+    return this.#largest();
+  }
+
+  get channel() {
+    return this.#channel;
+  }
+
+  /**
+   * Takes a connection for control messages. The outbox waits for `open`.
+   * @param {Channel} channel
+   */
+  bind(channel) {
+    this.#channel = channel;
+  }
+
+  /** Ends the waiting messages that exceed the size which the peer has just announced. */
+  discardOversized() {
+    this.outbox.takeAll("too-large", ({ message }) => message.length > this.#largest());
+  }
+
+  /**
+   * Lets all that waits go out.
+   * @param {Channel} channel
+   */
+  open(channel) {
+    const { foreignWindow, chunkSize } = this.#napp.limits;
+    // The TypeScript implementation remembers one window of ids for all its peers together, so a long replay would run handlers twice.
+    const window = Math.min(PROTOCOL.sendWindow, this.#link.isNative ? Infinity : foreignWindow);
+    const chunk = Math.min((channel.gateway ?? this.#link).isNative ? CHUNK : Infinity, chunkSize);
+    this.outbox.bind(channel, chunk, window, this.#link.peer);
+  }
+
+  /** Gives up the connection, and returns it. */
+  unbind() {
+    const channel = this.#channel;
+    this.#channel = undefined;
+    this.outbox.unbind();
+    this.#acks = [];
+    return channel;
+  }
+
+  /**
+   * @param {string} type
+   * @param {object} meta
+   * @param {unknown} [payload]
+   * @returns {Outgoing}
+   */
+  encode(type, meta, payload) {
+    const message = this.#napp.message(type, this.#link.app, meta, payload);
+    return { id: message.id, bytes: this.#napp.encode(message) };
+  }
+
+  /**
+   * Queues a message. `Outbox.push` describes the options.
+   * @param {Outgoing} message
+   * @param {{ settle?: Settle, serves?: string, steers?: string, isReliable?: boolean, isKept?: boolean, isResponse?: boolean }} how
+   */
+  send({ id, bytes }, how) {
+    if (this.#link.state === "dropped") return how.settle?.("no-route");
+    if (bytes.length > this.#largest()) return how.settle?.("too-large");
+    this.#flushAcks();
+    // The peer is charged for what it asked for, not for this app's own calls.
+    const options = { ...how, free: how.serves && this.#link.account.holdMessage(bytes) };
+    this.outbox.push(id, bytes, options);
+  }
+
+  /**
+   * Returns the limit that queueing a notify of `size` bytes would exceed, if any. An empty backlog takes any one message.
+   * @param {number} size
+   */
+  exceededLimit(size) {
+    const { waiting, waitingBytes } = this.outbox;
+    if (waiting === 0) return undefined;
+    const { limits } = this.#napp;
+    if (waiting >= limits.queueMaxCount) return "queueMaxCount";
+    if (waitingBytes + size > limits.queueMaxBytes) return "queueMaxBytes";
+    // Another link may be paying for the updates that wait here. This one still gets no more room than it would have alone.
+    const isWithinShare = 2 * waitingBytes + size <= limits.memoryMax;
+    return isWithinShare && this.#link.account.hasCapacity(size) ? undefined : "memoryMax";
+  }
+
+  /**
+   * Sends a message that overtakes all others, and is not sent again. Returns its id.
+   * @param {string} type
+   * @param {object} meta
+   * @param {unknown} [payload]
+   */
+  control(type, meta, payload) {
+    this.#flushAcks();
+    const { id, bytes } = this.#encodeControl(type, meta, payload);
+    this.writeControl(bytes);
+    return id;
+  }
+
+  /**
+   * Returns the frames of a control message, for a caller that writes them itself.
+   * @param {string} type
+   * @param {object} meta
+   * @param {unknown} [payload]
+   */
+  controlFrames(type, meta, payload) {
+    return frames(this.#encodeControl(type, meta, payload).bytes, this.#controlChunk);
+  }
+
+  /**
+   * Writes an encoded message ahead of the outbox.
+   * @param {Uint8Array} bytes
+   */
+  writeControl(bytes) {
+    if (this.#channel?.gateway) return this.#channel.gateway.writeControl(bytes);
+    for (const frame of frames(bytes, this.#controlChunk)) this.#channel?.send(frame);
+    // Control messages ignore backpressure. They are small, so their bookkeeping outweighs their bytes.
+    this.#link.account.set("socket", 4 * (this.#channel?.unsent ?? 0));
+  }
+
+  /**
+   * Acknowledges a message at the end of this turn, or before anything else is sent.
+   * @param {string} id
+   */
+  acknowledge(id) {
+    if (this.#acks.push(id) === 1) queueMicrotask(() => this.#flushAcks());
+  }
+
+  /** Reports that a slow transfer from the peer advances. Behind a full connection that would come too late. */
+  sendReceipt() {
+    if (this.#link.peer.wire >= 2 && this.#channel && this.#channel.unsent < FULL) this.control("ack", { parentId: RECEIPT });
+  }
+
+  /** One ACK for all that has come since the last; one for each to a foreign app. */
+  #flushAcks() {
+    const [parentId, ...more] = this.#acks.splice(0);
+    if (parentId === undefined) return;
+    if (this.#link.isNative) {
+      this.control("ack", more.length > 0 ? { parentId, more } : { parentId });
+    } else {
+      for (const id of [parentId, ...more]) this.control("ack", { parentId: id });
+    }
+  }
+
+  /**
+   * @param {string} type
+   * @param {object} meta
+   * @param {unknown} payload
+   * @returns {Outgoing}
+   */
+  #encodeControl(type, meta, payload) {
+    const message = this.#napp.message(type, this.#link.app, meta, payload);
+    if (type === "request") message.id = unqueuedId(message.id);
+    return { id: message.id, bytes: this.#napp.encode(message) };
+  }
+
+  get #controlChunk() {
+    return Math.min(CHUNK, this.#napp.limits.chunkSize);
+  }
+}

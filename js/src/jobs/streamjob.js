@@ -1,0 +1,177 @@
+// @ts-check
+// The caller's side of a job with streams (specification, sections 17.1 and 17.5).
+
+import { encode } from "../wire/cbor.js";
+import { RequestError, StreamError, unsupportedStreams } from "../base/error.js";
+import { Job } from "./job.js";
+import { Reader } from "../streams/reader.js";
+import { isUnknownRequest } from "./scheduling.js";
+import { END, OPEN, RESET } from "../wire/segment.js";
+import { Source } from "../streams/source.js";
+import { Turn } from "../base/turn.js";
+
+/**
+ * @typedef {object} Link
+ * @property {import("../streams/multiplexer.js").Multiplexer} multiplexer
+ * @property {boolean} isForeign
+ * @property {(bytes: Uint8Array) => unknown} decode
+ * @property {(id: string, error: unknown) => void} dropCall
+ * @property {(name: string, key: undefined, error: unknown) => void} reportUnaccepted
+ */
+
+export class StreamJob {
+  /** @type {{ error: unknown } | undefined} The first cause. That of a failed source precedes the handler's report of the reset. */
+  #failure;
+  #hasEnded = false;
+  /** Whether the application will learn of a refusal, or has no use for the job. */
+  #isObserved = false;
+  /** @type {((state: unknown) => void) | undefined} */
+  onstate;
+  #response;
+  #source;
+  #output;
+  #pair;
+  #link;
+  #job;
+
+  /**
+   * @param {Link} link
+   * @param {string} name
+   * @param {unknown} argument
+   * @param {import("../../nacp.js").StreamOptions} options
+   */
+  constructor(link, name, argument, { input, timeout, headers }) {
+    this.name = name;
+    this.#link = link;
+    this.#source = new Source(input === undefined ? missingInput(name) : input);
+    const pair = (this.#pair = link.multiplexer.open());
+    const refusal = pair.isClosed ? noMemory() : undefined;
+    this.#job = new Job(link, OPEN, [{ name, id: pair.id, credit: pair.credit }, argument], { timeout, headers, refusal, isAtMostOnce: true });
+    this.#job.onstate = (/** @type {unknown} */ state) => this.onstate?.(state);
+    this.#output = new Reader(pair, { decode: (item) => link.decode(item), hasEnded: () => this.#checkEnd(), leave: () => pair.stopReading() });
+    pair.onfailure = (error) => link.dropCall(this.id, error);
+    pair.onstop = () => this.#source.close();
+    this.#response = this.#follow();
+    this.#response.catch(() => {});
+    this.#sendInput(this.#source);
+  }
+
+  get id() {
+    return this.#job.id;
+  }
+
+  get state() {
+    return this.#job.state;
+  }
+
+  get progress() {
+    return { [Symbol.asyncIterator]: () => this.#job[Symbol.asyncIterator]() };
+  }
+
+  response() {
+    this.#isObserved = true;
+    return this.#response;
+  }
+
+  /** @param {unknown} value */
+  signal(value) {
+    return this.#job.signal(value);
+  }
+
+  pause() {
+    return this.#job.pause();
+  }
+
+  resume() {
+    return this.#job.resume();
+  }
+
+  abort() {
+    this.#isObserved = true;
+    return this.#job.abort();
+  }
+
+  [Symbol.asyncIterator]() {
+    this.#isObserved = true;
+    return this.#output;
+  }
+
+  /** @param {Source} source */
+  async #sendInput(source) {
+    const [pair, turn] = [this.#pair, new Turn()];
+    try {
+      for (;;) {
+        if (turn.isOver) await turn.giveWay();
+        while (!pair.wantsItem && !pair.outflow.isStopped) await pair.changed();
+        if (pair.outflow.isStopped) return;
+        const { done, value } = await source.next();
+        if (done) return pair.finish(END);
+        pair.write(encode(value));
+      }
+    } catch (error) {
+      if (pair.outflow.isStopped) return;
+      this.#failure ??= { error };
+      pair.finish(RESET);
+      source.close();
+    }
+  }
+
+  async #follow() {
+    const pair = this.#pair;
+    const result = await this.#job.response().catch((/** @type {unknown} */ error) => this.#handleError(error));
+    // A foreign app may have one handler for all names, whose success would pass for an empty output.
+    if (this.#link.isForeign && !pair.hasStarted) this.#failure ??= { error: noStreams() };
+    if (pair.inflow?.isWhole === false) this.#failure ??= { error: new StreamError("violation", "the job succeeded, but its output is incomplete") };
+    this.#hasEnded = true;
+    pair.close();
+    pair.wake();
+    this.#source.close();
+    this.#checkEnd();
+    return result;
+  }
+
+  /** @param {any} cause */
+  #handleError(cause) {
+    const { id, hasStarted, failure } = this.#pair;
+    const error = hasStarted ? cause : this.#explain(cause);
+    this.#failure ??= { error };
+    // A job that has not started is cancelled in reply to its first segment.
+    if (hasStarted && (failure || cause.reason === "timeout")) this.#link.multiplexer.cancel(id);
+    const hasRun = hasStarted || (error?.reason === "processor-failed" && error.kind !== "not-found");
+    if (!hasRun && !this.#isObserved) this.#link.reportUnaccepted(this.name, undefined, error);
+  }
+
+  /** @param {any} error */
+  #explain(error) {
+    // A foreign app words its refusal freely.
+    const isForeignRefusal = this.#link.isForeign && error?.reason?.startsWith("processor-");
+    if (!isForeignRefusal && (!isUnknownRequest(error) || error.payload?.isUnderstood)) return error;
+    return noStreams();
+  }
+
+  /** Returns whether the job has succeeded, and throws if it has ended otherwise. */
+  #checkEnd() {
+    if (this.#hasEnded && this.#failure) throw this.#failure.error;
+    return this.#hasEnded;
+  }
+}
+
+/**
+ * A source that fails when it is read. That happens only if the handler takes input.
+ * @param {string} name
+ */
+function missingInput(name) {
+  const next = () => Promise.reject(new TypeError(`the job '${name}' reads a stream: pass the option \`input\`, or \`input: []\` for no items`));
+  return { [Symbol.asyncIterator]: () => ({ next }) };
+}
+
+function noMemory() {
+  const error = "this app has no memory for another stream: wait until some have ended, or raise `limits.memoryMax`";
+  return new RequestError("processor-rejected", { error, isUnavailable: true });
+}
+
+/** @returns {RequestError} */
+function noStreams() {
+  const { whyNotOk, payload } = unsupportedStreams("the app does not support streams: it is an earlier release, or a NASDK app");
+  return new RequestError(whyNotOk, payload);
+}

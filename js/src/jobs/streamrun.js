@@ -1,0 +1,163 @@
+// @ts-check
+// The worker's side of a job with streams: runs its handler, and decides its outcome (specification, sections 17.1 and 17.5).
+
+import { onAbort } from "./abandon.js";
+import { Encoded, encode } from "../wire/cbor.js";
+import { StreamError } from "../base/error.js";
+import { Reader } from "../streams/reader.js";
+import { END, RESET } from "../wire/segment.js";
+import { Source, checkSendable, isOutput } from "../streams/source.js";
+import { backgroundTimer } from "../base/timer.js";
+
+/** Milliseconds before `stop` is sent, so that the caller of a failing handler learns the error instead. */
+const STOP_DELAY = 100;
+
+/** @typedef {import("./run.js").Run} Run */
+/** @typedef {{ handler: (argument: unknown, context: Run) => unknown, takesInput: boolean }} Handler */
+
+/**
+ * Runs a handler, and resolves with its result once its output is delivered. A plain request has no `opening`.
+ * @param {Run} run
+ * @param {Handler} handler
+ * @param {{ id: string, payload: unknown, opening?: { id: number, credit: number } }} request
+ */
+export async function runWithStreams(run, { handler, takesInput }, { id, payload, opening }) {
+  const streams = opening && new StreamRun(run, run.link.multiplexer.accept(opening, takesInput), takesInput);
+  Object.defineProperty(run, "input", { get: () => (takesInput ? streams?.input : refuseInput()) });
+  try {
+    let result = await handler(payload, run);
+    if (isOutput(result)) result = await (streams?.send(result) ?? pump(run, result, (item) => sendPart(run, id, item)));
+    checkSendable(result);
+    await streams?.flush();
+    run.signal.throwIfAborted();
+    if (streams?.defect) throw streams.defect;
+    return result;
+  } catch (error) {
+    await streams?.flush();
+    await streams?.confirmed();
+    throw error;
+  } finally {
+    streams?.close();
+  }
+}
+
+function refuseInput() {
+  throw new TypeError("this handler has no input: add it with the option `takesInput: true`");
+}
+
+/**
+ * @param {Run} run
+ * @param {string} id
+ * @param {unknown} item
+ */
+async function sendPart(run, id, item) {
+  const encoded = new Encoded(item);
+  await run.pausePoint();
+  await run.link.sendPart(id, encoded, run.signal);
+}
+
+/**
+ * Writes each item of the output, and resolves with what its generator returns.
+ * @param {Run} run
+ * @param {unknown} output
+ * @param {(item: unknown) => Promise<unknown>} write Encodes the item before it waits, since the source may reuse its buffer. Resolves when
+ *   another item is wanted.
+ */
+async function pump(run, output, write) {
+  const source = new Source(output);
+  const unwatch = onAbort(run.signal, () => source.close(run.signal.reason));
+  try {
+    for (;;) {
+      run.signal.throwIfAborted();
+      const { done, value } = await source.next();
+      if (done) return value;
+      await write(value);
+    }
+  } finally {
+    unwatch();
+    await source.close();
+  }
+}
+
+class StreamRun {
+  /** @type {StreamError | undefined} Set once the handler has read a reset or an undecodable item. */
+  defect;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #stopTimer;
+  #run;
+  #pair;
+
+  /**
+   * @param {Run} run
+   * @param {import("../streams/pair.js").Pair} pair
+   * @param {boolean} takesInput
+   */
+  constructor(run, pair, takesInput) {
+    this.#run = run;
+    this.#pair = pair;
+    this.input = new Reader(pair, {
+      decode: (item) => run.link.decode(item),
+      hasEnded: () => this.#checkEnd(),
+      leave: (cause) => {
+        if (cause.kind === "undecodable") this.defect ??= cause;
+        if (takesInput) this.#stopTimer = backgroundTimer(() => pair.stopReading(), STOP_DELAY);
+        else pair.stopReading();
+      },
+      pausePoint: run.pausePoint,
+    });
+    if (!takesInput) this.input.return();
+    pair.oncancel = () => run.stop("aborted");
+    pair.onfailure = ({ kind, message }) => run.stop(kind, message);
+    run.oncontrol = () => pair.wake();
+  }
+
+  /** @param {unknown} output */
+  async send(output) {
+    const pair = this.#pair;
+    // A generator may be waiting for something else than its reader, so only an interruption can close it.
+    pair.onstop = () => this.#run.stop("stopped");
+    if (pair.outflow.isStopped) pair.onstop();
+    try {
+      return await pump(this.#run, output, (item) => this.#write(item));
+    } finally {
+      pair.onstop = undefined;
+    }
+  }
+
+  /** Waits until the response may follow the output. */
+  async flush() {
+    const [{ outflow }, { signal }] = [this.#pair, this.#run];
+    this.input.return();
+    while (!outflow.isStopped && !(signal.aborted ? outflow.isDeliveredUpToCredit : outflow.isDelivered)) await this.#pair.changed();
+  }
+
+  /** Waits until the caller knows that the handler has started. Otherwise a dispatcher could take a failure for a refusal, and repeat the job. */
+  async confirmed() {
+    while (!this.#pair.isConfirmed && !this.#pair.isClosed) await this.#pair.changed();
+  }
+
+  close() {
+    clearTimeout(this.#stopTimer);
+    this.#pair.close();
+    // A read that has outlived its handler may be paused, and no signal reaches a job that has ended.
+    this.#run.receive("resume");
+  }
+
+  /** @param {unknown} item */
+  async #write(item) {
+    const encoded = encode(item);
+    await this.#run.pausePoint();
+    this.#pair.write(encoded);
+    while (!this.#pair.wantsItem) {
+      if (!this.#run.mustHalt) await this.#pair.changed();
+      await this.#run.proceed();
+    }
+  }
+
+  #checkEnd() {
+    this.#run.signal.throwIfAborted();
+    const ending = this.#pair.inflow?.ending;
+    if (ending === RESET) throw (this.defect ??= new StreamError("reset", "the caller cut the input short"));
+    return ending === END;
+  }
+}

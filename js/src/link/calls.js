@@ -1,0 +1,224 @@
+// @ts-check
+// The messages of this app that await a response from one peer.
+
+import { ABANDON, Notices, onAbort } from "../jobs/abandon.js";
+import { RequestError } from "../base/error.js";
+import { Deadline, backgroundTimer } from "../base/timer.js";
+
+/** @typedef {import("../jobs/job.js").Job} Job */
+/** @typedef {{ parentId: string, isOk: boolean, whyNotOk?: string, seq: number | undefined, isJoined: boolean | undefined }} ResponseMeta */
+/** @typedef {{ id: string, meta: ResponseMeta, payload: any }} Answer `id` is that of the call. */
+
+/**
+ * @typedef {object} Call
+ * @property {string} type
+ * @property {Job} [job]
+ * @property {boolean} isAcked
+ * @property {(answer: Answer) => void} resolve
+ * @property {(error: unknown) => void} reject
+ * @property {(reason: string) => void} lose Ends a call that nobody will answer.
+ * @property {Deadline} [timer]
+ * @property {() => void} [unwatch] Stops watching the caller's signal.
+ * @property {string} [drains] The job whose parts it consumes after its handle was detached.
+ */
+
+/**
+ * @typedef {object} CallOptions
+ * @property {unknown} payload
+ * @property {number} [timeout] In milliseconds.
+ * @property {Job} [job]
+ * @property {(id: string) => void} [sent] Called before the message goes out.
+ * @property {AbortSignal} [signal] Drops the call.
+ */
+
+export class Calls {
+  /** @type {Map<string, Call>} */
+  #byId = new Map();
+  /** @type {Set<string | undefined>} The `drains` of those calls. */
+  #drained = new Set();
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #probeTimer;
+  #notices;
+  #link;
+  #sender;
+
+  /**
+   * @param {import("../delivery/sender.js").LinkState & { probe(): void }} link
+   * @param {import("../delivery/sender.js").Sender} sender
+   */
+  constructor(link, sender) {
+    this.#link = link;
+    this.#sender = sender;
+    this.#notices = new Notices({
+      encode: (ids) => sender.encode("request", { kind: "ability", target: ABANDON }, ids),
+      send: (notice, settle) => sender.send(notice, { settle }),
+      remove: (id) => sender.outbox.take(id),
+      charge: (bytes) => link.account.set("notices", bytes),
+    });
+  }
+
+  /** @param {string} id */
+  has(id) {
+    return this.#byId.has(id);
+  }
+
+  /** @param {string} id */
+  jobOf(id) {
+    return this.#byId.get(id)?.job;
+  }
+
+  /**
+   * Returns whether `no-route` completes a call: it is an unregister, or the app has received it and is responding itself.
+   * @param {string} id
+   */
+  acceptsNoRoute(id) {
+    const call = this.#byId.get(id);
+    return call !== undefined && (call.isAcked || call.type === "unregister");
+  }
+
+  /**
+   * Sends a message, and resolves with its response.
+   * @param {string} type
+   * @param {{ key?: string, [field: string]: unknown }} meta
+   * @param {CallOptions} options
+   * @returns {Promise<Answer>}
+   */
+  start(type, meta, { payload, timeout, job, sent, signal }) {
+    return new Promise((resolve, reject) => {
+      const message = this.#sender.encode(type, meta, payload);
+      const { id } = message;
+      const call = this.#add(id, { type, job, resolve, reject });
+      if (signal) call.unwatch = onAbort(signal, () => this.drop(id, signal.reason));
+      job?.requested(id);
+      if (job) this.scheduleProbe(job.probeInterval);
+      sent?.(id);
+      if (timeout !== undefined) {
+        call.timer = new Deadline(() => {
+          if (job?.timedOut()) return this.drop(id, new RequestError("timeout"));
+          this.#sender.outbox.giveUp(id);
+          call.reject(new RequestError("timeout"));
+        }, timeout);
+      }
+      /** @type {import("../delivery/sender.js").Settle} */
+      const settle = (reason, sentTo) => {
+        call.isAcked = true;
+        if (sentTo) job?.transmitted(id, sentTo);
+        if (reason) call.lose(reason);
+        else if (!meta.key) job?.stands(/** @type {any} */ ({}));
+      };
+      this.#sender.send(message, { settle });
+    });
+  }
+
+  /**
+   * Stops waiting for a call. The peer is told only if it may have the request.
+   * @param {string} id
+   * @param {unknown} error
+   */
+  drop(id, error) {
+    const call = this.#byId.get(id);
+    if (!call) return;
+    const wasSent = call.isAcked || this.#sender.outbox.wasSent(id);
+    call.reject(error);
+    this.#sender.outbox.giveUp(id);
+    if (wasSent && this.#link.peer.wire >= 2) this.#notices.add(id);
+  }
+
+  /**
+   * Lets the first detached call for a keyed job stay, because the job would stall if nobody consumed its parts. Returns whether it may.
+   * @param {string} id
+   * @param {string} name
+   * @param {string} key
+   */
+  retain(id, name, key) {
+    const [call, job] = [this.#byId.get(id), JSON.stringify([name, key])];
+    if (call && !this.#drained.has(job)) this.#drained.add((call.drains = job));
+    return !call || call.drains === job;
+  }
+
+  /**
+   * @param {ResponseMeta} meta
+   * @param {unknown} payload
+   */
+  handleResponse(meta, payload) {
+    const call = this.#byId.get(meta.parentId);
+    if (!call) return this.#notices.answered(meta.parentId);
+    this.#sender.outbox.take(meta.parentId);
+    call.job?.answered(meta);
+    if (meta.isOk) call.resolve({ payload, meta, id: meta.parentId });
+    else call.reject(new RequestError(meta.whyNotOk ?? "rejected", payload));
+  }
+
+  /**
+   * Ends the calls that the peer's previous session has received, or may have run. The others are replayed.
+   * @param {boolean} isSameInstance Whether the peer's process has survived.
+   */
+  handleSessionLoss(isSameInstance) {
+    this.#notices.discard();
+    for (const [id, call] of [...this.#byId]) {
+      if (call.job?.isAtMostOnce && this.#sender.outbox.wasSent(id)) this.#sender.outbox.take(id, "session-lost");
+      else if (call.isAcked || (isSameInstance && this.#sender.outbox.wasSent(id))) call.lose("session-lost");
+    }
+  }
+
+  /** @param {string} reason */
+  loseAll(reason) {
+    for (const call of [...this.#byId.values()]) call.lose(reason);
+  }
+
+  forget() {
+    this.#notices.discard();
+    this.#byId.clear();
+    this.#drained.clear();
+  }
+
+  /**
+   * A frozen hub keeps its connection open, so only an unacknowledged message reveals it to a caller that waits.
+   * @param {number} [interval] In milliseconds.
+   */
+  scheduleProbe(interval = this.#probeInterval) {
+    if (interval === Infinity || !this.#sender.channel || this.#probeTimer) return;
+    this.#probeTimer = backgroundTimer(() => {
+      this.#probeTimer = undefined;
+      const next = this.#probeInterval;
+      if (next !== Infinity) this.#link.probe();
+      this.scheduleProbe(next);
+    }, interval);
+  }
+
+  stopProbing() {
+    clearTimeout(this.#probeTimer);
+    this.#probeTimer = undefined;
+  }
+
+  /** The shortest interval at which an unfinished job wants its hub probed, or `Infinity`. */
+  get #probeInterval() {
+    let shortest = Infinity;
+    for (const { job } of this.#byId.values()) shortest = Math.min(shortest, job?.probeInterval ?? Infinity);
+    return shortest;
+  }
+
+  /**
+   * Records a call, which removes itself when it ends.
+   * @param {string} id
+   * @param {Pick<Call, "type" | "job" | "resolve" | "reject">} fields
+   */
+  #add(id, { type, job, resolve, reject }) {
+    /** @type {<T>(done: (outcome: T) => void) => (outcome: T) => void} */
+    const over = (done) => (outcome) => {
+      call.timer?.cancel();
+      call.unwatch?.();
+      if (this.#byId.delete(id)) this.#drained.delete(call.drains);
+      done(outcome);
+    };
+    /** @param {string} reason */
+    const lose = (reason) => {
+      if (this.#byId.has(id)) job?.lose(reason);
+      call.reject(new RequestError(reason));
+    };
+    /** @type {Call} */
+    const call = { type, job, isAcked: false, resolve: over(resolve), reject: over(reject), lose };
+    this.#byId.set(id, call);
+    return call;
+  }
+}

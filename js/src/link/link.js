@@ -1,0 +1,559 @@
+// The session with one other app, across its connections (specification, sections 4 to 8). `Link` owns the state of the session, and
+// passes calls and incoming messages to the parts that own the rest.
+
+import { DecodeBudget } from "../wire/budget.js";
+import { call } from "../base/callback.js";
+import { Calls } from "./calls.js";
+import { RequestError } from "../base/error.js";
+import { checkExtendedFields, checkFields } from "../base/fields.js";
+import { flowOf } from "../delivery/flow.js";
+import { FrameError } from "../wire/frames.js";
+import { Heartbeat } from "../delivery/heartbeat.js";
+import { RECEIPT } from "../wire/ids.js";
+import { Job } from "../jobs/job.js";
+import { Multiplexer } from "../streams/multiplexer.js";
+import { Queries } from "../jobs/queries.js";
+import { Responder } from "./responder.js";
+import { SCHEDULING, parseScheduling } from "../jobs/scheduling.js";
+import { SEGMENT } from "../wire/segment.js";
+import { CHUNK, Sender } from "../delivery/sender.js";
+import { Sentinel } from "./sentinel.js";
+import { Subscription } from "../base/stream.js";
+import { StreamJob } from "../jobs/streamjob.js";
+import { Subscriptions } from "./subscriptions.js";
+import { Deadline, MAX_TIMER } from "../base/timer.js";
+import { rejectCooperatively } from "../base/turn.js";
+import { parseMeta } from "../wire/validation.js";
+
+export class Link extends Queries {
+  #napp;
+  #sender;
+  #calls;
+  #subscriptions;
+  #responder;
+  #multiplexer;
+  #heartbeat;
+  #sentinel;
+  #received;
+  #graceTimer;
+  #theirs = {};
+  /** The last session that another instance of the app has replaced. Its process may be alive, and unaware. */
+  #displaced;
+  /** Why the app is not waited for any more. */
+  #refusal;
+
+  /** `online`, `offline` (kept for a while, with all that waits), or `dropped`. */
+  state = "dropped";
+  /** Whether the latest connection continued the previous session; undefined while a foreign app has not confirmed either. */
+  resumed = false;
+  /** The gateway that carries the link, or last carried it. */
+  via;
+  /** The memory held for the peer, from its first connection on. */
+  account;
+  /** Milliseconds from the last heartbeat to its answer. */
+  roundTrip;
+  /** What the other side declares: `{ abilities, events }`, each a list of `{ name, description }`. */
+  decl = { abilities: [], events: [] };
+  /** Whether the peer is a hub that has given this app a lease. */
+  isLessor = false;
+  /** Called with the state whenever that has changed. */
+  onstate;
+
+  constructor(napp, app) {
+    super();
+    this.#napp = napp;
+    this.app = app;
+    const sender = (this.#sender = new Sender(napp, this, () => this.#largest));
+    const calls = (this.#calls = new Calls(this, sender));
+    this.#subscriptions = new Subscriptions(this, calls, () => napp.keeps(this));
+    this.#responder = new Responder(napp, this, { sender, calls, warn: (name, reason, limit) => this.#warn(name, reason, limit) });
+    this.#sentinel = new Sentinel(napp, { sender, calls, served: () => this.#responder.served });
+    this.#heartbeat = new Heartbeat(napp, sender, {
+      onbeat: () => this.#renewSentinel(),
+      onanswer: (roundTrip) => (this.roundTrip = roundTrip),
+      ondead: (reason) => this.lose(reason),
+    });
+    sender.outbox.onstalled = () => {
+      this.#warn("nacp:internal:ack:warning", "timeout");
+      this.lose("ack-timeout");
+    };
+    sender.outbox.onempty = () => this.#responder.catchUp();
+    // A gateway forwards only whole messages, so a hub would hear nothing during an upload, and end the lease.
+    sender.outbox.interlude = () => (this.isLessor ? sender.controlFrames(...this.#heartbeat.request) : []);
+    sender.outbox.encodeMarker = () => sender.encode(...this.#heartbeat.request);
+    this.#forget();
+  }
+
+  /** Messages that are queued or await an ACK, including responses. */
+  get waiting() {
+    return this.#sender.outbox.pending;
+  }
+
+  /** Calls an ability. `timeout` is in milliseconds; without one it waits as long as the other app is known. `signal` drops the call. */
+  async request(name, argument = {}, { timeout, headers, signal } = {}) {
+    try {
+      signal?.throwIfAborted();
+      return (await this.ask("ability", name, argument, { timeout, headers, signal })).payload;
+    } catch (error) {
+      return rejectCooperatively(error);
+    }
+  }
+
+  /** Has a job done. With a `key` it goes on without us, and whoever asks for the same joins it. */
+  run(name, argument = {}, options = {}) {
+    checkExtendedFields("option", options, ["key", "timeout", "headers", "skipRepeats"], SCHEDULING);
+    const { key, timeout, headers, skipRepeats } = options;
+    return new Job(this, name, argument, { key, timeout, headers, skipRepeats, scheduling: parseScheduling(options) });
+  }
+
+  /** Starts a job with streams: sends it `input`, and returns the iterable of its output. */
+  stream(name, argument = {}, options = {}) {
+    checkFields("option", options, ["input", "timeout", "headers"]);
+    return new StreamJob(this, name, argument, options);
+  }
+
+  /** Joins a job with a key, or gets its result; starts none. */
+  join(name, key, { timeout, skipRepeats } = {}) {
+    return new Job(this, "NApp.join", name, { key, timeout, skipRepeats });
+  }
+
+  /** Listens to the events whose names a pattern matches: `clock:tick`, `clock:*`. */
+  subscribe(pattern) {
+    return this.#subscriptions.add(pattern, this.#napp.options.responseTimeout).catch(rejectCooperatively);
+  }
+
+  /** Asks what the other side declares now, with the JSON Schemas that it has. */
+  introduce(options) {
+    return this.request("NApp.introduce", {}, options);
+  }
+
+  get isGateway() {
+    return this.#theirs.isGateway === true;
+  }
+
+  /** Completes with the link when the other app is online, at once if it is. Rejects if it is not waited for any more. */
+  online() {
+    return this.awaitOnline();
+  }
+
+  /** Says goodbye: nothing is kept, and the app is not dialled any more. */
+  async disconnect(reason = "no-route") {
+    this.giveUp(reason);
+    const reportDiscarded = this.#napp.handlers.cancel((hub) => hub === this, reason);
+    if (this.state === "online") {
+      await this.#calls.start("unregister", {}, { payload: {}, timeout: 10_000 }).catch(() => {});
+    }
+    this.drop("peer-gone");
+    reportDiscarded();
+  }
+
+  // What follows is between the parts of this module.
+
+  get id() {
+    return this.#theirs.own;
+  }
+
+  /** The id of this app. */
+  get caller() {
+    return this.#napp.app;
+  }
+
+  /** Created on first use, because most links have no streams. */
+  get multiplexer() {
+    const maxItemBytes = () => Math.min(this.#theirs.maxMessageBytes ?? Infinity, 2 ** 32 - 1);
+    return (this.#multiplexer ??= new Multiplexer(this.#napp, this, this.#sender, maxItemBytes));
+  }
+
+  get isNative() {
+    return this.#theirs.link !== undefined;
+  }
+
+  /** A dropped link knows nothing about its peer, so it is neither native nor foreign. */
+  get isForeign() {
+    return this.state !== "dropped" && !this.isNative;
+  }
+
+  /** Like `online`. The signal ends the wait, and frees what it holds. */
+  async awaitOnline(signal) {
+    let wake;
+    signal?.addEventListener("abort", () => this.#napp.waiting.delete(wake) && wake());
+    for (;;) {
+      signal?.throwIfAborted();
+      if (this.#napp.isClosed && this.state === "dropped") this.#refusal ??= "terminated";
+      // A link that was dropped may have a successor.
+      const link = this.#refusal ? this : this.#napp.link(this.app);
+      if (link.state === "online") return link;
+      if (link.#refusal) return rejectCooperatively(new RequestError(link.#refusal));
+      await new Promise((resolve) => this.#napp.waiting.add((wake = resolve)));
+    }
+  }
+
+  /** Resolves after `time` milliseconds, or once this app has closed. */
+  sleep(time) {
+    return this.#napp.sleeper.sleep(time);
+  }
+
+  /** Decodes a value that the peer has sent inside a byte string. */
+  decode(bytes) {
+    return this.#napp.decode(bytes, new DecodeBudget(this.#napp.limits.memoryMax));
+  }
+
+  /** The connection, or the `Relay` through a gateway, while the link is online. */
+  get channel() {
+    return this.#sender.channel;
+  }
+
+  get isDirect() {
+    return this.state === "online" && this.via === undefined;
+  }
+
+  get isLeaving() {
+    return this.state === "online" && this.#refusal !== undefined;
+  }
+
+  /** Whether the peer dialled this app, and passed `admit` or presented a certificate. */
+  get isAuthenticated() {
+    return this.#theirs.isAuthenticated === true;
+  }
+
+  /** Returns whether an announcement continues the current session. */
+  knows(peer) {
+    return peer.link === this.#theirs.link && peer.instance === this.#theirs.instance;
+  }
+
+  /** Drops the link if a replaced session returns, because only a new link id shows it the loss. Returns whether it did. */
+  dropIfDisplaced(peer) {
+    const { link, instance } = peer;
+    const isDisplaced = link !== undefined && link === this.#displaced?.link && instance === this.#displaced.instance;
+    if (isDisplaced) this.drop("peer-gone");
+    return isDisplaced;
+  }
+
+  acceptsNoRoute(id) {
+    return this.#calls.acceptsNoRoute(id);
+  }
+
+  /** Continues the current session through a gateway. */
+  reroute(relay, greet) {
+    this.bind(relay, { ...this.#theirs, decl: this.decl }, greet);
+  }
+
+  /** Sends a heartbeat now, so that the ACK timeout detects a dead connection. */
+  probe() {
+    if (this.state === "online" && !this.#heartbeat.isUnanswered) this.#heartbeat.send();
+  }
+
+  /** Like `probe`, but also if the last heartbeat is unanswered. */
+  showLife() {
+    if (this.#heartbeat.isUnanswered) this.solicit();
+    else this.probe();
+  }
+
+  /** Makes the peer send a message, with a heartbeat that is not timed. */
+  solicit() {
+    this.control(...this.#heartbeat.request);
+  }
+
+  isAlive(limit) {
+    return this.#heartbeat.isAlive(limit);
+  }
+
+  sendReceipt() {
+    this.#sender.sendReceipt();
+  }
+
+  /** Whether a transfer, in either direction, may have occupied the connection during the last `period` milliseconds. */
+  isTransferring(period) {
+    if (this.state !== "online") return false;
+    const flow = flowOf(this.#sender.channel);
+    return flow.isReceiving || performance.now() - flow.receivedAt < period || flow.unconfirmed > CHUNK;
+  }
+
+  /** What the peer announced about itself. `wire` is 0 for a foreign app. */
+  get peer() {
+    const { wire = 1, instance, link, session } = this.#theirs;
+    return { wire: this.isNative ? wire : 0, instance, link, session };
+  }
+
+  /** The app is not dialled any more, for this reason. */
+  giveUp(reason) {
+    this.#refusal = reason;
+    this.#napp.forget(this);
+    if (this.state === "dropped") this.#subscriptions.endSuspended();
+  }
+
+  get source() {
+    return this.account.source;
+  }
+
+  exceededLimit(size) {
+    return this.#sender.exceededLimit(size);
+  }
+
+  reportDrop(limit) {
+    this.#warn("nacp:internal:backlog:warning", "notify-dropped", limit);
+  }
+
+  reportUnaccepted(name, key, error) {
+    const text = `the job ${JSON.stringify(name)}${key ? ` with the key ${JSON.stringify(key)}` : ""} was not accepted: ${error.message}`;
+    this.#napp.warn({ name: "napp:internal:job:warning", reason: "not-accepted", app: this.app, key, error }, text);
+  }
+
+  /** Drops the link because the peer exceeded a limit. */
+  evict(limit) {
+    this.#warn("nact:peer:error", "limit-reached", limit);
+    this.drop("peer-gone");
+  }
+
+  /** Sends a request. Resolves with the answer's `payload` and `meta`. */
+  ask(kind, target, payload, { key, timeout, headers, job, signal } = {}) {
+    const limit = Number.isFinite(timeout) ? Math.min(Math.max(Math.ceil(timeout), 0), MAX_TIMER) : undefined;
+    const meta = { kind, target, ...(this.isNative && { limit, key, headers }) };
+    return this.#calls.start("request", meta, { payload, timeout: limit, job, signal });
+  }
+
+  dropCall(id, error) {
+    this.#calls.drop(id, error);
+  }
+
+  retainCall(id, name, key) {
+    return this.#calls.retain(id, name, key);
+  }
+
+  signal(parentId, kind, payload, settle) {
+    this.#sender.send(this.#sender.encode("signal", { parentId, kind }, payload), { settle, steers: parentId });
+  }
+
+  unsubscribe(subscription) {
+    return this.#subscriptions.remove(subscription);
+  }
+
+  runs(id, run) {
+    this.#responder.addRun(id, run);
+  }
+
+  respond(parentId, response) {
+    this.#responder.respond(parentId, response);
+  }
+
+  refuse(id, refusal) {
+    this.#responder.refuse(id, refusal);
+  }
+
+  tell(parentId, state, onanswered) {
+    return this.#responder.tell(parentId, state, onanswered);
+  }
+
+  report(parentId, value, seq, before) {
+    return this.#responder.report(parentId, value, seq, before);
+  }
+
+  sendPart(parentId, value, signal) {
+    return this.#responder.sendPart(parentId, value, signal);
+  }
+
+  fallsBehind(run) {
+    this.#responder.fallsBehind(run);
+  }
+
+  emit(name, payload) {
+    this.#responder.emit(name, payload);
+  }
+
+  control(type, meta, payload) {
+    return this.#sender.control(type, meta, payload);
+  }
+
+  writeControl(bytes) {
+    this.#sender.writeControl(bytes);
+  }
+
+  /** The app is online by this connection, and has told this of itself. `greet` says what comes before all that waits. */
+  bind(channel, theirs, greet) {
+    const before = this.#theirs;
+    const isNew = this.state === "dropped";
+    const hasForgotten = !isNew && !this.knows(theirs);
+    const isUnchanged = this.state === "online" && !hasForgotten && this.via === channel.gateway?.app;
+    if (this.#sender.channel) this.#unbind();
+    this.via = channel.gateway?.app;
+    if (isNew) this.account = this.#napp.memory.open(theirs.source, () => this.evict("memoryMax"));
+    this.account.set("declaration", theirs.size);
+    this.#sender.bind(channel);
+    this.#theirs = { ...theirs, own: before.own };
+    this.#refusal = undefined;
+    this.decl = theirs.decl;
+    this.#graceTimer?.cancel();
+    this.#sender.discardOversized();
+    if (hasForgotten) {
+      // The new session may reuse message ids.
+      this.#received = this.#napp.dedupWindow();
+      this.#sentinel.forget();
+      if (theirs.instance !== before.instance) this.#displaced = { link: before.link, instance: before.instance };
+      this.#startAnew(theirs.instance === before.instance, this.#responder.served);
+    }
+    if (!isUnchanged) this.resumed = isNew || hasForgotten ? false : this.isNative || undefined;
+    greet?.();
+    // Whoever was dialled waits, so that the two take turns.
+    this.#heartbeat.start(this.via ? 1 : greet ? 0.5 : 0);
+    this.#calls.scheduleProbe();
+    if (!isUnchanged) this.#become("online");
+    if (this.isNative || !this.#sentinel.isSet) this.#open(channel);
+    else this.#checkSentinel(channel);
+  }
+
+  /** The connection is lost. What was on its way waits for the next one. */
+  lose(reason) {
+    if (this.state !== "online") return;
+    // It was told goodbye, or is about to be.
+    if (this.#refusal) return this.drop("peer-gone");
+    const channel = this.#unbind();
+    this.#graceTimer = new Deadline(() => this.drop("peer-gone"), this.#napp.options.grace);
+    this.#become("offline");
+    channel.close(reason);
+  }
+
+  /** Forgets the app: whatever waits for it ends, except subscriptions if it is dialled again. */
+  drop(reason) {
+    if (this.state === "dropped") return;
+    // Whoever hears below that it is over may call again at once.
+    this.state = "dropped";
+    const channel = this.#unbind();
+    this.#subscriptions.suspend();
+    this.#sender.outbox.takeAll(reason);
+    this.#calls.loseAll(reason);
+    this.#responder.stopServing(this.#responder.served);
+    this.#multiplexer?.handleSessionLoss();
+    this.account.close();
+    this.#forget();
+    this.#become("dropped");
+    channel?.close(reason);
+  }
+
+  /** Handles a message of the app. */
+  receive(message) {
+    const { type, id, payload, size } = message;
+    if (type === "ack") return this.#acknowledged(message.meta ?? {});
+    if (type !== "notify") {
+      this.#sender.acknowledge(id);
+      if (!this.#received.insert(id)) return;
+      this.account.set("ids", this.#received.bytes);
+    }
+    const meta = parseMeta(message);
+    if (!meta) {
+      this.#warn("nacp:internal:message:error", "malformed");
+      if (type === "request") this.respond(id, { isOk: false, whyNotOk: "malformed" });
+      return;
+    }
+    switch (type) {
+      case "request": return this.#responder.handleRequest(id, meta, payload, size);
+      case "response": return this.#answered(meta, payload);
+      case "notify": return this.#notified(meta, payload, size);
+      case "signal":
+        if (meta.parentId === SEGMENT && meta.kind === "normal") return this.multiplexer.handleSegment(payload);
+        return this.#responder.handleSignal(meta, payload, size);
+      case "subscribe": return this.#responder.handleSubscribe(id, payload);
+      case "unsubscribe": return this.#responder.handleUnsubscribe(id, payload);
+      case "register": return this.respond(id, { payload: this.#napp.describe(this) });
+      case "unregister":
+        this.control("response", { parentId: id, isOk: true }, {});
+        return this.drop("peer-gone");
+    }
+  }
+
+  #acknowledged({ parentId, more }) {
+    if (!Array.isArray(more ?? [])) throw new FrameError("decode-failed");
+    if (parentId === RECEIPT) return this.#sender.outbox.handleReceipt();
+    for (const id of [parentId, ...(more ?? [])]) this.#sender.outbox.take(id);
+  }
+
+  #answered(meta, payload) {
+    if (this.#heartbeat.takeResponse(meta.parentId) || this.#sentinel.takeResponse(meta)) return;
+    this.#responder.handleResponse(meta.parentId);
+    this.#calls.handleResponse(meta, payload);
+  }
+
+  #notified({ parentId, hitSubName: name, seq, joined }, payload, size) {
+    const stream = this.#subscriptions.get(parentId) ?? this.#calls.jobOf(parentId);
+    if (!stream) return;
+    const items = joined === undefined ? [payload] : payload;
+    items.forEach((item, index) => {
+      const value = stream instanceof Subscription ? { name, payload: item } : item;
+      const dropped = stream.take(value, seq === undefined ? undefined : seq + index, Math.ceil(size / items.length));
+      for (let n = 0; n < dropped; n++) this.#warn("napp:internal:notify:warning", "stream-overflow");
+    });
+  }
+
+  #warn(name, reason, limit) {
+    this.#napp.warn({ name, reason, app: this.app, ...(limit && { limit }) });
+  }
+
+  #become(state) {
+    this.state = state;
+    call(this.onstate, state);
+    this.#napp.changed(this);
+  }
+
+  #forget() {
+    this.#theirs = { own: this.#napp.random(16) };
+    this.#displaced = undefined;
+    this.#received = this.#napp.dedupWindow();
+    for (const part of [this.#sentinel, this.#calls, this.#subscriptions, this.#responder]) part.forget();
+  }
+
+  /** Takes the connection away, with all that belongs to it alone. */
+  #unbind() {
+    const channel = this.#sender.unbind();
+    if (channel) this.#multiplexer?.handleDisconnect();
+    this.#graceTimer?.cancel();
+    this.#heartbeat.stop();
+    this.#calls.stopProbing();
+    this.#sentinel.stopWaiting();
+    for (const gauge of ["socket", "reassembly"]) this.account.set(gauge, 0);
+    return channel;
+  }
+
+  /** The largest message that the other side takes. */
+  get #largest() {
+    const gateway = this.#sender.channel?.gateway;
+    return Math.min(this.#theirs.maxMessageBytes ?? Infinity, gateway ? gateway.#largest : Infinity);
+  }
+
+  /** All that waits may go out. */
+  #open(channel) {
+    this.#sender.open(channel);
+    this.#subscriptions.resume();
+    this.#multiplexer?.flushSoon();
+    if (!this.isNative) this.#sentinel.set();
+  }
+
+  /** The other side has forgotten everything (section 11). `served` has the ids of its previous session. */
+  #startAnew(isSameInstance, served) {
+    const { outbox } = this.#sender;
+    // Read first, because a subscribe that is lost below asks again by itself.
+    const subscriptions = this.#subscriptions.established;
+    this.#calls.handleSessionLoss(isSameInstance);
+    if (isSameInstance) outbox.takeAll("session-lost", ({ id }) => outbox.wasSent(id));
+    // It would acknowledge signals for jobs that it does not know any more, and nobody would get them.
+    outbox.takeAll("session-lost", ({ steers }) => steers && !this.#calls.has(steers));
+    this.#responder.stopServing(served);
+    this.#multiplexer?.handleSessionLoss();
+    this.#subscriptions.replace(subscriptions);
+  }
+
+  /** Holds the outbox back until a foreign app has shown whether it continues the session. */
+  #checkSentinel(channel) {
+    this.#sentinel.check(channel, (knowsUs, served) => {
+      this.resumed = knowsUs;
+      if (!knowsUs) this.#startAnew(true, served);
+      this.#open(channel);
+    });
+  }
+
+  #renewSentinel() {
+    if (!this.via || this.isNative) return;
+    this.#sentinel.renew((served) => {
+      this.resumed = false;
+      this.#startAnew(true, served);
+    });
+  }
+}

@@ -1,0 +1,130 @@
+// @ts-check
+// The subscriptions that this app holds at one peer. They are made again when the peer has lost them.
+
+import { Subscription, triggersItself } from "../base/stream.js";
+
+/** @typedef {Omit<Subscription, "missed"> & { id: string, isForNative?: boolean, missed?: number }} Held `id` is that of its latest subscribe. */
+/** @typedef {import("../base/error.js").RequestError} RequestError */
+
+export class Subscriptions {
+  /** @type {Map<string, Held>} */
+  #byId = new Map();
+  /** @type {Held[]} Those that are made again when the peer is back. */
+  #lost = [];
+  #link;
+  #calls;
+  #isKept;
+
+  /**
+   * @param {import("../delivery/sender.js").LinkState} link
+   * @param {import("./calls.js").Calls} calls
+   * @param {() => boolean} isKept Returns whether the link is restored whenever it is lost.
+   */
+  constructor(link, calls, isKept) {
+    this.#link = link;
+    this.#calls = calls;
+    this.#isKept = isKept;
+  }
+
+  /** Those that the peer has. One that waits for its response is on its way, or asks again by itself. */
+  get established() {
+    return [...this.#byId.values()].filter(({ id }) => !this.#calls.has(id));
+  }
+
+  /** @param {string} id */
+  get(id) {
+    return this.#byId.get(id);
+  }
+
+  /**
+   * @param {string} pattern
+   * @param {number} timeout In milliseconds.
+   */
+  async add(pattern, timeout) {
+    const subscription = /** @type {Held} */ (/** @type {unknown} */ (new Subscription(this.#link, pattern)));
+    await this.#subscribe(subscription, timeout);
+    subscription.isForNative = this.#link.isNative;
+    if (!this.#link.isNative) subscription.missed = undefined;
+    return subscription;
+  }
+
+  /** @param {Held} subscription */
+  async remove(subscription) {
+    subscription.end();
+    if (this.#byId.delete(subscription.id)) await this.#unsubscribe(subscription.id);
+  }
+
+  /**
+   * Subscribes again under new ids, after the peer has forgotten the session.
+   * @param {Held[]} subscriptions
+   */
+  replace(subscriptions) {
+    for (const { id } of subscriptions) this.#byId.delete(id);
+    this.#subscribeAgain(subscriptions);
+  }
+
+  /** Keeps the subscriptions of a dropped link for `resume`, or ends them if it will not be restored. */
+  suspend() {
+    this.#lost.push(...this.established);
+    for (const subscription of this.#lost) subscription.restart();
+    if (!this.#isKept()) this.endSuspended();
+  }
+
+  resume() {
+    this.#subscribeAgain(this.#lost.splice(0));
+  }
+
+  endSuspended() {
+    for (const subscription of this.#lost.splice(0)) subscription.end();
+  }
+
+  /** Forgets the ids of the session. Suspended subscriptions stay. */
+  forget() {
+    this.#byId.clear();
+  }
+
+  /** @param {Held[]} subscriptions */
+  #subscribeAgain(subscriptions) {
+    if (this.#link.state === "dropped") return void this.#lost.push(...subscriptions);
+    for (const subscription of subscriptions.filter(({ hasEnded }) => !hasEnded)) {
+      subscription.restart();
+      // A foreign app may have replaced the native one that the pattern was meant for.
+      if (subscription.isForNative && !this.#link.isNative && triggersItself(subscription.pattern)) {
+        subscription.end();
+        continue;
+      }
+      this.#subscribe(subscription).catch(({ reason }) => {
+        if (reason === "peer-gone" && this.#isKept()) this.#subscribeAgain([subscription]);
+        else subscription.end();
+      });
+    }
+  }
+
+  /**
+   * @param {Held} subscription
+   * @param {number} [timeout]
+   */
+  async #subscribe(subscription, timeout) {
+    const payload = { targetSubName: subscription.pattern };
+    // Events may come before the response.
+    const sent = (/** @type {string} */ id) => this.#byId.set((subscription.id = id), subscription);
+    for (;;) {
+      try {
+        return await this.#calls.start("subscribe", {}, { payload, timeout, sent });
+      } catch (error) {
+        const { reason } = /** @type {RequestError} */ (error);
+        this.#byId.delete(subscription.id);
+        if (reason === "timeout") this.#unsubscribe(subscription.id);
+        if (reason !== "session-lost" || subscription.hasEnded) throw error;
+      }
+    }
+  }
+
+  /**
+   * Has no timeout, because the peer sends events until it has handled this or is forgotten.
+   * @param {string} targetSubId
+   */
+  #unsubscribe(targetSubId) {
+    return this.#calls.start("unsubscribe", {}, { payload: { targetSubId } }).catch(() => {});
+  }
+}

@@ -1,0 +1,395 @@
+// @ts-check
+// Dials the apps that `connect` has named, and dials them again whenever they are lost.
+
+import { isLocal, parseTarget } from "../transport/address.js";
+import { ProxyDenial, RequestError } from "../base/error.js";
+import { bind, register } from "./registering.js";
+import { checkHttpHeaders } from "../transport/sockets.js";
+import { Sleeper } from "../base/timer.js";
+import { parsePeer } from "../wire/validation.js";
+
+/** The refusals that end reconnecting, if the app itself sends them (specification, rule 4.1.7). */
+const FINAL = new Set(["version-mismatch", "unauthorized", "dual-gateway"]);
+/** Reasons that point to a mistake in the configuration: `connect` fails at once, and a reconnect warns. */
+const MISCONFIGURED = new Set([...FINAL, "expect-mismatch", "malformed", "no-route", "terminated"]);
+/** How long one try to register may take. */
+const LONGEST_TRY = 10_000;
+/** The same, if another address remains to be tried. */
+const FALLBACK_AFTER = 4000;
+/** Milliseconds before a lost app is dialled again: at most the first, doubling up to the last. */
+const [FIRST_WAIT, LONGEST_WAIT] = [100, 4000];
+/** The longest wait while somebody waits for the first connection. */
+const IMPATIENT_WAIT = 1000;
+
+/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {{ addresses: string[], auth?: unknown, headers?: Record<string, string> }} Place */
+/** @typedef {Map<string, RequestError>} Denials The addresses for which a proxy has rejected the credentials during one `connect`. */
+
+/**
+ * An app that is to be online.
+ * @typedef {object} Wish
+ * @property {Link} link
+ * @property {Place} [place] Set once the app has been online.
+ * @property {number} calls How many calls of `connect` are getting it online.
+ * @property {Sleeper} sleeper Closed once the app is no longer wanted.
+ */
+
+/**
+ * An unfinished register.
+ * @typedef {object} Pending
+ * @property {() => boolean} isObsolete
+ * @property {AbortController} controller
+ * @property {string} [sentTo] The app, once the register is on its way.
+ */
+
+/**
+ * What `Dialler` needs of its app, beyond what other modules do.
+ * @typedef {object} Host
+ * @property {unknown} auth
+ * @property {import("../transport/address.js").HttpProxy | "env"} [httpProxy]
+ * @property {{ connectTimeout: number }} options
+ * @property {import("./router.js").Router} router
+ * @property {Set<(value?: unknown) => void>} waiting
+ * @property {(link: Link) => object} describe
+ * @property {(wish: Wish) => void} keep Calls `Dialler.keep`, unless a subclass does not dial again.
+ */
+
+export class Dialler {
+  /** @type {Map<string, Wish>} */
+  #wishes = new Map();
+  /** @type {Set<Pending>} */
+  #pending = new Set();
+  /** For the calls of `connect` that do not know their app yet. */
+  #sleeper = new Sleeper();
+  #napp;
+
+  /** @param {import("../../internal.js").App & Host} napp */
+  constructor(napp) {
+    this.#napp = napp;
+  }
+
+  /** The links that are dialled again whenever they are lost. */
+  get links() {
+    return Array.from(this.#wishes.values(), ({ link }) => link);
+  }
+
+  /**
+   * Gets an app online, and keeps it so.
+   * @param {string} target
+   * @param {{ httpHeaders?: Record<string, string> }} [options]
+   */
+  async connect(target, { httpHeaders } = {}) {
+    const { app: named, addresses } = parseTarget(target);
+    const headers = checkHttpHeaders(httpHeaders);
+    if (headers) this.#checkPrivate(addresses.filter((address) => address.startsWith("ws://")));
+    // Whoever answers at an address alone has only said who it is.
+    const auth = named === undefined ? undefined : this.#napp.auth;
+    if (auth !== undefined) this.#checkPrivate(addresses);
+    const until = performance.now() + this.#napp.options.connectTimeout;
+    /** @type {Denials} */
+    const denials = new Map();
+    /** @param {number} limit */
+    const ask = (limit) => tryEach(addresses, limit, (address, share) => this.#ask({ address, headers }, share), { denials });
+    const app = named ?? (await this.#try(until, this.#sleeper, ask));
+    if (this.#napp.links.get(app)?.isLeaving) await this.#awaitGoodbye(app, until);
+    this.#checkWanted(this.#sleeper);
+    const place = { addresses, auth, headers };
+    const wish = this.#wishes.get(app) ?? { link: this.#napp.link(app), calls: 0, sleeper: new Sleeper() };
+    this.#wishes.set(app, wish);
+    wish.calls += 1;
+    try {
+      const isThere = await this.#try(until, wish.sleeper, (limit) => this.#attempt(wish, place, limit, denials));
+      const isFirst = !wish.place;
+      if (!wish.place || isThere || addsCredentials(place, wish.place)) wish.place = place;
+      if (isFirst) this.#napp.keep(wish);
+      // A gateway that has dialled this app is trusted from now on.
+      if (!isThere) this.#napp.router.update(wish.link);
+      return wish.link;
+    } catch (error) {
+      if (wish.calls === 1 && !wish.place && !wish.sleeper.isClosed) this.#stopDialling(wish.link, /** @type {RequestError} */ (error).reason);
+      throw error;
+    } finally {
+      wish.calls -= 1;
+    }
+  }
+
+  /** @param {string[]} addresses Where a credential is to be sent. */
+  #checkPrivate(addresses) {
+    // With `env`, a loopback address is dialled directly.
+    if (typeof this.#napp.httpProxy === "object" && addresses.some((address) => address.startsWith("ws://"))) {
+      throw new RequestError("exposed", { error: "refusing to send a credential in plain text through a proxy: use wss://" });
+    }
+    if (!addresses.every(isPrivate)) throw new RequestError("exposed");
+  }
+
+  /** @param {Link} link */
+  redials(link) {
+    return this.#wishes.get(link.app)?.link === link;
+  }
+
+  /** @param {string} app */
+  isDialling(app) {
+    return [...this.#pending].some(({ sentTo }) => sentTo === app);
+  }
+
+  /** @param {Link} link */
+  forget(link) {
+    if (!this.redials(link)) return;
+    this.#wishes.get(link.app)?.sleeper.close();
+    this.#wishes.delete(link.app);
+    this.#abandonObsolete();
+  }
+
+  /** Ends all dials and the waits between them. */
+  close() {
+    this.#sleeper.close();
+    for (const { sleeper } of this.#wishes.values()) sleeper.close();
+    this.#abandonObsolete();
+  }
+
+  /**
+   * Reacts to a change in the state of a link.
+   * @param {Link} link
+   */
+  update(link) {
+    if (link.isDirect) this.#wishes.get(link.app)?.sleeper.wake();
+    this.#abandonObsolete();
+  }
+
+  #abandonObsolete() {
+    for (const { isObsolete, controller } of this.#pending) if (isObsolete()) controller.abort();
+  }
+
+  /**
+   * Dials again whenever the app is lost.
+   * @param {Wish} wish One that has a `place`.
+   */
+  async keep(wish) {
+    const { link, sleeper } = wish;
+    const place = () => /** @type {Place} */ (wish.place);
+    let wait = FIRST_WAIT;
+    while (!sleeper.isClosed) {
+      if (link.isDirect) {
+        const since = performance.now();
+        while (link.isDirect) await new Promise((resolve) => this.#napp.waiting.add(resolve));
+        if (performance.now() - since > wait) wait = FIRST_WAIT;
+        rotate(place().addresses);
+      }
+      await sleeper.sleep(Math.random() * wait);
+      wait = Math.min(2 * wait, LONGEST_WAIT);
+      await this.#attempt(wish, place(), LONGEST_TRY).catch((error) => sleeper.isClosed || this.#redialFailed(link, error));
+    }
+  }
+
+  /**
+   * @param {Link} link
+   * @param {RequestError} error
+   */
+  #redialFailed(link, error) {
+    if (canHeal(error)) return;
+    this.#warn(link, error);
+    if (!(error instanceof FinalRefusal)) return;
+    this.#stopDialling(link, error.reason);
+    if (link.state !== "online") this.#napp.cancelAttempts(link, error.reason);
+  }
+
+  /**
+   * @param {Link} link
+   * @param {RequestError} error
+   */
+  #warn({ app }, error) {
+    this.#napp.warn({ name: "nacp:internal:register:error", reason: error.reason ?? "unreachable", app, error });
+  }
+
+  /**
+   * Waits until a link that is disconnecting has been dropped. It is still online, but would fail all calls.
+   * @param {string} app
+   * @param {number} until
+   */
+  #awaitGoodbye(app, until) {
+    return this.#try(until, this.#sleeper, async () => {
+      this.#checkWanted(this.#sleeper);
+      if (this.#napp.links.get(app)?.isLeaving) throw new RequestError("response-timeout");
+    });
+  }
+
+  /**
+   * Tries until it succeeds, or cannot, or the time is over.
+   * @template T
+   * @param {number} until
+   * @param {Sleeper} sleeper
+   * @param {(limit: number) => Promise<T>} attempt
+   */
+  async #try(until, sleeper, attempt) {
+    for (let wait = FIRST_WAIT; ; wait = Math.min(2 * wait, IMPATIENT_WAIT)) {
+      try {
+        return await attempt(Math.min(until - performance.now(), LONGEST_TRY));
+      } catch (error) {
+        this.#checkWanted(sleeper);
+        if (!canHeal(error) || performance.now() + wait >= until) throw error;
+      }
+      await sleeper.sleep(wait);
+    }
+  }
+
+  /** @param {Sleeper} sleeper */
+  #checkWanted({ isClosed }) {
+    if (isClosed) throw new RequestError(this.#napp.isClosed ? "terminated" : "no-route");
+  }
+
+  /**
+   * Who answers at an address.
+   * @param {{ address: string } & Pick<Place, "headers">} where
+   * @param {number} limit
+   * @returns {Promise<string>}
+   */
+  async #ask({ address, headers }, limit) {
+    this.#checkWanted(this.#sleeper);
+    const payload = { isGateway: false, decl: this.#napp.decl };
+    const { answer, channel } = await this.#exchange({ address, headers, to: "*", payload, limit }, () => this.#sleeper.isClosed);
+    channel.close();
+    return answer.from;
+  }
+
+  /**
+   * @param {Wish} wish
+   * @param {Place} place
+   * @param {number} limit
+   * @param {Denials} [denials]
+   */
+  #attempt(wish, { addresses, auth, headers }, limit, denials) {
+    /** @param {RequestError} error */
+    const onskipped = (error) => wish.sleeper.isClosed || this.#warn(wish.link, error);
+    return tryEach(addresses, limit, (address, share) => this.#register(wish, { address, auth, headers }, share), { onskipped, denials });
+  }
+
+  /**
+   * Makes a connection, and registers by it. Resolves with whether the app is online by that, and not by another.
+   * @param {Wish} wish
+   * @param {{ address: string } & Omit<Place, "addresses">} where
+   * @param {number} limit
+   */
+  async #register({ link, sleeper }, { address, auth, headers }, limit) {
+    this.#checkWanted(sleeper);
+    if (link.isDirect) return false;
+    const { id, app } = link;
+    // Version 0.1 of the Rust crates ends a session unless the register names it.
+    const { session } = link.peer;
+    const payload = { ...this.#napp.describe(link), auth, ...(session && { holds: [session] }) };
+    // The peer would resume a session that the link has dropped, and replay its messages in vain.
+    const isObsolete = () => sleeper.isClosed || link.isDirect || link.id !== id;
+    try {
+      const { answer, early, channel } = await this.#exchange({ address, headers, to: app, payload, limit }, isObsolete);
+      const { peer, refusal } = parsePeer(answer.payload ?? {}, this.#napp.limits.maxDeclBytes);
+      const error = refusalOf(answer, app) ?? (refusal && new RequestError(refusal));
+      // It may have come by itself meanwhile, or this side has forgotten what it has told there.
+      if (!error && !isObsolete() && !link.dropIfDisplaced(peer)) {
+        bind(this.#napp, channel, link, { ...peer, size: answer.size }, early);
+        return true;
+      }
+      if (error && error.reason !== "appId-in-use") channel.demote?.();
+      channel.close();
+      throw error ?? new RequestError("session-lost");
+    } catch (error) {
+      if (link.isDirect && !sleeper.isClosed) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Dials and sends a register, which is abandoned once it is obsolete.
+   * @param {{ address: string, headers: Place["headers"], to: string, payload: object, limit: number }} request
+   * @param {() => boolean} isObsolete
+   */
+  async #exchange(request, isObsolete) {
+    /** @type {Pending} */
+    const pending = { isObsolete, controller: new AbortController() };
+    this.#pending.add(pending);
+    try {
+      return await register(this.#napp, { ...request, sent: () => (pending.sentTo = request.to), signal: pending.controller.signal });
+    } finally {
+      this.#pending.delete(pending);
+    }
+  }
+
+  /**
+   * A link that a gateway carries outlives the failure to connect directly.
+   * @param {Link} link
+   * @param {string} reason
+   */
+  #stopDialling(link, reason) {
+    if (!link.channel?.gateway && !this.#napp.router.wants(link)) link.giveUp(reason);
+    else this.forget(link);
+  }
+}
+
+/** Its reason alone does not show that the app has sent it: the bytes of another protocol cause `version-mismatch` too. */
+class FinalRefusal extends RequestError {}
+
+/**
+ * Returns the error for the response to a register, unless `app` has accepted that.
+ * @param {{ from: string, meta: { isOk?: unknown, whyNotOk?: unknown } }} response
+ * @param {string} app
+ */
+function refusalOf({ from, meta: { isOk, whyNotOk } }, app) {
+  if (isOk) return from === app ? undefined : new RequestError("expect-mismatch");
+  const reason = typeof whyNotOk === "string" ? whyNotOk : "refused";
+  return from === app && FINAL.has(reason) ? new FinalRefusal(reason) : new RequestError(reason);
+}
+
+/**
+ * Tries each address once, within `limit` milliseconds in all. The one that succeeds is left at the front. A failure that can heal is
+ * reported in preference, so that one wrong address does not end the retries of the others.
+ * @template T
+ * @param {string[]} addresses
+ * @param {number} limit
+ * @param {(address: string, share: number) => Promise<T>} attempt
+ * @param {object} options
+ * @param {Denials} [options.denials] These fail again without a dial, because repeating a password can lock the account.
+ * @param {(error: RequestError) => void} [options.onskipped] Receives each failure that cannot heal and is not thrown.
+ */
+async function tryEach(addresses, limit, attempt, { denials, onskipped }) {
+  const until = performance.now() + limit;
+  let transient;
+  for (let left = addresses.length; ; left--) {
+    const time = until - performance.now();
+    const [address] = addresses;
+    try {
+      if (denials?.has(address)) throw denials.get(address);
+      return await attempt(address, left > 1 ? Math.min(time / 2, FALLBACK_AFTER) : time);
+    } catch (error) {
+      rotate(addresses);
+      if (error instanceof FinalRefusal || !(error instanceof RequestError)) throw error;
+      if (error.cause instanceof ProxyDenial) denials?.set(address, error);
+      if (canHeal(error)) transient = error;
+      else if (left > 1 || transient) onskipped?.(error);
+      if (left === 1) throw transient ?? error;
+    }
+  }
+}
+
+/** @param {string[]} addresses */
+function rotate(addresses) {
+  addresses.push(...addresses.splice(0, 1));
+}
+
+/** @param {unknown} error */
+function canHeal(error) {
+  return error instanceof RequestError && !MISCONFIGURED.has(error.reason) && !(error.cause instanceof ProxyDenial);
+}
+
+/** @param {string} address */
+function isPrivate(address) {
+  return /^(wss|tls):\/\//.test(address) || isLocal(address);
+}
+
+/**
+ * Whether `next` has each kind of credential that `previous` has, and one more.
+ * @param {Place} next
+ * @param {Place} previous
+ */
+function addsCredentials(next, previous) {
+  /** @type {(place: Place, other: Place) => boolean} */
+  const lacks = (place, other) => (place.auth === undefined && other.auth !== undefined) || (!place.headers && Boolean(other.headers));
+  return lacks(previous, next) && !lacks(next, previous);
+}

@@ -1,0 +1,111 @@
+// @ts-check
+// The state of the handshake with one app behind a gateway (specification, section 9.2).
+
+import { PROTOCOL } from "../base/limits.js";
+import { backgroundTimer } from "../base/timer.js";
+
+/** @typedef {import("./relay.js").Uplink} Uplink */
+/** @typedef {{ type: string, id: string, from: string, t?: unknown, meta?: any, payload?: any, size: number }} Message */
+
+/** Milliseconds between introductions. The last value repeats. */
+const DELAYS = [1000, 2000, 4000, 10_000];
+/** On a slow connection, the response to one introduction arrives after several more were sent. */
+const MAX_SENT = 16;
+
+export class Introduction {
+  /** @type {string[]} The latest introductions, all sent through `uplink`. Only their responses count. */
+  #sent = [];
+  #retries = 0;
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+  /** @type {{ instance: unknown, time: number } | undefined} The app's newest introduction. */
+  #newest;
+  /** @type {{ messages: Message[], account: import("../base/memory.js").Account } | undefined} */
+  #early;
+
+  /** @type {Uplink | undefined} The gateway of the latest introduction. */
+  uplink;
+  isUnanswered = false;
+  /** @type {WeakSet<Uplink>} Gateways that do not know the app. */
+  noRoute = new WeakSet();
+  /** @type {string | undefined} The reason of the latest refusal. */
+  refusal;
+  startedAt = performance.now();
+
+  /** Ignores the responses to all earlier introductions, and resets the backoff. */
+  restart() {
+    clearTimeout(this.#timer);
+    this.#sent = [];
+    this.#retries = 0;
+    this.isUnanswered = false;
+    this.noRoute = new WeakSet();
+    this.refusal = undefined;
+  }
+
+  /**
+   * @param {string} id
+   * @param {Uplink} uplink
+   */
+  sent(id, uplink) {
+    this.#sent = uplink === this.uplink ? [...this.#sent, id].slice(-MAX_SENT) : [id];
+    this.uplink = uplink;
+    this.isUnanswered = true;
+  }
+
+  /** @param {() => void} retry */
+  schedule(retry) {
+    clearTimeout(this.#timer);
+    this.#timer = backgroundTimer(retry, DELAYS[Math.min(this.#retries++, DELAYS.length - 1)]);
+  }
+
+  /**
+   * Returns whether a response answers a current introduction. Each is answered only once.
+   * @param {string} parentId
+   */
+  takeResponse(parentId) {
+    const at = this.#sent.indexOf(parentId);
+    if (at < 0) return false;
+    this.#sent.splice(0, at + 1);
+    this.isUnanswered = false;
+    return true;
+  }
+
+  /**
+   * Returns whether a newer introduction from the app has already arrived through a faster gateway.
+   * @param {unknown} instance
+   * @param {unknown} time
+   */
+  isOutdated(instance, time) {
+    if (typeof time !== "number") return false;
+    if (this.#newest && this.#newest.instance === instance && time < this.#newest.time) return true;
+    this.#newest = { instance, time };
+    return false;
+  }
+
+  /**
+   * Keeps a message that precedes the handshake, in case the app is foreign and will not replay it. Returns `false` at capacity.
+   * @param {Message} message
+   * @param {import("../base/memory.js").Memory} memory
+   */
+  buffer(message, memory) {
+    this.#early ??= { messages: [], account: memory.open(`app ${message.from}`, () => this.#takeEarly()) };
+    const { messages, account } = this.#early;
+    if (messages.length >= PROTOCOL.dedupWindow || !account.hasCapacity(message.size)) return false;
+    account.set("early", account.bytes + message.size);
+    messages.push(message);
+    return true;
+  }
+
+  /** Stops retrying, and returns the buffered messages. */
+  finish() {
+    clearTimeout(this.#timer);
+    return this.#takeEarly();
+  }
+
+  #takeEarly() {
+    const early = this.#early;
+    this.#early = undefined;
+    early?.account.close();
+    return early?.messages ?? [];
+  }
+}

@@ -1,0 +1,247 @@
+// How two apps meet (specification, sections 4.1 and 4.2).
+
+import { isLocal } from "../transport/address.js";
+import { DecodeBudget } from "../wire/budget.js";
+import { covers } from "../base/names.js";
+import { ofLargestSource } from "../base/collections.js";
+import { RequestError } from "../base/error.js";
+import { flowOf } from "../delivery/flow.js";
+import { Assembler, FRAGMENT_OVERHEAD, FrameError, MAX_FIRST, frames } from "../wire/frames.js";
+import { LimitError } from "../base/limits.js";
+import { Deadline } from "../base/timer.js";
+import { hasEnvelope, parsePeer } from "../wire/validation.js";
+
+/** How long an old connection may take to prove that it lives when its app comes by another. */
+const TAKEOVER_PROBE = 2000;
+/** Estimated memory that a register may take when decoded, beyond what its declaration may, and the entries of a map in it. */
+const [REGISTER_MEMORY, REGISTER_ENTRIES] = [4 << 20, 1024];
+
+/**
+ * Passes each encoded message of a connection to `receive`, starting with the `early` ones, and closes the connection if that throws.
+ * Unfinished messages are charged to `link`. Without a link they are capped.
+ */
+function read(channel, receive, { early = [], link } = {}) {
+  channel.assembler ??= new Assembler();
+  const guard = (handle) => (value) => {
+    try {
+      handle(value);
+    } catch (error) {
+      // If the link survived, the peer would replay the same message after reconnecting.
+      if (link && error instanceof LimitError) link.evict(error.limit);
+      else channel.close(error.reason ?? "decode-failed");
+    }
+  };
+  const flow = flowOf(channel);
+  let unframed = 0;
+  const account = () => {
+    channel.buffered = unframed + channel.assembler.buffered;
+    if (link) link.account.set("reassembly", channel.buffered);
+    else if (channel.buffered > 2 * channel.limit) throw new FrameError("limit-reached");
+  };
+  const progressed = () => {
+    if (flow.progressed() && link?.channel === channel) link.sendReceipt();
+  };
+  channel.onbytes = guard((length) => {
+    flow.received(length, unframed > 0);
+    unframed += length + FRAGMENT_OVERHEAD;
+    account();
+    progressed();
+  });
+  channel.onframe = guard((frame) => {
+    const bytes = channel.assembler.push(frame, channel.limit);
+    flow.received(frame.length, !bytes);
+    unframed = 0;
+    account();
+    if (bytes && channel.buffered === 0) flow.completed();
+    if (bytes) receive(bytes);
+    else progressed();
+  });
+  for (const bytes of early.splice(0)) if (channel.onframe) guard(receive)(bytes);
+}
+
+/** Decodes a message that can be answered. Its `size` is an estimate of the memory that it takes. */
+function parse(napp, bytes, budget = new DecodeBudget(napp.limits.memoryMax)) {
+  const message = napp.decode(bytes, budget);
+  if (!hasEnvelope(message)) throw new FrameError("decode-failed");
+  message.size = bytes.length + budget.used;
+  return message;
+}
+
+function write(napp, channel, message) {
+  for (const frame of frames(napp.encode(message), napp.limits.chunkSize)) channel.send(frame);
+}
+
+/** Returns a function that appends encoded messages to `early`, up to an estimated `max` bytes of memory. */
+function buffer(early, max) {
+  let held = 0;
+  return (bytes) => {
+    held += bytes.length + FRAGMENT_OVERHEAD;
+    if (held > max) throw new FrameError("limit-reached");
+    early.push(bytes);
+  };
+}
+
+/**
+ * Dials, sends a register, and waits for its answer. Resolves also with what came beside that. `sent` is called when the register is
+ * on its way. `signal` closes the connection and rejects with `session-lost`.
+ */
+export function register(napp, { address, headers, to, payload, limit, sent, signal }) {
+  return new Promise((resolve, reject) => {
+    const opening = new AbortController();
+    let channel;
+    let note;
+    let isOver = false;
+    const end = (settle, outcome) => {
+      isOver = true;
+      timer.cancel();
+      settle(outcome);
+    };
+    const fail = (error) => {
+      end(reject, withNote(typeof error === "string" ? new RequestError(error) : error, channel ? undefined : note));
+      opening.abort();
+      channel?.close();
+    };
+    const timer = new Deadline(() => fail("response-timeout"), limit);
+    signal?.addEventListener("abort", () => {
+      opening.abort("obsolete");
+      fail("session-lost");
+    });
+    const security = { tls: napp.tls, app: to, headers, failed: napp.failedEndpoints, proxy: napp.httpProxy, onnote: (text) => (note = text) };
+    napp.open(address, opening.signal, security).then((opened) => {
+      // It may have taken too long.
+      if (isOver) return opened.close();
+      channel = opened;
+      channel.onclose = fail;
+      const request = napp.message("register", to, {}, payload);
+      const early = [];
+      const keep = buffer(early, napp.limits.memoryMax);
+      read(channel, (bytes) => {
+        const message = parse(napp, bytes);
+        if (message.type !== "response" || message.meta?.parentId !== request.id) return keep(bytes);
+        channel.onclose = null;
+        early.unshift(bytes);
+        read(channel, keep);
+        end(resolve, { answer: message, early, channel });
+      });
+      write(napp, channel, request);
+      sent?.();
+    }).catch(fail);
+  });
+}
+
+/**
+ * Adds a note to the message of a dial that has failed or timed out.
+ * @param {RequestError} error
+ * @param {string} [note]
+ */
+function withNote(error, note) {
+  if (!note || !["unreachable", "response-timeout"].includes(error.reason)) return error;
+  const noted = new RequestError(error.reason, { error: `${error.message}; ${note}` });
+  return Object.assign(noted, error.cause && { cause: error.cause });
+}
+
+/** Somebody has connected, and must register soon. */
+export function accept(napp, channel) {
+  if (napp.isClosed) return channel.close();
+  const timer = new Deadline(() => channel.close("handshake-timeout"), napp.options.handshakeTimeout);
+  napp.handshakes.add(channel);
+  channel.onclose = () => {
+    napp.handshakes.delete(channel);
+    timer.cancel();
+  };
+  channel.limit = channel.allowance = MAX_FIRST;
+  read(channel, (bytes) => {
+    const register = parse(napp, bytes, new DecodeBudget(REGISTER_MEMORY + 32 * napp.limits.maxDeclBytes, REGISTER_ENTRIES));
+    if (register.type !== "register") return;
+    timer.cancel();
+    Object.assign(register, { peer: undefined, refusal: undefined }, parsePeer(register.payload, napp.limits.maxDeclBytes));
+    const early = [];
+    read(channel, buffer(early, 4 * MAX_FIRST));
+    decide(napp, channel, register, (refusal) => napp.handshakes.delete(channel) && answer(napp, channel, register, early, refusal));
+  });
+}
+
+/** Calls `answer` with why an app may not come in, or with nothing: in the same turn in which that was seen. */
+async function decide(napp, channel, register, answer) {
+  const { from, payload } = register;
+  const refusal = await judge(napp, channel, register);
+  if (refusal) return answer(refusal);
+  for (;;) {
+    // Both dial each other, and one of the two connections is enough.
+    if (payload.link && napp.isDialling(from) && napp.app < from) return answer("appId-in-use");
+    const link = napp.links.get(from);
+    if (!link?.isDirect) return answer();
+    if (await link.isAlive(TAKEOVER_PROBE)) return answer("appId-in-use");
+  }
+}
+
+/** Why an app may not come in, whether or not it is here already. */
+async function judge(napp, { source, certificate }, { from, to, v, payload, refusal }) {
+  if (from === "*" || from === napp.app || refusal === "malformed") return "malformed";
+  if (to !== napp.app) return "expect-mismatch";
+  if (v?.major !== 2) return "version-mismatch";
+  if (certificate && !covers(certificate.all, from)) return "unauthorized";
+  if (refusal || !napp.admit) return refusal;
+  return napp.throttle.check(source, () => napp.admit(from, payload.auth, {}));
+}
+
+/** Returns whether `app` may have a link. At the limit, evicts a link of the source with the most, or else an offline link. */
+export function reserveLink(napp, app) {
+  if (napp.links.has(app) || napp.links.size < napp.limits.maxLinks) return true;
+  const accepted = [...napp.links.values()].filter((link) => link.state !== "dropped" && !napp.keeps(link));
+  const largest = ofLargestSource(accepted);
+  const isOffline = (link) => link.state === "offline";
+  const victim = largest.length > 1 ? (largest.find(isOffline) ?? largest[0]) : accepted.find(isOffline);
+  victim?.evict("maxLinks");
+  return victim !== undefined;
+}
+
+function answer(napp, channel, register, early, refusal) {
+  if (napp.isClosed) return channel.close();
+  const parentId = register.id;
+  const say = (type, meta, payload) => write(napp, channel, napp.message(type, register.from, meta, payload));
+  say("ack", { parentId });
+  if (!refusal) napp.links.get(register.from)?.dropIfDisplaced(register.peer);
+  if (!refusal && !reserveLink(napp, register.from)) refusal = "limit-reached";
+  if (refusal) {
+    say("response", { parentId, isOk: false, whyNotOk: refusal }, {});
+    return channel.close();
+  }
+  channel.onregistered?.();
+  channel.allowance = Infinity;
+  const link = napp.link(register.from);
+  const greet = () => say("response", { parentId, isOk: true }, napp.describe(link));
+  const isAuthenticated = Boolean(napp.admit || channel.certificate);
+  return bind(napp, channel, link, { ...register.peer, size: register.size, isAuthenticated }, early, greet);
+}
+
+/** The app is online by this connection. */
+export function bind(napp, channel, link, theirs, early, greet) {
+  channel.onclose = (reason) => {
+    // After any other disconnect, the same address is the one most likely to have the session.
+    if (reason === "ack-timeout" || reason === "heartbeat-timeout") channel.demote?.();
+    link.lose(reason);
+  };
+  channel.solicit = () => link.solicit();
+  channel.limit = napp.limits.maxMessageBytes;
+  // An unauthenticated remote peer can invent any number of names, so its address is charged instead.
+  const isAnonymous = channel.source !== undefined && !theirs.isAuthenticated && !isLocal(channel.source);
+  link.bind(channel, { ...theirs, source: isAnonymous ? channel.source : `app ${link.app}` }, greet);
+  const receive = (bytes) => {
+    if (napp.router.isGateway(link)) return receiveRelayed(napp, link, bytes);
+    const message = parse(napp, bytes);
+    // This app is no gateway: it hears what one app tells it, and nothing else.
+    if (message.from === link.app && message.to === napp.app) link.receive(message);
+  };
+  read(channel, receive, { early, link });
+}
+
+/** A gateway does not decode payloads, so an invalid message must not close the connection that all its apps share. */
+function receiveRelayed(napp, gateway, bytes) {
+  try {
+    const message = parse(napp, bytes);
+    if (message.to === napp.app) napp.router.receive(gateway, message);
+  } catch (error) {
+    napp.warn({ name: "nacp:internal:message:error", reason: error.reason ?? "decode-failed", app: gateway.app, error });
+  }
+}

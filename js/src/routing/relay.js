@@ -1,0 +1,91 @@
+// @ts-check
+// Shares the connection to a gateway among the links behind it.
+
+import { FULL } from "../transport/channel.js";
+import { Queue } from "../base/collections.js";
+
+/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {{ unsent: number, send(frame: Uint8Array): void, drained(callback: () => void): void }} Channel */
+
+/**
+ * The sending half of a gateway's connection. Messages leave whole and in order, even if their link goes offline, because a gateway
+ * closes a connection that leaves messages unfinished.
+ */
+export class Uplink {
+  /** @type {Queue<{ frame: Uint8Array, onsent: () => void }>} */
+  #queue = new Queue();
+  #isBlocked = false;
+  #channel;
+
+  /**
+   * @param {Link} gateway
+   * @param {Channel} channel
+   */
+  constructor(gateway, channel) {
+    this.gateway = gateway;
+    this.#channel = channel;
+    /** Carries introductions and their responses, which belong to no outbox. */
+    this.handshakes = new Relay(this);
+  }
+
+  /**
+   * @param {Uint8Array} frame
+   * @param {() => void} onsent
+   */
+  push(frame, onsent) {
+    this.#queue.push({ frame, onsent });
+    if (!this.#isBlocked) this.#flush();
+  }
+
+  #flush() {
+    this.#isBlocked = true;
+    while (this.#channel.unsent < FULL) {
+      const next = this.#queue.shift();
+      if (!next) return void (this.#isBlocked = false);
+      this.#channel.send(next.frame);
+      next.onsent();
+    }
+    this.#channel.drained(() => this.#flush());
+  }
+}
+
+/** One link's share of an uplink. It has the interface of a connection. */
+export class Relay {
+  /** Bytes of this link that wait for the connection. */
+  unsent = 0;
+  written = 0;
+  /** @type {(() => void) | undefined} */
+  #ondrained;
+  #uplink;
+
+  /** @param {Uplink} uplink */
+  constructor(uplink) {
+    this.#uplink = uplink;
+    this.gateway = uplink.gateway;
+  }
+
+  /** @param {Uint8Array} frame */
+  send(frame) {
+    this.written += frame.length;
+    this.unsent += frame.length;
+    this.#uplink.push(frame, () => {
+      this.unsent -= frame.length;
+      if (this.unsent > 0 || !this.#ondrained) return;
+      queueMicrotask(this.#ondrained);
+      this.#ondrained = undefined;
+    });
+  }
+
+  /** @param {() => void} callback */
+  drained(callback) {
+    this.#ondrained = callback;
+  }
+
+  /**
+   * Leaves the connection open for the other links, but probes it after a timeout.
+   * @param {string} reason
+   */
+  close(reason) {
+    if (reason === "ack-timeout" || reason === "heartbeat-timeout") this.gateway.probe();
+  }
+}

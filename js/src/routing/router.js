@@ -1,0 +1,405 @@
+// @ts-check
+// Links to apps behind gateways: introductions, routes and presence notices (specification, section 9).
+
+import { FULL } from "../transport/channel.js";
+import { RequestError } from "../base/error.js";
+import { frames } from "../wire/frames.js";
+import { RECEIPT, isNativeId, unqueuedId } from "../wire/ids.js";
+import { Introduction } from "./introduction.js";
+import { reserveLink } from "./registering.js";
+import { Relay, Uplink } from "./relay.js";
+import { Deadline } from "../base/timer.js";
+import { parseIntroduction } from "../wire/validation.js";
+
+/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("./introduction.js").Message} Message */
+
+const INTRODUCE = "NApp.introduce";
+/** Message types that show that their sender believes it has a link to this app. */
+const OPENS_LINK = new Set(["request", "signal", "subscribe"]);
+
+export class Router {
+  /** @type {Map<Link, Uplink>} The online gateways that this app chose. */
+  #uplinks = new Map();
+  /** @type {Map<Link, Introduction>} Links that use a gateway or are looking for one. */
+  #introductions = new Map();
+  /** @type {Map<Link, { calls: number, isReached: boolean }>} Links that `reach` keeps online. */
+  #wanted = new Map();
+  /** @type {Map<string, () => void>} Apps that await `admit`, each with the function that accepts its latest introduction. */
+  #applicants = new Map();
+  /** @type {WeakSet<Link>} The links that have been uplinks. A dropped link forgets what its peer announced. */
+  #gateways = new WeakSet();
+  #hasGateway = false;
+  /** The date of the latest introduction. */
+  #introducedAt = 0;
+  #napp;
+
+  /** @param {import("../../internal.js").App} napp */
+  constructor(napp) {
+    this.#napp = napp;
+  }
+
+  /** @param {Link} link */
+  isGateway(link) {
+    return this.#uplinks.has(link);
+  }
+
+  /** @param {Link} link */
+  wasGateway(link) {
+    return this.#gateways.has(link);
+  }
+
+  /** @param {Link} link */
+  wants(link) {
+    return this.#wanted.has(link);
+  }
+
+  /**
+   * Resolves when `app` is online, and keeps looking for it whenever it is lost.
+   * @param {string} app
+   * @param {number} timeout In milliseconds.
+   */
+  async reach(app, timeout) {
+    if (!this.#hasGateway) throw new RequestError("no-route", { error: `cannot reach \`${app}\`: connect to a gateway first` });
+    const link = this.#napp.link(app);
+    const interest = this.#wanted.get(link) ?? { calls: 0, isReached: false };
+    this.#wanted.set(link, interest);
+    interest.calls += 1;
+    if (link.state !== "online" && !this.#introductions.get(link)?.isUnanswered) this.#search(link);
+    /** @type {Deadline | undefined} */
+    let timer;
+    const deadline = new Promise((_, reject) => (timer = new Deadline(() => reject(this.#unreachable(link)), timeout)));
+    try {
+      await Promise.race([link.online(), deadline]);
+      interest.isReached = true;
+      return link;
+    } finally {
+      timer?.cancel();
+      if (--interest.calls === 0 && !interest.isReached && this.#wanted.delete(link)) this.#abandon(link, "no-route");
+    }
+  }
+
+  /** @param {Link} link */
+  #unreachable(link) {
+    const reason = this.#introductions.get(link)?.refusal ?? "response-timeout";
+    return new RequestError(reason, { error: `cannot reach \`${link.app}\` through a gateway: ${new RequestError(reason).message}` });
+  }
+
+  /**
+   * Stops looking for an app.
+   * @param {Link} link
+   */
+  forget(link) {
+    this.#wanted.delete(link);
+    this.#stop(link);
+  }
+
+  /**
+   * Reacts to a change in the state of a link.
+   * @param {Link} link
+   */
+  update(link) {
+    if (link.isDirect) {
+      this.#stop(link);
+      if (link.isGateway && this.#napp.redials(link) && !this.isGateway(link)) this.#addGateway(link);
+    } else if (this.#uplinks.delete(link)) {
+      for (const other of [...this.#napp.links.values()]) if (other.channel?.gateway === link) other.lose("disconnected");
+    } else if (this.#isMissing(link)) {
+      this.#search(link);
+    } else if (link.state !== "online") {
+      this.#stop(link);
+    }
+  }
+
+  /** @param {Link} link */
+  #isMissing(link) {
+    if (!this.#hasGateway || link.state === "online" || link.isGateway) return false;
+    // The queued messages of an app that `admit` authenticated must not go to a namesake at the gateway.
+    const mayRelay = link.via !== undefined || !link.isAuthenticated;
+    return this.wants(link) || (link.state === "offline" && mayRelay);
+  }
+
+  /** @param {Link} gateway */
+  #addGateway(gateway) {
+    const uplink = new Uplink(gateway, gateway.channel);
+    this.#uplinks.set(gateway, uplink);
+    this.#gateways.add(gateway);
+    this.#hasGateway = true;
+    for (const link of this.#napp.links.values()) if (this.#isMissing(link)) this.#search(link, uplink);
+  }
+
+  /**
+   * Handles a message from the connection of a gateway.
+   * @param {Link} gateway
+   * @param {Message} message
+   */
+  receive(gateway, message) {
+    const { type, from, meta, payload } = message;
+    const uplink = this.#uplinks.get(gateway);
+    if (!uplink || from === "*" || from === this.#napp.app) return;
+    if (from === gateway.app) {
+      const isNotice = type === "notify" && gateway.isNative && meta?.targetSubName === "NApp.presence" && meta.seq === undefined;
+      return isNotice ? this.#handlePresence(uplink, payload ?? {}) : gateway.receive(message);
+    }
+    if (type === "request" && meta?.target === INTRODUCE && payload?.link) return this.#handleIntroduction(uplink, message);
+    const link = this.#napp.links.get(from);
+    // A gateway continues to send receipts after the app has connected directly.
+    if (type === "ack" && meta?.parentId === RECEIPT && link?.channel?.gateway !== gateway) return;
+    if (type === "register" || link?.isDirect) return this.#warn("source-mismatch", from);
+    if (link && type === "response") {
+      if (this.#introductions.get(link)?.takeResponse(meta?.parentId)) return this.#handleResponse(uplink, link, message);
+      // The gateway responds in the name of an absent app. The message is replayed when the app returns.
+      if (meta?.whyNotOk === "no-route" && !link.acceptsNoRoute(meta.parentId)) return;
+    }
+    if (type === "ack") return link?.receive(message);
+    if (link?.state !== "online") return this.#handleEarly(uplink, message);
+    if (link.channel.gateway === gateway || !link.isNative) return link.receive(message);
+    // A foreign app has replaced the native one. Anything else off the route is stale, and will be replayed on it.
+    if (!isNativeId(message.id)) link.lose("reintroduced");
+  }
+
+  /**
+   * Handles a message from an app that is not online: it is foreign, or this app has forgotten it.
+   * @param {Uplink} uplink
+   * @param {Message} message
+   */
+  #handleEarly(uplink, message) {
+    const known = this.#napp.links.get(message.from);
+    if (!known || !this.#introductions.has(known)) {
+      if (!OPENS_LINK.has(message.type)) return;
+      if (this.#napp.admit || known?.isAuthenticated) return this.#warn("not-registered", message.from);
+    }
+    const link = this.#open(message.from);
+    if (!link) return;
+    const introduction = this.#introductionOf(link);
+    if (!introduction.buffer(message, this.#napp.memory)) this.#warn("limit-reached", link.app);
+    if (!introduction.isUnanswered) this.#introduce(link, uplink);
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {{ app?: any, isOnline?: unknown, instance?: unknown }} notice
+   */
+  #handlePresence(uplink, { app, isOnline, instance }) {
+    const link = this.#napp.links.get(app);
+    if (!link) return;
+    if (link.state === "online") {
+      if (link.channel.gateway !== uplink.gateway || (link.isNative && instance === link.peer.instance)) return;
+      link.lose("disconnected");
+    }
+    if (isOnline && this.#introductions.has(link)) this.#search(link, uplink);
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {Message} message
+   */
+  #handleIntroduction(uplink, { id, from, t, payload }) {
+    this.#acknowledge(uplink, from, id);
+    const { peer, refusal } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
+    /** @param {string} [whyNotOk] */
+    const refuse = (whyNotOk) => this.#respond(uplink, from, { parentId: id, isOk: false, whyNotOk }, {});
+    if (!peer) return refuse(refusal);
+    const accept = () => this.#accept(uplink, { id, from, t }, peer);
+    const { admit, links, limits, throttle } = this.#napp;
+    const link = links.get(from);
+    if (!admit || (link && (this.wants(link) || this.#introductions.get(link)?.isUnanswered))) return accept();
+    const isPending = this.#applicants.has(from);
+    if (!isPending && this.#applicants.size >= limits.maxUnregisteredPeers) return refuse("limit-reached");
+    this.#applicants.set(from, accept);
+    if (isPending) return;
+    throttle.check(`app ${from}`, () => admit(from, undefined, { gateway: uplink.gateway.app })).then((reason) => {
+      const acceptLatest = this.#applicants.get(from);
+      this.#applicants.delete(from);
+      if (reason) refuse(reason);
+      else acceptLatest?.();
+    });
+  }
+
+  /**
+   * An introduction may be stale, so it takes the link online only if it continues the known session.
+   * @param {Uplink} uplink
+   * @param {Pick<Message, "id" | "from" | "t">} message
+   * @param {Record<string, unknown>} peer
+   */
+  #accept(uplink, { id, from, t }, peer) {
+    const link = this.#uplinks.get(uplink.gateway) === uplink ? this.#open(from) : undefined;
+    if (!link || link.isLeaving) return;
+    if (link.isDirect) return link.probe();
+    const introduction = this.#introductionOf(link);
+    if (introduction.isOutdated(peer.instance, t)) return;
+    const hasCrossed = introduction.isUnanswered && introduction.uplink !== uplink;
+    if (hasCrossed && precedes(this.#napp.app, from)) return this.#introduce(link, uplink);
+    const respond = () => this.#respond(uplink, from, { parentId: id, isOk: true }, { ...this.#napp.decl, ...this.#napp.session(link) });
+    if (link.knows(peer)) {
+      introduction.finish();
+      return link.reroute(new Relay(uplink), respond);
+    }
+    if (link.state === "online") {
+      link.lose("reintroduced");
+      if (introduction.uplink !== uplink) introduction.restart();
+    }
+    if (!introduction.isUnanswered) this.#introduce(link, uplink);
+    respond();
+  }
+
+  /**
+   * Handles the response to one of this app's introductions.
+   * @param {Uplink} uplink
+   * @param {Link} link
+   * @param {Message} message
+   */
+  #handleResponse(uplink, link, { id, meta, payload, size }) {
+    if (meta.whyNotOk !== "no-route") this.#acknowledge(uplink, link.app, id);
+    if (meta.isOk !== true) return this.#handleRefusal(uplink, link, typeof meta.whyNotOk === "string" ? meta.whyNotOk : "refused");
+    const { peer, refusal = "malformed" } = parseIntroduction(payload, this.#napp.limits.maxDeclBytes);
+    if (!peer) return this.#handleRefusal(uplink, link, refusal);
+    if (link.channel?.gateway === uplink.gateway && link.knows(peer)) return;
+    if (link.dropIfDisplaced(peer)) {
+      // A link that is wanted has already begun to search.
+      const next = this.wants(link) ? undefined : this.#open(link.app);
+      return next && this.#search(next, uplink);
+    }
+    const early = this.#introductionOf(link).finish();
+    link.bind(new Relay(uplink), { ...peer, size, source: `app ${link.app}` });
+    for (const message of early) if (!link.isNative && link.state === "online") link.receive(message);
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {Link} link
+   * @param {string} reason
+   */
+  #handleRefusal(uplink, link, reason) {
+    if (link.state === "online") return;
+    const introduction = this.#introductionOf(link);
+    introduction.refusal = reason;
+    if (reason === "unauthorized") {
+      if (!this.#napp.redials(link)) this.#napp.cancelAttempts(link, reason);
+      return this.#abandon(link, reason);
+    }
+    if (reason !== "no-route") return;
+    introduction.noRoute.add(uplink);
+    const next = [...this.#uplinks.values()].find((other) => !introduction.noRoute.has(other));
+    if (next) this.#introduce(link, next);
+    else if (!this.wants(link)) this.#abandon(link, reason);
+  }
+
+  /**
+   * Ends the search for an app without a session. An offline link is sought until its grace period ends.
+   * @param {Link} link
+   * @param {string} reason
+   */
+  #abandon(link, reason) {
+    if (link.state !== "dropped") return;
+    if (this.#napp.redials(link)) this.#stop(link);
+    else link.giveUp(reason);
+  }
+
+  /**
+   * @param {Link} link
+   * @param {Uplink} [uplink]
+   */
+  #search(link, uplink) {
+    this.#introductionOf(link).restart();
+    this.#introduce(link, uplink);
+  }
+
+  /**
+   * Sends an introduction through `preferred`, or else through the next gateway, and schedules a retry.
+   * @param {Link} link
+   * @param {Uplink} [preferred]
+   */
+  #introduce(link, preferred) {
+    const introduction = this.#introductionOf(link);
+    introduction.schedule(() => this.#retry(link, introduction));
+    const uplinks = [...this.#uplinks.values()];
+    const uplink = preferred ?? uplinks[(uplinks.findIndex((other) => other === introduction.uplink) + 1) % uplinks.length];
+    if (!uplink) return;
+    const message = this.#napp.message("request", link.app, { kind: "ability", target: INTRODUCE }, this.#napp.session(link));
+    message.id = unqueuedId(message.id);
+    introduction.sent(message.id, uplink);
+    // The app ignores an introduction that is dated before another, and the wall clock can be set back.
+    this.#introducedAt = Math.max(this.#introducedAt + 1, Date.now());
+    this.#send(uplink, { ...message, t: this.#introducedAt });
+  }
+
+  /**
+   * @param {Link} link
+   * @param {Introduction} introduction
+   */
+  #retry(link, introduction) {
+    if (link.state === "online" && !introduction.isUnanswered) return;
+    const hasExpired = link.state === "dropped" && performance.now() - introduction.startedAt >= this.#napp.options.grace;
+    if (hasExpired && !this.wants(link)) return this.#abandon(link, "no-route");
+    if (introduction.isUnanswered) introduction.uplink?.gateway.probe();
+    this.#introduce(link);
+  }
+
+  /** @param {Link} link */
+  #stop(link) {
+    this.#introductions.get(link)?.finish();
+    this.#introductions.delete(link);
+  }
+
+  /** @param {string} app */
+  #open(app) {
+    if (this.#napp.isClosed) return undefined;
+    return reserveLink(this.#napp, app) ? this.#napp.link(app) : void this.#warn("limit-reached", app);
+  }
+
+  /** @param {Link} link */
+  #introductionOf(link) {
+    const introduction = this.#introductions.get(link) ?? new Introduction();
+    this.#introductions.set(link, introduction);
+    return introduction;
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {string} to
+   * @param {string} parentId
+   */
+  #acknowledge(uplink, to, parentId) {
+    uplink.gateway.writeControl(this.#napp.encode(this.#napp.message("ack", to, { parentId })));
+  }
+
+  /**
+   * @param {Uplink} uplink
+   * @param {string} to
+   * @param {object} meta
+   * @param {object} payload
+   */
+  #respond(uplink, to, meta, payload) {
+    this.#send(uplink, this.#napp.message("response", to, { ...meta, kind: "ability" }, payload));
+  }
+
+  /**
+   * Drops the message if the connection is congested; introductions are retried.
+   * @param {Uplink} uplink
+   * @param {object} message
+   */
+  #send({ handshakes }, message) {
+    const chunk = Math.min(FULL, this.#napp.limits.chunkSize);
+    if (handshakes.unsent < FULL) for (const frame of frames(this.#napp.encode(message), chunk)) handshakes.send(frame);
+  }
+
+  /**
+   * @param {string} reason
+   * @param {string} app
+   */
+  #warn(reason, app) {
+    this.#napp.warn({ name: "nacp:internal:inbound:error", reason, app });
+  }
+}
+
+/**
+ * Compares app ids by their UTF-8 bytes, which `<` does not.
+ * @param {string} one
+ * @param {string} other
+ */
+function precedes(one, other) {
+  const [left, right] = [one, other].map((app) => new TextEncoder().encode(app));
+  const at = left.findIndex((byte, index) => byte !== right[index]);
+  return at < 0 ? left.length < right.length : left[at] < right[at];
+}

@@ -1,0 +1,108 @@
+// @ts-check
+// Connections that carry frames. Each has `send(frame)`, `written` (bytes that it was given), `unsent` (those that wait here),
+// `drained(callback)`, `close()`, `limit` (the largest message that may come), and calls `onframe(frame)` and `onclose(reason)`. One that
+// was accepted has an `allowance`, too: how many bytes may still come, and a `source` and `onregistered()`. Where single reads are
+// visible, `onbytes(length)` precedes them. One that was dialled may have `demote()`, after which its IP address is tried last.
+// One that belongs to a link may call `solicit()`, which makes the peer send a message.
+
+import { MAX_MESSAGE } from "../wire/frames.js";
+import { backgroundTimer } from "../base/timer.js";
+
+/** How many bytes may wait before more is made. */
+export const FULL = 1 << 20;
+
+/** Milliseconds between polls of a full WebSocket, which has no event for having drained. */
+const POLL_INTERVAL = 5;
+
+/** Milliseconds that a closing connection waits for its peer before it is aborted. */
+export const LONGEST_END = 1000;
+
+/** One binary message is one frame. Under the package `ws`, the `stream` beneath the socket shows single reads. */
+export class WebChannel {
+  #socket;
+  /** @type {(() => void)[]} */
+  #waiters = [];
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #pollTimer;
+  /** The value of `written` at the last `solicit`. */
+  #solicitedAt = 0;
+  /** Bytes from the first failed `send` on. They stay in `unsent`, as those given to a closed socket do. */
+  #discarded = 0;
+  limit = MAX_MESSAGE;
+  written = 0;
+  /** @type {((frame: Uint8Array) => void) | null | undefined} */
+  onframe;
+  /** @type {((length: number) => void) | null | undefined} */
+  onbytes;
+  /** @type {((reason: string) => void) | null | undefined} */
+  onclose;
+  /** @type {(() => void) | undefined} */
+  solicit;
+
+  /**
+   * @param {WebSocket & { terminate?: () => void }} socket
+   * @param {{ prependListener(event: "data", listener: (bytes: Uint8Array) => void): void }} [stream]
+   */
+  constructor(socket, stream) {
+    this.#socket = socket;
+    stream?.prependListener("data", ({ length }) => this.onbytes?.(length));
+    socket.binaryType = "arraybuffer";
+    // Whatever the error is, the connection is closed then.
+    socket.onerror = () => {};
+    socket.onclose = () => this.onclose?.("transport-closed");
+    socket.onmessage = ({ data }) => {
+      if (typeof data === "string") return this.close("non-binary-frame");
+      this.onframe?.(new Uint8Array(data));
+      if (this.#waiters.length > 0 && this.unsent < FULL) this.#poll();
+    };
+  }
+
+  get unsent() {
+    return this.#socket.bufferedAmount + this.#discarded;
+  }
+
+  /** @param {Uint8Array} frame */
+  send(frame) {
+    this.written += frame.length;
+    if (this.#discarded > 0) return void (this.#discarded += frame.length);
+    try {
+      this.#socket.send(frame);
+    } catch {
+      this.#discarded = frame.length;
+      // The caller may be in the middle of a message. Its link replays that on the next connection.
+      queueMicrotask(() => this.close("transport-closed"));
+    }
+  }
+
+  /** @param {() => void} callback */
+  drained(callback) {
+    if (this.#waiters.push(callback) === 1) this.#schedulePoll();
+  }
+
+  #poll() {
+    clearTimeout(this.#pollTimer);
+    // What a closed one was given stays in `unsent`.
+    if (this.#socket.readyState > 1) return;
+    if (this.unsent >= FULL) return this.#schedulePoll();
+    for (const callback of this.#waiters.splice(0)) callback();
+  }
+
+  /** A browser throttles the timers of a hidden page, but not its messages. So such a page asks for one, behind the buffered bytes. */
+  #schedulePoll() {
+    this.#pollTimer = setTimeout(() => this.#poll(), POLL_INTERVAL);
+    const isRequestBuffered = this.written - this.#solicitedAt < FULL / 2;
+    if (isRequestBuffered || !Reflect.get(globalThis, "document")?.hidden) return;
+    this.#solicitedAt = this.written;
+    this.solicit?.();
+  }
+
+  /** Says goodbye; nothing more comes. */
+  close(reason = "closed") {
+    const tell = this.onclose;
+    this.onframe = this.onbytes = this.onclose = null;
+    this.#socket.close();
+    // The package `ws` would keep the socket and its buffers for 30 seconds.
+    if (this.#socket.terminate) backgroundTimer(() => this.#socket.terminate?.(), LONGEST_END);
+    tell?.(reason);
+  }
+}

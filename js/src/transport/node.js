@@ -1,0 +1,230 @@
+// What Node has and browsers have not: TCP, and servers.
+
+import { once } from "node:events";
+import { Agent, createServer as createHttpServer } from "node:http";
+import { createServer, isIP } from "node:net";
+import { checkServerIdentity, connect as connectTls, createSecureContext, createServer as createTlsServer } from "node:tls";
+import { isLocal } from "./address.js";
+import { sourceOf } from "./admission.js";
+import { LONGEST_END, WebChannel } from "./channel.js";
+import { Connector } from "./connector.js";
+import { unreachable } from "../base/error.js";
+import { appsOf, covers } from "../base/names.js";
+import { Cutter, MAX_MESSAGE } from "../wire/frames.js";
+import { openTunnel } from "./proxy.js";
+import { Deadline } from "../base/timer.js";
+
+export { selectProxy } from "./proxy.js";
+export { Fallback, isStandardConfigured } from "./standard.js";
+
+const ws = await import("ws").catch(() => undefined);
+
+export const hasWs = Boolean(ws?.WebSocket);
+
+/** What the package `ws` has, which Node 20 needs to dial, and every version to listen. */
+function fromWs(name) {
+  if (!ws) throw new Error("WebSocket under Node requires the package `ws`: run `npm install ws`");
+  return ws[name];
+}
+
+/** Returns a WebSocket that is connecting, and the `demote` of its channel. `onrejected` is called if the server fails the handshake. */
+export function dialWeb(address, signal, security, { proxy, onrejected }) {
+  // Node writes one byte for each character of a header.
+  const headers = Object.entries(security.headers ?? {}).map(([name, value]) => [name, Buffer.from(value).toString("latin1")]);
+  const connector = new Connector(signal, security.failed);
+  const tls = address.startsWith("wss:") && clientOptions(security);
+  let [isConnecting, isConnected] = [false, false];
+  const createConnection = ({ host, port }, done) => {
+    isConnecting = true;
+    const connecting = proxy ? openTunnel(connector, proxy, { host, port: Number(port) }) : connector.connect(host, Number(port));
+    connecting.then((socket) => {
+      isConnected = true;
+      return tls ? startTls(socket, host, tls) : socket;
+    }).then((socket) => done(null, socket), done);
+  };
+  // Before 8.17, `ws` replaces `createConnection`, and would bypass the proxy.
+  const agent = proxy && Object.assign(new Agent(), { createConnection, protocol: tls ? "https:" : "http:" });
+  // The TLS options also apply if something replaces `createConnection`.
+  const socket = new (fromWs("WebSocket"))(address, { ...tls, agent, createConnection, headers: Object.fromEntries(headers) });
+  if (proxy && !isConnecting) {
+    socket.on("error", () => {}).terminate();
+    throw new TypeError("the `proxy` option cannot work here: the runtime or another package makes the connections of `ws`");
+  }
+  socket.once("error", () => isConnected && !signal.aborted && onrejected?.());
+  return { socket, demote: connector.demote };
+}
+
+/** A private CA certifies apps, so the certificate of `app` is valid on any host, and that of another app on none. */
+function clientOptions({ tls: { ca, cert, key } = {}, app }) {
+  const checkApp = (host, certificate) => {
+    const apps = appsOf(certificate);
+    if (app !== "*" && covers(apps.all, app)) return undefined;
+    if (apps.byUri.length === 0) return checkServerIdentity(host, certificate);
+    const problem = app === "*" ? "name the expected app, as in APP@ADDRESS" : `expected \`${app}\``;
+    return new Error(`the server's certificate is for \`${apps.byUri[0]}\`: ${problem}`);
+  };
+  // An invalid key throws here, before it could be taken for a failure of the network.
+  const secureContext = createSecureContext({ ca, cert, key });
+  return { ca, cert, key, secureContext, checkServerIdentity: ca ? checkApp : checkServerIdentity };
+}
+
+function startTls(socket, host, options) {
+  // A server name has no trailing dot (RFC 6066, section 3).
+  const name = host.replace(/\.$/, "");
+  return connectTls({ socket, host, servername: isIP(name) ? undefined : name, ...options });
+}
+
+export async function dialTls(address, signal, security) {
+  const { host, port } = parts(address.slice("tls://".length));
+  const options = clientOptions(security);
+  const connector = new Connector(signal, security.failed);
+  try {
+    const socket = startTls(await connector.connect(host, port), host, options).on("error", () => {});
+    await once(socket, "secureConnect", { signal });
+    return Object.assign(new TcpChannel(socket), { demote: connector.demote });
+  } catch (error) {
+    throw dialError(address, error, error.message || error.code);
+  }
+}
+
+/** A port that is out of range is the caller's mistake, and is not retried. */
+function dialError(address, error, cause) {
+  return error instanceof RangeError ? error : unreachable(address, `: ${cause}`);
+}
+
+/** Host and port of `HOST:PORT`, `[IPv6]:PORT`. */
+function parts(address) {
+  const [, host, port] = /^(.+):(\d+)\/?$/.exec(address) ?? [];
+  if (!host) throw new TypeError(`\`${address}\` is not a valid address: expected HOST:PORT`);
+  return { host: host.replace(/^\[(.*)\]$/, "$1"), port: Number(port) };
+}
+
+export async function dialTcp(address, signal, { failed }) {
+  const { host, port } = parts(address);
+  const connector = new Connector(signal, failed);
+  try {
+    return Object.assign(new TcpChannel(await connector.connect(host, port)), { demote: connector.demote });
+  } catch (error) {
+    throw dialError(address, error, error.code);
+  }
+}
+
+/** Accepts connections for an app. Returns `{ address, isLoopback, requiresCertificate, close() }`. */
+export async function listen(address, napp) {
+  const [scheme = ""] = /^\w+:\/\//.exec(address) ?? [];
+  const create = { "": createTcpServer, "tls://": createSecureServer, "ws://": createWebServer }[scheme];
+  if (!create) throw new TypeError(`cannot listen on \`${address}\`: expected HOST:PORT, tls://HOST:PORT or ws://HOST:PORT`);
+  const { host, port } = parts(address.slice(scheme.length));
+  // Keyed by endpoints, because a TLS socket does not expose the TCP socket that it wraps.
+  const accepted = new Map();
+  const endpoints = (socket) => `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
+  const accept = (channel, stream) => {
+    const origin = accepted.get(endpoints(stream));
+    if (!origin) return void stream.destroy();
+    // Bytes count as they come, and not when their message is whole.
+    stream.on("data", ({ length }) => {
+      channel.allowance -= length;
+      if (channel.allowance < 0) stream.destroy();
+    });
+    napp.accept(Object.assign(channel, origin));
+  };
+  const server = create(napp, accept);
+  server.prependListener("connection", (socket) => {
+    const source = sourceOf(socket.remoteAddress ?? "");
+    const remove = napp.unregistered.add(source, () => socket.destroy());
+    const key = endpoints(socket);
+    socket.once("close", remove).once("close", () => accepted.delete(key));
+    accepted.set(key, { source, onregistered: remove });
+  });
+  server.listen(port, host);
+  await new Promise((resolve, reject) => server.once("listening", resolve).once("error", reject));
+  const shown = host.includes(":") ? `[${host}]` : host;
+  return {
+    address: `${scheme}${shown}:${server.address().port}`,
+    isLoopback: isLocal(sourceOf(server.address().address)),
+    requiresCertificate: scheme === "tls://" && Boolean(napp.tls.ca),
+    close: () => server.close(),
+  };
+}
+
+function createTcpServer(_, accept) {
+  return createServer({ noDelay: true }, (socket) => accept(new TcpChannel(socket), socket));
+}
+
+/** With a CA, a client without a valid certificate completes the handshake, so that it can be refused with a reason. */
+function createSecureServer({ tls: { ca, cert, key } = {}, options: { handshakeTimeout } }, accept) {
+  if (!cert || !key) throw new TypeError("listening on tls:// requires the options `tls.cert` and `tls.key`");
+  const settings = { ca, cert, key, handshakeTimeout, noDelay: true, requestCert: Boolean(ca), rejectUnauthorized: false };
+  return createTlsServer(settings, (socket) => {
+    const certificate = ca && appsOf(socket.authorized ? socket.getPeerCertificate() : {});
+    accept(Object.assign(new TcpChannel(socket), { certificate }), socket);
+  }).on("tlsClientError", (_, socket) => socket.destroy());
+}
+
+/** Creates an HTTP server that only upgrades to WebSocket, within the handshake timeout. Pages need a local or listed origin. */
+function createWebServer({ origins, options }, accept) {
+  // A browser lets every page try, at addresses that only its user can reach.
+  const verifyClient = ({ origin }) => origin === undefined || isLocal(origin) || origins.includes(origin) || origins.includes("*");
+  const upgrader = new (fromWs("WebSocketServer"))({ noServer: true, clientTracking: false, verifyClient });
+  const timers = new WeakMap();
+  return createHttpServer((_, response) => response.writeHead(426, { upgrade: "websocket", connection: "close" }).end("Upgrade Required"))
+    .on("connection", (stream) => {
+      timers.set(stream, new Deadline(() => stream.destroy(), options.handshakeTimeout));
+      stream.once("close", () => timers.get(stream).cancel());
+    })
+    .on("upgrade", (request, stream, head) => upgrader.handleUpgrade(request, stream, head, (socket) => {
+      timers.get(stream).cancel();
+      accept(new WebChannel(socket, stream), stream);
+    }));
+}
+
+export class TcpChannel {
+  #socket;
+  #cutter = new Cutter();
+  limit = MAX_MESSAGE;
+  written = 0;
+
+  constructor(socket) {
+    this.#socket = socket;
+    socket.on("error", () => {});
+    socket.on("close", () => this.onclose?.("transport-closed"));
+    socket.on("data", ({ buffer, byteOffset, length }) => {
+      if (!this.onframe) return;
+      this.onbytes?.(length);
+      try {
+        const bytes = new Uint8Array(buffer, byteOffset, length);
+        for (const frame of this.#cutter.push(bytes, this.limit)) this.onframe?.(frame);
+      } catch (error) {
+        this.close(error.reason ?? "decode-failed");
+      }
+    });
+  }
+
+  get unsent() {
+    return this.#socket.writableLength;
+  }
+
+  /** What is sent in one turn goes out in one write. */
+  send(frame) {
+    if (this.#socket.writableCorked === 0) {
+      this.#socket.cork();
+      process.nextTick(() => this.#socket.uncork());
+    }
+    this.written += frame.length;
+    this.#socket.write(frame);
+  }
+
+  drained(callback) {
+    if (!this.#socket.writableNeedDrain) return setImmediate(callback);
+    this.#socket.once("drain", callback);
+  }
+
+  close(reason = "closed") {
+    const tell = this.onclose;
+    this.onframe = this.onclose = null;
+    // What was sent last arrives only if the other side ends first.
+    this.#socket.end();
+    setTimeout(() => this.#socket.destroy(), LONGEST_END).unref();
+    tell?.(reason);
+  }
+}

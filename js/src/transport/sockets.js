@@ -1,0 +1,101 @@
+// Opens connections and servers with what the platform has. `node.js` is loaded on demand, because a browser cannot load it.
+
+import { parseProxy } from "./address.js";
+import { WebChannel } from "./channel.js";
+import { ProxyDenial, unreachable } from "../base/error.js";
+
+const isNode = globalThis.process?.versions?.node !== undefined;
+
+const RESERVED_HEADER = /^(connection|content-length|expect|host|transfer-encoding|upgrade|sec-websocket-.*)$/i;
+/** Common servers refuse requests at about these sizes. */
+const [MAX_HEADERS, MAX_HEADER_BYTES] = [64, 16 << 10];
+
+/**
+ * Returns a copy of the HTTP headers for a WebSocket handshake, or `undefined` if there are none. Throws a `TypeError` for invalid
+ * ones, which shows neither a value nor an invalid name, because that may be a whole header line.
+ * @param {Record<string, string>} [headers]
+ * @returns {Record<string, string> | undefined}
+ */
+export function checkHttpHeaders(headers = {}) {
+  // A `Headers` or a `Map` has no properties, so nothing would be sent.
+  if (Object.prototype.toString.call(headers) !== "[object Object]") throw new TypeError("`httpHeaders` must be a plain object");
+  const entries = Object.entries(headers);
+  if (entries.length === 0) return undefined;
+  if (!isNode) throw new TypeError("a browser cannot send HTTP headers with a WebSocket: use `auth` or a cookie");
+  const names = new Set();
+  for (const [name, value] of entries) {
+    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name)) throw new TypeError("an HTTP header name is invalid: use letters, digits and `-`, without a colon");
+    if (RESERVED_HEADER.test(name)) throw new TypeError(`the HTTP header \`${name}\` is reserved for the WebSocket handshake`);
+    if (names.has(name.toLowerCase())) throw new TypeError(`the HTTP header \`${name}\` is given twice: join its values`);
+    if (typeof value !== "string" || /[^\t -~\x80-\uffff]/.test(value)) {
+      throw new TypeError(`the value of the HTTP header \`${name}\` must be a string without line breaks or other control characters`);
+    }
+    names.add(name.toLowerCase());
+  }
+  if (entries.length > MAX_HEADERS || new TextEncoder().encode(entries.flat().join("")).length > MAX_HEADER_BYTES) {
+    throw new TypeError(`the HTTP headers exceed ${MAX_HEADERS} entries or ${MAX_HEADER_BYTES} bytes`);
+  }
+  return Object.fromEntries(entries);
+}
+
+/**
+ * Parses the `proxy` option. Throws a `TypeError` if it is invalid or cannot apply.
+ * @param {unknown} option
+ * @returns {import("./address.js").HttpProxy | "env" | undefined}
+ */
+export function checkProxy(option) {
+  if (option === undefined || option === null || option === "") return undefined;
+  if (!isNode) throw new TypeError("a browser uses its own proxy settings: remove the `proxy` option");
+  if (typeof option !== "string") throw new TypeError("the `proxy` option must be a string: `env` or a URL");
+  return option.trim().toLowerCase() === "env" ? "env" : parseProxy(option, "the `proxy` option");
+}
+
+/** Connects to `ws://…` or `wss://…`, and under Node also to `HOST:PORT` and `tls://HOST:PORT`. The signal ends that. */
+export async function dial(address, signal, security = {}) {
+  if (/^https?:\/\//i.test(address)) throw new TypeError(`cannot dial \`${address}\`: the HTTP transport is not supported, use ws:// or wss://`);
+  if (isNode && address.startsWith("tls://")) return (await import("./node.js")).dialTls(address, signal, security);
+  const isWeb = /^wss?:\/\//.test(address);
+  if (!isWeb && (!isNode || address.includes("://"))) {
+    throw new TypeError(`\`${address}\` is not a valid address: expected ${isNode ? "HOST:PORT, tls://HOST:PORT, " : ""}ws://… or wss://…`);
+  }
+  if (!isWeb) return (await import("./node.js")).dialTcp(address, signal, security);
+  const { socket, demote, isStandard } = createWebSocket(isNode ? await import("./node.js") : {}, address, signal, security);
+  let stream;
+  if (!isStandard) socket.once("upgrade", (response) => (stream = response.socket));
+  signal.addEventListener("abort", () => socket.close());
+  await new Promise((resolve, reject) => {
+    socket.onopen = resolve;
+    // A browser does not tell a page which of the two it was.
+    const why = isNode ? "" : `: the server is unreachable, or does not allow the origin ${location.origin}`;
+    socket.onerror = socket.onclose = ({ message, error }) => {
+      const failure = unreachable(address, message ? `: ${message}` : why);
+      reject(Object.assign(failure, error instanceof ProxyDenial && { cause: error }));
+    };
+  });
+  return Object.assign(new WebChannel(socket, stream), { demote });
+}
+
+/**
+ * Uses `ws` only where it is needed or as a fallback, because it would bypass what the program has set up for the standard WebSocket.
+ * @param {Partial<typeof import("./node.js")>} node Empty in a browser, and in a bundle for one.
+ * @param {string} address
+ * @param {AbortSignal} signal
+ * @param {object} security Its `onnote` receives a note on the proxy, for the error if the dial fails.
+ */
+function createWebSocket(node, address, signal, security) {
+  if (signal.aborted) throw unreachable(address, ": the dial was abandoned");
+  const needsWs = !globalThis.WebSocket || security.proxy || security.headers || (isNode && security.tls && address.startsWith("wss:"));
+  const knowsRoute = needsWs || (node.dialWeb && !node.isStandardConfigured());
+  const { proxy, note } = knowsRoute ? node.selectProxy(address, security.proxy) : {};
+  security.onnote?.(note);
+  if (needsWs) return node.dialWeb(address, signal, security, { proxy });
+  const fallback = node.hasWs ? new node.Fallback(address, security.failed) : undefined;
+  if (fallback?.prefersWs) return node.dialWeb(address, signal, security, { onrejected: fallback.withdraw });
+  signal.addEventListener("abort", () => signal.reason !== "obsolete" && fallback?.engage());
+  return { socket: new WebSocket(address), demote: fallback?.engage, isStandard: true };
+}
+
+/** Listens under Node: `ws://HOST:PORT` or `HOST:PORT`. Port 0 is a free one. */
+export async function listen(address, napp) {
+  return (await import("./node.js")).listen(address, napp);
+}

@@ -1,0 +1,107 @@
+// @ts-check
+// Serves `NApp.jobs` and `NApp.steer` for the unfinished jobs of this app (specification, section 15.6).
+
+import { failure } from "../base/error.js";
+import { allows } from "../base/names.js";
+import { backgroundTimer } from "../base/timer.js";
+
+/** @typedef {import("../link/link.js").Link} Link */
+/** @typedef {import("../jobs/run.js").Run} Run */
+
+/** Milliseconds that `NApp.steer` waits for the job to pause or end. */
+const CONTROL_TIMEOUT = 5000;
+const MAX_PROGRESS_BYTES = 1024;
+/** Ended jobs whose stage is remembered for a signal that comes too late. */
+const MAX_ENDED = 1024;
+
+export class Listing {
+  /** @type {Map<Run, { id: string, name: string, slots: import("./slots.js").Slots, startedAt: number, stage?: string }>} Oldest first. */
+  #jobs = new Map();
+  /** @type {Map<string, { caller: string, stage: string }>} By id, oldest first. */
+  #ended = new Map();
+  #operators;
+
+  /** @param {string[]} operators Apps that may see and control the jobs of other callers. */
+  constructor(operators) {
+    this.#operators = operators;
+  }
+
+  /**
+   * @param {Run} run
+   * @param {{ id: string, name: string, slots: import("./slots.js").Slots }} job
+   */
+  add(run, job) {
+    this.#jobs.set(run, { ...job, startedAt: performance.now() });
+  }
+
+  /**
+   * @param {Run} run
+   * @param {"succeeded" | "failed" | "aborted"} stage
+   */
+  end(run, stage) {
+    const entry = this.#jobs.get(run);
+    if (!entry) return;
+    entry.stage = stage;
+    this.#jobs.delete(run);
+    this.#ended.set(entry.id, { caller: run.caller, stage });
+    const [oldest] = this.#ended.keys();
+    if (this.#ended.size > MAX_ENDED) this.#ended.delete(oldest);
+  }
+
+  /** @param {Link} link */
+  list(link) {
+    /** @type {Map<string, number>} */
+    const queued = new Map();
+    return [...this.#jobs].flatMap(([run, { id, name, slots, startedAt }]) => {
+      const place = slots.isWaiting(run) ? (queued.get(name) ?? 0) + 1 : undefined;
+      if (place) queued.set(name, place);
+      if (!this.#allows(link, run)) return [];
+      const state = run.isPaused ? "paused" : place ? "waits" : "runs";
+      const progress = run.latest?.size <= MAX_PROGRESS_BYTES ? run.latest.value : undefined;
+      return [{ id, name, key: run.key, from: run.caller, ageMs: Math.round(performance.now() - startedAt), state, place, progress }];
+    });
+  }
+
+  /**
+   * Passes a signal to a job, and resolves with the response.
+   * @param {Link} link
+   * @param {{ job: string, kind: string, reportsEnd?: boolean, input: unknown, size: number }} signal
+   */
+  async control(link, { job, kind, reportsEnd, input, size }) {
+    const [run, entry] = [...this.#jobs].find(([run, { id }]) => id === job && this.#allows(link, run)) ?? [];
+    if (!run) {
+      const ended = reportsEnd ? this.#ended.get(job) : undefined;
+      const isVisible = ended && (ended.caller === link.app || allows(this.#operators, link.app));
+      return isVisible ? { payload: { stage: ended.stage } } : failure({ error: "no such job is unfinished here", kind: "not-found" });
+    }
+    run.receive(kind, input, () => link.account.hold(size));
+    const isImmediate = kind === "pause" ? run.isPaused || entry?.slots.isWaiting(run) : kind !== "abort";
+    if (isImmediate || (await halts(run))) return { payload: reportsEnd && entry?.stage ? { stage: entry.stage } : null };
+    return { isOk: false, whyNotOk: "not-yet", payload: { error: "the job has not reached a pause point yet; the signal stays in effect" } };
+  }
+
+  /**
+   * @param {Link} link
+   * @param {Run} run
+   */
+  #allows(link, run) {
+    return run.hasCaller(link) || allows(this.#operators, link.app);
+  }
+}
+
+/**
+ * Resolves with whether a job pauses or ends in time.
+ * @param {Run} run
+ * @returns {Promise<boolean>}
+ */
+function halts(run) {
+  return new Promise((resolve) => {
+    const settle = (hasHalted = true) => {
+      clearTimeout(timer);
+      run.onhalt.delete(settle);
+      resolve(hasHalted);
+    };
+    const timer = backgroundTimer(() => settle(false), CONTROL_TIMEOUT);
+    run.onhalt.add(settle);
+  });
+}
