@@ -1,5 +1,7 @@
 //! Follows a job until its response.
 
+mod state;
+
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt as _;
@@ -11,6 +13,7 @@ use nacp::{Job, JobRecord, JobStage, JobState, JobWatch, Payload, SendError};
 use tokio::task::unconstrained;
 use tokio::time::Instant;
 
+use self::state::{Hold, Lookup, OnInterrupt, OnStatus, Ownership, Record, State};
 use super::inquiry::Inquiry;
 use super::items::{Items, View};
 use super::{Call, Called, Key, Mode};
@@ -58,25 +61,18 @@ pub(super) async fn run(
         view: View::new(call.mode, output),
         watch: job.watch(),
         job,
-        is_held: false,
-        only_joins: call.only_joins,
+        state: initial_state(call, start),
         interrupt,
-        is_shared: is_key_given,
-        is_aborted: false,
         abort_timeout: std::future::pending().boxed().shared(),
         silence_ends: None,
-        has_reported: false,
-        start,
-        awaits_delay: start.is_some(),
-        needs_record: is_key_given || call.scheduling.has_dependency(),
-        has_dependency: call.scheduling.has_dependency(),
-        awaits_batch: false,
         inquiry: Inquiry::default(),
     };
     running.restart_timeout();
     let items = called.items.get_or_insert_default();
     let can_detach = if call.mode == Mode::Detach {
         running.is_accepted().await.map_err(Stop::from)
+    } else if call.only_joins {
+        running.join(items, output).await.map(|()| false)
     } else {
         running.items(items, output).await.map(|()| false)
     };
@@ -108,7 +104,7 @@ pub(super) async fn run(
     if has_no_job && !is_key_given {
         called.set_new_key(None);
     }
-    if running.is_aborted {
+    if running.state.is_aborted() {
         return Err(aborted(answered));
     }
     if call.mode == Mode::Detach {
@@ -151,6 +147,18 @@ async fn submit(
     sent.map_err(|error| Failure::usage(error.to_string()))
 }
 
+fn initial_state(call: &Call<'_>, start: Option<SystemTime>) -> State {
+    let (ownership, lookup) = match call.key {
+        Key::Given(_) => (Ownership::Shared, Lookup::UnlessCreated),
+        Key::Generated(_) | Key::Derived | Key::None => (Ownership::Owned, Lookup::Unneeded),
+    };
+    if call.scheduling.has_dependency() {
+        State::new(ownership, Lookup::Needed, start)
+    } else {
+        State::new(ownership, lookup, start)
+    }
+}
+
 /// Reports an abort by Ctrl-C as an interruption, with the outcome of the job.
 fn aborted(answered: Result<Payload, Stop>) -> Stop {
     let became = match answered {
@@ -166,7 +174,7 @@ fn aborted(answered: Result<Payload, Stop>) -> Stop {
     failure.into()
 }
 
-/// A submitted job.
+/// Feeds the events of a submitted job to its [`State`], and performs what that returns.
 struct Running<'a> {
     session: &'a Session,
     plan: &'a Plan,
@@ -177,39 +185,25 @@ struct Running<'a> {
     view: View,
     job: Job,
     watch: JobWatch,
-    /// Whether its last status was queued or paused.
-    is_held: bool,
-    /// Whether there may be no such job.
-    only_joins: bool,
+    state: State,
     interrupt: &'a Interrupt,
-    /// Whether it has a key that other callers may use.
-    is_shared: bool,
-    /// Whether Ctrl-C has aborted it.
-    is_aborted: bool,
     /// Ends the wait for an abort that SIGTERM has caused.
     abort_timeout: Shared<BoxFuture<'static, ()>>,
     silence_ends: Option<Instant>,
-    /// Whether the app has accepted the job, or has sent an item.
-    has_reported: bool,
-    /// The earliest start of its first attempt, until that has been seen.
-    start: Option<SystemTime>,
-    /// Whether this call has asked for a later start.
-    awaits_delay: bool,
-    /// Whether only its record can tell if it is delayed. An existing job ignores this call's options.
-    needs_record: bool,
-    /// Whether this call has asked it to wait for a batch.
-    has_dependency: bool,
-    /// Whether it waited for a batch when its record was last read.
-    awaits_batch: bool,
     inquiry: Inquiry,
 }
 
 impl Running<'_> {
+    /// Prints the items of a job that may not exist.
+    async fn join(&mut self, items: &mut Items, output: &mut Output) -> Result<(), Stop> {
+        if self.is_accepted().await? {
+            self.items(items, output).await?;
+        }
+        Ok(())
+    }
+
     /// Prints items until the response arrives or the link is lost.
     async fn items(&mut self, items: &mut Items, output: &mut Output) -> Result<(), Stop> {
-        if self.only_joins && !self.is_accepted().await? {
-            return Ok(());
-        }
         let mut keys = output.is_human().then(Keys::listen).flatten();
         if keys.is_some() {
             output.notes().note("keys: p pause, r resume, a abort");
@@ -217,23 +211,13 @@ impl Running<'_> {
         loop {
             tokio::select! {
                 biased;
-                () = self.interrupt.times(if self.is_aborted { 2 } else { 1 }) => {
-                    self.interrupted(output).await?;
-                }
+                () = self.interrupt.times(self.state.next_interrupt()) => self.interrupted(output).await?,
                 () = self.abort_timeout.clone() => return Err(Failure::interrupted("call").into()),
-                Some(state) = self.watch.next() => {
-                    let record = if matches!(state, JobState::Waits { .. }) {
-                        self.record_for_status().await
-                    } else {
-                        None
-                    };
-                    self.has_reported |= unconstrained(self.job.accepted()).now_or_never() == Some(Ok(()));
-                    self.show_status(state, record.as_ref(), output);
-                }
+                Some(status) = self.watch.next() => self.status_changed(status, output).await,
                 item = self.job.next() => match item {
                     None => return Ok(()),
                     Some(item) => {
-                        (self.start, self.has_reported) = (None, true);
+                        self.state.handle_item();
                         self.restart_timeout();
                         self.view.show(&item, items, output)?;
                     }
@@ -256,16 +240,30 @@ impl Running<'_> {
         }
     }
 
-    /// Reads the record of a job that this call has joined, or that may wait for a batch: the status omits delays.
-    async fn record_for_status(&mut self) -> Option<JobRecord> {
-        let is_known = self.job.is_created() == Some(true) && !self.has_dependency;
-        let is_needed = std::mem::take(&mut self.needs_record) && !is_known;
-        if !is_needed && !self.awaits_batch {
-            return None;
+    async fn status_changed(&mut self, status: JobState, output: &Output) {
+        let job = if self.state.needs_record(status, self.job.is_created()) {
+            self.record().await
+        } else {
+            None
+        };
+        if unconstrained(self.job.accepted()).now_or_never() == Some(Ok(())) {
+            self.state.handle_acceptance();
         }
-        let job = self.record().await?;
-        self.start = Scheduling::from(&job).start();
-        Some(job)
+        self.view.reset_eta();
+        self.inquiry
+            .set_waiting(matches!(status, JobState::Waits { .. }));
+        let record = job.as_ref().map(|job| Record {
+            hold: hold(job),
+            start: Scheduling::from(job).start(),
+        });
+        match self.state.handle_status(status, record) {
+            OnStatus::Ignore => {}
+            OnStatus::RestartTimeout => self.restart_timeout(),
+            OnStatus::Announce => {
+                self.restart_timeout();
+                self.show_status(status, job.as_ref(), output);
+            }
+        }
     }
 
     /// Returns the job's record, if the app is a hub and shows it.
@@ -273,12 +271,10 @@ impl Running<'_> {
         let deadline = self.plan.deadline();
         let deadline = self.silence_ends.map_or(deadline, |end| end.min(deadline));
         let (hub, job) = ((self.session, self.peer), (self.name, self.key.as_deref()));
-        let job = tokio::select! {
-            job = self.inquiry.read(hub, job, deadline) => job?,
-            () = self.interrupt.times(1) => return None,
-        };
-        self.awaits_batch = job.wait_reason.as_deref() == Some(waiting::DEPENDENCY);
-        Some(job)
+        tokio::select! {
+            job = self.inquiry.read(hub, job, deadline) => job,
+            () = self.interrupt.times(1) => None,
+        }
     }
 
     /// Prints why the job still waits, if that has changed.
@@ -286,6 +282,7 @@ impl Running<'_> {
         let Some(job) = self.record().await else {
             return;
         };
+        self.state.handle_reason(hold(&job));
         // The status has already named the start time.
         let is_shown = job.wait_reason.as_deref() == Some(waiting::DELAY) && self.delay().is_some();
         let is_news = self.inquiry.is_news(&job) && !is_shown;
@@ -296,71 +293,59 @@ impl Running<'_> {
         }
     }
 
-    /// Returns the time until the job may start, unless that has come.
     fn delay(&self) -> Option<Duration> {
-        self.start?.duration_since(SystemTime::now()).ok()
+        self.state.delay(SystemTime::now())
     }
 
-    /// A delayed job is expected to be silent, so the timeout counts from its start.
     fn restart_timeout(&mut self) {
-        let delay = self
-            .delay()
-            .filter(|_| self.awaits_delay)
-            .unwrap_or_default();
+        let delay = self.state.expected_silence(SystemTime::now());
         self.silence_ends = self
             .plan
             .silence_ends()
             .and_then(|at| at.checked_add(delay));
     }
 
-    /// Prints a status change. The session reports disconnects.
-    fn show_status(&mut self, state: JobState, record: Option<&JobRecord>, output: &Output) {
-        self.view.reset_eta();
-        let is_waiting = matches!(state, JobState::Waits { .. });
-        self.inquiry.set_waiting(is_waiting);
-        let was_held = self.is_held;
-        match state {
-            JobState::Paused | JobState::Waits { .. } => self.is_held = true,
-            JobState::Runs => self.is_held = false,
-            JobState::Away | JobState::Ended | _ => return,
-        }
-        self.awaits_batch &= is_waiting;
-        if was_held && !self.is_held {
-            self.start = None;
-        }
-        self.restart_timeout();
+    fn show_status(&mut self, status: JobState, record: Option<&JobRecord>, output: &Output) {
         let delayed = record.filter(|job| job.stage == JobStage::Delayed);
         let why = delayed.and_then(|job| self.inquiry.report(job));
         let text = match why.or_else(|| self.delay().map(starts_in)) {
-            Some(why) if is_waiting => format!("delayed, {why}"),
-            _ => state_text(state),
+            Some(why) if matches!(status, JobState::Waits { .. }) => format!("delayed, {why}"),
+            _ => state_text(status),
         };
-        if was_held || self.is_held {
-            self.view.above(|| output.notes().note(text));
+        self.view.above(|| output.notes().note(text));
+    }
+
+    async fn interrupted(&mut self, output: &Output) -> Result<(), Failure> {
+        match self.state.handle_interrupt() {
+            OnInterrupt::Abort => {
+                self.abort(output).await;
+                Ok(())
+            }
+            OnInterrupt::Detach => {
+                self.show_how_to_rejoin(output).await;
+                Err(Failure::interrupted("call"))
+            }
+            OnInterrupt::Exit => Err(Failure::interrupted("call")),
         }
     }
 
-    /// Aborts the job at the first Ctrl-C and exits at the second. A shared job is never aborted.
-    async fn interrupted(&mut self, output: &Output) -> Result<(), Failure> {
-        if self.is_shared {
-            let status = match self.job.watch().next().await {
-                Some(JobState::Paused) => "stays paused",
-                Some(JobState::Waits { .. }) if self.awaits_batch || self.delay().is_some() => {
-                    "is still delayed"
-                }
-                Some(JobState::Waits { .. }) => "is still queued",
-                Some(JobState::Away) => "may still be running",
-                _ => "keeps running",
-            };
-            let notes = output.notes();
-            notes.note(format_args!(
-                "the job {status}; the same call joins it again"
-            ));
-        }
-        if self.is_aborted || self.is_shared {
-            return Err(Failure::interrupted("call"));
-        }
-        self.is_aborted = true;
+    async fn show_how_to_rejoin(&self, output: &Output) {
+        let status = match self.job.watch().next().await {
+            Some(JobState::Paused) => "stays paused",
+            Some(JobState::Waits { .. }) if self.state.is_delayed(SystemTime::now()) => {
+                "is still delayed"
+            }
+            Some(JobState::Waits { .. }) => "is still queued",
+            Some(JobState::Away) => "may still be running",
+            _ => "keeps running",
+        };
+        let notes = output.notes();
+        notes.note(format_args!(
+            "the job {status}; the same call joins it again"
+        ));
+    }
+
+    async fn abort(&mut self, output: &Output) {
         output.notes().note(if self.interrupt.is_of_system() {
             self.abort_timeout = running_time::sleep(ABORT_TIMEOUT).boxed().shared();
             "aborting"
@@ -368,7 +353,6 @@ impl Running<'_> {
             "aborting; press Ctrl-C again to exit"
         });
         self.send(self.job.abort(), output).await;
-        Ok(())
     }
 
     async fn pressed(&mut self, key: char, output: &Output) {
@@ -413,8 +397,18 @@ impl Running<'_> {
     }
 
     fn too_quiet(&self) -> Failure {
-        self.session
-            .unanswered("call", "no progress and no answer", self.has_reported)
+        self.session.unanswered(
+            "call",
+            "no progress and no answer",
+            self.state.has_reported(),
+        )
+    }
+}
+
+fn hold(job: &JobRecord) -> Hold {
+    match job.wait_reason.as_deref() {
+        Some(waiting::DEPENDENCY) => Hold::Batch,
+        _ => Hold::Other,
     }
 }
 
