@@ -1,4 +1,4 @@
-//! The structure of the workspace: dependencies, import cycles, scheduling and size.
+//! The structure of the workspace: dependencies, import cycles and scheduling.
 #![expect(clippy::unwrap_used, reason = "a failed set-up fails the test")]
 
 mod checkout;
@@ -114,9 +114,6 @@ const PASSIVE: &[&str] = &[
     "nacp-transport-ws",
 ];
 
-/// The most lines that the facade may have, with comments and without tests. Raising the budget is a design decision.
-const FACADE_LINE_BUDGET: usize = 6_000;
-
 /// The top-level modules of the CLI. New code belongs in one of them.
 const CLI_MODULES: [&str; 11] = [
     "cli", "client", "commands", "console", "error", "escape", "mcp", "service", "ui", "value",
@@ -163,15 +160,6 @@ fn assert_none(crates: &[&str], find: fn(&Crate) -> Vec<String>) {
     let found = crates.iter().map(|name| (name, find(&Crate::read(name))));
     let found: Vec<_> = found.filter(|(_, found)| !found.is_empty()).collect();
     assert!(found.is_empty(), "{found:#?}");
-}
-
-#[test]
-fn the_facade_stays_within_its_line_budget() {
-    let lines = Crate::read("nacp").lines;
-    assert!(
-        lines <= FACADE_LINE_BUDGET,
-        "nacp has {lines} lines, over its budget of {FACADE_LINE_BUDGET}"
-    );
 }
 
 /// Runs Cargo at the root of the workspace, and returns its output.

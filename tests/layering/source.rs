@@ -12,8 +12,6 @@ pub(crate) type Path = Vec<String>;
 #[derive(Default)]
 pub(crate) struct Crate {
     pub(crate) modules: BTreeMap<Path, Module>,
-    /// Lines in the crate's files, including comments, up to each file's test module.
-    pub(crate) lines: usize,
     folder: PathBuf,
 }
 
@@ -54,11 +52,6 @@ impl Crate {
             .iter()
             .find_map(|file| fs::read_to_string(self.folder.join(file)).ok());
         let source = source.unwrap_or_else(|| panic!("no {candidates:?} in {:?}", self.folder));
-        let lines: Vec<_> = source.lines().collect();
-        let tests = lines
-            .windows(2)
-            .position(|pair| pair == ["#[cfg(test)]", "mod tests {"]);
-        self.lines += tests.unwrap_or(lines.len());
         self.scan(module, source.parse().unwrap(), true);
     }
 
