@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use nacp_proto::{
     AppId, Form, Headers, MessageId, Payload, PayloadError, PayloadReadError, Signal,
 };
@@ -114,7 +112,7 @@ macro_rules! common {
 
             /// Returns a handle to the local app that does not keep it alive.
             pub fn napp(&self) -> NApp {
-                NApp::unowned(Arc::clone(self.invocation.driver()))
+                NApp::unowned(self.invocation.driver())
             }
 
             /// Checks whether the handler should stop.

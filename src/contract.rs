@@ -13,6 +13,8 @@ use crate::{
 
 /// The contract of an ability: its name, its argument `A` and its result `R`.
 ///
+/// Prefer a [service](mod@crate::service), which also checks errors and streams.
+///
 /// Define it once, as a constant in a crate that both sides use. Nothing changes on the wire, so either side may instead use
 /// the name as a string, or another language. A peer that disagrees about a type is still found only at run time.
 ///

@@ -1,25 +1,23 @@
+mod options;
+
 use std::fmt;
 use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use futures_core::Stream;
 use futures_util::{StreamExt as _, TryFutureExt as _, future};
-use nacp_jobs::{JobOptions, Outcome, Placement, Submission};
+use nacp_jobs::Outcome;
 use nacp_link::Undelivered;
-use nacp_proto::{
-    AppId, AppIdError, Headers, MessageId, Payload, PayloadError, PayloadReadError, RequestKind,
-    Signal, Text,
-};
-use nacp_runtime::{Call, Driver, Item, cooperate, cooperate_on_error};
+use nacp_proto::{AppId, MessageId, Payload, PayloadReadError, Signal, Text};
+use nacp_runtime::{Call, Item, Outgoing, OutgoingJob, cooperate, cooperate_on_error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::call::{call, set_headers, set_key};
-use crate::{JobState, Rejection, RequestError, SendError};
+use crate::{JobState, RequestError, SendError};
+pub(crate) use options::job_options;
 
 /// A progress update or partial result from a job.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,133 +61,28 @@ impl JobItem {
 /// If the future is dropped before it completes, the request is not sent.
 #[must_use = "requests do nothing unless awaited"]
 pub struct JobRequest<J = Job> {
-    driver: Arc<Driver>,
-    request: Result<nacp_link::Request, RequestError>,
-    settings: Settings,
+    pub(crate) job: OutgoingJob,
     handle: PhantomData<fn() -> J>,
 }
 
-#[derive(Default)]
-struct Settings {
-    retries: u32,
-    retry_delay: Duration,
-    resumes: bool,
-    max_away: Option<Duration>,
-    skips_repeats: bool,
-    options: Option<Box<JobOptions>>,
-}
-
 impl JobRequest {
-    pub(crate) fn new(
-        driver: Arc<Driver>,
-        to: Result<AppId, AppIdError>,
-        name: &str,
-        payload: Result<Payload, PayloadError>,
-    ) -> Self {
+    pub(crate) fn new(outgoing: Outgoing) -> Self {
         Self {
-            driver,
-            request: call(RequestKind::Event, to, name, payload),
-            settings: Settings::default(),
+            job: outgoing.into(),
             handle: PhantomData,
         }
     }
 
     pub(crate) fn typed<J>(self) -> JobRequest<J> {
         JobRequest {
-            driver: self.driver,
-            request: self.request,
-            settings: self.settings,
+            job: self.job,
             handle: PhantomData,
         }
     }
 }
 
 impl<J> JobRequest<J> {
-    /// Sets an idempotency key of 1 to 256 bytes.
-    ///
-    /// A request to the same app with the same job name and key joins the running job or gets its
-    /// retained result. A different argument is refused with `key-in-use`.
-    ///
-    /// A keyed job outlives its callers. If the worker restarts or its link expires, the request is
-    /// resubmitted when the worker returns, even after a [`disconnect`](crate::NApp::disconnect).
-    /// Drop the [`Job`] to stop resubmitting.
-    ///
-    /// Foreign peers ignore keys and always run the job; see [`Job::is_joined`].
-    #[doc(alias = "idempotency_key")]
-    pub fn key(mut self, key: impl Into<Text>) -> Self {
-        set_key(&mut self.request, key.into());
-        self
-    }
-
-    /// Sets how long to wait for the result, measured from sending. By default there is no limit,
-    /// but see [`max_away`](Self::max_away).
-    pub fn timeout(mut self, limit: Duration) -> Self {
-        if let Ok(request) = &mut self.request {
-            request.limit = Some(limit);
-        }
-        self
-    }
-
-    /// Attaches metadata; see [`Request::headers`](crate::Request::headers). A keyed job keeps the
-    /// headers of its first request, even across restarts.
-    pub fn headers(mut self, headers: Headers) -> Self {
-        set_headers(&mut self.request, headers);
-        self
-    }
-
-    /// Retries a failed job up to `times` times, waiting `pause` after each failure. Refused and
-    /// aborted jobs are not retried. By default there are no retries.
-    pub const fn retry(mut self, times: u32, pause: Duration) -> Self {
-        self.settings.retries = times;
-        self.settings.retry_delay = pause;
-        self
-    }
-
-    /// Sets an offline timeout: fails with [`RequestError::Gone`] if the worker is continuously
-    /// unreachable for `limit`. By default a keyed job waits indefinitely. A job without a key
-    /// never waits longer than the reconnect grace period.
-    #[doc(alias = "offline_timeout")]
-    pub const fn max_away(mut self, limit: Duration) -> Self {
-        self.settings.max_away = Some(limit);
-        self
-    }
-
-    /// Makes each [`retry`](Self::retry) of a keyed job resume from its last checkpoint instead of the start.
-    pub const fn retry_from_checkpoint(mut self) -> Self {
-        self.settings.resumes = true;
-        self
-    }
-
-    /// Discards [repeated](JobItem::is_repeat) parts. This is correct only if the handler produces the same parts each time.
-    pub const fn skip_repeated_parts(mut self) -> Self {
-        self.settings.skips_repeats = true;
-        self
-    }
-
-    /// Sets how a hub schedules the job. Unless they are the defaults, any other peer, a hub up to 0.2.1 included, fails the
-    /// job with [`RequestError::Refused`] and does not run it.
-    #[doc(alias("priority", "delay", "concurrency_key"))]
-    pub fn options(mut self, options: JobOptions) -> Self {
-        self.settings.options = (options != JobOptions::default()).then(|| Box::new(options));
-        self
-    }
-
-    pub(crate) async fn send(self, has_streams: bool) -> Result<Call, RequestError> {
-        let mut submission = Submission::new(cooperate_on_error(self.request).await?);
-        submission.retries = self.settings.retries;
-        submission.retry_delay = self.settings.retry_delay;
-        submission.resumes = self.settings.resumes;
-        submission.max_away = self.settings.max_away;
-        submission.skips_repeats = self.settings.skips_repeats;
-        submission.options = self.settings.options;
-        if has_streams {
-            let opened = submission.open_streams(Placement::default());
-            cooperate_on_error(opened.map_err(Rejection::of)).await?;
-        }
-        let worker = submission.request.to.clone();
-        let sent = self.driver.submit(submission).await;
-        sent.map_err(|reason| RequestError::unanswered(&worker, reason))
-    }
+    job_options!(invalid_key_is_final: true);
 }
 
 impl<J: From<Job> + 'static> IntoFuture for JobRequest<J> {
@@ -197,7 +90,7 @@ impl<J: From<Job> + 'static> IntoFuture for JobRequest<J> {
     type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.send(false).map_ok(|call| Job::new(call).into()))
+        Box::pin(self.job.start().map_ok(|call| Job::new(call).into()))
     }
 }
 
@@ -264,8 +157,7 @@ pub struct JobResponse {
 }
 
 impl Job {
-    pub(crate) fn new(call: impl Into<Arc<Call>>) -> Self {
-        let call = call.into();
+    pub(crate) fn new(call: Arc<Call>) -> Self {
         Self {
             items: JobItems {
                 call: Arc::clone(&call),

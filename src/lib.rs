@@ -49,6 +49,8 @@
 //! | Relay between apps | [`Builder::gateway`] | [`NApp::connect`] |
 //! | Authenticate and authorize | [`Builder::policy`], [`Builder::rights`] | [`Builder::auth`] |
 //!
+//! Where a handler has no trait, address it by name with [`NApp::request`] or [`NApp::run`], which have the same options.
+//!
 //! A *native* peer supports this implementation's protocol extensions, such as idempotency keys and
 //! headers. A *foreign* peer, such as the TypeScript NASDK, speaks only the base protocol.
 //!

@@ -7,7 +7,7 @@ use nacp_bus::{Event, ListenerId, Pattern};
 use nacp_jobs::wire::JOIN;
 use nacp_link::{LinkInfo, NodeInfo, Totals, Undelivered};
 use nacp_proto::{AppId, Decl, MessageId, Payload, PayloadError, Signal, Text};
-use nacp_runtime::{Driver, cooperate_on_error, now};
+use nacp_runtime::{Driver, Outgoing, Route, cooperate_on_error, now};
 use serde::Serialize;
 
 use crate::{
@@ -45,7 +45,7 @@ use crate::{
 /// its operations fail with `terminated`.
 #[derive(Clone)]
 pub struct NApp {
-    driver: Arc<Driver>,
+    route: Arc<Route>,
     _owner: Option<Arc<Owner>>,
 }
 
@@ -62,25 +62,36 @@ impl Drop for Owner {
 impl NApp {
     pub(crate) fn new(driver: Arc<Driver>) -> Self {
         Self {
-            _owner: Some(Arc::new(Owner(Arc::clone(&driver)))),
-            driver,
+            route: Route::shared(&driver),
+            _owner: Some(Arc::new(Owner(driver))),
         }
     }
 
-    pub(crate) const fn unowned(driver: Arc<Driver>) -> Self {
+    pub(crate) fn unowned(driver: &Arc<Driver>) -> Self {
         Self {
-            driver,
+            route: Route::shared(driver),
             _owner: None,
         }
     }
 
     /// Encodes an application value in the app's form.
     pub(crate) fn encode<T: Serialize + ?Sized>(&self, value: &T) -> Result<Payload, PayloadError> {
-        self.driver.form().encode(value)
+        self.driver().form().encode(value)
     }
 
-    pub(crate) const fn driver(&self) -> &Arc<Driver> {
-        &self.driver
+    #[inline]
+    pub(crate) fn driver(&self) -> &Arc<Driver> {
+        self.route.driver()
+    }
+
+    #[inline]
+    fn outgoing(
+        &self,
+        to: impl IntoAppId,
+        name: &str,
+        argument: Result<Payload, PayloadError>,
+    ) -> Outgoing {
+        Outgoing::addressed(&self.route, to.into_app_id(), name, argument)
     }
 
     /// Returns a weak handle, which does not keep the app alive. Its operations fail with
@@ -88,24 +99,27 @@ impl NApp {
     #[doc(alias = "downgrade")]
     #[must_use]
     pub fn to_unowned(&self) -> Self {
-        Self::unowned(Arc::clone(&self.driver))
+        Self {
+            route: Arc::clone(&self.route),
+            _owner: None,
+        }
     }
 
     /// Returns the app's id.
     pub fn app_id(&self) -> &AppId {
-        self.driver.app_id()
+        self.driver().app_id()
     }
 
     /// Returns the bound IP addresses and ports. Listeners without one are omitted.
     #[doc(alias = "local_addr")]
     pub fn listen_addrs(&self) -> Vec<SocketAddr> {
-        let listens = self.driver.listening().iter();
+        let listens = self.driver().listening().iter();
         listens.filter_map(|(_, addr)| *addr).collect()
     }
 
     /// Returns the address of every listener, in the form that [`connect`](Self::connect) accepts.
     pub fn listen_addresses(&self) -> Vec<String> {
-        let listens = self.driver.listening().iter();
+        let listens = self.driver().listening().iter();
         listens.map(|(address, _)| address.clone()).collect()
     }
 }
@@ -118,7 +132,7 @@ impl NApp {
     /// those callers. New requests and events are always checked against the current permissions.
     #[doc(alias = "revoke")]
     pub fn revise_rights(&self) {
-        self.driver.revise_rights();
+        self.driver().revise_rights();
     }
 
     /// Connects to a [`Target`], usually given as `[APP@]ADDRESS`.
@@ -133,7 +147,7 @@ impl NApp {
         T::Error: Into<TargetError>,
     {
         let target = target.try_into().map_err(Into::into);
-        Connect::new(Arc::clone(&self.driver), target)
+        Connect::new(Arc::clone(self.driver()), target)
     }
 
     /// Adopts a connection that was accepted elsewhere, for example by an HTTP server. The policy
@@ -151,7 +165,7 @@ impl NApp {
     /// # }
     /// ```
     pub fn accept(&self, channel: Channel) {
-        self.driver.accept(channel);
+        self.driver().accept(channel);
     }
 
     /// Waits until `app` is online.
@@ -164,7 +178,7 @@ impl NApp {
     ///
     /// Dropping the future has no side effects.
     pub async fn wait_online(&self, app: &AppId) -> Result<(), Undelivered> {
-        self.driver.wait_online(app).await
+        self.driver().wait_online(app).await
     }
 
     /// Disconnects gracefully from an app and stops reconnecting to it.
@@ -181,13 +195,15 @@ impl NApp {
     /// Once polled, the disconnect proceeds even if the future is dropped.
     pub async fn disconnect(&self, app: impl IntoAppId) -> Result<(), SendError> {
         Ok(self
-            .driver
+            .driver()
             .disconnect(&cooperate_on_error(app.into_app_id()).await?)
             .await?)
     }
 }
 
 /// # Calls and jobs
+///
+/// These methods address a handler by its name. If it belongs to a [service](mod@crate::service), use the generated client.
 impl NApp {
     /// Calls an ability of another app, serializing the argument and deserializing the result.
     ///
@@ -202,8 +218,7 @@ impl NApp {
         name: &str,
         args: &(impl Serialize + ?Sized),
     ) -> Request<R> {
-        let driver = Arc::clone(&self.driver);
-        Request::new(driver, to.into_app_id(), name, self.encode(args))
+        Request::new(self.outgoing(to, name, self.encode(args)))
     }
 
     /// Calls an ability of another app with an encoded payload, and returns the result undecoded.
@@ -212,8 +227,8 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     pub fn request_raw(&self, to: impl IntoAppId, name: &str, payload: Payload) -> RawRequest {
-        let driver = Arc::clone(&self.driver);
-        RawRequest(Request::new(driver, to.into_app_id(), name, Ok(payload)))
+        let call = self.outgoing(to, name, Ok(payload)).into();
+        RawRequest { call }
     }
 
     /// Starts a job on another app.
@@ -228,8 +243,7 @@ impl NApp {
         name: &str,
         args: &(impl Serialize + ?Sized),
     ) -> JobRequest {
-        let driver = Arc::clone(&self.driver);
-        JobRequest::new(driver, to.into_app_id(), name, self.encode(args))
+        JobRequest::new(self.outgoing(to, name, self.encode(args)))
     }
 
     /// Like [`run`](Self::run), with an encoded payload.
@@ -238,8 +252,7 @@ impl NApp {
     ///
     /// Once awaited: [`RequestError`].
     pub fn run_raw(&self, to: impl IntoAppId, name: &str, payload: Payload) -> JobRequest {
-        let driver = Arc::clone(&self.driver);
-        JobRequest::new(driver, to.into_app_id(), name, Ok(payload))
+        JobRequest::new(self.outgoing(to, name, Ok(payload)))
     }
 
     /// Joins a job by its [key](JobRequest::key), or gets its retained result. Never starts a job.
@@ -269,7 +282,7 @@ impl NApp {
         signal: Signal,
     ) -> Result<(), SendError> {
         Ok(self
-            .driver
+            .driver()
             .signal(
                 &cooperate_on_error(to.into_app_id()).await?,
                 &request,
@@ -296,7 +309,7 @@ impl NApp {
         pattern: &str,
     ) -> Result<Subscription, SubscribeError> {
         Subscription::make(
-            &self.driver,
+            self.driver(),
             cooperate_on_error(to.into_app_id()).await?,
             pattern,
         )
@@ -316,7 +329,7 @@ impl NApp {
 
     /// Like [`emit`](Self::emit), with an encoded payload.
     pub fn emit_raw(&self, name: &str, payload: Payload) -> usize {
-        self.driver.emit(name, payload)
+        self.driver().emit(name, payload)
     }
 
     /// Sends an event to one subscribed app and returns the number of matching subscriptions.
@@ -339,7 +352,7 @@ impl NApp {
     ) -> Result<usize, NotifyError> {
         let payload = cooperate_on_error(self.encode(value)).await?;
         match self
-            .driver
+            .driver()
             .notify(&cooperate_on_error(to.into_app_id()).await?, name, &payload)
             .await?
         {
@@ -362,7 +375,7 @@ impl NApp {
         F: Fn(&Event<'_, Value>) + Send + Sync + 'static,
     {
         Ok(self
-            .driver
+            .driver()
             .bus()
             .listen(&Pattern::parse(pattern)?, callback))
     }
@@ -377,7 +390,7 @@ impl NApp {
         F: FnOnce(&Event<'_, Value>) + Send + 'static,
     {
         Ok(self
-            .driver
+            .driver()
             .bus()
             .listen_once(&Pattern::parse(pattern)?, callback))
     }
@@ -386,7 +399,7 @@ impl NApp {
     ///
     /// An emit in progress on another thread may still call the listener once; see [`nacp_bus::EventBus::off`].
     pub fn off(&self, listener: ListenerId) -> bool {
-        self.driver.bus().off(listener)
+        self.driver().bus().off(listener)
     }
 }
 
@@ -394,33 +407,33 @@ impl NApp {
 impl NApp {
     /// Returns a stream of all the node's reports (`docs/protocol.md`, section 13).
     pub fn events(&self) -> Events {
-        self.driver.events()
+        self.driver().events()
     }
 
     /// Returns a snapshot of every link, in no particular order.
     pub fn links(&self) -> Vec<LinkInfo> {
-        self.driver.links()
+        self.driver().links()
     }
 
     /// Returns a snapshot of the link to `app`, if there is one.
     pub fn link(&self, app: &AppId) -> Option<LinkInfo> {
-        self.driver.link(app)
+        self.driver().link(app)
     }
 
     /// Watches the state changes of all links.
     pub fn watch_links(&self) -> LinkWatch {
-        self.driver.watch_links()
+        self.driver().watch_links()
     }
 
     /// Returns a snapshot of the node's resource usage.
     pub fn info(&self) -> NodeInfo {
-        self.driver.info()
+        self.driver().info()
     }
 
     /// Returns the node's cumulative counters.
     #[doc(alias = "stats")]
     pub fn totals(&self) -> Totals {
-        self.driver.totals()
+        self.driver().totals()
     }
 
     /// Fetches another app's declarations: the abilities and jobs that it offers.
@@ -483,7 +496,7 @@ impl NApp {
     /// Once polled, the shutdown proceeds even if the future is dropped.
     #[doc(alias = "shutdown")]
     pub async fn terminate(&self) {
-        self.driver.terminate().await;
+        self.driver().terminate().await;
     }
 
     /// Takes no new jobs, and waits up to `limit` until the running ones have finished and their results are stored.
@@ -495,7 +508,7 @@ impl NApp {
     ///
     /// Once polled, no more jobs start.
     pub async fn finish_jobs(&self, limit: Duration) {
-        self.driver.finish_jobs(limit).await;
+        self.driver().finish_jobs(limit).await;
     }
 
     /// Waits up to `limit` for running jobs and ability calls, then [terminates](Self::terminate).
@@ -512,14 +525,14 @@ impl NApp {
     ///
     /// Once polled, no more jobs start. Dropping the future skips termination, and calls may stay refused.
     pub async fn drain(&self, limit: Duration) {
-        self.driver.drain_all(limit).await;
+        self.driver().drain_all(limit).await;
         self.terminate().await;
     }
 
     /// Stops the app immediately: pending operations fail with `terminated`, and connections close
     /// without unregistering. Repeated calls do nothing.
     pub fn terminate_now(&self) {
-        self.driver.terminate_now();
+        self.driver().terminate_now();
     }
 }
 
@@ -527,7 +540,7 @@ impl fmt::Debug for NApp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NApp")
             .field("app_id", self.app_id())
-            .field("listens", &self.driver.listening())
+            .field("listens", &self.driver().listening())
             .finish_non_exhaustive()
     }
 }

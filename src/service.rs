@@ -1,7 +1,7 @@
 //! Services: one trait for the handlers and the client.
 //!
 //! Put `#[nacp::service]` (feature `macros`) on a trait whenever Rust code serves or calls a group of methods. This module has what
-//! the generated client returns, and the [`Client`] that it wraps, which also works without the macro.
+//! the generated client returns, and the [`Client`] that it wraps.
 //!
 //! | The method takes | The client's method returns |
 //! | --- | --- |
@@ -10,7 +10,8 @@
 //! | a [`Sender`](crate::stream::Sender), or both | [`Download`], a stream |
 //! | a [`JobContext`](crate::JobContext) or a [`TypedContext`](crate::jobs::TypedContext), and no stream | [`JobCall`] |
 //!
-//! Each has `timeout`, `header` and `within`, and fails with a [`CallError`](crate::CallError).
+//! Each has the options of a [request by name](crate::NApp::request), such as `timeout`, `header` and `within`,
+//! and fails with a [`CallError`](crate::CallError).
 
 mod client;
 mod job;

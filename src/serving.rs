@@ -2,7 +2,6 @@
 //!
 //! Prefer a [service](mod@crate::service), except for a single function, or for names that are known only at run time.
 //! [`IntoAbility`] and [`IntoJob`] list the signatures that a closure may have.
-//! With an [`Ability`], the compiler checks both sides.
 
 pub use crate::closures::{IntoAbility, IntoJob, IntoTypedJob, With};
 pub use crate::contract::Ability;

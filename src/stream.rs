@@ -37,7 +37,7 @@ mod handler;
 
 use std::sync::Arc;
 
-use nacp_runtime::{Call, cooperate_on_error};
+use nacp_runtime::Call;
 
 use crate::{AnyRequest, Job, JobRequest, RequestError};
 pub use nacp_jobs::Streaming;
@@ -54,19 +54,18 @@ impl JobRequest {
     /// [`RequestError::Refused`] if the request has a key, a retry or options, because a stream cannot be repeated. Other errors
     /// and cancel safety are those of awaiting the request. A worker's refusal appears at both streams and the job.
     pub async fn open<I, O>(self) -> Result<(Sender<I>, Receiver<O>, Job), RequestError> {
-        self.send(true).await.map(ends)
+        self.job.open().await.map(ends)
     }
 }
 
 impl AnyRequest<()> {
     /// As [`JobRequest::open`], on any available worker. It also refuses an [`idempotent`](Self::idempotent) request.
     pub async fn open<I, O>(self) -> Result<(Sender<I>, Receiver<O>, Job), RequestError> {
-        cooperate_on_error(self.dispatch(true)).await.map(ends)
+        self.job.open().await.map(ends)
     }
 }
 
-fn ends<I, O>(call: Call) -> (Sender<I>, Receiver<O>, Job) {
-    let call = Arc::new(call);
+fn ends<I, O>(call: Arc<Call>) -> (Sender<I>, Receiver<O>, Job) {
     let (writer, reader) = call.streams();
     (
         Sender::new(writer, call.driver().form()),

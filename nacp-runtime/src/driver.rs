@@ -36,7 +36,7 @@ mod timer;
 
 use std::fmt;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Instant;
 
 use futures_util::FutureExt as _;
@@ -61,7 +61,9 @@ use crate::observers::{Observers, links::Watches, notices::Notices, remotes::Rem
 use crate::pending::Pending;
 use crate::serving::{Serving, handlers::Handlers};
 pub use call::Call;
-pub use client::{Download, MethodCall, Outgoing, Route, Source, Upload};
+pub use client::{
+    Download, MethodCall, Outgoing, OutgoingCall, OutgoingJob, Route, Source, Upload,
+};
 use deferred::Deferred;
 pub use fabric::{Arrivals, Fabric};
 pub use handler::Handler;
@@ -88,6 +90,8 @@ pub struct Driver {
     evicting: Evicting,
     refusals: Refusals,
     held: Mutex<Held>,
+    /// See [`Route::shared`].
+    route: Mutex<Weak<Route>>,
     #[cfg(feature = "metrics")]
     published: metrics::Published,
     timer: Notify,
@@ -177,6 +181,7 @@ impl Driver {
                 flusher: Flusher::default(),
             }),
             held: Mutex::new(Held::take_from(&mut options)),
+            route: Mutex::default(),
             options,
             bus: EventBus::new(),
             remotes,

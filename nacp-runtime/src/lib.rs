@@ -40,8 +40,9 @@ pub use connect_error::ConnectError;
 pub use dialler::attempt::Dial;
 pub use driver::{
     Arrivals, ByteWriter, Call, Download, Driver, EventStream, Fabric, Handler, Incoming,
-    Invocation, MethodCall, Middleware, Options, Outgoing, QueuedRequest, Receiver, Registration,
-    Route, Sender, Source, StreamReader, StreamWriter, Upload,
+    Invocation, MethodCall, Middleware, Options, Outgoing, OutgoingCall, OutgoingJob,
+    QueuedRequest, Receiver, Registration, Route, Sender, Source, StreamReader, StreamWriter,
+    Upload,
 };
 pub use error::checkpoint::CheckpointError;
 pub use error::event::{EmitError, ListenError, NotifyError, SubscribeError};

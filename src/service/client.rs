@@ -33,7 +33,7 @@ pub struct Client(Arc<Route>);
 impl Client {
     /// Creates a client for the app `to`, without connecting. An invalid id fails each request.
     pub fn new(app: &NApp, to: impl IntoAppId) -> Self {
-        let route = Route::new(Arc::clone(app.driver()), Some(to.into_app_id()));
+        let route = Route::named(Arc::clone(app.driver()), to.into_app_id());
         Self(Arc::new(route)).holding(app.clone())
     }
 
@@ -131,10 +131,7 @@ where
 
     fn call(&mut self, call: MethodCall<R, E>) -> Self::Future {
         let mut outgoing = Outgoing::from(call);
-        let maker = std::mem::replace(&mut outgoing.route, Arc::clone(&self.0));
-        if !Arc::ptr_eq(&maker, &self.0) {
-            outgoing.headers.splice(..0, maker.headers.clone());
-        }
+        outgoing.reroute(&self.0);
         outgoing.into()
     }
 }

@@ -1,15 +1,14 @@
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Deref;
-use std::time::Duration;
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use nacp_jobs::is_key;
-use nacp_proto::Text;
-use nacp_runtime::{CallError, Invocation, Outgoing, ServiceError};
+use nacp_runtime::{CallError, Outgoing, OutgoingJob, Route, ServiceError};
 use serde::de::DeserializeOwned;
 
-use crate::{HandlerError, Job, JobOptions, RequestError, TypedItem, TypedJob};
+use crate::job::job_options;
+use crate::{HandlerError, Job, RequestError, TypedItem, TypedJob};
 
 /// A request for a job with progress updates of type `P`. Await it for the result, or [`start`](Self::start) it for a handle.
 ///
@@ -18,60 +17,19 @@ use crate::{HandlerError, Job, JobOptions, RequestError, TypedItem, TypedJob};
 /// Once the request is queued, dropping the future lets the job run.
 #[must_use = "requests do nothing unless awaited"]
 pub struct JobCall<R, P = (), E = HandlerError> {
-    outgoing: Outgoing,
-    key: Option<Text>,
-    retry: (u32, Duration),
-    options: Option<Box<JobOptions>>,
+    job: OutgoingJob,
     types: PhantomData<fn(R, P, E)>,
 }
 
 impl<R, P, E> JobCall<R, P, E> {
-    pub(super) const fn new(outgoing: Outgoing) -> Self {
+    pub(super) fn new(outgoing: Outgoing) -> Self {
         Self {
-            outgoing,
-            key: None,
-            retry: (0, Duration::ZERO),
-            options: None,
+            job: outgoing.into(),
             types: PhantomData,
         }
     }
 
-    /// Sets how long to wait for the result, in place of the client's timeout.
-    pub const fn timeout(mut self, limit: Duration) -> Self {
-        self.outgoing.timeout = Some(limit);
-        self
-    }
-
-    /// Adds a header to the client's, replacing only one of the same name.
-    pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-        self.outgoing.headers.push((name.into(), value.into()));
-        self
-    }
-
-    /// Inherits a handler's deadline and cancellation, as [`MethodCall::within`](super::MethodCall::within) does. Either aborts the
-    /// job, unless it has a key: then only the wait ends.
-    pub fn within(mut self, context: &impl AsRef<Invocation>) -> Self {
-        self.outgoing.parent = Some(context.as_ref().clone());
-        self
-    }
-
-    /// Sets an idempotency key, as [`JobRequest::key`](crate::JobRequest::key) does.
-    pub fn key(mut self, key: impl Into<Text>) -> Self {
-        self.key = Some(key.into());
-        self
-    }
-
-    /// Retries a failed job, as [`JobRequest::retry`](crate::JobRequest::retry) does.
-    pub const fn retry(mut self, times: u32, pause: Duration) -> Self {
-        self.retry = (times, pause);
-        self
-    }
-
-    /// Sets how a hub schedules the job, as [`JobRequest::options`](crate::JobRequest::options) does.
-    pub fn options(mut self, options: JobOptions) -> Self {
-        self.options = (options != JobOptions::default()).then(|| Box::new(options));
-        self
-    }
+    job_options!(balanced, invalid_key_is_final: false);
 
     /// Queues the request, and returns the job's handle. If the future is dropped first, nothing is sent.
     ///
@@ -79,17 +37,9 @@ impl<R, P, E> JobCall<R, P, E> {
     ///
     /// Fails if the request is invalid or cannot be queued. [`StartedJob::response`] returns later failures.
     pub async fn start(self) -> Result<StartedJob<R, P, E>, RequestError> {
-        let starting = self.outgoing.start_job(|submission| {
-            if self.key.as_ref().is_some_and(|key| !is_key(key)) {
-                return Err(RequestError::Key);
-            }
-            (submission.request.key, submission.options) = (self.key, self.options);
-            (submission.retries, submission.retry_delay) = self.retry;
-            Ok(())
-        });
         Ok(StartedJob {
-            job: Job::new(starting.await?).into(),
-            outgoing: self.outgoing,
+            _route: Arc::clone(&self.job.outgoing.route),
+            job: Job::new(self.job.start().await?).into(),
             error: PhantomData,
         })
     }
@@ -116,20 +66,20 @@ impl<R, P, E> fmt::Debug for JobCall<R, P, E> {
 #[must_use = "dropping the job discards its items and its result"]
 pub struct StartedJob<R, P = (), E = HandlerError> {
     job: TypedJob<R, P>,
-    outgoing: Outgoing,
+    /// Keeps the client's app alive.
+    _route: Arc<Route>,
     error: PhantomData<fn(E)>,
 }
 
 impl<R: DeserializeOwned, P, E: ServiceError> StartedJob<R, P, E> {
     /// Receives the next progress update or partial result, or `None` once the [response](Self::response) is ready. Cancel safe.
     pub async fn next(&mut self) -> Option<TypedItem<P>> {
-        let next = async { Ok(self.job.next().await) };
-        self.outgoing.unless_abandoned(next).await.ok()?
+        self.job.next().await
     }
 
     /// Waits for the result. It fails with the method's own error, or as [`Job::response`] does. Cancel safe.
     pub async fn response(&mut self) -> Result<R, CallError<E::Value>> {
-        Ok(self.outgoing.unless_abandoned(self.job.response()).await?)
+        Ok(self.job.response().await?)
     }
 }
 

@@ -7,6 +7,7 @@ mod errors;
 mod jobs;
 mod layers;
 mod middleware;
+mod options;
 mod streams;
 mod support;
 mod syntax;

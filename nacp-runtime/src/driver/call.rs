@@ -1,7 +1,9 @@
 //! The handle of a submitted job.
 
+pub(super) mod nested;
 mod signals;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
@@ -16,6 +18,7 @@ use crate::budget::{cooperate, cooperate_on_error};
 use crate::error::request::{RequestError, response_result};
 use crate::pending::inbox::{CallStatus, Inbox, Item};
 use crate::pending::waiters::{Completion, delivered};
+use nested::{Parent, unless_abandoned};
 
 /// A submitted job, or a dispatched ability call. Dropping it lets the job run.
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub struct Call {
     is_single_request: bool,
     key: Option<Text>,
     cancels_on_drop: bool,
+    parent: Option<Box<Parent>>,
 }
 
 impl Driver {
@@ -63,6 +67,7 @@ impl Driver {
             is_single_request: submission.is_single_request(),
             key: submission.request.key,
             cancels_on_drop: false,
+            parent: None,
         })
     }
 
@@ -81,6 +86,7 @@ impl Driver {
             is_single_request: false,
             key,
             cancels_on_drop: false,
+            parent: None,
         }
     }
 
@@ -127,7 +133,11 @@ impl Call {
     /// Waits for the outcome. Returns `None` if it has been taken before. Cancel safe.
     pub async fn outcome(&self) -> Option<Outcome> {
         let has_ended = |status: &mut CallStatus| (status.state == JobState::Ended).then_some(());
-        self.inbox.status.wait_for(has_ended).await;
+        let parent = self.parent.as_ref().map(|parent| &parent.invocation);
+        let ending = pin!(self.inbox.status.wait_for(has_ended));
+        if let Err(reason) = unless_abandoned(parent, ending).await {
+            return Some(Outcome::Unanswered(reason));
+        }
         cooperate().await;
         self.inbox.status.lock().outcome.take()
     }
@@ -151,6 +161,12 @@ impl Call {
         }
     }
 
+    /// Waits for the result. Dropping the future, even unpolled, withdraws the request unless it has been transmitted.
+    pub(super) fn into_result(mut self) -> impl Future<Output = Result<Payload, RequestError>> {
+        self.cancel_on_drop();
+        async move { self.result_of(self.outcome().await) }
+    }
+
     /// Aborts an unfinished job, without waiting for delivery.
     pub(super) fn abort_unawaited(&self) {
         if self.inbox.status.lock().state != JobState::Ended {
@@ -161,7 +177,11 @@ impl Call {
 
     /// Returns the next item, with the number missed before it if that is known.
     pub fn poll_item(&self, cx: &mut Context<'_>) -> Poll<Option<(Item, Option<u64>)>> {
-        Poll::Ready(ready!(self.inbox.poll(cx)).map(|(item, missed, receipt)| {
+        let polled = self.inbox.poll(cx);
+        if let (Poll::Pending, Some(parent)) = (&polled, &self.parent) {
+            return parent.poll_abandoned(cx).map(|()| None);
+        }
+        Poll::Ready(ready!(polled).map(|(item, missed, receipt)| {
             if receipt.is_some() {
                 self.driver
                     .drive(|state, now| state.consume_parts(now, receipt));
@@ -217,7 +237,13 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         self.driver.drive(|state, now| {
-            state.pending.calls.remove(self.id);
+            if self
+                .parent
+                .as_ref()
+                .is_none_or(|it| it.supervised.is_none())
+            {
+                state.pending.calls.remove(self.id);
+            }
             state.consume_parts(now, self.inbox.close());
             let is_taken = |it: &CallStatus| it.state == JobState::Ended && it.outcome.is_none();
             if is_taken(&self.inbox.status.lock()) {

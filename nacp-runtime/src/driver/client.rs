@@ -1,13 +1,20 @@
-//! The requests of a service's client: defaults, inherited deadlines, and streams that drive themselves.
+//! Requests before they are sent: their destinations and options, and the futures that send them.
 
 mod download;
 mod method_call;
+mod options;
 mod outgoing;
+mod outgoing_call;
+mod outgoing_job;
+mod route;
 mod transfer;
 mod upload;
 
 pub use download::Download;
 pub use method_call::MethodCall;
-pub use outgoing::{Outgoing, Route};
+pub use outgoing::Outgoing;
+pub use outgoing_call::OutgoingCall;
+pub use outgoing_job::OutgoingJob;
+pub use route::Route;
 pub use transfer::Source;
 pub use upload::Upload;

@@ -9,10 +9,12 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::outgoing::{Outgoing, setters};
+use super::outgoing::Outgoing;
+use super::outgoing_job::OutgoingJob;
 use super::transfer::{Feed, Source, Transfer, feed};
 use crate::{
     CallError, HandlerError, Receiver, RequestError, ServiceError, StreamError, StreamReader,
+    request_options,
 };
 
 /// The output of a method, as a [`Stream`]. It ends without an error only if the method has succeeded and every item has been read.
@@ -21,7 +23,7 @@ use crate::{
 /// The request is sent on the first poll. If the method also has input, reading this stream sends it. Dropping the stream aborts the method.
 #[must_use = "requests do nothing unless they are read"]
 pub struct Download<T, E = HandlerError> {
-    outgoing: Outgoing,
+    job: OutgoingJob,
     stage: Stage<T>,
     error: PhantomData<fn() -> E>,
 }
@@ -40,19 +42,19 @@ impl<T, E> Download<T, E> {
         source: impl Source<I>,
     ) -> Self {
         Self {
-            outgoing,
+            job: outgoing.into(),
             stage: Stage::New(Some(feed(source))),
             error: PhantomData,
         }
     }
 
-    setters!();
+    request_options!(job: timeout, header, headers, within, among, fail_fast, max_away);
 }
 
 impl<T, E> From<Outgoing> for Download<T, E> {
     fn from(outgoing: Outgoing) -> Self {
         Self {
-            outgoing,
+            job: outgoing.into(),
             stage: Stage::New(None),
             error: PhantomData,
         }
@@ -73,7 +75,7 @@ impl<T: DeserializeOwned + 'static, E: ServiceError> Download<T, E> {
         loop {
             self.stage = match &mut self.stage {
                 Stage::New(feed) => {
-                    Stage::Opening(Box::pin(Transfer::open(self.outgoing.clone(), feed.take())))
+                    Stage::Opening(Box::pin(Transfer::open(self.job.clone(), feed.take())))
                 }
                 Stage::Opening(opening) => {
                     let (transfer, reader) = ready!(opening.poll_unpin(cx))?;

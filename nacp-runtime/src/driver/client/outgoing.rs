@@ -1,65 +1,31 @@
-//! Combines a client's defaults, a call's options and its parent's deadline into one request.
+//! Combines a route's defaults, a request's options and its parent's deadline into one request.
 
-use std::any::Any;
-use std::fmt;
-use std::future::pending;
+use std::hint::cold_path;
+use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use std::{fmt, mem};
 
-use nacp_jobs::{Placement, Submission};
-use nacp_link::{Request, Undelivered};
+use nacp_jobs::{Failure, Placement, Submission};
+use nacp_link::Request;
 use nacp_proto::{
-    AppId, AppIdError, Headers, MAX_HEADERS, Payload, PayloadError, RequestKind, Signal, Text,
-    headers_len,
+    AppId, AppIdError, Headers, MAX_HEADERS, Payload, PayloadError, RequestKind, Text, headers_len,
 };
 use serde::Serialize;
 
-use crate::RequestError;
+use super::route::{Balancer, Route};
 use crate::budget::cooperate_on_error;
-use crate::clock::now;
-use crate::driver::{Call, Driver, Invocation};
+use crate::driver::call::nested::{Nesting, time_left, unless_abandoned};
+use crate::driver::{Call, Invocation};
+use crate::{Rejection, RequestError};
 
-/// The destination and the defaults of a client.
-#[derive(Clone)]
-pub struct Route {
-    pub(super) driver: Arc<Driver>,
-    pub(super) to: Option<Result<AppId, AppIdError>>,
-    /// The timeout of a request that sets none. Default `None`.
-    pub timeout: Option<Duration>,
-    /// The headers to which each request adds its own.
-    pub headers: Headers,
-    /// A value that lives as long as the route and its requests, such as the handle that keeps an app running.
-    pub guard: Option<Arc<dyn Any + Send + Sync>>,
-}
-
-impl Route {
-    /// Creates a route to an app, or with `None` to any that has the handler. An invalid id fails each request.
-    pub fn new(driver: Arc<Driver>, to: Option<Result<AppId, AppIdError>>) -> Self {
-        Self {
-            driver,
-            to,
-            timeout: None,
-            headers: Headers::new(),
-            guard: None,
-        }
-    }
-}
-
-/// Omits the headers, which may be credentials.
-impl fmt::Debug for Route {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Route")
-            .field("to", &self.to)
-            .field("timeout", &self.timeout)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A request with its options, before it is sent.
+/// A request with its options, before it is sent. An invalid part fails it when it would be sent.
 #[derive(Clone)]
 pub struct Outgoing {
-    name: Text,
-    argument: Result<Payload, PayloadError>,
+    pub(super) content: Content,
+    among: Option<Box<Result<AppId, AppIdError>>>,
+    /// The first invalid option. A later, valid value does not clear it.
+    error: Option<Box<RequestError>>,
     /// Where it goes.
     pub route: Arc<Route>,
     /// Replaces the route's timeout.
@@ -68,18 +34,100 @@ pub struct Outgoing {
     pub headers: Vec<(String, String)>,
     /// The handler whose deadline and cancellation it inherits.
     pub parent: Option<Invocation>,
+    /// How a worker is chosen. A request to a named app is refused unless this is the default.
+    pub placement: Placement,
+}
+
+/// The parts that move into the link's request.
+#[derive(Clone)]
+pub(super) struct Content {
+    /// Replaces the route's destination.
+    to: Option<Result<AppId, AppIdError>>,
+    name: Text,
+    argument: Result<Payload, PayloadError>,
+    headers: Option<Box<Headers>>,
+}
+
+impl Content {
+    #[inline]
+    pub(super) fn take(&mut self) -> Self {
+        Self {
+            to: self.to.take(),
+            name: mem::take(&mut self.name),
+            argument: mem::replace(&mut self.argument, Ok(Payload::empty())),
+            headers: self.headers.take(),
+        }
+    }
 }
 
 impl Outgoing {
     /// Encodes the argument. If that fails, so does the request.
     pub fn new(route: &Arc<Route>, name: &str, argument: &(impl Serialize + ?Sized)) -> Self {
+        Self::encoded(route, None, name, route.driver.form().encode(argument))
+    }
+
+    /// Creates a request to `to` instead of the app that the route names. A route to any app still chooses one itself.
+    #[inline]
+    pub fn addressed(
+        route: &Arc<Route>,
+        to: Result<AppId, AppIdError>,
+        name: &str,
+        argument: Result<Payload, PayloadError>,
+    ) -> Self {
+        Self::encoded(route, Some(to), name, argument)
+    }
+
+    #[inline]
+    fn encoded(
+        route: &Arc<Route>,
+        to: Option<Result<AppId, AppIdError>>,
+        name: &str,
+        argument: Result<Payload, PayloadError>,
+    ) -> Self {
         Self {
-            name: name.into(),
-            argument: route.driver.form().encode(argument),
+            content: Content {
+                to,
+                name: name.into(),
+                argument,
+                headers: None,
+            },
+            among: None,
+            error: None,
             route: Arc::clone(route),
             timeout: None,
             headers: Vec::new(),
             parent: None,
+            placement: Placement::default(),
+        }
+    }
+
+    /// Sets a map of headers, in place of an earlier one. Its values win over the route's, and lose to those of the field `headers`.
+    pub fn set_headers(&mut self, headers: Headers) {
+        if headers_len(&headers) > MAX_HEADERS {
+            self.fail(RequestError::Headers);
+        }
+        self.content.headers = (!headers.is_empty()).then(|| Box::new(headers));
+    }
+
+    /// Confines the choice of a worker to an app or a name prefix. A request to a named app is then refused.
+    pub fn set_among(&mut self, workers: Result<AppId, AppIdError>) {
+        if workers.is_err() || self.among.as_deref().is_none_or(Result::is_ok) {
+            self.among = Some(Box::new(workers));
+        }
+    }
+
+    /// Makes the request fail instead of being sent. An invalid id or argument, or an earlier error, takes precedence.
+    pub fn fail(&mut self, error: RequestError) {
+        self.error.get_or_insert_with(|| Box::new(error));
+    }
+
+    /// Moves the request to another route. It keeps the headers of the old one, which win over those of the new one.
+    pub fn reroute(&mut self, route: &Arc<Route>) {
+        if !Arc::ptr_eq(&self.route, route) {
+            let own = self.content.headers.take();
+            let map = self.over_defaults(own);
+            self.content.headers = (!map.is_empty()).then(|| Box::new(map));
+            self.route = Arc::clone(route);
         }
     }
 
@@ -94,24 +142,11 @@ impl Outgoing {
         &self,
         configure: impl FnOnce(&mut Submission) -> Result<(), RequestError>,
     ) -> Result<Arc<Call>, RequestError> {
-        let mut submission =
-            Submission::new(cooperate_on_error(self.request(RequestKind::Event)).await?);
+        let request = self.request(RequestKind::Event, self.content.clone());
+        let mut submission = self.submission(cooperate_on_error(request).await?);
         cooperate_on_error(configure(&mut submission)).await?;
-        let parent = self
-            .parent
-            .clone()
-            .filter(|_| submission.request.key.is_none());
-        let deadline = submission
-            .request
-            .limit
-            .and_then(|limit| now().checked_add(limit));
-        let call = Arc::new(self.unless_abandoned(self.submit(submission)).await?);
-        if let Some(parent) = parent {
-            self.route
-                .driver
-                .spawn(abort_with(parent, deadline, Arc::clone(&call)));
-        }
-        Ok(call)
+        let nesting = Nesting::new(self.parent.clone(), &submission);
+        Ok(nesting.supervise(self.submit(submission).await?))
     }
 
     /// Waits for `work`, with its cancel safety.
@@ -123,131 +158,108 @@ impl Outgoing {
         &self,
         work: impl Future<Output = Result<T, RequestError>>,
     ) -> Result<T, RequestError> {
-        tokio::select! {
-            biased;
-            result = work => result,
-            error = self.abandoned() => Err(error),
-        }
-    }
-
-    pub(super) async fn abandoned(&self) -> RequestError {
-        let Some(parent) = &self.parent else {
-            return pending().await;
-        };
-        parent.abandoned().await;
-        inherited_error(parent)
+        unless_abandoned(self.parent.as_ref(), pin!(work)).await?
     }
 
     pub(super) async fn submit(&self, submission: Submission) -> Result<Call, RequestError> {
-        let (driver, to) = (&self.route.driver, submission.request.to.clone());
-        if self.route.to.is_none() {
-            return Ok(driver.dispatch(submission, Placement::default()));
+        let driver = &self.route.driver;
+        if let Some(Balancer { submit, .. }) = self.route.balancer {
+            return Ok(submit(driver, submission, self.placement));
         }
-        let sent = driver.submit(submission).await;
+        let to = submission.request.to.clone();
+        let sending = pin!(driver.submit(submission));
+        let sent = unless_abandoned(self.parent.as_ref(), sending).await?;
         sent.map_err(|reason| RequestError::unanswered(&to, reason))
     }
 
+    pub(super) fn submission(&self, request: Request) -> Submission {
+        let mut submission = Submission::new(request);
+        submission.among = self.among.as_deref().cloned().and_then(Result::ok);
+        submission
+    }
+
+    /// Applies the options to this request's content, which the caller has taken or cloned.
     #[inline]
-    pub(super) fn request(&self, kind: RequestKind) -> Result<Request, RequestError> {
-        let to = match &self.route.to {
-            Some(to) => to.clone()?,
-            // A placeholder: the dispatcher sets the destination.
-            None => self.route.driver.app_id().clone(),
-        };
+    pub(super) fn request(
+        &self,
+        kind: RequestKind,
+        content: Content,
+    ) -> Result<Request, RequestError> {
+        if self.among.is_some() || self.placement != Placement::default() {
+            self.check_placement()?;
+        }
+        let to = content.to.unwrap_or_else(|| self.route.to.clone())?;
+        let payload = content.argument?;
+        if let Some(error) = self.error.as_deref() {
+            cold_path();
+            return Err(error.clone());
+        }
         Ok(Request {
             to,
             kind,
-            target: self.name.clone(),
-            payload: self.argument.clone()?,
+            target: content.name,
+            payload,
             limit: self.limit()?,
             key: None,
-            headers: self.all_headers()?,
+            headers: match content.headers {
+                None if self.headers.is_empty() && self.route.headers.is_empty() => Headers::new(),
+                map => self.all_headers(map)?,
+            },
         })
     }
 
+    #[cold]
+    fn check_placement(&self) -> Result<(), RequestError> {
+        match (self.among.as_deref(), self.route.balancer) {
+            (Some(Err(error)), _) => Err((*error).into()),
+            (_, Some(_)) => Ok(()),
+            (_, None) => Err(unsupported(
+                "this request names its app, so it cannot have load-balancing options: use an `any` client",
+            )),
+        }
+    }
+
+    #[inline]
     fn limit(&self) -> Result<Option<Duration>, RequestError> {
         let own = self.timeout.or(self.route.timeout);
         let Some(parent) = &self.parent else {
             return Ok(own);
         };
-        if parent.run.is_abandoned() || parent.interruption().is_some() {
-            return Err(inherited_error(parent));
-        }
-        let left = parent
-            .deadline()
-            .map(|at| at.saturating_duration_since(now()));
-        Ok(own.into_iter().chain(left).min())
+        Ok(own.into_iter().chain(time_left(parent)?).min())
     }
 
-    fn all_headers(&self) -> Result<Headers, RequestError> {
-        if self.headers.is_empty() && self.route.headers.is_empty() {
-            return Ok(Headers::new());
-        }
-        let mut headers = self.route.headers.clone();
+    fn all_headers(&self, map: Option<Box<Headers>>) -> Result<Headers, RequestError> {
+        let mut headers = self.over_defaults(map);
         headers.extend(self.headers.iter().cloned());
         if headers_len(&headers) > MAX_HEADERS {
             return Err(RequestError::Headers);
         }
         Ok(headers)
     }
+
+    fn over_defaults(&self, map: Option<Box<Headers>>) -> Headers {
+        let Some(mut map) = map else {
+            return self.route.headers.clone();
+        };
+        for (name, value) in &self.route.headers {
+            if !map.contains_key(name) {
+                map.insert(name.clone(), value.clone());
+            }
+        }
+        *map
+    }
 }
 
 impl fmt::Debug for Outgoing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Outgoing")
-            .field("name", &self.name)
+            .field("name", &self.content.name)
             .field("route", &self.route)
             .finish_non_exhaustive()
     }
 }
 
-fn inherited_error(parent: &Invocation) -> RequestError {
-    if parent.deadline().is_some_and(|deadline| deadline <= now()) {
-        RequestError::TimedOut
-    } else {
-        RequestError::Undelivered(Undelivered::Discarded)
-    }
+/// Refuses an option that would have no effect.
+pub(super) fn unsupported(error: &str) -> RequestError {
+    Rejection::of(Failure::new(error).of_kind(Failure::UNSUPPORTED).rejected()).into()
 }
-
-/// This needs a task, since a job continues whether or not its handle is polled.
-async fn abort_with(parent: Invocation, deadline: Option<Instant>, call: Arc<Call>) {
-    tokio::select! {
-        biased;
-        () = parent.abandoned() => {}
-        _ = call.wait_for(|_| false) => {}
-    }
-    // A timeout ends only the call, and would leave the job running beyond its parent's reach.
-    let has_expired = deadline.is_some_and(|deadline| deadline <= now());
-    if has_expired || parent.run.is_abandoned() || parent.interruption().is_some() {
-        _ = call.signal(Signal::Abort).await;
-    }
-}
-
-/// Defines the setters of a type that has a field `outgoing`.
-macro_rules! setters {
-    () => {
-        /// Sets a timeout for the whole request, counted from the first poll, in place of the client's.
-        pub fn timeout(mut self, limit: std::time::Duration) -> Self {
-            self.outgoing.timeout = Some(limit);
-            self
-        }
-
-        /// Adds a header to the client's, replacing only one of the same name. Together they may have 8 KiB.
-        pub fn header(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
-            self.outgoing.headers.push((name.into(), value.into()));
-            self
-        }
-
-        /// Inherits the deadline and the cancellation of the handler with this context. A shorter timeout still applies.
-        ///
-        /// Once that handler's caller has given up, this request is cancelled too, or not sent. It then fails with `TimedOut`
-        /// if the deadline has passed, and otherwise as `discarded`. Headers are not inherited.
-        #[doc(alias("propagate", "inherit"))]
-        pub fn within(mut self, context: &impl AsRef<crate::Invocation>) -> Self {
-            self.outgoing.parent = Some(context.as_ref().clone());
-            self
-        }
-    };
-}
-
-pub(super) use setters;

@@ -6,13 +6,11 @@ use std::sync::Arc;
 
 use futures_core::Stream;
 use futures_util::future::BoxFuture;
-use nacp_jobs::{Placement, Submission};
-use nacp_proto::{Form, RequestKind};
+use nacp_proto::Form;
 use serde::Serialize;
 
-use super::outgoing::Outgoing;
-use crate::budget::cooperate_on_error;
-use crate::{Call, Rejection, RequestError, Sender, StreamError, StreamReader, StreamWriter};
+use super::outgoing_job::OutgoingJob;
+use crate::{Call, RequestError, Sender, StreamError, StreamReader, StreamWriter};
 
 /// The input of a method: any `Stream` of `Result<T, _>` that is `Send` and `'static`.
 ///
@@ -47,26 +45,19 @@ pub(super) struct Transfer {
 
 impl Transfer {
     pub(super) async fn open(
-        outgoing: Outgoing,
+        mut job: OutgoingJob,
         feed: Option<Feed>,
     ) -> Result<(Self, StreamReader), RequestError> {
-        let mut submission =
-            Submission::new(cooperate_on_error(outgoing.request(RequestKind::Event)).await?);
-        submission
-            .open_streams(Placement::default())
-            .map_err(Rejection::of)?;
-        let call = Arc::new(
-            outgoing
-                .unless_abandoned(outgoing.submit(submission))
-                .await?,
-        );
+        // No task supervises it: `failure` reports an abandoned parent, and the drop that follows aborts the job.
+        let (call, _) = job.submit(OutgoingJob::take_with_streams).await?;
+        let (call, outgoing) = (Arc::new(call), job.outgoing);
         // Nobody reads parts here, and the handler would wait for that.
         call.discard_items();
         let ((writer, reader), form) = (call.streams(), call.driver().form());
         let failure = Box::pin(async move {
             tokio::select! {
                 biased;
-                error = outgoing.abandoned() => error.into(),
+                Err(error) = outgoing.unless_abandoned::<()>(pending()) => error.into(),
                 error = send(feed, writer, form) => error,
             }
         });

@@ -8,9 +8,10 @@ use nacp_proto::Payload;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::outgoing::{Outgoing, setters};
+use super::outgoing::Outgoing;
+use super::outgoing_job::OutgoingJob;
 use super::transfer::{Feed, Source, Transfer, feed};
-use crate::{CallError, HandlerError, RequestError, ServiceError, StreamError};
+use crate::{CallError, HandlerError, RequestError, ServiceError, StreamError, request_options};
 
 /// A future that sends a [`Source`] to a method, and returns its result.
 ///
@@ -22,7 +23,7 @@ use crate::{CallError, HandlerError, RequestError, ServiceError, StreamError};
 /// Dropping the future aborts the method. Its input then ends with an error, unless it has read all of it.
 #[must_use = "requests do nothing unless awaited"]
 pub struct Upload<R, E = HandlerError> {
-    outgoing: Outgoing,
+    job: OutgoingJob,
     feed: Option<Feed>,
     running: Option<BoxFuture<'static, Result<Payload, StreamError>>>,
     types: PhantomData<fn() -> (R, E)>,
@@ -32,14 +33,14 @@ impl<R, E> Upload<R, E> {
     /// Pairs a request with its input.
     pub fn new<I: Serialize + Send + 'static>(outgoing: Outgoing, source: impl Source<I>) -> Self {
         Self {
-            outgoing,
+            job: outgoing.into(),
             feed: Some(feed(source)),
             running: None,
             types: PhantomData,
         }
     }
 
-    setters!();
+    request_options!(job: timeout, header, headers, within, among, fail_fast, max_away);
 }
 
 impl<R: DeserializeOwned, E: ServiceError> Future for Upload<R, E> {
@@ -47,7 +48,7 @@ impl<R: DeserializeOwned, E: ServiceError> Future for Upload<R, E> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
-        let start = || run(this.outgoing.clone(), this.feed.take());
+        let start = || run(this.job.clone(), this.feed.take());
         let payload = ready!(this.running.get_or_insert_with(start).as_mut().poll(cx))?;
         Poll::Ready(Ok(payload
             .decode_with_path()
@@ -61,9 +62,9 @@ impl<R, E> fmt::Debug for Upload<R, E> {
     }
 }
 
-fn run(outgoing: Outgoing, feed: Option<Feed>) -> BoxFuture<'static, Result<Payload, StreamError>> {
+fn run(job: OutgoingJob, feed: Option<Feed>) -> BoxFuture<'static, Result<Payload, StreamError>> {
     Box::pin(async {
-        let (mut transfer, output) = Transfer::open(outgoing, feed).await?;
+        let (mut transfer, output) = Transfer::open(job, feed).await?;
         drop(output);
         tokio::select! {
             biased;

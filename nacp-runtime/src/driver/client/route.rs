@@ -1,0 +1,93 @@
+//! Where requests go.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use nacp_jobs::{Placement, Submission};
+use nacp_proto::{AppId, AppIdError, Headers, Payload};
+
+use crate::RequestError;
+use crate::driver::{Call, Driver};
+
+/// The destination and the defaults of a client.
+#[derive(Clone)]
+pub struct Route {
+    pub(super) driver: Arc<Driver>,
+    /// With a balancer, this is a placeholder that the dispatcher replaces.
+    pub(super) to: Result<AppId, AppIdError>,
+    pub(super) balancer: Option<&'static Balancer>,
+    /// The timeout of a request that sets none. Default `None`.
+    pub timeout: Option<Duration>,
+    /// The headers to which each request adds its own.
+    pub headers: Headers,
+    /// A value that lives as long as the route and its requests, such as the handle that keeps an app running.
+    pub guard: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+impl Route {
+    /// Creates a route to an app, or with `None` to any that has the handler. An invalid id fails each request.
+    pub fn new(driver: Arc<Driver>, to: Option<Result<AppId, AppIdError>>) -> Self {
+        let balancer = to.is_none().then_some(&BALANCER);
+        let to = to.unwrap_or_else(|| Ok(driver.app_id().clone()));
+        Self {
+            balancer,
+            ..Self::named(driver, to)
+        }
+    }
+
+    /// Creates a route to an app. Unlike [`new`](Self::new), it does not link the load balancer into the program.
+    pub fn named(driver: Arc<Driver>, to: Result<AppId, AppIdError>) -> Self {
+        Self {
+            driver,
+            to,
+            balancer: None,
+            timeout: None,
+            headers: Headers::new(),
+            guard: None,
+        }
+    }
+
+    /// Returns a route without defaults, for requests that [name their own destination](crate::Outgoing::addressed).
+    /// It allocates only if no earlier result for this driver is still held.
+    pub fn shared(driver: &Arc<Driver>) -> Arc<Self> {
+        let mut shared = driver.route.lock();
+        shared.upgrade().unwrap_or_else(|| {
+            let route = Arc::new(Self::named(Arc::clone(driver), Ok(driver.app_id().clone())));
+            *shared = Arc::downgrade(&route);
+            route
+        })
+    }
+
+    /// Returns the driver that sends the requests.
+    pub const fn driver(&self) -> &Arc<Driver> {
+        &self.driver
+    }
+}
+
+/// Omits the headers, which may be credentials.
+impl fmt::Debug for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Route")
+            .field("to", &self.balancer.is_none().then_some(&self.to))
+            .field("timeout", &self.timeout)
+            .finish_non_exhaustive()
+    }
+}
+
+pub(super) type BoxedCall = BoxFuture<'static, Result<Payload, RequestError>>;
+
+/// The entry points of the dispatcher. They are pointers so that a program links it only if it creates a route to any app.
+pub(super) struct Balancer {
+    pub(super) submit: fn(&Arc<Driver>, Submission, Placement) -> Call,
+    pub(super) call: fn(&Arc<Driver>, Submission, Placement) -> BoxedCall,
+}
+
+static BALANCER: Balancer = Balancer {
+    submit: Driver::dispatch,
+    call: |driver, submission, placement| {
+        Box::pin(driver.dispatch(submission, placement).into_result())
+    },
+};
