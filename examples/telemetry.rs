@@ -29,7 +29,7 @@ fn continued(span: Span, headers: &Headers) -> Span {
 async fn render(ctx: JobContext, film: String) -> Result<String, HandlerError> {
     let span = continued(info_span!("render", film), ctx.headers());
     let storing = async {
-        let storing = ctx.napp().request("store", "keep", &film);
+        let storing = ctx.napp().request("store", "keep", &film).within(&ctx);
         Ok(storing.headers(headers()).await?)
     };
     storing.instrument(span).await
