@@ -17,7 +17,7 @@ use crate::config::Config;
 use crate::directory::{Announcer, Directory, Feed};
 use crate::dispatcher::{Dispatcher, Parts};
 use crate::effect::Outcome;
-use crate::hub::Hub;
+use crate::hub::HubInputs;
 use crate::ids::{CallId, HandlerId, RunId, StreamOwner};
 use crate::io::Io;
 use crate::owner::controls::Operator;
@@ -42,7 +42,7 @@ pub struct Endpoint {
     io: Io,
     // The large machines are boxed, so that the fields of an ability call share few cache lines.
     worker: Box<Worker>,
-    hub: Option<Box<Hub>>,
+    hub: Option<Box<dyn HubInputs>>,
     caller: Box<Caller>,
     dispatcher: Box<Dispatcher>,
     streams: Box<Streams>,
@@ -330,7 +330,7 @@ impl Endpoint {
     pub fn revise_rights(&mut self, now: Instant) {
         self.touch(now);
         self.worker.revise_rights(&mut self.io);
-        self.with_hub(Hub::revise_rights);
+        self.with_hub(|hub, io| hub.revise_rights(io));
         if let Some(feed) = &mut self.feed {
             feed.revise_rights(&mut self.io);
         }

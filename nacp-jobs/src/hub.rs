@@ -11,6 +11,7 @@ mod catalog;
 mod clock;
 mod config;
 mod deferred;
+mod inputs;
 mod job;
 mod requests;
 mod retention;
@@ -25,9 +26,10 @@ use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use nacp_link::{Answer, Event, Requested, RunningId, Settlement, Token, Undelivered};
-use nacp_proto::{AppId, Payload, RequestKind, Text};
+use nacp_proto::{AppId, Headers, Payload, RequestKind, Signal, Text};
 
 use crate::directory::Directory;
+use crate::history::QueueInfo;
 use crate::ids::{JobId, ReaderId};
 use crate::io::{HubPurpose, HubTimer, Io, Purpose};
 use crate::mailbox::Mailbox;
@@ -35,11 +37,15 @@ use crate::owner::controls::{Controls, Operator, PendingControl};
 use crate::owner::keyed::Keyed;
 use crate::owner::readers::Readers;
 use crate::record::Verdict;
+use crate::schedule::{HubSchedule, ScheduleError};
+use crate::status::JobInfo;
+use crate::wire::{Control, Locate};
 use attempts::{Attempts, Mark};
 use catalog::{Catalog, Segment, Vacancy};
 use clock::Clock;
 pub use config::{HubConfig, HubConfigError, HubJob};
 use deferred::{Deferred, Lane};
+pub(crate) use inputs::HubInputs;
 use requests::batches::PageReader;
 use requests::reports::LogReader;
 use retention::Retention;
@@ -224,33 +230,6 @@ impl Hub {
         hub
     }
 
-    /// Replaces the options, or changes nothing (specification, 16.7.11). The workers must then be looked at again.
-    pub(crate) fn reconfigure(
-        &mut self,
-        io: &mut Io,
-        config: HubConfig,
-    ) -> Result<(), HubConfigError> {
-        if self.is_closed {
-            return Err(HubConfigError::NotRunning);
-        }
-        self.config.check_change(&config)?;
-        let timeouts: Vec<_> = self
-            .attempts
-            .iter()
-            .map(|(id, _)| (id, self.timeout_of(id)))
-            .collect();
-        self.config = config;
-        self.catalog.set_policies(&self.config.jobs);
-        self.scheduler.set_policies(&self.config.jobs);
-        for (id, before) in timeouts {
-            self.change_timeout(io, id, before);
-        }
-        self.reload_schedules(io);
-        self.trim(io);
-        self.serve_names(io);
-        Ok(())
-    }
-
     fn serve_names(&self, io: &mut Io) {
         for (name, jobs) in self.catalog.unconfigured() {
             tracing::warn!(job = %name, jobs, "this name is not configured, but has unfinished jobs; they still need a worker that may offer it");
@@ -258,42 +237,6 @@ impl Hub {
         let names = self.catalog.names().cloned().collect();
         let capacity = self.config.max_jobs.saturating_mul(2).max(MIN_OWN_REQUESTS);
         io.open_loopback(names, Keyed::name_of, capacity);
-    }
-
-    pub(crate) fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
-        self.clock.set_wall(now, unix);
-    }
-
-    pub(crate) fn owns(&self, name: &str) -> bool {
-        self.catalog.has_name(name)
-    }
-
-    pub(crate) fn store_error(&self) -> Option<&str> {
-        self.store.any_error()
-    }
-
-    pub(crate) fn handle_checked(&mut self, result: Result<(), &str>) {
-        self.store.handle_checked(result);
-    }
-
-    /// Returns whether a shutdown must wait for the store.
-    pub(crate) fn is_finishing(&self) -> bool {
-        self.is_closed && self.store.is_busy()
-    }
-
-    /// Changes no more jobs. Their attempts continue, for the next hub to re-attach.
-    pub(crate) fn close(&mut self, io: &mut Io) {
-        if !std::mem::replace(&mut self.is_closed, true) {
-            self.save_run_time(io);
-        }
-        for id in self.attempts.reservations.jobs() {
-            self.withdraw_reservation(id);
-        }
-        io.close_loopback();
-        for id in self.controls.jobs() {
-            self.complete_controls(io, id);
-        }
-        self.abandon_store(io);
     }
 
     /// No timer fires after a shutdown, so a failing store would keep local operators waiting.
@@ -318,222 +261,6 @@ impl Hub {
                 io.settle(token, Err(Undelivered::Terminated));
             }
         }
-    }
-
-    /// Handles an event of the node. Returns whether it concerns only the hub.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the hub needs no other events"
-    )]
-    pub(crate) fn intercept(&mut self, io: &mut Io, event: &Event) -> bool {
-        match event {
-            Event::Request(request) if request.kind == RequestKind::Event => {
-                return self.handle_request(io, request);
-            }
-            Event::Signal {
-                running,
-                from,
-                signal,
-            } => return self.handle_signal(io, running, from, signal),
-            Event::Cancelled { running, reason } => return self.handle_cancelled(running, *reason),
-            Event::Abandoned { running, .. } => return self.handle_abandoned(io, running),
-            Event::Process { token, payload, .. } => {
-                return attempt_of(io, *token)
-                    .map(|id| self.handle_progress(io, id, payload))
-                    .is_some();
-            }
-            Event::Told {
-                running,
-                token,
-                what,
-                payload,
-            } => {
-                return attempt_of(io, *token)
-                    .map(|id| self.handle_told(io, id, *what, payload, running))
-                    .is_some();
-            }
-            // The worker's readers share these purposes. Each side ignores the other's ids.
-            Event::Settled { token, settlement } => match io.purpose(*token) {
-                Some(&Purpose::Status(reader)) => {
-                    self.readers.handle_status_settled(io, reader, settlement)
-                }
-                Some(&Purpose::Item(reader)) => {
-                    self.readers.handle_item_settled(io, reader, settlement)
-                }
-                _ => {}
-            },
-            Event::Link(change) if !self.is_closed => self.handle_link(io, change),
-            Event::Terminated => self.close(io),
-            _ => {}
-        }
-        false
-    }
-
-    pub(crate) fn handle_settled(
-        &mut self,
-        io: &mut Io,
-        purpose: HubPurpose,
-        settlement: Settlement,
-        was_sent: bool,
-    ) {
-        if self.is_closed || settlement.undelivered() == Some(Undelivered::Terminated) {
-            return;
-        }
-        match purpose {
-            HubPurpose::Attempt(id) => self.handle_attempt_settled(io, id, settlement, was_sent),
-            HubPurpose::Lease(worker, is_listed) => {
-                self.handle_lease_settled(io, &worker, is_listed, &settlement)
-            }
-            HubPurpose::Signal(id) if settlement != Settlement::Delivered => {
-                self.handle_signal_lost(io, id)
-            }
-            HubPurpose::Reported(id) if settlement == Settlement::Delivered => {
-                self.handle_reported(id)
-            }
-            HubPurpose::Stop(orphan) if settlement.undelivered().is_some() => {
-                let (worker, name, key) = *orphan;
-                self.attempts.workers.add_orphan(worker, name, key);
-            }
-            HubPurpose::Stop(orphan) => {
-                let (worker, _, key) = *orphan;
-                self.end_lingering(io, &worker, |id| format::job_of_attempt(&key) == Some(id));
-            }
-            HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
-        }
-    }
-
-    pub(crate) fn handle_room(&mut self, io: &mut Io, app: &AppId) {
-        self.readers.unblock(io, app);
-        self.attempts.workers.change(app);
-    }
-
-    pub(crate) fn fire(&mut self, io: &mut Io, directory: &Directory, timer: HubTimer) {
-        if self.is_closed {
-            return;
-        }
-        self.excuse_stall(io);
-        match timer {
-            HubTimer::Tick => self.handle_tick(io, directory),
-            HubTimer::Uptime => self.save_uptime(io),
-            HubTimer::Deadline => self.handle_deadlines(io),
-            HubTimer::Worker(app) => {
-                if let Some(worker) = self.attempts.workers.change(&app) {
-                    worker.end_delay();
-                }
-            }
-            HubTimer::Positions(name) => self.catalog.unthrottle(name),
-            HubTimer::Control(id) => self.complete_controls(io, id),
-            HubTimer::WriteRetry => self.store.retry_write(),
-            HubTimer::ReadRetry => self.store.retry_read(),
-        }
-    }
-
-    pub(crate) fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
-        let commits = self.store.handle_written(io, result);
-        self.excuse_store_failure(io);
-        for commit in commits {
-            match commit {
-                Commit::Accept(id) => {
-                    self.catalog.regain(id);
-                    self.confirm(id, |job| job.is_accepted = true);
-                }
-                Commit::Rejoin(id, batch) => {
-                    self.catalog.batches_mut().set_joining(id, batch, false);
-                    self.catalog.regain(id);
-                }
-                Commit::Forget(vacancy) => self.catalog.batches_mut().forget(&vacancy),
-                Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
-                Commit::Start(mark) => self.handle_start_committed(io, mark),
-                Commit::Paced(limiter, at) => {
-                    let now = self.clock.now(io);
-                    self.scheduler.confirm_start(&limiter, at, now)
-                }
-                Commit::Overdue(..) if self.is_closed => {}
-                Commit::Overdue(id, number) => self.time_out(io, id, number),
-                Commit::Finish(id, verdict, answer) => {
-                    self.handle_finish_committed(io, id, verdict, &answer)
-                }
-                Commit::Respond(operator, answer) => operator.respond(io, answer),
-                Commit::Checkpoint(id, report, since) => {
-                    self.confirm_checkpoint(io, id, &report, since)
-                }
-                Commit::Control(id, control) => self.await_control(io, id, control),
-                Commit::Release(worker, key, running) => {
-                    self.attempts.workers.release(worker, key, running)
-                }
-            }
-        }
-        for id in self.store.blocking_jobs() {
-            self.discard_oversized(io, id);
-        }
-        self.abandon_store(io);
-    }
-
-    pub(crate) fn handle_read(
-        &mut self,
-        io: &mut Io,
-        result: Result<Vec<Option<Vec<u8>>>, String>,
-    ) {
-        self.store.handle_read(io, result);
-        self.refuse_exports(io);
-        self.excuse_store_failure(io);
-        self.abandon_store(io);
-    }
-
-    /// Does the work that the inputs since the last call have made possible.
-    pub(crate) fn advance(
-        &mut self,
-        io: &mut Io,
-        directory: &Directory,
-        members: Option<&BTreeSet<AppId>>,
-    ) {
-        if !self.is_closed {
-            for app in members.into_iter().flatten() {
-                self.handle_member(io, directory, app);
-            }
-        }
-        let mut batch_events = 0..lifecycle::DEADLINE_BATCH;
-        loop {
-            if let Some((read, values)) = self.store.poll_read() {
-                self.complete_read(io, read, values);
-            } else if let Some(receipt) = self.readers.poll(io) {
-                self.handle_receipt(io, receipt);
-            } else if self.is_closed {
-                break;
-            } else if let Some(app) = self.attempts.workers.poll_changed() {
-                self.serve_worker(io, &app);
-            } else if !batch_events.is_empty()
-                && let Some(event) = self.catalog.batches_mut().poll()
-            {
-                batch_events.next();
-                self.handle_batch_event(io, event);
-            } else if let Some(name) = self.scheduler.poll_changed() {
-                self.assign(io, &name);
-            } else if self.store.can_write()
-                && self.store.error().is_none()
-                && let Some((name, quick)) =
-                    self.attempts.reservations.poll_changed(self.clock.now(io))
-            {
-                self.reserve(io, &name, quick);
-            } else if let Some(jobs) = self.catalog.refresh_positions(io) {
-                jobs.into_iter().for_each(|id| self.publish(id));
-            } else {
-                break;
-            }
-        }
-        while let Some((limiter, age)) = self.scheduler.poll_pace(self.clock.now(io)) {
-            let date = age.map(|age| self.clock.date(io.now).saturating_sub(age));
-            self.store.save_pace(&limiter, date);
-        }
-        if self.store.can_write() {
-            self.prepare_write(io);
-        }
-        let only_accepts = |commits: &[Commit]| !self.is_closed && Commit::only_accept(commits);
-        self.store
-            .flush(io, self.catalog.unfinished_jobs(), only_accepts);
-        let next = self.next_deadline(io).filter(|_| !self.is_closed);
-        let tick = (!self.attempts.workers.is_empty()).then(|| self.config.tick());
-        self.timers.set(io, &self.clock, next, tick);
     }
 
     fn next_deadline(&self, io: &Io) -> Option<Instant> {
@@ -594,6 +321,329 @@ impl Hub {
                 }
             }
         }
+    }
+}
+
+impl HubInputs for Hub {
+    fn owns(&self, name: &str) -> bool {
+        self.catalog.has_name(name)
+    }
+
+    fn store_error(&self) -> Option<&str> {
+        self.store.any_error()
+    }
+
+    fn is_finishing(&self) -> bool {
+        self.is_closed && self.store.is_busy()
+    }
+
+    fn list(&self, io: &Io, app: &AppId) -> Vec<JobInfo> {
+        Self::list(self, io, app)
+    }
+
+    fn queues(&self, now: Instant) -> Vec<QueueInfo> {
+        Self::queues(self, now)
+    }
+
+    fn set_wall_clock(&mut self, now: Instant, unix: Duration) {
+        self.clock.set_wall(now, unix);
+    }
+
+    fn reconfigure(&mut self, io: &mut Io, config: HubConfig) -> Result<(), HubConfigError> {
+        if self.is_closed {
+            return Err(HubConfigError::NotRunning);
+        }
+        self.config.check_change(&config)?;
+        let timeouts: Vec<_> = self
+            .attempts
+            .iter()
+            .map(|(id, _)| (id, self.timeout_of(id)))
+            .collect();
+        self.config = config;
+        self.catalog.set_policies(&self.config.jobs);
+        self.scheduler.set_policies(&self.config.jobs);
+        for (id, before) in timeouts {
+            self.change_timeout(io, id, before);
+        }
+        self.reload_schedules(io);
+        self.trim(io);
+        self.serve_names(io);
+        Ok(())
+    }
+
+    fn set_schedules(&mut self, io: &Io, schedules: Vec<HubSchedule>) -> Result<(), ScheduleError> {
+        Self::set_schedules(self, io, schedules)
+    }
+
+    fn revise_rights(&mut self, io: &mut Io) {
+        Self::revise_rights(self, io)
+    }
+
+    fn close(&mut self, io: &mut Io) {
+        if !std::mem::replace(&mut self.is_closed, true) {
+            self.save_run_time(io);
+        }
+        for id in self.attempts.reservations.jobs() {
+            self.withdraw_reservation(id);
+        }
+        io.close_loopback();
+        for id in self.controls.jobs() {
+            self.complete_controls(io, id);
+        }
+        self.abandon_store(io);
+    }
+
+    fn serve(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        ability: &str,
+        argument: (&Payload, Option<&Headers>),
+        operator: Operator,
+    ) {
+        Self::serve(self, io, app, ability, argument, operator)
+    }
+
+    fn locate(&mut self, io: &mut Io, request: &Requested, locate: Locate) {
+        Self::locate(self, io, request, locate)
+    }
+
+    fn control(
+        &mut self,
+        io: &mut Io,
+        app: &AppId,
+        (control, signal): (&Control, &Signal),
+        operator: &Operator,
+        is_local: &dyn Fn(&Io) -> bool,
+    ) -> bool {
+        if self.is_behind(app) && !is_local(io) {
+            self.defer_control(io, app, control, signal.clone(), operator.clone());
+        } else if let Some(id) = self.find_unfinished(io, app, control) {
+            Self::control(
+                self,
+                io,
+                app,
+                (id, control),
+                signal.clone(),
+                operator.clone(),
+            );
+        } else {
+            return false;
+        }
+        true
+    }
+
+    fn handle_report(&mut self, io: &mut Io, request: &Requested) -> Result<(), Answer> {
+        Self::handle_report(self, io, request)
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the hub needs no other events"
+    )]
+    fn intercept(&mut self, io: &mut Io, event: &Event) -> bool {
+        match event {
+            Event::Request(request) if request.kind == RequestKind::Event => {
+                return self.handle_request(io, request);
+            }
+            Event::Signal {
+                running,
+                from,
+                signal,
+            } => return self.handle_signal(io, running, from, signal),
+            Event::Cancelled { running, reason } => return self.handle_cancelled(running, *reason),
+            Event::Abandoned { running, .. } => return self.handle_abandoned(io, running),
+            Event::Process { token, payload, .. } => {
+                return attempt_of(io, *token)
+                    .map(|id| self.handle_progress(io, id, payload))
+                    .is_some();
+            }
+            Event::Told {
+                running,
+                token,
+                what,
+                payload,
+            } => {
+                return attempt_of(io, *token)
+                    .map(|id| self.handle_told(io, id, *what, payload, running))
+                    .is_some();
+            }
+            // The worker's readers share these purposes. Each side ignores the other's ids.
+            Event::Settled { token, settlement } => match io.purpose(*token) {
+                Some(&Purpose::Status(reader)) => {
+                    self.readers.handle_status_settled(io, reader, settlement)
+                }
+                Some(&Purpose::Item(reader)) => {
+                    self.readers.handle_item_settled(io, reader, settlement)
+                }
+                _ => {}
+            },
+            Event::Link(change) if !self.is_closed => self.handle_link(io, change),
+            Event::Terminated => self.close(io),
+            _ => {}
+        }
+        false
+    }
+
+    fn handle_settled(
+        &mut self,
+        io: &mut Io,
+        purpose: HubPurpose,
+        settlement: Settlement,
+        was_sent: bool,
+    ) {
+        if self.is_closed || settlement.undelivered() == Some(Undelivered::Terminated) {
+            return;
+        }
+        match purpose {
+            HubPurpose::Attempt(id) => self.handle_attempt_settled(io, id, settlement, was_sent),
+            HubPurpose::Lease(worker, is_listed) => {
+                self.handle_lease_settled(io, &worker, is_listed, &settlement)
+            }
+            HubPurpose::Signal(id) if settlement != Settlement::Delivered => {
+                self.handle_signal_lost(io, id)
+            }
+            HubPurpose::Reported(id) if settlement == Settlement::Delivered => {
+                self.handle_reported(id)
+            }
+            HubPurpose::Stop(orphan) if settlement.undelivered().is_some() => {
+                let (worker, name, key) = *orphan;
+                self.attempts.workers.add_orphan(worker, name, key);
+            }
+            HubPurpose::Stop(orphan) => {
+                let (worker, _, key) = *orphan;
+                self.end_lingering(io, &worker, |id| format::job_of_attempt(&key) == Some(id));
+            }
+            HubPurpose::Signal(_) | HubPurpose::Reported(_) => {}
+        }
+    }
+
+    fn handle_room(&mut self, io: &mut Io, app: &AppId) {
+        self.readers.unblock(io, app);
+        self.attempts.workers.change(app);
+    }
+
+    fn fire(&mut self, io: &mut Io, directory: &Directory, timer: HubTimer) {
+        if self.is_closed {
+            return;
+        }
+        self.excuse_stall(io);
+        match timer {
+            HubTimer::Tick => self.handle_tick(io, directory),
+            HubTimer::Uptime => self.save_uptime(io),
+            HubTimer::Deadline => self.handle_deadlines(io),
+            HubTimer::Worker(app) => {
+                if let Some(worker) = self.attempts.workers.change(&app) {
+                    worker.end_delay();
+                }
+            }
+            HubTimer::Positions(name) => self.catalog.unthrottle(name),
+            HubTimer::Control(id) => self.complete_controls(io, id),
+            HubTimer::WriteRetry => self.store.retry_write(),
+            HubTimer::ReadRetry => self.store.retry_read(),
+        }
+    }
+
+    fn handle_checked(&mut self, result: Result<(), &str>) {
+        self.store.handle_checked(result);
+    }
+
+    fn handle_written(&mut self, io: &mut Io, result: Result<(), &str>) {
+        let commits = self.store.handle_written(io, result);
+        self.excuse_store_failure(io);
+        for commit in commits {
+            match commit {
+                Commit::Accept(id) => {
+                    self.catalog.regain(id);
+                    self.confirm(id, |job| job.is_accepted = true);
+                }
+                Commit::Rejoin(id, batch) => {
+                    self.catalog.batches_mut().set_joining(id, batch, false);
+                    self.catalog.regain(id);
+                }
+                Commit::Forget(vacancy) => self.catalog.batches_mut().forget(&vacancy),
+                Commit::Abort(id) => self.confirm(id, |job| job.is_abort_committed = true),
+                Commit::Start(mark) => self.handle_start_committed(io, mark),
+                Commit::Paced(limiter, at) => {
+                    let now = self.clock.now(io);
+                    self.scheduler.confirm_start(&limiter, at, now)
+                }
+                Commit::Overdue(..) if self.is_closed => {}
+                Commit::Overdue(id, number) => self.time_out(io, id, number),
+                Commit::Finish(id, verdict, answer) => {
+                    self.handle_finish_committed(io, id, verdict, &answer)
+                }
+                Commit::Respond(operator, answer) => operator.respond(io, answer),
+                Commit::Checkpoint(id, report, since) => {
+                    self.confirm_checkpoint(io, id, &report, since)
+                }
+                Commit::Control(id, control) => self.await_control(io, id, control),
+                Commit::Release(worker, key, running) => {
+                    self.attempts.workers.release(worker, key, running)
+                }
+            }
+        }
+        for id in self.store.blocking_jobs() {
+            self.discard_oversized(io, id);
+        }
+        self.abandon_store(io);
+    }
+
+    fn handle_read(&mut self, io: &mut Io, result: Result<Vec<Option<Vec<u8>>>, String>) {
+        self.store.handle_read(io, result);
+        self.refuse_exports(io);
+        self.excuse_store_failure(io);
+        self.abandon_store(io);
+    }
+
+    fn advance(&mut self, io: &mut Io, directory: &Directory, members: Option<&BTreeSet<AppId>>) {
+        if !self.is_closed {
+            for app in members.into_iter().flatten() {
+                self.handle_member(io, directory, app);
+            }
+        }
+        let mut batch_events = 0..lifecycle::DEADLINE_BATCH;
+        loop {
+            if let Some((read, values)) = self.store.poll_read() {
+                self.complete_read(io, read, values);
+            } else if let Some(receipt) = self.readers.poll(io) {
+                self.handle_receipt(io, receipt);
+            } else if self.is_closed {
+                break;
+            } else if let Some(app) = self.attempts.workers.poll_changed() {
+                self.serve_worker(io, &app);
+            } else if !batch_events.is_empty()
+                && let Some(event) = self.catalog.batches_mut().poll()
+            {
+                batch_events.next();
+                self.handle_batch_event(io, event);
+            } else if let Some(name) = self.scheduler.poll_changed() {
+                self.assign(io, &name);
+            } else if self.store.can_write()
+                && self.store.error().is_none()
+                && let Some((name, quick)) =
+                    self.attempts.reservations.poll_changed(self.clock.now(io))
+            {
+                self.reserve(io, &name, quick);
+            } else if let Some(jobs) = self.catalog.refresh_positions(io) {
+                jobs.into_iter().for_each(|id| self.publish(id));
+            } else {
+                break;
+            }
+        }
+        while let Some((limiter, age)) = self.scheduler.poll_pace(self.clock.now(io)) {
+            let date = age.map(|age| self.clock.date(io.now).saturating_sub(age));
+            self.store.save_pace(&limiter, date);
+        }
+        if self.store.can_write() {
+            self.prepare_write(io);
+        }
+        let only_accepts = |commits: &[Commit]| !self.is_closed && Commit::only_accept(commits);
+        self.store
+            .flush(io, self.catalog.unfinished_jobs(), only_accepts);
+        let next = self.next_deadline(io).filter(|_| !self.is_closed);
+        let tick = (!self.attempts.workers.is_empty()).then(|| self.config.tick());
+        self.timers.set(io, &self.clock, next, tick);
     }
 }
 

@@ -8,7 +8,7 @@ use nacp_proto::{AppId, Headers, Payload};
 use super::Endpoint;
 use crate::failure;
 use crate::history::QueueInfo;
-use crate::hub::{Hub, HubConfig, HubConfigError, HubIndex};
+use crate::hub::{Hub, HubConfig, HubConfigError, HubIndex, HubInputs};
 use crate::io::Io;
 use crate::owner::access;
 use crate::owner::controls::Operator;
@@ -117,9 +117,9 @@ impl Endpoint {
             .unwrap_or_default()
     }
 
-    pub(super) fn with_hub(&mut self, input: impl FnOnce(&mut Hub, &mut Io)) {
+    pub(super) fn with_hub(&mut self, input: impl FnOnce(&mut dyn HubInputs, &mut Io)) {
         if let Some(hub) = &mut self.hub {
-            input(hub, &mut self.io);
+            input(hub.as_mut(), &mut self.io);
         }
     }
 
@@ -179,15 +179,11 @@ impl Endpoint {
             let refusal = Answer::rejected(&format!("no such signal: {}", control.kind));
             return operator.respond(io, refusal);
         };
-        if let Some(hub) = self.hub.as_mut().filter(|hub| hub.is_behind(app))
-            && self.worker.find_controlled(io, app, control).is_none()
-        {
-            return hub.defer_control(io, app, control, signal, operator);
-        }
+        let is_local = |io: &Io| self.worker.find_controlled(io, app, control).is_some();
         if let Some(hub) = &mut self.hub
-            && let Some(id) = hub.find_unfinished(io, app, control)
+            && hub.control(io, app, (control, &signal), &operator, &is_local)
         {
-            return hub.control(io, app, (id, control), signal, operator);
+            return;
         }
         self.worker.control(io, app, control, signal, operator);
     }

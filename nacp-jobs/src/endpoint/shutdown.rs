@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use nacp_link::Token;
 
 use super::Endpoint;
-use crate::hub::Hub;
 use crate::io::{Alarm, Timer};
 
 /// How long the unregister waits for workers to confirm released jobs. Its response would overtake their refusals.
@@ -29,7 +28,7 @@ impl Endpoint {
         if !self.has_terminated {
             self.worker.save_uptime(&mut self.io);
         }
-        self.with_hub(Hub::close);
+        self.with_hub(|hub, io| hub.close(io));
         let shutdown = self.shutdown.get_or_insert_with(|| Shutdown {
             tokens: Vec::new(),
             deadline: self.io.after(CONFIRMATION_TIMEOUT),

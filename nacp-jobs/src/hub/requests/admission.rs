@@ -36,7 +36,7 @@ pub(super) fn key_of(request: &Requested) -> Text {
 impl Hub {
     /// Handles an event request. Returns `false`, without responding, if it is not for one of the hub's names.
     pub(in crate::hub) fn handle_request(&mut self, io: &mut Io, request: &Requested) -> bool {
-        if !Keyed::name_of(request).is_some_and(|name| self.owns(&name)) {
+        if !Keyed::name_of(request).is_some_and(|name| self.catalog.has_name(&name)) {
             return false;
         }
         if !self.is_closed {

@@ -178,7 +178,10 @@ impl Hub {
     ) -> (bool, bool) {
         let is_missing = |batch| is_empty && self.batches(io, app, Some(batch)).is_empty();
         (
-            query.name.as_deref().is_some_and(|name| !self.owns(name)),
+            query
+                .name
+                .as_deref()
+                .is_some_and(|name| !self.catalog.has_name(name)),
             query.batch.as_deref().is_some_and(is_missing),
         )
     }

@@ -213,7 +213,7 @@ impl Hub {
         if !access::may_steer(io, app, &name) {
             return Err(failure::forbidden());
         }
-        if !self.owns(&name) {
+        if !self.catalog.has_name(&name) {
             return Err(failure::unknown_job(&name));
         }
         self.check_store()?;

@@ -38,7 +38,7 @@ impl Hub {
         let member = directory.get(app);
         let declared = member.iter().flat_map(|(_, decl)| &decl.events);
         let (offers, denied): (Vec<_>, Vec<_>) = declared
-            .filter(|entry| self.owns(&entry.name))
+            .filter(|entry| self.catalog.has_name(&entry.name))
             .partition(|entry| io.may_offer(app, &entry.name, false));
         if let Some(entry) = denied.first() {
             tracing::warn!(%app, job = %entry.name, "ignoring a worker that lacks the permission to offer this job");
